@@ -1,5 +1,6 @@
 #include "cluster_status_private.h"
 
+#include "tide/base/hex.h"
 #include "tide/codec/json.h"
 
 static void json_node(const struct tide_cluster_status *status, const struct tide_cluster_node *n,
@@ -155,8 +156,7 @@ void tide_cluster_status_json(const struct tide_cluster_status *status, struct t
     struct tide_diag why = {{0}};
     char id[2 * sizeof(map->cluster_id) + 1];
 
-    for (size_t i = 0; i < sizeof(map->cluster_id); i++)
-        snprintf(&id[2 * i], 3, "%02x", map->cluster_id[i]);
+    tide_hex_encode(map->cluster_id, sizeof(map->cluster_id), id);
     tide_json_object_begin(&json);
     tide_json_field_str(&json, "clusterId", id);
     tide_json_field_u64(&json, "version", map->version);

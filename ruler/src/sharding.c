@@ -5,6 +5,7 @@
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/hex.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
@@ -131,14 +132,13 @@ static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sh
 static void see_member(void *context, const struct tide_kv_entry *document)
 {
     struct tide__sharding *sharding = context;
-    const char *digits = (const char *)document->key.ptr + strlen(MEMBERS_PREFIX);
+    const uint8_t *digits = document->key.ptr + strlen(MEMBERS_PREFIX);
     struct member *member = NULL;
     uint64_t id = 0;
 
-    if (document->key.len != strlen(MEMBERS_PREFIX) + 16)
+    if (document->key.len != strlen(MEMBERS_PREFIX) + 16 ||
+        !tide_hex_parse_u64((struct tide_slice){digits, 16}, &id))
         return;
-    for (size_t i = 0; i < 16; i++)
-        id = id << 4 | (uint64_t)(digits[i] <= '9' ? digits[i] - '0' : digits[i] - 'a' + 10);
     for (size_t i = 0; i < sharding->member_count && member == NULL; i++)
         if (sharding->members[i].id == id)
             member = &sharding->members[i];

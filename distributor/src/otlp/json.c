@@ -8,6 +8,7 @@
 
 #include "json_private.h"
 
+#include "tide/base/hex.h"
 #include "tide/base/number.h"
 
 #include <ctype.h>
@@ -171,8 +172,10 @@ static const struct field request_fields[] = {
 
 /* ---- Scalars ---- */
 
-static int base64_digit(char c)
+static int base64_digit(uint32_t byte)
 {
+    const int c = (int)byte;
+
     return c >= 'A' && c <= 'Z'   ? c - 'A'
            : c >= 'a' && c <= 'z' ? c - 'a' + 26
            : c >= '0' && c <= '9' ? c - '0' + 52
@@ -182,7 +185,7 @@ static int base64_digit(char c)
 }
 
 /* Appends what digits of `width` bits each stand for. Returns false if one of them is none. */
-static bool put_digits(const char *text, size_t len, unsigned width, int (*digit)(char),
+static bool put_digits(const char *text, size_t len, unsigned width, int (*digit)(uint32_t),
                        struct tide_buf *out)
 {
     uint32_t bits = 0;
@@ -191,7 +194,7 @@ static bool put_digits(const char *text, size_t len, unsigned width, int (*digit
     while (len > 0 && width == 6 && text[len - 1] == '=')
         len--;
     for (size_t i = 0; i < len; i++) {
-        const int value = digit(text[i]);
+        const int value = digit((uint8_t)text[i]);
 
         if (value < 0)
             return false;
@@ -210,7 +213,7 @@ static bool put_id(const char *text, size_t len, struct tide_buf *out)
 {
     if (len > 0 && text[len - 1] == '=')
         return put_digits(text, len, 6, base64_digit, out);
-    return len % 2 == 0 && put_digits(text, len, 4, tide__otlp_hex_digit, out);
+    return len % 2 == 0 && put_digits(text, len, 4, tide_hex_digit, out);
 }
 
 static struct tide_slice text_of(const json_t *value)

@@ -8,15 +8,6 @@
  * message can declare this number: protobuf reserves it for implementations. */
 #define TIDE__OTLP_FIELD_ERROR 19000u
 
-/* Returns the value of a hexadecimal digit, or -1. */
-static inline int tide__otlp_hex_digit(char c)
-{
-    return c >= '0' && c <= '9'   ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
-}
-
 /* Appends a JSON text in which numbers that may be out of range, NaN and Infinity are strings, and
  * U+FFFD stands for invalid UTF-8 and for each half of a surrogate pair that is alone. It is about
  * twice as long at most. Other mistakes stay. Check tide_buf_ok() afterwards. */

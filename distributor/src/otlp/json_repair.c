@@ -2,6 +2,7 @@
  * request. Source: RFC 8259, sections 6 and 8.2, which allow such numbers and escapes. */
 #include "json_private.h"
 
+#include "tide/base/hex.h"
 #include "tide/base/number.h"
 
 #define REPLACEMENT "\xef\xbf\xbd" /* U+FFFD */
@@ -22,10 +23,10 @@ static enum surrogate surrogate_at(struct tide_slice text)
     int digit;
 
     if (text.len < ESCAPE_BYTES || !tide_slice_starts(text, TIDE_SLICE("\\u")) ||
-        tide__otlp_hex_digit((char)text.ptr[2]) != 0xd ||
-        tide__otlp_hex_digit((char)text.ptr[4]) < 0 || tide__otlp_hex_digit((char)text.ptr[5]) < 0)
+        tide_hex_digit(text.ptr[2]) != 0xd || tide_hex_digit(text.ptr[4]) < 0 ||
+        tide_hex_digit(text.ptr[5]) < 0)
         return NO_SURROGATE;
-    digit = tide__otlp_hex_digit((char)text.ptr[3]);
+    digit = tide_hex_digit(text.ptr[3]);
     return digit >= 0xc ? LOW : digit >= 8 ? HIGH : NO_SURROGATE;
 }
 

@@ -4,7 +4,9 @@
 #include "reader_private.h"
 #include "values_private.h"
 
+#include "tide/base/hex.h"
 #include "tide/base/mem.h"
+#include "tide/base/utf8.h"
 
 /* Most attributes of a resource, a scope or a data point. A series has fewer labels. */
 #define ATTRIBUTES_MAX 1024u
@@ -579,19 +581,9 @@ bool tide_otlp_metadata(struct tide_otlp_reader *r, const struct tide_otlp_metri
 
 /* ---- Exemplars ---- */
 
-static size_t characters(struct tide_slice text)
-{
-    size_t count = 0;
-
-    for (size_t i = 0; i < text.len; i++)
-        count += (text.ptr[i] & 0xc0) != 0x80;
-    return count;
-}
-
 /* Returns an id in hexadecimal digits. It is empty if all its bytes are 0. */
 static struct tide_slice hexadecimal(struct tide_slice id, struct tide_arena *arena)
 {
-    static const char digits[] = "0123456789abcdef";
     uint8_t *text;
     bool some = false;
 
@@ -599,13 +591,10 @@ static struct tide_slice hexadecimal(struct tide_slice id, struct tide_arena *ar
         some = some || id.ptr[i] != 0;
     if (!some || id.len > EXEMPLAR_CHARS_MAX / 4)
         return (struct tide_slice){0};
-    text = tide_arena_alloc(arena, 2 * id.len);
+    text = tide_arena_alloc(arena, 2 * id.len + 1);
     if (text == NULL)
         return (struct tide_slice){0};
-    for (size_t i = 0; i < id.len; i++) {
-        text[2 * i] = (uint8_t)digits[id.ptr[i] >> 4];
-        text[2 * i + 1] = (uint8_t)digits[id.ptr[i] & 15];
-    }
+    tide_hex_encode(id.ptr, id.len, (char *)text);
     return (struct tide_slice){text, 2 * id.len};
 }
 
@@ -633,7 +622,8 @@ static enum tide_err exemplar_labels(struct tide_otlp_reader *r, struct tide_sli
     for (size_t i = 0; i < 2; i++)
         chars += ids[i].value.len > 0 ? ids[i].name.len + ids[i].value.len : 0;
     for (size_t i = 0; i < attributes.count; i++)
-        chars += characters(attributes.items[i].name) + characters(attributes.items[i].value);
+        chars +=
+            tide_utf8_count(attributes.items[i].name) + tide_utf8_count(attributes.items[i].value);
     if (chars > EXEMPLAR_CHARS_MAX)
         attributes.count = 0;
     pairs = tide_arena_alloc(r->exemplar_arena, (attributes.count + 2) * sizeof(*pairs));

@@ -1,5 +1,7 @@
 #include "names_private.h"
 
+#include "tide/base/utf8.h"
+
 #define NOTHING_LEFT "nothing is left of its name (otlp.translation_strategy)"
 
 /* ---- Units ---- */
@@ -299,7 +301,7 @@ const char *tide__otlp_label_name(struct tide_slice name, enum tide_otlp_strateg
         tide_buf_slice(out, name);
         return NULL;
     }
-    while (second < name.len && (name.ptr[second] & 0xc0) == 0x80)
+    while (second < name.len && tide_utf8_is_continuation(name.ptr[second]))
         second++;
     good = second >= name.len; /* A single character becomes key_, if it is no letter or digit. */
     if (name.ptr[0] >= '0' && name.ptr[0] <= '9')
@@ -307,7 +309,7 @@ const char *tide__otlp_label_name(struct tide_slice name, enum tide_otlp_strateg
     else if (!is_alphanumeric(name.ptr[0]) && (good || is_alphanumeric(name.ptr[second])))
         tide_buf_str(out, "key");
     for (size_t i = 0; i < name.len; i++) {
-        if ((name.ptr[i] & 0xc0) == 0x80) /* Each character becomes one underscore. */
+        if (tide_utf8_is_continuation(name.ptr[i])) /* Each character becomes one underscore. */
             continue;
         good = good || is_alphanumeric(name.ptr[i]);
         tide_buf_byte(out, is_alphanumeric(name.ptr[i]) ? name.ptr[i] : '_');

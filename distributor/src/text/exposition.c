@@ -2,6 +2,7 @@
 #include "lines_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/utf8.h"
 #include "tide/formats/exposition.h"
 #include "tide/formats/metric_family.h"
 #include "tide/formats/text_labels.h"
@@ -24,12 +25,8 @@ static size_t characters(struct tide_labels labels)
 {
     size_t count = 0;
 
-    for (size_t i = 0; i < labels.count; i++) {
-        for (size_t k = 0; k < labels.pairs[i].name.len; k++)
-            count += (labels.pairs[i].name.ptr[k] & 0xc0) != 0x80;
-        for (size_t k = 0; k < labels.pairs[i].value.len; k++)
-            count += (labels.pairs[i].value.ptr[k] & 0xc0) != 0x80;
-    }
+    for (size_t i = 0; i < labels.count; i++)
+        count += tide_utf8_count(labels.pairs[i].name) + tide_utf8_count(labels.pairs[i].value);
     return count;
 }
 

@@ -1,5 +1,6 @@
 #include "auth_private.h"
 
+#include "tide/base/hex.h"
 #include "tide/base/mem.h"
 
 #include <crypt.h>
@@ -27,15 +28,6 @@ static int by_certificate(const void *a, const void *b)
 {
     return tide_slice_cmp((*(const struct tide__user *const *)a)->settings->certificate,
                           (*(const struct tide__user *const *)b)->settings->certificate);
-}
-
-static void decode_hex(struct tide_slice text, uint8_t out[TIDE__DIGEST_BYTES])
-{
-    static const char digits[] = "0123456789abcdef";
-
-    for (size_t i = 0; i < TIDE__DIGEST_BYTES && text.len > 0; i++)
-        out[i] = (uint8_t)((strchr(digits, text.ptr[2 * i]) - digits) << 4 |
-                           (strchr(digits, text.ptr[2 * i + 1]) - digits));
 }
 
 /* Sorts the users by name, and makes the indexes of those with a token or a certificate. */
@@ -80,7 +72,8 @@ enum tide_err tide__users_new(const struct tide__settings *settings, struct tide
         if (user->identity == NULL)
             return TIDE_ERR_NO_MEMORY;
         out->count++;
-        decode_hex(from->bearer_token, user->token);
+        /* The token was validated when the file was read, or is empty. */
+        (void)tide_hex_decode(from->bearer_token, user->token, sizeof(user->token));
         if (from->password.len > 0) {
             const int its_cost = (from->password.ptr[4] - '0') * 10 + from->password.ptr[5] - '0';
 

@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/number.h"
+#include "tide/base/utf8.h"
 
 #include <math.h>
 
@@ -112,16 +113,6 @@ static size_t plain_bytes(const uint8_t *text, size_t len)
     return n;
 }
 
-/* Returns the length of the valid UTF-8 sequence at p, which must not begin with an ASCII byte; 0
- * if it is invalid. */
-static size_t sequence(const uint8_t *p, size_t len)
-{
-    for (size_t n = 2; n <= 4 && n <= len; n++)
-        if (tide_slice_is_utf8((struct tide_slice){p, n}))
-            return n;
-    return 0;
-}
-
 static void put_ascii(struct tide_buf *out, uint8_t c)
 {
     static const char hex[] = "0123456789abcdef";
@@ -196,7 +187,7 @@ static void put_string(struct tide_buf *out, struct tide_slice text)
             at++;
             continue;
         }
-        n = sequence(p, rest);
+        n = tide_utf8_sequence_len((struct tide_slice){p, rest});
         if (n == 0) {
             tide_buf_str(out, "\\ufffd");
             n = 1;

@@ -1,22 +1,12 @@
 #include "server_private.h"
 
+#include "tide/base/hex.h"
 #include "tide/base/mem.h"
-
-static int hex_digit(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    if (c >= 'a' && c <= 'f')
-        return c - 'a' + 10;
-    if (c >= 'A' && c <= 'F')
-        return c - 'A' + 10;
-    return -1;
-}
 
 int tide__http_percent(struct tide_slice text)
 {
-    const int high = text.len > 2 ? hex_digit(text.ptr[1]) : -1;
-    const int low = text.len > 2 ? hex_digit(text.ptr[2]) : -1;
+    const int high = text.len > 2 ? tide_hex_digit(text.ptr[1]) : -1;
+    const int low = text.len > 2 ? tide_hex_digit(text.ptr[2]) : -1;
 
     return high < 0 || low < 0 ? -1 : high * 16 + low;
 }

@@ -1,17 +1,11 @@
 #include "parse_private.h"
 
+#include "tide/base/hex.h"
+
 /* Maximum number of bytes in the extensions of one chunk, or in all trailers. They are ignored. */
 #define OVERHEAD_BYTES_MAX 4096u
 /* Maximum number of digits in a size, leading zeros included: they always fit into 64 bits. */
 #define DIGITS_MAX 16u
-
-static int hex_digit(uint8_t c)
-{
-    if (c >= '0' && c <= '9')
-        return c - '0';
-    c |= 0x20;
-    return c >= 'a' && c <= 'f' ? c - 'a' + 10 : -1;
-}
 
 static bool is_text(uint8_t c)
 {
@@ -21,7 +15,7 @@ static bool is_text(uint8_t c)
 /* Processes one byte of a line with a size: digits, blanks, then extensions after a semicolon. */
 static bool size_byte(struct tide__http_chunks *chunks, uint8_t c)
 {
-    const int digit = hex_digit(c);
+    const int digit = tide_hex_digit(c);
 
     if (chunks->state == TIDE__CHUNK_SIZE_FIRST)
         chunks->digits = chunks->overhead = 0;

@@ -1,5 +1,7 @@
 #include "tide/labels/labels.h"
 
+#include "tide/base/utf8.h"
+
 struct tide_slice tide_labels_get(struct tide_labels labels, struct tide_slice name)
 {
     for (size_t i = 0; i < labels.count; i++)
@@ -183,17 +185,6 @@ struct tide_hash128 tide_labels_identity(struct tide_slice tenant, struct tide_l
 
 /* ---- Text ---- */
 
-/* Returns the length of the UTF-8 sequence at the start of text, or 0 if it is invalid. */
-static size_t utf8_sequence(struct tide_slice text)
-{
-    uint8_t lead = text.ptr[0];
-    size_t len = lead < 0x80 ? 1 : lead < 0xe0 ? 2 : lead < 0xf0 ? 3 : 4;
-
-    if (len > text.len || !tide_slice_is_utf8((struct tide_slice){text.ptr, len}))
-        return 0;
-    return len;
-}
-
 void tide_print_quoted(struct tide_buf *out, struct tide_slice text)
 {
     static const char named[] = "abtnvfr"; /* Escapes of the bytes 7 to 13. */
@@ -202,7 +193,7 @@ void tide_print_quoted(struct tide_buf *out, struct tide_slice text)
     tide_buf_byte(out, '"');
     while (i < text.len) {
         uint8_t byte = text.ptr[i];
-        size_t len = utf8_sequence((struct tide_slice){text.ptr + i, text.len - i});
+        size_t len = tide_utf8_sequence_len((struct tide_slice){text.ptr + i, text.len - i});
 
         if (byte == '"' || byte == '\\')
             tide_buf_printf(out, "\\%c", byte);

@@ -2,6 +2,7 @@
  * Compares what the server received with what was sent. */
 #include "s3_private.h"
 
+#include "tide/base/hex.h"
 #include "tide/base/mem.h"
 
 #include <openssl/evp.h>
@@ -33,7 +34,7 @@ static bool etag_matches(const struct tide__s3_response *response, const uint8_t
                          size_t parts)
 {
     char wanted[64];
-    size_t len = 0;
+    size_t len = 32;
     const char *etag = response->etag;
     size_t etag_len = strlen(etag);
 
@@ -41,8 +42,7 @@ static bool etag_matches(const struct tide__s3_response *response, const uint8_t
         etag++;
         etag_len -= 2;
     }
-    for (int i = 0; i < 16; i++)
-        len += (size_t)snprintf(wanted + len, sizeof(wanted) - len, "%02x", md5[i]);
+    tide_hex_encode(md5, 16, wanted);
     if (parts > 0)
         len += (size_t)snprintf(wanted + len, sizeof(wanted) - len, "-%zu", parts);
     /* An ETag in another form is not a digest: some servers choose random ones. */

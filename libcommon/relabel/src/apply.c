@@ -3,6 +3,7 @@
 #include "relabel_private.h"
 
 #include "tide/base/number.h"
+#include "tide/base/unicode.h"
 
 #include <openssl/evp.h>
 #include <pthread.h>
@@ -120,9 +121,9 @@ static enum tide_err change_case(struct work *w, const struct tide__rule *rule)
 {
     tide_buf_reset(&w->text);
     if (rule->action == TIDE__RELABEL_UPPERCASE)
-        tide__text_upper(tide_buf_view(&w->source), &w->text);
+        tide_unicode_upper(tide_buf_view(&w->source), &w->text);
     else
-        tide__text_lower(tide_buf_view(&w->source), &w->text);
+        tide_unicode_lower(tide_buf_view(&w->source), &w->text);
     return tide_buf_ok(&w->text) != TIDE_OK ? TIDE_ERR_NO_MEMORY
                                             : set(w, rule->target_label, tide_buf_view(&w->text));
 }

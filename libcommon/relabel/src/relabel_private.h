@@ -42,11 +42,6 @@ struct tide_relabel {
     struct tide__rule rules[];
 };
 
-/* Appends text in upper or lower case, character by character, as Go's strings.ToUpper() and
- * ToLower() do. text must be valid UTF-8. */
-void tide__text_upper(struct tide_slice text, struct tide_buf *out);
-void tide__text_lower(struct tide_slice text, struct tide_buf *out);
-
 /* Gets the last eight bytes of the MD5 digest of text as a big-endian number, as hashmod defines
  * it. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__md5_tail(struct tide_slice text, uint64_t *out);

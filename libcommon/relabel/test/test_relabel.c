@@ -8,6 +8,7 @@
 
 #include "relabel_private.h"
 #include "tide/base/mem.h"
+#include "tide/base/unicode.h"
 #include "tide/relabel/tenant_relabel.h"
 
 static char *job[] = {"job"}, *job_instance[] = {"job", "instance"}, *none[] = {"absent"},
@@ -202,7 +203,7 @@ static void test_relabel__md5_and_letters_of_all_lengths(void **state)
                                          "23456789012345678901234567890")),
                      0xac49da2e2107b67aU);
     /* ÿ, ß, ა, 𐐨, ᾳ: one that has no single upper case among them. */
-    tide__text_upper(tide_slice_str("\u00ff\u00df\u10d0\U00010428\u1fb3"), &upper);
+    tide_unicode_upper(tide_slice_str("\u00ff\u00df\u10d0\U00010428\u1fb3"), &upper);
     assert_true(
         tide_slice_eq(tide_buf_view(&upper), tide_slice_str("\u0178\u00df\u1c90\U00010400\u1fbc")));
     tide_buf_deinit(&upper);

@@ -60,11 +60,9 @@ void tide__rpc_detail(char out[TIDE__RPC_DETAIL_BYTES_MAX + 1], const char *text
 {
     size_t len = text == NULL ? 0 : strlen(text);
 
-    if (len > TIDE__RPC_DETAIL_BYTES_MAX) {
-        len = TIDE__RPC_DETAIL_BYTES_MAX;
-        while (len > 0 && ((uint8_t)text[len] & 0xc0) == 0x80)
-            len--;
-    }
+    len = tide_slice_cut_utf8((struct tide_slice){(const uint8_t *)text, len},
+                              TIDE__RPC_DETAIL_BYTES_MAX)
+              .len;
     if (len > 0)
         memcpy(out, text, len);
     out[len] = '\0';

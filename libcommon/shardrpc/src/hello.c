@@ -2,6 +2,7 @@
 
 #include "push.pb-c.h"
 
+#include "tide/base/hex.h"
 #include "tide/proto/proto.h"
 
 #include <stdio.h>
@@ -33,10 +34,8 @@ static enum tide_err check_cluster(const struct tide_cluster_map *map, struct ti
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the first message names no cluster");
     if (memcmp(id.ptr, map->cluster_id, id.len) == 0)
         return TIDE_OK;
-    for (size_t i = 0; i < id.len; i++) {
-        snprintf(theirs + 2 * i, 3, "%02x", id.ptr[i]);
-        snprintf(ours + 2 * i, 3, "%02x", map->cluster_id[i]);
-    }
+    tide_hex_encode(id.ptr, id.len, theirs);
+    tide_hex_encode(map->cluster_id, id.len, ours);
     return tide_diag_err(diag, TIDE_ERR_INVALID,
                          "the sender belongs to cluster %s, and this node to %s", theirs, ours);
 }

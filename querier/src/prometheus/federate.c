@@ -6,6 +6,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/base/utf8.h"
 
 /* Series that are read together. */
 #define READ_SERIES 64u
@@ -61,7 +62,8 @@ static int next_plain(struct tide_slice name, bool colons, size_t *at)
         return -1;
     do
         ++*at;
-    while (*at < name.len && (name.ptr[*at] & 0xc0) == 0x80); /* The rest of a character. */
+    while (*at < name.len &&
+           tide_utf8_is_continuation(name.ptr[*at])); /* The rest of a character. */
     return is_plain(name.ptr[i], i, colons) ? name.ptr[i] : '_';
 }
 

@@ -2,6 +2,9 @@
  * that they select together. */
 #include "series_list_private.h"
 
+#include "tide/base/hex.h"
+#include "tide/base/utf8.h"
+
 static const struct tide_slice truncated = {(const uint8_t *)"results truncated due to limit", 30};
 
 enum tide_err tide__selection_begin(struct call *call, size_t *at, int64_t start_ms, int64_t end_ms,
@@ -204,33 +207,6 @@ void tide__handle_labels(void *context, struct tide_http_exchange *x)
     tide__call_finish(&call);
 }
 
-static int hex_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9'   ? c - '0'
-           : c >= 'a' && c <= 'f' ? c - 'a' + 10
-           : c >= 'A' && c <= 'F' ? c - 'A' + 10
-                                  : -1;
-}
-
-static void put_utf8(struct tide_buf *out, uint32_t c)
-{
-    if (c < 0x80) {
-        tide_buf_byte(out, (uint8_t)c);
-    } else if (c < 0x800) {
-        tide_buf_byte(out, (uint8_t)(0xc0 | c >> 6));
-        tide_buf_byte(out, (uint8_t)(0x80 | (c & 0x3f)));
-    } else if (c < 0x10000) {
-        tide_buf_byte(out, (uint8_t)(0xe0 | c >> 12));
-        tide_buf_byte(out, (uint8_t)(0x80 | (c >> 6 & 0x3f)));
-        tide_buf_byte(out, (uint8_t)(0x80 | (c & 0x3f)));
-    } else {
-        tide_buf_byte(out, (uint8_t)(0xf0 | c >> 18));
-        tide_buf_byte(out, (uint8_t)(0x80 | (c >> 12 & 0x3f)));
-        tide_buf_byte(out, (uint8_t)(0x80 | (c >> 6 & 0x3f)));
-        tide_buf_byte(out, (uint8_t)(0x80 | (c & 0x3f)));
-    }
-}
-
 /* Decodes a label name in a path. A name that is not [a-zA-Z_][a-zA-Z0-9_]* is written as U__ and
  * escapes: __ for _, and _HEX_ for a code point. Any other name is returned as it is. Source:
  * Prometheus documentation, "UTF-8 in Prometheus". */
@@ -249,10 +225,10 @@ static struct tide_slice unescape(struct call *call, struct tide_slice name)
             tide_buf_byte(&out, name.ptr[i++]);
             continue;
         }
-        while (j < name.len && j < i + 8 && hex_digit(name.ptr[j]) >= 0)
-            point = point * 16 + (uint32_t)hex_digit(name.ptr[j++]);
+        while (j < name.len && j < i + 8 && tide_hex_digit(name.ptr[j]) >= 0)
+            point = point * 16 + (uint32_t)tide_hex_digit(name.ptr[j++]);
         good = j < name.len && name.ptr[j] == '_' && point <= 0x10ffff;
-        put_utf8(&out, j == i + 1 ? '_' : point);
+        tide_utf8_append(&out, j == i + 1 ? '_' : point);
         i = j + 1;
     }
     if (good && tide_buf_ok(&out) == TIDE_OK)

@@ -1,6 +1,7 @@
 /* The functions that text/template itself has. */
 #include "exec_private.h"
-#include "rune_private.h"
+
+#include "tide/base/unicode.h"
 
 #include <inttypes.h>
 
@@ -348,9 +349,9 @@ static enum tide_err escape(struct tide__run *run, const struct tide__value *arg
     print_all(args, count, tide__value_show, &text);
     for (size_t at = 0; at < text.len && !tide__text_is_full(&escaped);) {
         const size_t start = at;
-        const uint32_t rune = tide__rune_get(tide_buf_view(&text), &at);
+        const uint32_t rune = tide_utf8_decode(tide_buf_view(&text), &at);
 
-        if (put == put_js && rune >= 0x80 && !tide__rune_is_printable(rune))
+        if (put == put_js && rune >= 0x80 && !tide_rune_is_print(rune))
             tide_buf_printf(&escaped, "\\u%04X", rune);
         else
             for (size_t i = start; i < at; i++)

@@ -57,4 +57,7 @@ TIDE_CHECK_RESULT enum tide_err tide__arg_text(struct tide__run *run, const stru
 TIDE_CHECK_RESULT enum tide_err tide__run_text(struct tide__run *run, struct tide_buf *from,
                                                struct tide__value *out);
 
+/* Appends text with the first letter of each word in title case. */
+void tide__append_title(struct tide_slice text, struct tide_buf *out);
+
 #endif

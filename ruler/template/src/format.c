@@ -1,8 +1,8 @@
 /* Values as text. Source: Go documentation of package fmt, "Printing". */
-#include "rune_private.h"
 #include "value_private.h"
 
 #include "tide/base/number.h"
+#include "tide/base/unicode.h"
 
 #include <ctype.h>
 #include <inttypes.h>
@@ -51,7 +51,7 @@ static void pad(const struct verb *verb, bool zeros, const char *sign, struct ti
     int64_t fill = verb->width - (int64_t)strlen(sign);
 
     for (size_t at = 0; at < text->len && fill > 0; fill--)
-        (void)tide__rune_get(tide_buf_view(text), &at);
+        (void)tide_utf8_decode(tide_buf_view(text), &at);
     repeat(' ', verb->minus || zeros ? 0 : fill, out);
     tide_buf_str(out, sign);
     repeat('0', verb->minus || !zeros ? 0 : fill, out);
@@ -76,20 +76,6 @@ static const char *sign_of(const struct verb *verb, bool is_negative)
 
 /* ---- Texts. Functions that return false have appended nothing: the verb does not suit. ---- */
 
-static void quote_rune(uint32_t rune, uint8_t quote, bool ascii, struct tide_buf *out)
-{
-    if (rune == quote || rune == '\\')
-        tide_buf_printf(out, "\\%c", (int)rune);
-    else if (tide__rune_is_printable(rune) && (!ascii || rune < 0x80))
-        tide__rune_append(rune, out);
-    else if (rune >= '\a' && rune <= '\r')
-        tide_buf_printf(out, "\\%c", "abtnvfr"[rune - '\a']);
-    else if (rune < 0x80)
-        tide_buf_printf(out, "\\x%02x", rune);
-    else
-        tide_buf_printf(out, rune < 0x10000 ? "\\u%04x" : "\\U%08x", rune);
-}
-
 static bool fits_in_backquotes(struct tide_slice text)
 {
     for (size_t i = 0; i < text.len; i++)
@@ -104,19 +90,9 @@ static void quote_text(const struct verb *verb, struct tide_slice text, struct t
         tide_buf_byte(out, '`');
         tide_buf_slice(out, text);
         tide_buf_byte(out, '`');
-        return;
+    } else {
+        tide_unicode_quote(text, verb->plus, out);
     }
-    tide_buf_byte(out, '"');
-    for (size_t at = 0; at < text.len;) {
-        const size_t start = at;
-        const uint32_t rune = tide__rune_get(text, &at);
-
-        if (rune == TIDE__RUNE_ERROR && at == start + 1)
-            tide_buf_printf(out, "\\x%02x", text.ptr[start]);
-        else
-            quote_rune(rune, '"', verb->plus, out);
-    }
-    tide_buf_byte(out, '"');
 }
 
 static void hex_text(const struct verb *verb, struct tide_slice text, struct tide_buf *out)
@@ -136,7 +112,7 @@ static bool format_text(const struct verb *verb, struct tide_slice text, struct 
     size_t end = verb->precision < 0 ? text.len : 0;
 
     for (int i = 0; i < verb->precision && end < text.len; i++)
-        (void)tide__rune_get(text, &end);
+        (void)tide_utf8_decode(text, &end);
     if (is_verb(verb, "xX"))
         hex_text(verb, text, &made);
     else if (verb->rune == 'q' || verb->is_source)
@@ -154,21 +130,19 @@ static bool format_text(const struct verb *verb, struct tide_slice text, struct 
 /* Appends an integer for the verbs c, q and U. */
 static void format_character(const struct verb *verb, int64_t v, struct tide_buf *out)
 {
-    const uint32_t rune = tide__rune_is_valid(v) ? (uint32_t)v : TIDE__RUNE_ERROR;
+    const uint32_t rune = tide_rune_is_valid(v) ? (uint32_t)v : TIDE_RUNE_ERROR;
     struct tide_buf made = {0};
 
     if (verb->rune == 'c') {
-        tide__rune_append(rune, &made);
+        tide_utf8_append(&made, rune);
     } else if (verb->rune == 'q') {
-        tide_buf_byte(&made, '\'');
-        quote_rune(rune, '\'', verb->plus, &made);
-        tide_buf_byte(&made, '\'');
+        tide_unicode_quote_rune(rune, verb->plus, &made);
     } else {
         tide_buf_printf(&made, "U+%.*" PRIX64, verb->precision > 4 ? verb->precision : 4,
                         (uint64_t)v);
-        if (verb->sharp && tide__rune_is_valid(v) && tide__rune_is_printable(rune)) {
+        if (verb->sharp && tide_rune_is_valid(v) && tide_rune_is_print(rune)) {
             tide_buf_str(&made, " '");
-            tide__rune_append(rune, &made);
+            tide_utf8_append(&made, rune);
             tide_buf_byte(&made, '\'');
         }
     }
@@ -377,7 +351,7 @@ static void format_typed(const struct verb *verb, const struct tide__value *v, s
 static void begin_error(const struct verb *verb, struct tide_buf *out)
 {
     tide_buf_str(out, "%!");
-    tide__rune_append(verb->rune, out);
+    tide_utf8_append(out, verb->rune);
 }
 
 static void format_value(const struct verb *verb, const struct tide__value *v, struct tide_buf *out)
@@ -543,7 +517,7 @@ static void print_verb(struct printer *p)
         tide_buf_str(p->out, "%!(NOVERB)");
         return;
     }
-    verb.rune = tide__rune_get(p->format, &p->at);
+    verb.rune = tide_utf8_decode(p->format, &p->at);
     if (verb.rune == 'v') {
         verb.names = verb.plus;
         verb.is_source = verb.sharp;

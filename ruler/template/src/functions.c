@@ -1,10 +1,10 @@
 /* The functions that Prometheus adds to the language. Source: Prometheus documentation, "Template
  * reference". */
 #include "exec_private.h"
-#include "rune_private.h"
 
 #include "tide/base/number.h"
 #include "tide/base/regex.h"
+#include "tide/base/unicode.h"
 
 #include <arpa/inet.h>
 #include <inttypes.h>
@@ -434,14 +434,14 @@ static enum tide_err call_to_upper(struct tide__run *run, const struct tide__val
                                    size_t count, struct tide__value *out)
 {
     (void)count;
-    return change_case(run, &args[0], tide__append_upper, out);
+    return change_case(run, &args[0], tide_unicode_upper, out);
 }
 
 static enum tide_err call_to_lower(struct tide__run *run, const struct tide__value *args,
                                    size_t count, struct tide__value *out)
 {
     (void)count;
-    return change_case(run, &args[0], tide__append_lower, out);
+    return change_case(run, &args[0], tide_unicode_lower, out);
 }
 
 /* Checks that all arguments are texts, and compiles the first one if searching the others with it

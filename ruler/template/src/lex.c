@@ -1,7 +1,8 @@
 #include "lex_private.h"
-#include "rune_private.h"
 
+#include "tide/base/hex.h"
 #include "tide/base/number.h"
+#include "tide/base/utf8.h"
 
 #include <ctype.h>
 #include <math.h>
@@ -118,10 +119,9 @@ static bool digits_of(struct tide_slice *from, size_t digits, unsigned base, uin
     if (from->len < digits)
         return false;
     for (size_t i = 0; i < digits; i++) {
-        uint8_t c = from->ptr[i];
-        unsigned digit = isdigit(c) ? (unsigned)c - '0' : (unsigned)tolower(c) - 'a' + 10;
+        const unsigned digit = (unsigned)tide_hex_digit(from->ptr[i]);
 
-        if (!isxdigit(c) || digit >= base)
+        if (digit >= base)
             return false;
         value = value * base + digit;
     }
@@ -162,9 +162,9 @@ static size_t unescape(struct tide_slice *from, uint8_t quote, uint8_t *to)
         to[0] = (uint8_t)value;
         return 1;
     }
-    if (!tide__rune_is_valid(value))
+    if (!tide_rune_is_valid(value))
         return 0;
-    return tide__rune_put(value, to);
+    return tide_utf8_encode(value, to);
 }
 
 static struct tide__token raw_string(struct tide__scan *lexer)
@@ -224,7 +224,7 @@ static struct tide__token quoted(struct tide__scan *lexer, uint8_t quote)
         if (len == 0)
             return error_token(lexer, "malformed character constant");
         token.kind = TIDE__TOKEN_INT;
-        token.integer = tide__rune_get(token.text, &at);
+        token.integer = tide_utf8_decode(token.text, &at);
         if (len == 1) /* An escape may be any byte. */
             token.integer = text[0];
         if (at != len)

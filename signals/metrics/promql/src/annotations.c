@@ -4,6 +4,7 @@
 #include "eval_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/utf8.h"
 
 #include <stdarg.h>
 #include <stdio.h>
@@ -110,7 +111,7 @@ static void annotation_format(struct tide__eval *eval, bool info, struct tide_pr
     len += (size_t)more;
     if (len > sizeof(text) - 32) { /* Leave room for the position. */
         len = sizeof(text) - 32;
-        while (len > 0 && ((unsigned char)text[len] & 0xc0) == 0x80)
+        while (len > 0 && tide_utf8_is_continuation((uint8_t)text[len]))
             len--; /* Do not cut a character in half. */
     }
     annotation_place(eval->query.text, pos.start, &line, &column);

@@ -3,15 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
-
-static size_t utf8_chars(struct tide_slice text)
-{
-    size_t chars = 0;
-
-    for (size_t i = 0; i < text.len; i++)
-        chars += (text.ptr[i] & 0xc0) != 0x80;
-    return chars;
-}
+#include "tide/base/utf8.h"
 
 /* Replaces the label with the same name, or appends the label. Returns the new count. */
 static size_t put_label(struct tide_label *pairs, size_t count, struct tide_label label)
@@ -48,7 +40,7 @@ static enum tide_err exemplar_labels(struct tide_write_scanner *scanner,
             continue;
         if (label.name.len == 0)
             return tide__bad_label(subject, diag, NULL, "a label has an empty name");
-        chars += utf8_chars(label.name) + utf8_chars(label.value);
+        chars += tide_utf8_count(label.name) + tide_utf8_count(label.value);
         if (chars > EXEMPLAR_CHARS_MAX) {
             (void)!tide__bad_label(subject, diag, NULL, "labels are longer than 128 characters");
             return TIDE_ERR_TOO_LARGE;

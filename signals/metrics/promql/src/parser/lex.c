@@ -3,6 +3,9 @@
  * case. Messages and error positions are those of Prometheus' lexer. */
 #include "parse_private.h"
 
+#include "tide/base/hex.h"
+#include "tide/base/unicode.h"
+
 #include <stdio.h>
 #include <strings.h>
 
@@ -93,12 +96,12 @@ static uint32_t peek(const struct tide__lexer *lexer)
 static uint32_t next_rune(struct tide__lexer *lexer)
 {
     struct tide_slice rest = {lexer->text.ptr + lexer->pos, lexer->text.len - lexer->pos};
-    size_t width;
+    size_t width = 0;
     uint32_t rune;
 
     if (rest.len == 0)
         return RUNE_EOF;
-    rune = tide__rune(rest, &width);
+    rune = tide_utf8_decode(rest, &width);
     lexer->pos += (uint32_t)width;
     return rune;
 }
@@ -144,7 +147,7 @@ static void fail_rune(struct tide__lexer *lexer, const char *message, uint32_t r
 {
     char quoted[24];
 
-    tide__quote_rune(rune == RUNE_EOF ? TIDE__RUNE_BAD : rune, quoted, sizeof(quoted));
+    tide__quote_rune(rune == RUNE_EOF ? TIDE_RUNE_ERROR : rune, quoted, sizeof(quoted));
     snprintf(lexer->message, sizeof(lexer->message), "%s: %s", message, quoted);
     *out = (struct tide__token){TOKEN_ERROR, 0, {lexer->start, (uint32_t)lexer->text.len}};
 }
@@ -223,7 +226,7 @@ static void lex_number_or_duration(struct tide__lexer *lexer, struct tide__token
     text = token_text(lexer);
     if (text.len > 100)
         text.len = 100;
-    tide__quote(&quoted, text);
+    tide_unicode_quote(text, false, &quoted);
     tide_buf_byte(&quoted, 0);
     snprintf(lexer->message, sizeof(lexer->message), "bad number or duration syntax: %s",
              quoted.failed ? "" : (const char *)quoted.ptr);
@@ -278,15 +281,10 @@ static bool lex_escape(struct tide__lexer *lexer, uint32_t quote, struct tide__t
         return false;
     }
     for (; digits > 0; digits--) {
-        uint32_t digit = 16;
+        uint32_t digit;
 
         rune = next_rune(lexer);
-        if (is_digit(rune))
-            digit = rune - '0';
-        else if (rune >= 'a' && rune <= 'f')
-            digit = rune - 'a' + 10;
-        else if (rune >= 'A' && rune <= 'F')
-            digit = rune - 'A' + 10;
+        digit = (uint32_t)tide_hex_digit(rune);
         if (rune == RUNE_EOF) {
             fail(lexer, "escape sequence not terminated", out);
             return false;
@@ -311,7 +309,7 @@ static void lex_string(struct tide__lexer *lexer, uint32_t quote, struct tide__t
     for (;;) {
         uint32_t rune = next_rune(lexer);
 
-        if (rune == TIDE__RUNE_BAD) {
+        if (rune == TIDE_RUNE_ERROR) {
             fail(lexer, "invalid UTF-8 rune", out);
             return;
         }

@@ -5,6 +5,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/number.h"
+#include "tide/base/unicode.h"
 
 #include <math.h>
 #include <stdarg.h>
@@ -148,7 +149,7 @@ const char *tide__parse_quoted(struct tide__parser *p, struct tide_slice text)
 
     if (text.len > 200)
         text.len = 200;
-    tide__quote(&quoted, text);
+    tide_unicode_quote(text, false, &quoted);
     if (!quoted.failed)
         copy = tide_arena_printf(p->arena, "%.*s", TIDE_SLICE_ARGS(tide_buf_view(&quoted)));
     tide_buf_deinit(&quoted);
@@ -160,19 +161,14 @@ const char *tide__parse_quoted(struct tide__parser *p, struct tide_slice text)
 /* Quotes a literal as Prometheus does in messages, cut after ten code points. */
 static const char *quoted_short(struct tide__parser *p, struct tide_slice text)
 {
-    struct tide_slice rest = text;
+    size_t len = 0;
     const char *quoted;
 
     if (text.len <= 10)
         return tide__parse_quoted(p, text);
-    for (int i = 0; i < 10 && rest.len > 0; i++) {
-        size_t width;
-
-        (void)tide__rune(rest, &width);
-        rest.ptr += width;
-        rest.len -= width;
-    }
-    quoted = tide__parse_quoted(p, (struct tide_slice){text.ptr, text.len - rest.len});
+    for (int i = 0; i < 10 && len < text.len; i++)
+        (void)tide_utf8_decode(text, &len);
+    quoted = tide__parse_quoted(p, (struct tide_slice){text.ptr, len});
     quoted = tide_arena_printf(p->arena, "%s...", quoted);
     return quoted != NULL ? quoted : "";
 }

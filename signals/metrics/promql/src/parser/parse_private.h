@@ -7,15 +7,6 @@
 
 /* ---- Text (quoting.c) ---- */
 
-/* Replaces invalid UTF-8, as in Go. */
-#define TIDE__RUNE_BAD 0xfffdu
-
-/* Decodes the first code point of a non-empty slice. Returns TIDE__RUNE_BAD and a width of 1 if the
- * text is not valid UTF-8. */
-uint32_t tide__rune(struct tide_slice s, size_t *width);
-/* Appends s in double quotes with Go's escape sequences. tide__unquote() restores the same
- * bytes. */
-void tide__quote(struct tide_buf *out, struct tide_slice s);
 /* Formats a code point like Go's %q, for example 'x'. Writes at most 16 bytes and a NUL. */
 void tide__quote_rune(uint32_t rune, char *text, size_t text_bytes);
 /* Gets the value of a quoted literal that the lexer accepted. The quotes must be included. Errors:

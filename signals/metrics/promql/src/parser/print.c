@@ -5,6 +5,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/sort.h"
+#include "tide/base/unicode.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -110,9 +111,9 @@ void tide_promql_print_matcher(const struct tide_matcher *matcher, struct tide_b
     if (tide__is_plain_label(matcher->name))
         tide_buf_slice(out, matcher->name);
     else
-        tide__quote(out, matcher->name);
+        tide_unicode_quote(matcher->name, false, out);
     tide_buf_str(out, operators[matcher->op]);
-    tide__quote(out, matcher->value);
+    tide_unicode_quote(matcher->value, false, out);
 }
 
 static void print_labels(const struct tide_slice *labels, size_t count, struct tide_buf *out)
@@ -124,7 +125,7 @@ static void print_labels(const struct tide_slice *labels, size_t count, struct t
         if (tide__is_plain_label(labels[i]))
             tide_buf_slice(out, labels[i]);
         else
-            tide__quote(out, labels[i]);
+            tide_unicode_quote(labels[i], false, out);
     }
     tide_buf_byte(out, ')');
 }
@@ -286,7 +287,7 @@ static void print_operator(const struct tide_binary *binary, struct tide_buf *ou
 static void print_literal(const struct tide_expr *expr, struct tide_buf *out)
 {
     if (expr->kind == TIDE_EXPR_STRING)
-        tide__quote(out, expr->u.string);
+        tide_unicode_quote(expr->u.string, false, out);
     else if (expr->number_is_duration)
         print_duration_ms(ms_of_seconds(expr->u.number), out);
     else
