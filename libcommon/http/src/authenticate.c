@@ -126,7 +126,7 @@ static void log_in(struct tide_http_exchange *x)
     tide__http_loop_wake_unlock(x); /* From here on x may have been freed. */
 }
 
-static int64_t turn(void *context)
+static int64_t check_next(void *context)
 {
     static _Thread_local bool low_priority;
     struct tide__http_logins *logins = context;
@@ -136,7 +136,7 @@ static int64_t turn(void *context)
         tide_thread_lower_priority();
     low_priority = true;
     pthread_mutex_lock(&logins->lock);
-    x = tide__http_queue_pop(&logins->queue, NULL, NULL);
+    x = tide__http_exchange_of(tide_fair_queue_pop(&logins->queue.items, NULL, NULL));
     pthread_mutex_unlock(&logins->lock);
     if (x == NULL)
         return TIDE_WORKER_IDLE;
@@ -147,16 +147,13 @@ static int64_t turn(void *context)
 enum tide_err tide__http_logins_start(struct tide_http_server *server)
 {
     const long cores = sysconf(_SC_NPROCESSORS_ONLN);
-    enum tide_err err;
 
     if (server->options.auth == NULL)
         return TIDE_OK;
     pthread_mutex_init(&server->logins.lock, NULL);
-    err = tide__http_queue_init(&server->logins.queue, QUEUE_MAX);
-    return err == TIDE_OK
-               ? tide_worker_new(turn, &server->logins, cores < 8 ? 1 : (uint32_t)cores / 4,
-                                 &server->logins.worker)
-               : err;
+    server->logins.queue.max = QUEUE_MAX;
+    return tide_worker_new(check_next, &server->logins, cores < 8 ? 1 : (uint32_t)cores / 4,
+                           &server->logins.worker);
 }
 
 void tide__http_logins_stop(struct tide_http_server *server)
@@ -164,6 +161,5 @@ void tide__http_logins_stop(struct tide_http_server *server)
     if (server->logins.queue.max == 0) /* It was never started. */
         return;
     tide_worker_free(server->logins.worker);
-    tide__http_queue_deinit(&server->logins.queue);
     pthread_mutex_destroy(&server->logins.lock);
 }

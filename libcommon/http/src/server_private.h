@@ -14,6 +14,7 @@
 
 #include "memory_quota_private.h"
 #include "parse_private.h"
+#include "tide/base/fair_queue.h"
 #include "tide/base/metrics.h"
 #include "tide/http/server.h"
 
@@ -81,9 +82,8 @@ struct tide_http_exchange {
     struct tide__http_loop *loop;
     int64_t started_ms; /* Monotonic time. */
     int64_t queued_ns;
-    uint64_t id;                           /* Assigned when the request is queued. */
-    struct tide_slice queue_key;           /* Guarded by the pool's lock while the request waits. */
-    struct tide_http_exchange *queue_next; /* Next exchange with the same key. */
+    uint64_t id;                  /* Assigned when the request is queued. */
+    struct tide_fair_item queued; /* Guarded by the queue's lock while the request waits. */
 
     /* The request. Written by the event loop before RUNNING, then constant. */
     struct tide__http_head head; /* Its slices point into the text that follows this structure. */
@@ -158,22 +158,10 @@ struct tide_http_exchange {
     bool woken; /* The exchange is on the list of its loop. */
 };
 
-/* Waiting exchanges with the same key, in order of arrival. */
-struct tide__http_lane {
-    struct tide_slice key; /* Borrowed from `head`. */
-    struct tide_http_exchange *head;
-    struct tide_http_exchange *tail;
-    uint32_t count; /* At least 1. */
-};
-
-/* A bounded queue that serves its keys in turn. The empty key has no limit of its own. */
+/* Waiting exchanges, served round robin by key. */
 struct tide__http_queue {
-    /* A ring with room for max lanes; there are never more lanes than exchanges. */
-    struct tide__http_lane *lanes;
-    uint32_t max;
-    uint32_t first;
-    uint32_t lane_count;
-    uint32_t count; /* Number of exchanges. */
+    struct tide_fair_queue items;
+    uint32_t max; /* 0 until its owner is started. */
 };
 
 struct tide__http_thread {
@@ -316,26 +304,17 @@ TIDE_CHECK_RESULT enum tide_err tide__http_params_parse(struct tide_http_exchang
 /* Forgets which malformed parameters have been read. */
 void tide__http_params_unread(struct tide_http_exchange *x);
 
-/* ---- queue.c ---- */
+/* ---- worker_pool.c ---- */
 
-TIDE_CHECK_RESULT enum tide_err tide__http_queue_init(struct tide__http_queue *queue, uint32_t max);
-void tide__http_queue_deinit(struct tide__http_queue *queue);
 /* Adds an exchange. The key is borrowed while it waits. Returns false if the queue is full, or if
- * this key has reached its share. */
+ * this key already has three quarters of it. The empty key has no limit of its own. */
 bool tide__http_queue_push(struct tide__http_queue *queue, struct tide_slice key,
                            struct tide_http_exchange *x);
-/* Removes the oldest exchange of the next key. may (NULL: always true) says whether a key may be
- * served now; others keep their places. Returns NULL if there is none. */
-struct tide_http_exchange *tide__http_queue_pop(struct tide__http_queue *queue,
-                                                bool (*may)(void *context, struct tide_slice key),
-                                                void *context);
-/* Calls fn for all waiting exchanges until it returns false. Removes that one and returns it.
- * Returns NULL if fn never returned false. */
-struct tide_http_exchange *
-tide__http_queue_find(struct tide__http_queue *queue,
-                      bool (*fn)(void *context, struct tide_http_exchange *x), void *context);
-
-/* ---- worker_pool.c ---- */
+/* Returns the exchange of an item of a queue; NULL for NULL. */
+static inline struct tide_http_exchange *tide__http_exchange_of(struct tide_fair_item *item)
+{
+    return TIDE_CONTAINER_OF(item, struct tide_http_exchange, queued);
+}
 
 /* Starts a pool. low_priority: its threads get lower priority. */
 TIDE_CHECK_RESULT enum tide_err tide__http_pool_start(struct tide__http_pool *pool,

@@ -16,6 +16,15 @@
  * lock. */
 #define INSPECT_BYTES_MAX 65536u
 
+bool tide__http_queue_push(struct tide__http_queue *queue, struct tide_slice key,
+                           struct tide_http_exchange *x)
+{
+    const uint32_t key_max = key.len > 0 ? queue->max - queue->max / 4 : queue->max;
+
+    return queue->items.count < queue->max &&
+           tide_fair_queue_push(&queue->items, &x->queued, key, key_max);
+}
+
 static enum tide_err parse_params(struct tide_http_exchange *x)
 {
     if (!x->parsed)
@@ -94,9 +103,10 @@ static uint32_t threads_of(const struct tide__http_pool *pool, struct tide_slice
     return own > 0 && own < pool->tenant_threads ? own : pool->tenant_threads;
 }
 
-static bool may_run(void *context, struct tide_slice tenant)
+static bool may_run(void *context, struct tide_fair_item *item)
 {
     struct tide__http_pool *pool = context;
+    const struct tide_slice tenant = item->key;
     const uint16_t running = *running_of(pool, tenant);
 
     return running == 0 || (pool->working < pool->work_max && running < threads_of(pool, tenant));
@@ -118,7 +128,7 @@ static void end_locked(struct tide_http_slot *slot)
 static struct tide_http_exchange *pop_locked(struct tide__http_pool *pool)
 {
     return pool->working < pool->work_max + OVERFLOW_THREADS_MAX
-               ? tide__http_queue_pop(&pool->queue, may_run, pool)
+               ? tide__http_exchange_of(tide_fair_queue_pop(&pool->queue.items, may_run, pool))
                : NULL;
 }
 
@@ -130,7 +140,7 @@ static struct tide_http_exchange *next_locked(struct tide__http_pool *pool)
     while ((x = pop_locked(pool)) == NULL && !pool->stopping)
         pthread_cond_wait(&pool->arrived, &pool->lock);
     if (x != NULL)
-        begin_locked(pool, running_of(pool, x->queue_key));
+        begin_locked(pool, running_of(pool, x->queued.key));
     return x;
 }
 
@@ -241,7 +251,6 @@ bool tide_http_slot_release(struct tide_http_slot *slot)
 enum tide_err tide__http_pool_start(struct tide__http_pool *pool, uint32_t tenant_threads,
                                     uint32_t queue_max, bool low_priority)
 {
-    enum tide_err err;
     bool started = true;
 
     pthread_mutex_init(&pool->lock, NULL);
@@ -249,10 +258,10 @@ enum tide_err tide__http_pool_start(struct tide__http_pool *pool, uint32_t tenan
     pool->tenant_threads = tenant_threads;
     pool->work_max = tenant_threads + (tenant_threads < 4 ? 1 : tenant_threads / 4);
     pool->low_priority = low_priority;
-    err = tide__http_queue_init(&pool->queue, queue_max);
+    pool->queue.max = queue_max > 0 ? queue_max : 1;
     pool->thread_max = pool->work_max + OVERFLOW_THREADS_MAX + STALLED_MAX;
     pool->threads = tide_mem_array(pool->thread_max, sizeof(*pool->threads));
-    if (err != TIDE_OK || pool->threads == NULL)
+    if (pool->threads == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_lock(&pool->lock);
     while (started && pool->thread_count < pool->work_max)
@@ -269,7 +278,7 @@ bool tide__http_pool_push(struct tide__http_pool *pool, struct tide_http_exchang
     pthread_mutex_lock(&pool->lock);
     fits = tide__http_queue_push(&pool->queue, tenant, x);
     /* If no thread can be created, the request waits for an existing one. */
-    if (fits && pool->working < pool->work_max + OVERFLOW_THREADS_MAX && may_run(pool, tenant))
+    if (fits && pool->working < pool->work_max + OVERFLOW_THREADS_MAX && may_run(pool, &x->queued))
         (void)has_thread_locked(pool);
     pthread_mutex_unlock(&pool->lock);
     if (fits) /* Signals without the lock, because the woken thread needs it at once. */
@@ -288,35 +297,36 @@ void tide__http_pool_stop(struct tide__http_pool *pool)
     for (uint32_t i = 0; i < pool->thread_count; i++)
         pthread_join(pool->threads[i].id, NULL);
     tide_mem_free(pool->threads);
-    tide__http_queue_deinit(&pool->queue);
     pthread_cond_destroy(&pool->arrived);
     pthread_mutex_destroy(&pool->lock);
 }
 
-struct shown {
+struct visitor {
     bool (*fn)(void *context, const struct tide_http_exchange *x);
     void *context;
 };
 
-static bool show(void *context, struct tide_http_exchange *x)
+static bool is_rejected(void *context, struct tide_fair_item *item)
 {
-    const struct shown *shown = context;
+    const struct visitor *visitor = context;
+    struct tide_http_exchange *x = tide__http_exchange_of(item);
 
     /* Whoever takes the request out of the queue will check for errors. */
     if (x->query.len + x->body.len <= INSPECT_BYTES_MAX)
         (void)parse_params(x);
-    return shown->fn(shown->context, x);
+    return !visitor->fn(visitor->context, x);
 }
 
 static struct tide_http_exchange *
 find(struct tide__http_pool *pool,
      bool (*fn)(void *context, const struct tide_http_exchange *waiting), void *context)
 {
-    struct shown shown = {fn, context};
+    struct visitor visitor = {fn, context};
     struct tide_http_exchange *found;
 
     pthread_mutex_lock(&pool->lock);
-    found = tide__http_queue_find(&pool->queue, show, &shown);
+    found = tide__http_exchange_of(
+        tide_fair_queue_remove_if(&pool->queue.items, is_rejected, &visitor));
     pthread_mutex_unlock(&pool->lock);
     return found;
 }

@@ -25,42 +25,37 @@ uint32_t tide__read_lane_of(struct tide_slice request)
 
 bool tide__read_queue_add(struct tide__read_queue *queue, struct tide__read_task *task)
 {
-    const uint32_t lane = task->lane;
+    const struct tide_slice key = {(const uint8_t *)&task->lane, sizeof(task->lane)};
 
-    if (queue->lanes[lane].count >= TIDE__READ_TASKS_MAX - queue->count)
-        return false;
-    task->next = NULL;
-    if (queue->lanes[lane].last != NULL)
-        queue->lanes[lane].last->next = task;
-    else
-        queue->lanes[lane].first = task;
-    queue->lanes[lane].last = task;
-    queue->lanes[lane].count++;
-    queue->count++;
-    return true;
+    return tide_fair_queue_push(&queue->tasks, &task->queued, key,
+                                TIDE__READ_TASKS_MAX - queue->tasks.count);
+}
+
+struct limit {
+    const struct tide__read_queue *queue;
+    uint32_t running_max;
+};
+
+static bool is_below_limit(void *context, struct tide_fair_item *item)
+{
+    const struct limit *limit = context;
+    const struct tide__read_task *task = TIDE_CONTAINER_OF(item, struct tide__read_task, queued);
+
+    return limit->queue->running[task->lane] < limit->running_max;
 }
 
 struct tide__read_task *tide__read_queue_take(struct tide__read_queue *queue, uint32_t running_max)
 {
-    for (uint32_t i = 0; queue->count > 0 && i < TIDE__READ_LANES; i++) {
-        const uint32_t lane = (queue->turn + i) % TIDE__READ_LANES;
-        struct tide__read_task *task = queue->lanes[lane].first;
+    struct limit limit = {queue, running_max};
+    struct tide_fair_item *item = tide_fair_queue_pop(&queue->tasks, is_below_limit, &limit);
+    struct tide__read_task *task = TIDE_CONTAINER_OF(item, struct tide__read_task, queued);
 
-        if (task == NULL || queue->lanes[lane].running >= running_max)
-            continue;
-        queue->lanes[lane].first = task->next;
-        if (task->next == NULL)
-            queue->lanes[lane].last = NULL;
-        queue->lanes[lane].count--;
-        queue->lanes[lane].running++;
-        queue->count--;
-        queue->turn = (lane + 1) % TIDE__READ_LANES;
-        return task;
-    }
-    return NULL;
+    if (task != NULL)
+        queue->running[task->lane]++;
+    return task;
 }
 
 void tide__read_queue_done(struct tide__read_queue *queue, uint32_t lane)
 {
-    queue->lanes[lane].running--;
+    queue->running[lane]--;
 }

@@ -3,6 +3,7 @@
 #ifndef TIDE_SHARDRPC_READ_QUEUE_PRIVATE_H
 #define TIDE_SHARDRPC_READ_QUEUE_PRIVATE_H
 
+#include "tide/base/fair_queue.h"
 #include "tide/base/slice.h"
 
 /* Tenants are assigned to lanes by a hash. If two share a lane, they share its turns. */
@@ -10,7 +11,7 @@
 #define TIDE__READ_TASKS_MAX 1024u
 
 struct tide__read_task {
-    struct tide__read_task *next; /* In its lane. */
+    struct tide_fair_item queued; /* The key is `lane`. */
     uint32_t lane;
     void *call;
     struct tide_buf message;
@@ -19,13 +20,8 @@ struct tide__read_task {
 
 /* Empty if all is 0. The caller locks it. */
 struct tide__read_queue {
-    struct {
-        struct tide__read_task *first, *last;
-        uint32_t count;
-        uint32_t running; /* Tasks that were taken and are not done. */
-    } lanes[TIDE__READ_LANES];
-    uint32_t turn; /* The lane that is looked at first. */
-    uint32_t count;
+    struct tide_fair_queue tasks;
+    uint32_t running[TIDE__READ_LANES]; /* Tasks that were taken and are not done. */
 };
 
 /* Returns the lane for the tenant of a request (read.proto), or 0 if the message is malformed. */

@@ -538,7 +538,7 @@ static void *thread_main(void *context)
             pthread_cond_wait(&server->work, &server->lock);
             continue;
         }
-        if (server->queue.count > 0) /* Another thread may take a task that had to wait. */
+        if (server->queue.tasks.count > 0) /* Another thread may take a task that had to wait. */
             pthread_cond_signal(&server->work);
         pthread_mutex_unlock(&server->lock);
         call = task->call;

@@ -9,8 +9,8 @@
 
 static void test_read_queue__lets_tenants_take_turns(void **state)
 {
-    static const size_t order[] = {5, 0, 4, 1, 6, 2, 3};
-    struct tide__read_queue queue = {.count = 0};
+    static const size_t order[] = {0, 4, 5, 1, 6, 2, 3};
+    struct tide__read_queue queue = {.running = {0}};
     struct tide__read_task tasks[] = {{.lane = 5}, {.lane = 5}, {.lane = 5}, {.lane = 5},
                                       {.lane = 9}, {.lane = 2}, {.lane = 9}};
 
@@ -25,7 +25,7 @@ static void test_read_queue__lets_tenants_take_turns(void **state)
 
 static void test_read_queue__leaves_a_thread_for_others(void **state)
 {
-    struct tide__read_queue queue = {.count = 0};
+    struct tide__read_queue queue = {.running = {0}};
     struct tide__read_task tasks[] = {{.lane = 3}, {.lane = 3}, {.lane = 3}, {.lane = 4}};
 
     (void)state;
@@ -44,7 +44,7 @@ static void test_read_queue__leaves_a_thread_for_others(void **state)
 static void test_read_queue__has_room_for_others_when_one_tenant_asks_much(void **state)
 {
     static struct tide__read_task tasks[2 * TIDE__READ_TASKS_MAX];
-    struct tide__read_queue queue = {.count = 0};
+    struct tide__read_queue queue = {.running = {0}};
     size_t count = 0;
 
     (void)state;
