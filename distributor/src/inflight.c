@@ -1,27 +1,23 @@
 #include "inflight_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/hash.h"
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
 
-#define BUCKETS 256u
-
 /* A tenant that has requests under way. */
 struct tide__inflight_tenant {
-    struct tide__inflight_tenant *next;
+    struct tide_map_node node;
     uint64_t bytes;
     uint64_t requests;
-    struct tide_slice name; /* Its bytes follow this structure. */
 };
 
 struct tide__inflight {
     pthread_mutex_t lock;
     uint64_t bytes_max;
     uint64_t bytes;
-    uint64_t tenant_count;
-    struct tide__inflight_tenant *buckets[BUCKETS];
+    struct tide_map tenants;
 };
 
 enum tide_err tide__inflight_new(uint64_t bytes_max, struct tide__inflight **out)
@@ -40,15 +36,9 @@ void tide__inflight_free(struct tide__inflight *inflight)
 {
     if (inflight == NULL)
         return;
-    TIDE_ASSERT(inflight->tenant_count == 0 && inflight->bytes == 0);
+    TIDE_ASSERT(inflight->tenants.count == 0 && inflight->bytes == 0);
     pthread_mutex_destroy(&inflight->lock);
     tide_mem_free(inflight);
-}
-
-static struct tide__inflight_tenant **bucket_of(struct tide__inflight *inflight,
-                                                struct tide_slice name)
-{
-    return &inflight->buckets[tide_hash64(name, 0) % BUCKETS];
 }
 
 /* Returns the bytes that each tenant may have if so many tenants have requests. */
@@ -68,25 +58,9 @@ static enum tide_err check_room(const struct tide__inflight *inflight,
      * it is. */
     if (tenant == NULL)
         return full && inflight->bytes > 0 ? TIDE_ERR_UNAVAILABLE : TIDE_OK;
-    if (tenant->bytes + bytes > share_of(inflight, inflight->tenant_count))
-        return inflight->tenant_count > 1 ? TIDE_ERR_LIMIT : TIDE_ERR_UNAVAILABLE;
+    if (tenant->bytes + bytes > share_of(inflight, inflight->tenants.count))
+        return inflight->tenants.count > 1 ? TIDE_ERR_LIMIT : TIDE_ERR_UNAVAILABLE;
     return full ? TIDE_ERR_UNAVAILABLE : TIDE_OK;
-}
-
-static struct tide__inflight_tenant *tenant_add(struct tide__inflight *inflight,
-                                                struct tide_slice name)
-{
-    struct tide__inflight_tenant **bucket = bucket_of(inflight, name);
-    struct tide__inflight_tenant *tenant = tide_mem_new(sizeof(*tenant) + name.len);
-
-    if (tenant == NULL)
-        return NULL;
-    memcpy(tenant + 1, name.ptr, name.len);
-    tenant->name = (struct tide_slice){(const uint8_t *)(tenant + 1), name.len};
-    tenant->next = *bucket;
-    *bucket = tenant;
-    inflight->tenant_count++;
-    return tenant;
 }
 
 enum tide_err tide__inflight_acquire(struct tide__inflight *inflight, struct tide_slice name,
@@ -96,12 +70,10 @@ enum tide_err tide__inflight_acquire(struct tide__inflight *inflight, struct tid
     enum tide_err err;
 
     pthread_mutex_lock(&inflight->lock);
-    tenant = *bucket_of(inflight, name);
-    while (tenant != NULL && !tide_slice_eq(tenant->name, name))
-        tenant = tenant->next;
+    tenant = tide_map_get(&inflight->tenants, name);
     err = check_room(inflight, tenant, bytes);
     if (err == TIDE_OK && tenant == NULL) {
-        tenant = tenant_add(inflight, name);
+        tenant = tide_map_add(&inflight->tenants, name, sizeof(*tenant));
         err = tenant == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     }
     if (err == TIDE_OK) {
@@ -155,12 +127,7 @@ void tide__inflight_release(struct tide__inflight *inflight, struct tide__inflig
     tenant->bytes -= bytes;
     inflight->bytes -= bytes;
     if (--tenant->requests == 0) {
-        struct tide__inflight_tenant **at = bucket_of(inflight, tenant->name);
-
-        while (*at != tenant)
-            at = &(*at)->next;
-        *at = tenant->next;
-        inflight->tenant_count--;
+        tide_map_remove(&inflight->tenants, &tenant->node);
         tide_mem_free(tenant);
     }
     pthread_mutex_unlock(&inflight->lock);

@@ -8,6 +8,7 @@
 #ifndef TIDE_QUERIER_PRIVATE_H
 #define TIDE_QUERIER_PRIVATE_H
 
+#include "tide/base/map.h"
 #include "tide/codec/json.h"
 #include "tide/promql/parse.h"
 #include "tide/querier/querier.h"
@@ -31,8 +32,7 @@ struct tide_querier {
 
     pthread_mutex_t
         share_lock; /* Guards the fields below, and the fields of each share except its budget. */
-    struct share *shares;
-    uint64_t share_count;
+    struct tide_map shares;
 
     pthread_mutex_t top_queries_lock; /* Guards the next field. */
     struct tide_top_k *top_queries;   /* See top_queries.c. */

@@ -6,10 +6,9 @@
 
 /* A tenant with running calls. Its budget is below that of the querier. */
 struct share {
-    struct share *next;
+    struct tide_map_node node;
     struct tide_query_budget budget;
     uint64_t calls;
-    struct tide_slice name; /* Stands behind the structure. */
 };
 
 /* Divides the memory again. A single tenant leaves a quarter for the next one. With many tenants
@@ -18,26 +17,14 @@ struct share {
 static void share_out_locked(struct tide_querier *querier)
 {
     const uint64_t total = querier->options.total_memory_bytes_max;
-    const uint64_t equal = total / (querier->share_count == 0 ? 1 : querier->share_count);
+    const uint64_t equal = total / (querier->shares.count == 0 ? 1 : querier->shares.count);
     const uint64_t least = total / 8;
-    const uint64_t part = querier->share_count == 1 ? total - total / 4
-                          : equal > least           ? equal
-                                                    : least;
+    const uint64_t part = querier->shares.count == 1 ? total - total / 4
+                          : equal > least            ? equal
+                                                     : least;
 
-    for (struct share *share = querier->shares; share != NULL; share = share->next)
+    TIDE_MAP_EACH (struct share, share, &querier->shares)
         atomic_store_explicit(&share->budget.memory_bytes_max, part, memory_order_relaxed);
-}
-
-static struct share *share_new(struct tide_querier *querier, struct tide_slice tenant)
-{
-    struct share *share = tide_mem_new(sizeof(*share) + tenant.len);
-
-    if (share == NULL)
-        return NULL;
-    memcpy(share + 1, tenant.ptr, tenant.len);
-    share->name = (struct tide_slice){(const uint8_t *)(share + 1), tenant.len};
-    share->budget.above = &querier->budget;
-    return share;
 }
 
 enum tide_err tide__share_enter(struct tide_querier *querier, struct tide_slice tenant,
@@ -46,15 +33,11 @@ enum tide_err tide__share_enter(struct tide_querier *querier, struct tide_slice 
     struct share *share;
 
     pthread_mutex_lock(&querier->share_lock);
-    share = querier->shares;
-    while (share != NULL && !tide_slice_eq(share->name, tenant))
-        share = share->next;
+    share = tide_map_get(&querier->shares, tenant);
     if (share == NULL) {
-        share = share_new(querier, tenant);
+        share = tide_map_add(&querier->shares, tenant, sizeof(*share));
         if (share != NULL) {
-            share->next = querier->shares;
-            querier->shares = share;
-            querier->share_count++;
+            share->budget.above = &querier->budget;
             share_out_locked(querier);
         }
     }
@@ -70,12 +53,7 @@ void tide__share_leave(struct tide_querier *querier, struct share *share)
     pthread_mutex_lock(&querier->share_lock);
     TIDE_ASSERT(share->calls > 0);
     if (--share->calls == 0) {
-        struct share **at = &querier->shares;
-
-        while (*at != share)
-            at = &(*at)->next;
-        *at = share->next;
-        querier->share_count--;
+        tide_map_remove(&querier->shares, &share->node);
         share_out_locked(querier);
         tide_mem_free(share);
     }
@@ -93,7 +71,7 @@ unsigned tide__share_threads(struct tide_querier *querier)
     uint64_t tenants;
 
     pthread_mutex_lock(&querier->share_lock);
-    tenants = querier->share_count;
+    tenants = querier->shares.count;
     pthread_mutex_unlock(&querier->share_lock);
     return tenants >= threads ? 1 : threads / (unsigned)(tenants == 0 ? 1 : tenants);
 }

@@ -32,7 +32,7 @@ static int teardown(void **state)
 {
     struct tide_querier *querier = *state;
 
-    assert_int_equal(querier->share_count, 0);
+    assert_int_equal(querier->shares.count, 0);
     assert_int_equal(querier->budget.memory_bytes, 0);
     tide_engine_free(querier->options.engine);
     pthread_mutex_destroy(&querier->share_lock);

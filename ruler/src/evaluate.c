@@ -564,7 +564,7 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
             tide_diag_err(diag, err, "%s", why.text[0] != '\0' ? why.text : tide_err_text(err));
     if (err == TIDE_OK) {
         e->waiting[e->waiting_count++] = e->state;
-        e->waiting_series += e->state->outputs.count;
+        e->waiting_series += e->state->outputs.series.count;
         if (has_histograms(result)) { /* They go with the result. */
             const enum tide_err failure = store(e, diag);
 

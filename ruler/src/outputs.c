@@ -13,6 +13,7 @@
 #define PART_BYTES_MAX ((size_t)12 << 20)
 
 struct tide__output {
+    struct tide_map_node node;
     struct tide_hash128 identity;
     struct tide_labels labels; /* Owned: one block. */
     uint32_t shard;
@@ -25,12 +26,17 @@ struct tide__output {
     const struct tide_histogram *histogram;
 };
 
+static void output_free(void *entry)
+{
+    struct tide__output *output = entry;
+
+    tide_mem_free((void *)(uintptr_t)output->labels.pairs);
+    tide_mem_free(output);
+}
+
 void tide__outputs_deinit(struct tide__outputs *outputs)
 {
-    for (size_t i = 0; i < outputs->count; i++)
-        tide_mem_free((void *)(uintptr_t)outputs->list[i].labels.pairs);
-    tide_mem_free(outputs->list);
-    tide_mem_free(outputs->slots);
+    tide_map_clear(&outputs->series, output_free);
     tide_buf_deinit(&outputs->names);
     *outputs = (struct tide__outputs){0};
 }
@@ -42,66 +48,30 @@ void tide__outputs_begin(struct tide__outputs *outputs)
 
 /* ---- Finding series ---- */
 
-static void fill_slots(struct tide__outputs *outputs)
-{
-    memset(outputs->slots, 0, outputs->slot_count * sizeof(*outputs->slots));
-    for (size_t i = 0; i < outputs->count; i++) {
-        size_t at = outputs->list[i].identity.lo & (outputs->slot_count - 1);
-
-        while (outputs->slots[at] != 0)
-            at = (at + 1) & (outputs->slot_count - 1);
-        outputs->slots[at] = (uint32_t)i + 1;
-    }
-}
-
-static enum tide_err make_room(struct tide__outputs *outputs)
-{
-    void *list = outputs->list;
-    enum tide_err err =
-        tide_mem_grow(&list, &outputs->capacity, outputs->count + 1, sizeof(*outputs->list));
-
-    outputs->list = list;
-    if (err != TIDE_OK || outputs->slot_count >= 2 * (outputs->count + 1))
-        return err;
-    tide_mem_free(outputs->slots);
-    outputs->slot_count = outputs->slot_count == 0 ? 16 : 2 * outputs->slot_count;
-    outputs->slots = tide_mem_array(outputs->slot_count, sizeof(*outputs->slots));
-    if (outputs->slots == NULL) {
-        outputs->slot_count = 0;
-        return TIDE_ERR_NO_MEMORY;
-    }
-    fill_slots(outputs);
-    return TIDE_OK;
-}
-
 /* Returns the series with these labels, which is added if it is new. */
 static enum tide_err find(struct tide__outputs *outputs, const struct tide__appender *store,
                           struct tide_slice tenant, struct tide_labels labels,
                           struct tide__output **out)
 {
     const struct tide_hash128 identity = tide_labels_identity(tenant, labels, store->identity_seed);
-    struct tide__output *output;
-    size_t at;
-    enum tide_err err = make_room(outputs);
+    struct tide__output *output = tide_map_get(&outputs->series, TIDE_MAP_KEY(identity));
 
-    if (err != TIDE_OK)
-        return err;
-    at = identity.lo & (outputs->slot_count - 1);
-    for (; outputs->slots[at] != 0; at = (at + 1) & (outputs->slot_count - 1)) {
-        output = &outputs->list[outputs->slots[at] - 1];
-        if (tide_hash128_eq(output->identity, identity)) {
-            *out = output;
-            return TIDE_OK;
-        }
-    }
-    output = &outputs->list[outputs->count];
+    *out = output;
+    if (output != NULL)
+        return TIDE_OK;
+    output = tide_mem_alloc(sizeof(*output));
+    if (output == NULL)
+        return TIDE_ERR_NO_MEMORY;
     *output = (struct tide__output){.identity = identity,
                                     .shard = tide_shard_of(identity, store->sink->shard_count),
                                     .ref = TIDE_PUSH_NEW,
                                     .turn = outputs->turn - 1};
-    if (!tide__pairs_copy(labels, &output->labels))
+    if (!tide__pairs_copy(labels, &output->labels) ||
+        tide_map_insert(&outputs->series, &output->node, TIDE_MAP_KEY(output->identity)) !=
+            TIDE_OK) {
+        output_free(output);
         return TIDE_ERR_NO_MEMORY;
-    outputs->slots[at] = (uint32_t)++outputs->count;
+    }
     *out = output;
     return TIDE_OK;
 }
@@ -230,8 +200,8 @@ static enum tide_err make_parts(const struct writing *writing, int64_t ts_ms,
     if (counts == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < writing->count; i++)
-        for (size_t k = 0; k < writing->list[i]->count; k++)
-            counts[writing->list[i]->list[k].shard] += !writing->list[i]->list[k].written;
+        TIDE_MAP_EACH (const struct tide__output, output, &writing->list[i]->series)
+            counts[output->shard] += !output->written;
     for (uint32_t s = 0; s < shard_count; s++) {
         struct part *part = &writing->parts[s];
 
@@ -246,8 +216,7 @@ static enum tide_err make_parts(const struct writing *writing, int64_t ts_ms,
         part->histograms = part->floats + counts[s];
     }
     for (size_t i = 0; i < writing->count; i++)
-        for (size_t k = 0; k < writing->list[i]->count; k++) {
-            struct tide__output *output = &writing->list[i]->list[k];
+        TIDE_MAP_EACH (struct tide__output, output, &writing->list[i]->series) {
             struct part *part = &writing->parts[output->shard];
             const size_t bytes = output->written ? 0 : size_of(output);
 
@@ -302,59 +271,27 @@ static size_t count_unwritten(struct tide__outputs *const *list, size_t count)
     size_t unwritten = 0;
 
     for (size_t i = 0; i < count; i++)
-        for (size_t k = 0; k < list[i]->count; k++)
-            unwritten += !list[i]->list[k].written;
+        TIDE_MAP_EACH (const struct tide__output, output, &list[i]->series)
+            unwritten += !output->written;
     return unwritten;
 }
 
 static bool has_waiting(const struct tide__outputs *outputs)
 {
-    for (size_t i = 0; i < outputs->count; i++)
-        if (outputs->list[i].waits)
+    TIDE_MAP_EACH (const struct tide__output, output, &outputs->series)
+        if (output->waits)
             return true;
     return false;
-}
-
-/* Gives most of the room back that a list had for many more series. */
-static void shrink(struct tide__outputs *outputs)
-{
-    size_t slot_count = 16;
-    void *list, *slots;
-
-    while (slot_count < 2 * (outputs->count + 1))
-        slot_count *= 2;
-    if (slot_count > outputs->slot_count / 4)
-        return;
-    list = tide_mem_realloc(outputs->list, slot_count / 2 * sizeof(*outputs->list));
-    if (list != NULL) {
-        outputs->list = list;
-        outputs->capacity = slot_count / 2;
-    }
-    slots = tide_mem_realloc(outputs->slots, slot_count * sizeof(*outputs->slots));
-    if (slots != NULL) {
-        outputs->slots = slots;
-        outputs->slot_count = slot_count;
-    }
 }
 
 /* Forgets series: those that the store has never had, or those that the evaluation lacks. */
 static void forget(struct tide__outputs *outputs, bool unknown)
 {
-    size_t kept = 0;
-
-    for (size_t i = 0; i < outputs->count; i++) {
-        const struct tide__output *output = &outputs->list[i];
-
-        if (unknown ? output->known : output->turn == outputs->turn)
-            outputs->list[kept++] = *output;
-        else
-            tide_mem_free((void *)(uintptr_t)output->labels.pairs);
-    }
-    if (kept == outputs->count)
-        return;
-    outputs->count = kept;
-    shrink(outputs);
-    fill_slots(outputs);
+    TIDE_MAP_EACH (struct tide__output, output, &outputs->series)
+        if (unknown ? !output->known : output->turn != outputs->turn) {
+            tide_map_remove(&outputs->series, &output->node);
+            output_free(output);
+        }
 }
 
 void tide__outputs_abort(struct tide__outputs *outputs)
@@ -365,9 +302,7 @@ void tide__outputs_abort(struct tide__outputs *outputs)
 /* Makes a staleness marker the value of each series that the evaluation lacks. */
 static void add_markers(struct tide__outputs *outputs, bool stale)
 {
-    for (size_t i = 0; i < outputs->count; i++) {
-        struct tide__output *output = &outputs->list[i];
-
+    TIDE_MAP_EACH (struct tide__output, output, &outputs->series) {
         if (output->turn == outputs->turn)
             continue;
         output->written = !stale || !output->known;

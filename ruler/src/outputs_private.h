@@ -5,14 +5,13 @@
 
 #include "push_private.h"
 
+#include "tide/base/map.h"
+
 struct tide__output; /* One series. */
 
 struct tide__outputs {
-    struct tide__output *list;
-    size_t count, capacity;
-    uint32_t *slots; /* Hash table: index + 1 into the list, 0 if the slot is free. */
-    size_t slot_count;
-    uint32_t turn; /* Number of the current evaluation. */
+    struct tide_map series; /* struct tide__output, by identity. */
+    uint32_t turn;          /* Number of the current evaluation. */
     /* Rules of other groups read the results. They may have been evaluated for the same time just
      * before, so they have to hear of new results as of late samples. Such results replace stored
      * ones. */

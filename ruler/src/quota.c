@@ -10,32 +10,26 @@
 struct tide__quota *tide__quota_ref(struct tide__quotas *quotas, struct tide_slice tenant,
                                     uint64_t bytes_max, struct tide_query_budget *all)
 {
-    const struct tide_hash128 hash = tide_hash128(tenant, 0);
-    struct tide__quota **link = &quotas->lists[(uint8_t)hash.lo];
+    struct tide__quota *quota = tide_map_get(&quotas->tenants, tenant);
 
-    while (*link != NULL && !tide_hash128_eq((*link)->tenant, hash))
-        link = &(*link)->next;
-    if (*link == NULL) {
-        *link = tide_mem_new(sizeof(**link));
-        if (*link == NULL)
+    if (quota == NULL) {
+        quota = tide_map_add(&quotas->tenants, tenant, sizeof(*quota));
+        if (quota == NULL)
             return NULL;
-        **link = (struct tide__quota){
-            .link = link,
-            .tenant = hash,
-            .queries = {.memory_bytes_max = all->memory_bytes_max / 4 * 3, .above = all},
-            .bytes_max = bytes_max};
+        quota->owner = quotas;
+        quota->queries.memory_bytes_max = all->memory_bytes_max / 4 * 3;
+        quota->queries.above = all;
+        quota->bytes_max = bytes_max;
     }
-    (*link)->uses++;
-    return *link;
+    quota->uses++;
+    return quota;
 }
 
 void tide__quota_unref(struct tide__quota *quota)
 {
     if (quota == NULL || --quota->uses > 0)
         return;
-    *quota->link = quota->next;
-    if (quota->next != NULL)
-        quota->next->link = quota->link;
+    tide_map_remove(&quota->owner->tenants, &quota->node);
     tide_mem_free(quota);
 }
 

@@ -2,12 +2,12 @@
 #ifndef TIDE_RULER_QUOTA_PRIVATE_H
 #define TIDE_RULER_QUOTA_PRIVATE_H
 
-#include "tide/base/hash.h"
+#include "tide/base/map.h"
 #include "tide/model/source.h"
 
 struct tide__quota {
-    struct tide__quota *next, **link; /* In a list of struct tide__quotas. */
-    struct tide_hash128 tenant;
+    struct tide_map_node node; /* The key is the tenant. */
+    struct tide__quotas *owner;
     size_t uses;
 
     struct tide_query_budget queries;
@@ -15,9 +15,9 @@ struct tide__quota {
     _Atomic uint64_t bytes; /* Relaxed: it orders nothing. */
 };
 
-/* The quotas of all tenants, as a hash table. It begins zeroed. Threads: one at a time. */
+/* The quotas of all tenants. It begins zeroed. Threads: one at a time. */
 struct tide__quotas {
-    struct tide__quota *lists[256];
+    struct tide_map tenants;
 };
 
 /* Returns the quota of a tenant with one more user, or NULL if there is no memory. A new one gets

@@ -64,7 +64,7 @@ static void store_series(int series, int label_bytes)
     assert_int_equal(
         tide__outputs_write(&list, 1, &store, tenant, tide_clock_wall_ms(), false, &refused, NULL),
         TIDE_OK);
-    assert_in_range(outputs.capacity + outputs.slot_count, 0, 100);
+    assert_in_range(outputs.series.count + outputs.series.bucket_count, 0, 100);
     tide__outputs_deinit(&outputs);
 }
 

@@ -2,55 +2,37 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/labels/symbols.h"
 
 #define PAIRS_MAX 4096 /* Labels of one series. */
 
 /* ---- Encoding ---- */
 
-/* Finds the number of a text: a hash table with open addressing, whose slots hold the number plus
- * one. */
+#define PREVIOUS_MAX 32
+
+/* Numbers texts. `fresh` has those that are still to be sent. */
 struct dictionary {
-    struct tide_slice *texts; /* In the encoder's arena. */
-    size_t count, capacity;
-    uint32_t *slots;
-    size_t slot_count; /* A power of two. */
+    struct tide_symbols symbols;
+    /* The numbers in the previous series, by position. The next series often has the same. */
+    uint32_t previous[PREVIOUS_MAX];
     struct tide_buf fresh;
     uint64_t fresh_count;
 };
 
-/* The labels of the previous series, by position. Those of the next series are often the same. */
-#define NEAR_MAX 32
-struct near {
-    struct tide_slice name, value;
-    uint32_t name_id, value_id;
-};
-
 struct tide_labels_encoder {
     struct dictionary names, values;
-    struct near near[NEAR_MAX];
-    struct tide_arena *arena;
     struct tide_buf series;
     uint64_t series_count;
 };
 
 struct tide_labels_encoder *tide_labels_encoder_new(void)
 {
-    struct tide_labels_encoder *encoder = tide_mem_new(sizeof(*encoder));
-
-    if (encoder == NULL)
-        return NULL;
-    encoder->arena = tide_arena_new(0);
-    if (encoder->arena == NULL) {
-        tide_mem_free(encoder);
-        return NULL;
-    }
-    return encoder;
+    return tide_mem_new(sizeof(struct tide_labels_encoder));
 }
 
 static void dictionary_deinit(struct dictionary *d)
 {
-    tide_mem_free(d->texts);
-    tide_mem_free(d->slots);
+    tide_symbols_deinit(&d->symbols);
     tide_buf_deinit(&d->fresh);
 }
 
@@ -61,57 +43,27 @@ void tide_labels_encoder_free(struct tide_labels_encoder *encoder)
     dictionary_deinit(&encoder->names);
     dictionary_deinit(&encoder->values);
     tide_buf_deinit(&encoder->series);
-    tide_arena_free(encoder->arena);
     tide_mem_free(encoder);
 }
 
-static enum tide_err dictionary_grow(struct dictionary *d)
+/* Appends the number of a text, which is at this position in its series. */
+static enum tide_err put_number(struct dictionary *d, size_t position, struct tide_slice text,
+                                struct tide_buf *out)
 {
-    const size_t count = d->slot_count == 0 ? 256 : d->slot_count * 2;
-    uint32_t *slots = tide_mem_array(count, sizeof(*slots));
+    uint32_t *number = &d->previous[position % PREVIOUS_MAX];
+    const size_t count = d->symbols.count;
 
-    if (slots == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < d->count; i++) {
-        size_t at = tide_hash64(d->texts[i], 0) & (count - 1);
+    if (count == 0 || !tide_slice_eq(tide_symbols_text(&d->symbols, *number), text)) {
+        const enum tide_err err = tide_symbols_add(&d->symbols, text, number);
 
-        while (slots[at] != 0)
-            at = (at + 1) & (count - 1);
-        slots[at] = (uint32_t)i + 1;
-    }
-    tide_mem_free(d->slots);
-    d->slots = slots;
-    d->slot_count = count;
-    return TIDE_OK;
-}
-
-static enum tide_err dictionary_number(struct dictionary *d, struct tide_arena *arena,
-                                       struct tide_slice text, uint32_t *out)
-{
-    enum tide_err err = TIDE_OK;
-    size_t at;
-
-    if (d->count * 2 >= d->slot_count)
-        err = dictionary_grow(d);
-    if (err != TIDE_OK)
-        return err;
-    for (at = tide_hash64(text, 0) & (d->slot_count - 1); d->slots[at] != 0;
-         at = (at + 1) & (d->slot_count - 1)) {
-        if (tide_slice_eq(d->texts[d->slots[at] - 1], text)) {
-            *out = d->slots[at] - 1;
-            return TIDE_OK;
+        if (err != TIDE_OK)
+            return err;
+        if (*number == count) {
+            tide_buf_bytes(&d->fresh, text);
+            d->fresh_count++;
         }
     }
-    err = tide_mem_grow((void **)&d->texts, &d->capacity, d->count + 1, sizeof(*d->texts));
-    if (err != TIDE_OK)
-        return err;
-    d->texts[d->count] = tide_arena_copy(arena, text);
-    if (d->texts[d->count].ptr == NULL && text.len > 0)
-        return TIDE_ERR_NO_MEMORY;
-    d->slots[at] = (uint32_t)d->count + 1;
-    *out = (uint32_t)d->count++;
-    tide_buf_bytes(&d->fresh, text);
-    d->fresh_count++;
+    tide_buf_uvarint(out, *number);
     return TIDE_OK;
 }
 
@@ -120,27 +72,12 @@ enum tide_err tide_labels_encoder_add(struct tide_labels_encoder *encoder,
 {
     tide_buf_uvarint(&encoder->series, labels.count);
     for (size_t i = 0; i < labels.count; i++) {
-        struct near beyond = {.name_id = 0};
-        struct near *near = i < NEAR_MAX ? &encoder->near[i] : &beyond;
-        enum tide_err err = TIDE_OK;
+        enum tide_err err = put_number(&encoder->names, i, labels.pairs[i].name, &encoder->series);
 
-        if (near->name.ptr == NULL || !tide_slice_eq(near->name, labels.pairs[i].name)) {
-            err = dictionary_number(&encoder->names, encoder->arena, labels.pairs[i].name,
-                                    &near->name_id);
-            if (err == TIDE_OK)
-                near->name = encoder->names.texts[near->name_id];
-        }
-        if (err == TIDE_OK &&
-            (near->value.ptr == NULL || !tide_slice_eq(near->value, labels.pairs[i].value))) {
-            err = dictionary_number(&encoder->values, encoder->arena, labels.pairs[i].value,
-                                    &near->value_id);
-            if (err == TIDE_OK)
-                near->value = encoder->values.texts[near->value_id];
-        }
+        if (err == TIDE_OK)
+            err = put_number(&encoder->values, i, labels.pairs[i].value, &encoder->series);
         if (err != TIDE_OK)
             return err;
-        tide_buf_uvarint(&encoder->series, near->name_id);
-        tide_buf_uvarint(&encoder->series, near->value_id);
     }
     encoder->series_count++;
     return TIDE_OK;

@@ -19,7 +19,7 @@ struct tide_slice tide_symbols_text(const struct tide_symbols *symbols, size_t n
 static uint32_t *find_slot(const struct tide_symbols *symbols, struct tide_slice text)
 {
     const size_t mask = symbols->slot_count - 1;
-    size_t at = (size_t)tide_hash64(text, 0) & mask;
+    size_t at = (size_t)tide_hash_keyed(text) & mask;
 
     while (symbols->slots[at] != 0 &&
            !tide_slice_eq(tide_symbols_text(symbols, symbols->slots[at] - 1), text))

@@ -1,13 +1,12 @@
 #include "tide/tenant/usage.h"
 
-#include "tide/base/hash.h"
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 
 #include <math.h>
 #include <pthread.h>
 #include <stdio.h>
 
-#define BUCKETS 1024u
 /* Other tenants are not counted, and not kept to their rate, until one has been silent for long. */
 #define TENANTS_MAX 100000u
 #define SILENT_MS 600000
@@ -17,9 +16,8 @@
 #define BURST_S 10
 
 struct entry {
-    struct entry *next;
-    struct tide_slice tenant; /* Its bytes follow this structure. */
-    int64_t seen_ms;          /* The rates and `left` are those of this time. */
+    struct tide_map_node node; /* The key is the tenant. */
+    int64_t seen_ms;           /* The rates and `left` are those of this time. */
     double samples_per_s, bytes_per_s;
     double left;  /* So many samples the tenant may still send now. Below 0 if it has sent more. */
     double share; /* The fraction of the limit that this process may use. */
@@ -30,8 +28,7 @@ struct entry {
 
 struct tide_usage {
     pthread_mutex_t lock; /* Guards what follows; taken alone. */
-    struct entry *buckets[BUCKETS];
-    uint32_t count;
+    struct tide_map tenants;
     uint32_t listed_count;
     int64_t swept_ms;
 };
@@ -56,16 +53,9 @@ static void entry_free(struct entry *entry)
 /* Forgets the tenants that were silent since before_ms. */
 static void sweep(struct tide_usage *usage, int64_t before_ms)
 {
-    for (size_t i = 0; i < BUCKETS; i++)
-        for (struct entry **link = &usage->buckets[i]; *link != NULL;) {
-            struct entry *entry = *link;
-
-            if (entry->seen_ms >= before_ms) {
-                link = &entry->next;
-                continue;
-            }
-            *link = entry->next;
-            usage->count--;
+    TIDE_MAP_EACH (struct entry, entry, &usage->tenants)
+        if (entry->seen_ms < before_ms) {
+            tide_map_remove(&usage->tenants, &entry->node);
             usage->listed_count -= entry->is_listed;
             entry_free(entry);
         }
@@ -78,15 +68,6 @@ void tide_usage_free(struct tide_usage *usage)
     sweep(usage, INT64_MAX);
     pthread_mutex_destroy(&usage->lock);
     tide_mem_free(usage);
-}
-
-static struct entry **find(struct tide_usage *usage, struct tide_slice tenant)
-{
-    struct entry **link = &usage->buckets[tide_hash64(tenant, 0) % BUCKETS];
-
-    while (*link != NULL && !tide_slice_eq((*link)->tenant, tenant))
-        link = &(*link)->next;
-    return link;
 }
 
 /* Gives a tenant a slot for tide_usage_list(), if one is free. */
@@ -102,26 +83,22 @@ static struct entry *take_slot(struct tide_usage *usage, struct entry *entry)
 /* Returns the entry of a tenant, or NULL if there is no memory or no slot. */
 static struct entry *find_or_add(struct tide_usage *usage, struct tide_slice tenant, int64_t now_ms)
 {
-    struct entry **link = find(usage, tenant), *entry = *link;
+    struct entry *entry = tide_map_get(&usage->tenants, tenant);
 
     if (entry != NULL)
         return take_slot(usage, entry);
     if (now_ms - usage->swept_ms >= SILENT_MS) {
         sweep(usage, now_ms - SILENT_MS);
         usage->swept_ms = now_ms;
-        link = find(usage, tenant);
     }
-    entry = usage->count < TENANTS_MAX ? tide_mem_new(sizeof(*entry) + tenant.len) : NULL;
+    entry = usage->tenants.count < TENANTS_MAX
+                ? tide_map_add(&usage->tenants, tenant, sizeof(*entry))
+                : NULL;
     if (entry == NULL)
         return NULL;
-    if (tenant.len > 0)
-        memcpy(entry + 1, tenant.ptr, tenant.len);
-    entry->tenant = (struct tide_slice){(const uint8_t *)(entry + 1), tenant.len};
     entry->seen_ms = now_ms;
     entry->left = INFINITY; /* A whole burst. */
     entry->share = 1;
-    *link = entry;
-    usage->count++;
     return take_slot(usage, entry);
 }
 
@@ -166,7 +143,7 @@ void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, uint64_t
     struct entry *entry;
 
     pthread_mutex_lock(&usage->lock);
-    entry = *find(usage, tenant);
+    entry = tide_map_get(&usage->tenants, tenant);
     if (entry != NULL) {
         entry->left -= (double)samples;
         entry->samples_per_s += (double)samples * 1000 / AVERAGE_MS;
@@ -210,18 +187,17 @@ void tide_usage_list(struct tide_usage *usage, struct tide_slice tenant, int64_t
                      tide_usage_sink sink, void *context)
 {
     pthread_mutex_lock(&usage->lock);
-    for (size_t i = 0; i < BUCKETS; i++)
-        for (const struct entry *entry = usage->buckets[i]; entry != NULL; entry = entry->next) {
-            const double fade = decayed(entry, now_ms);
-            const struct tide_tenant_usage of = {.tenant = entry->tenant,
-                                                 .samples_per_s = entry->samples_per_s * fade,
-                                                 .bytes_per_s = entry->bytes_per_s * fade,
-                                                 .refusals = entry->refusals,
-                                                 .refusal_count = entry->refusal_count};
+    TIDE_MAP_EACH (const struct entry, entry, &usage->tenants) {
+        const double fade = decayed(entry, now_ms);
+        const struct tide_tenant_usage of = {.tenant = entry->node.key,
+                                             .samples_per_s = entry->samples_per_s * fade,
+                                             .bytes_per_s = entry->bytes_per_s * fade,
+                                             .refusals = entry->refusals,
+                                             .refusal_count = entry->refusal_count};
 
-            if (tenant.len == 0 ? entry->is_listed : tide_slice_eq(tenant, entry->tenant))
-                sink(context, &of);
-        }
+        if (tenant.len == 0 ? entry->is_listed : tide_slice_eq(tenant, entry->node.key))
+            sink(context, &of);
+    }
     pthread_mutex_unlock(&usage->lock);
 }
 
@@ -230,7 +206,7 @@ void tide_usage_share_set(struct tide_usage *usage, struct tide_slice tenant, do
     struct entry *entry;
 
     pthread_mutex_lock(&usage->lock);
-    entry = *find(usage, tenant);
+    entry = tide_map_get(&usage->tenants, tenant);
     if (entry != NULL)
         entry->share = share;
     pthread_mutex_unlock(&usage->lock);

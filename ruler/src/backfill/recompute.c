@@ -34,12 +34,8 @@ static size_t step_at(const struct tide__recompute *r, int64_t time_ms)
 /* Makes room for `count` columns. */
 static enum tide_err make_columns(struct tide__recompute *r, size_t count)
 {
-    r->slot_count = 16;
-    while (r->slot_count < 2 * count)
-        r->slot_count *= 2;
-    r->slots = tide_arena_new_array(r->arena, r->slot_count, sizeof(*r->slots));
     r->columns = tide_arena_new_array(r->arena, count + 1, sizeof(*r->columns));
-    return r->slots == NULL || r->columns == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    return r->columns == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 /* Returns the column of a series, which is added if it is new; NULL if there is no memory. */
@@ -47,12 +43,10 @@ static struct tide__column *find_column(struct tide__recompute *r, struct tide_l
 {
     const struct tide_hash128 identity =
         tide_labels_identity(r->group->tenant, labels, r->env->store.identity_seed);
-    size_t at = identity.lo & (r->slot_count - 1);
-    struct tide__column *column;
+    struct tide__column *column = tide_map_get(&r->by_identity, TIDE_MAP_KEY(identity));
 
-    for (; r->slots[at] != 0; at = (at + 1) & (r->slot_count - 1))
-        if (tide_hash128_eq(r->columns[r->slots[at] - 1].identity, identity))
-            return &r->columns[r->slots[at] - 1];
+    if (column != NULL)
+        return column;
     column = &r->columns[r->column_count];
     column->identity = identity;
     column->flags = tide_arena_new_array(r->arena, r->steps, 1);
@@ -60,9 +54,10 @@ static struct tide__column *find_column(struct tide__recompute *r, struct tide_l
     column->histograms =
         tide_arena_new_array(r->arena, r->steps, sizeof(const struct tide_histogram *));
     if (column->flags == NULL || column->bits == NULL || column->histograms == NULL ||
-        tide_labels_copy(r->arena, labels, &column->labels) != TIDE_OK)
+        tide_labels_copy(r->arena, labels, &column->labels) != TIDE_OK ||
+        tide_map_insert(&r->by_identity, &column->node, TIDE_MAP_KEY(column->identity)) != TIDE_OK)
         return NULL;
-    r->slots[at] = (uint32_t)++r->column_count;
+    r->column_count++;
     return column;
 }
 
@@ -288,6 +283,7 @@ static enum tide_err compare_and_write(struct tide__recompute *r,
         err = tide__recompute_write(r);
     if (err == TIDE_OK && tide__rule_is_sole_writer(r->group, r->rule))
         err = remember_last(r);
+    tide_map_clear(&r->by_identity, NULL);
     tide_buf_deinit(&r->foreign_names);
     tide__written_close(&written);
     return err;
@@ -535,8 +531,8 @@ static size_t steps_per_batch(const struct tide__group_state *state)
     size_t most = 1;
 
     for (size_t i = 0; i < state->group->rule_count; i++)
-        if (state->rules[i].outputs.count > most)
-            most = state->rules[i].outputs.count;
+        if (state->rules[i].outputs.series.count > most)
+            most = state->rules[i].outputs.series.count;
     return VALUES_MAX / most >= steps_max ? steps_max : VALUES_MAX / most + 1;
 }
 

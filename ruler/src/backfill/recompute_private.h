@@ -5,6 +5,8 @@
 #include "group_private.h"
 #include "labels_private.h"
 
+#include "tide/base/map.h"
+
 /* Flags of a series at a moment. */
 enum {
     TIDE__HAS_RESULT = 1, /* The evaluation has a value. */
@@ -16,6 +18,7 @@ enum {
 };
 
 struct tide__column {
+    struct tide_map_node node;
     struct tide_hash128 identity;
     struct tide_labels labels;
     uint8_t *flags; /* One for each moment, like the following. */
@@ -40,10 +43,9 @@ struct tide__recompute {
     struct tide_arena *arena;
     struct tide__column *columns;
     size_t column_count;
-    uint32_t *slots; /* Hash table: index + 1 into the columns, or 0. */
-    size_t slot_count;
-    uint32_t *result_counts; /* Number of results at each moment. */
-    bool *failed;            /* The rule fails at this moment: no results, no markers. */
+    struct tide_map by_identity; /* The columns. */
+    uint32_t *result_counts;     /* Number of results at each moment. */
+    bool *failed;                /* The rule fails at this moment: no results, no markers. */
     /* Names that stored series of others have, but none of the results. */
     struct tide_buf foreign_names;
     int64_t until_ms; /* Monotonic clock: the repair ends then. */

@@ -229,10 +229,8 @@ static enum tide_err batch_begin(struct tide__db *db, struct tide_diag *diag)
     if (tide__segments_full(&db->segments)) {
         err = tide__segments_begin(&db->segments, diag);
         tide__batch_reset(&db->batch);
-        for (size_t i = 0; i < TIDE__LOG_INDEX_BUCKETS; i++)
-            for (const struct tide__group_index *content = db->contents.buckets[i]; content != NULL;
-                 content = content->next)
-                repeat_group(db, content);
+        TIDE_MAP_EACH (const struct tide__group_index, content, &db->contents.groups)
+            repeat_group(db, content);
         if (err == TIDE_OK)
             err = commit(db, diag);
         db->cleans = true;
@@ -590,9 +588,8 @@ static enum tide_err move_first(struct tide__db *db, struct tide_diag *diag)
     int fd = -1;
     enum tide_err err = batch_begin(db, diag);
 
-    for (size_t i = 0; err == TIDE_OK && i < TIDE__LOG_INDEX_BUCKETS; i++)
-        for (const struct tide__group_index *content = db->contents.buckets[i];
-             err == TIDE_OK && content != NULL; content = content->next)
+    TIDE_MAP_EACH (const struct tide__group_index, content, &db->contents.groups)
+        if (err == TIDE_OK)
             err = move_group(db, content, &fd, diag);
     if (fd >= 0)
         (void)close(fd);

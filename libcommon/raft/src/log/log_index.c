@@ -9,40 +9,28 @@
 /* More entries are never missing during a replay. Limits what a damaged index can allocate. */
 #define GAP_MAX ((uint64_t)1 << 26)
 
-static struct tide__group_index **bucket_of(const struct tide__log_index *contents, uint32_t group)
-{
-    return (struct tide__group_index **)(uintptr_t)&contents
-        ->buckets[group % TIDE__LOG_INDEX_BUCKETS];
-}
-
 struct tide__group_index *tide__log_index_find(const struct tide__log_index *contents,
                                                uint32_t group)
 {
-    struct tide__group_index *content = *bucket_of(contents, group);
-
-    while (content != NULL && content->group != group)
-        content = content->next;
-    return content;
+    return tide_map_get(&contents->groups, TIDE_MAP_KEY(group));
 }
 
 static struct tide__group_index *find_or_add(struct tide__log_index *contents, uint32_t group)
 {
     struct tide__group_index *content = tide__log_index_find(contents, group);
-    struct tide__group_index **bucket = bucket_of(contents, group);
 
     if (content != NULL)
         return content;
-    content = tide_mem_new(sizeof(*content));
-    if (content == NULL)
-        return NULL;
-    content->group = group;
-    content->next = *bucket;
-    *bucket = content;
+    content = tide_map_add(&contents->groups, TIDE_MAP_KEY(group), sizeof(*content));
+    if (content != NULL)
+        content->group = group;
     return content;
 }
 
-static void content_free(struct tide__group_index *content)
+static void content_free(void *entry)
 {
+    struct tide__group_index *content = entry;
+
     tide_buf_deinit(&content->meta);
     tide_buf_deinit(&content->snapshot);
     tide_mem_free(content->marks);
@@ -52,13 +40,7 @@ static void content_free(struct tide__group_index *content)
 
 void tide__log_index_deinit(struct tide__log_index *contents)
 {
-    for (size_t i = 0; i < TIDE__LOG_INDEX_BUCKETS; i++)
-        while (contents->buckets[i] != NULL) {
-            struct tide__group_index *content = contents->buckets[i];
-
-            contents->buckets[i] = content->next;
-            content_free(content);
-        }
+    tide_map_clear(&contents->groups, content_free);
 }
 
 /* ---- Entries ---- */
@@ -216,12 +198,8 @@ static enum tide_err replace(struct tide_buf *value, struct tide_slice by)
 static void remove_group(struct tide__log_index *contents, struct tide__segments *segments,
                          struct tide__group_index *content)
 {
-    struct tide__group_index **at = bucket_of(contents, content->group);
-
     cut_entries(segments, content, 0, UINT64_MAX);
-    while (*at != content)
-        at = &(*at)->next;
-    *at = content->next;
+    tide_map_remove(&contents->groups, &content->node);
     content_free(content);
 }
 

@@ -6,6 +6,8 @@
 #include "record_private.h"
 #include "segments_private.h"
 
+#include "tide/base/map.h"
+
 /* Where the value of an entry is. */
 struct tide__entry_location {
     uint32_t segment;
@@ -20,6 +22,7 @@ struct tide__marked {
 };
 
 struct tide__group_index {
+    struct tide_map_node node;
     uint32_t group;
     struct tide_buf meta, snapshot; /* Values of these records; empty if there are none. */
     struct tide__marked *marks;     /* Sorted. */
@@ -27,14 +30,11 @@ struct tide__group_index {
     uint64_t first; /* Index of the first entry, whose place is places[front]. */
     struct tide__entry_location *locations;
     size_t front, count, capacity;
-    struct tide__group_index *next;
 };
-
-#define TIDE__LOG_INDEX_BUCKETS 256u
 
 /* A zeroed structure is empty. */
 struct tide__log_index {
-    struct tide__group_index *buckets[TIDE__LOG_INDEX_BUCKETS]; /* Hashed by group. */
+    struct tide_map groups; /* struct tide__group_index, by group. */
 };
 
 void tide__log_index_deinit(struct tide__log_index *contents);

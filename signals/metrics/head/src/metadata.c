@@ -1,7 +1,6 @@
 #include "tide/head/metadata.h"
 
-#include "links_private.h"
-
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
@@ -9,13 +8,13 @@
 
 /* A record and its texts are in one allocation. */
 struct record {
-    struct tide__link link; /* Hashed by the metric's name. */
+    struct tide_map_node node; /* The key is the metric's name. */
     struct tide_metadata metadata;
 };
 
 struct tide_metadata_table {
     pthread_mutex_t lock; /* Level 6 in docs/LOCKS.md. Guards all fields. */
-    struct tide__links records;
+    struct tide_map records;
 };
 
 enum tide_err tide_metadata_table_new(struct tide_metadata_table **out)
@@ -29,16 +28,11 @@ enum tide_err tide_metadata_table_new(struct tide_metadata_table **out)
     return TIDE_OK;
 }
 
-static void record_free(struct tide__link *link)
-{
-    tide_mem_free(link); /* The link is the record's first member. */
-}
-
 void tide_metadata_table_free(struct tide_metadata_table *table)
 {
     if (table == NULL)
         return;
-    tide__links_deinit(&table->records, record_free);
+    tide_map_clear(&table->records, tide_mem_free);
     pthread_mutex_destroy(&table->lock);
     tide_mem_free(table);
 }
@@ -55,26 +49,9 @@ size_t tide_metadata_table_count(struct tide_metadata_table *table)
     return count;
 }
 
-/* Returns the record of a metric, or NULL. */
-static struct record *find(const struct tide_metadata_table *table, struct tide_slice metric,
-                           uint64_t hash)
-{
-    struct tide__link *link = tide__links_bucket(&table->records, hash);
-
-    while (link != NULL &&
-           (link->hash != hash || !tide_slice_eq(((struct record *)link)->metadata.metric, metric)))
-        link = link->next;
-    return (struct record *)link;
-}
-
 static struct tide_slice cut(struct tide_slice text)
 {
-    if (text.len <= TIDE_METADATA_TEXT_BYTES_MAX)
-        return text;
-    text.len = TIDE_METADATA_TEXT_BYTES_MAX;
-    while (text.len > 0 && (text.ptr[text.len] & 0xc0) == 0x80)
-        text.len--;
-    return text;
+    return tide_slice_cut_utf8(text, TIDE_METADATA_TEXT_BYTES_MAX);
 }
 
 static struct tide_slice place(uint8_t **at, struct tide_slice text)
@@ -87,7 +64,7 @@ static struct tide_slice place(uint8_t **at, struct tide_slice text)
     return copy;
 }
 
-static struct record *record_new(const struct tide_metadata *metadata, uint64_t hash)
+static struct record *record_new(const struct tide_metadata *metadata)
 {
     const struct tide_slice help = cut(metadata->help);
     const struct tide_slice unit = cut(metadata->unit);
@@ -97,7 +74,6 @@ static struct record *record_new(const struct tide_metadata *metadata, uint64_t 
 
     if (record == NULL)
         return NULL;
-    record->link.hash = hash;
     record->metadata.kind = metadata->kind;
     record->metadata.metric = place(&at, metadata->metric);
     record->metadata.help = place(&at, help);
@@ -114,8 +90,7 @@ static bool same(const struct tide_metadata *a, const struct tide_metadata *b)
 static enum tide_err set_locked(struct tide_metadata_table *table,
                                 const struct tide_metadata *metadata)
 {
-    const uint64_t hash = tide_hash64(metadata->metric, 0);
-    struct record *old = find(table, metadata->metric, hash);
+    struct record *old = tide_map_get(&table->records, metadata->metric);
     struct record *record;
     enum tide_err err;
 
@@ -123,18 +98,18 @@ static enum tide_err set_locked(struct tide_metadata_table *table,
         return TIDE_OK;
     if (old == NULL && table->records.count >= TIDE_METADATA_COUNT_MAX)
         return TIDE_ERR_LIMIT;
-    record = record_new(metadata, hash);
+    record = record_new(metadata);
     if (record == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide__links_add(&table->records, &record->link);
-    if (err != TIDE_OK) {
-        tide_mem_free(record);
-        return err;
+    if (old != NULL) {
+        tide_map_replace(&table->records, &old->node, &record->node, record->metadata.metric);
+        tide_mem_free(old);
+        return TIDE_OK;
     }
-    if (old != NULL)
-        tide__links_remove(&table->records, &old->link);
-    tide_mem_free(old);
-    return TIDE_OK;
+    err = tide_map_insert(&table->records, &record->node, record->metadata.metric);
+    if (err != TIDE_OK)
+        tide_mem_free(record);
+    return err;
 }
 
 enum tide_err tide_metadata_table_set(struct tide_metadata_table *table,
@@ -150,39 +125,34 @@ enum tide_err tide_metadata_table_set(struct tide_metadata_table *table,
     return err;
 }
 
-/* Puts a copy of a record before the others of a list. */
-static enum tide_err copy(const struct record *record, struct tide__link **copies)
+static enum tide_err copy(const struct record *record, struct tide_list *copies)
 {
-    struct record *own = record_new(&record->metadata, record->link.hash);
+    struct record *own = record_new(&record->metadata);
 
     if (own == NULL)
         return TIDE_ERR_NO_MEMORY;
-    own->link.next = *copies;
-    *copies = &own->link;
+    tide_list_push_back(copies, &own->node.order);
     return TIDE_OK;
 }
 
 static enum tide_err copy_locked(const struct tide_metadata_table *table, struct tide_slice metric,
-                                 struct tide__link **copies)
+                                 struct tide_list *copies)
 {
-    enum tide_err err = TIDE_OK;
-
     if (metric.len > 0) {
-        const struct record *record = find(table, metric, tide_hash64(metric, 0));
+        const struct record *record = tide_map_get(&table->records, metric);
 
         return record == NULL ? TIDE_OK : copy(record, copies);
     }
-    for (size_t i = 0; err == TIDE_OK && i < table->records.bucket_count; i++)
-        for (const struct tide__link *link = table->records.buckets[i];
-             err == TIDE_OK && link != NULL; link = link->next)
-            err = copy((const struct record *)link, copies);
-    return err;
+    TIDE_MAP_EACH (const struct record, record, &table->records)
+        if (copy(record, copies) != TIDE_OK)
+            return TIDE_ERR_NO_MEMORY;
+    return TIDE_OK;
 }
 
 enum tide_err tide_metadata_table_each(struct tide_metadata_table *table, struct tide_slice metric,
                                        struct tide_response_sink sink)
 {
-    struct tide__link *copies = NULL;
+    struct tide_list copies = {0};
     enum tide_err err;
     bool more;
 
@@ -193,13 +163,13 @@ enum tide_err tide_metadata_table_each(struct tide_metadata_table *table, struct
     pthread_mutex_unlock(&table->lock);
     more = err == TIDE_OK;
     /* The receiver may wait for another process, so it must not do so under the lock. */
-    while (copies != NULL) {
-        struct record *record = (struct record *)copies;
+    for (struct tide_list_node *node = copies.first, *next; node != NULL; node = next) {
+        struct record *record = TIDE_CONTAINER_OF(node, struct record, node.order);
 
-        copies = copies->next;
+        next = node->next;
         more = more &&
                sink.take(sink.context, &(union tide_source_response){.metadata = record->metadata});
-        record_free(&record->link);
+        tide_mem_free(record);
     }
     return err;
 }
@@ -221,11 +191,8 @@ static void write_locked(const struct tide_metadata_table *table, struct tide_bu
         out->failed = true;
         return;
     }
-    for (size_t i = 0; i < table->records.bucket_count; i++) {
-        for (const struct tide__link *link = table->records.buckets[i]; link != NULL;
-             link = link->next)
-            sorted[count++] = (const struct record *)link;
-    }
+    TIDE_MAP_EACH (const struct record, record, &table->records)
+        sorted[count++] = record;
     qsort(sorted, count, sizeof(void *), compare);
     tide_buf_uvarint(out, count);
     for (size_t i = 0; i < count; i++) {

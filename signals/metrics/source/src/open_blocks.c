@@ -4,13 +4,13 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/waiter.h"
 
 #include <pthread.h>
 
-#define BUCKETS 8192u
 /* Unused blocks are closed while more than this many are open, or while the open ones take more
  * than the size of the page cache divided by this. */
 #define OPEN_MAX 16384u
@@ -26,12 +26,11 @@ TIDE_COUNTER(failures, "tide_blockstore_open_failures_total", "",
              "Failed attempts to open a block.");
 
 struct item {
+    struct tide_map_node node;
     struct tide_block *block; /* NULL: it is being opened. */
     int64_t begun_ms;         /* When opening began, by tide_clock_mono_ms(). */
     uint64_t bytes;
-    struct item *next;          /* In its bucket. */
-    struct item *newer, *older; /* By use. */
-    char name[];
+    struct item *next_closed;
 };
 
 struct tide__open_blocks {
@@ -42,10 +41,8 @@ struct tide__open_blocks {
     pthread_mutex_t lock;  /* A leaf: guards all below. */
     pthread_cond_t opened; /* Or failed. */
     uint64_t bytes;
-    size_t count;
-    struct item *buckets[BUCKETS];
-    struct item *newest, *oldest;
-    int64_t deleted_ms; /* The next check for deleted files. */
+    struct tide_map items; /* By name, least recently used first. */
+    int64_t deleted_ms;    /* The next check for deleted files. */
 };
 
 enum tide_err tide__open_blocks_new(struct tide_objects *objects, uint64_t cache_bytes_max,
@@ -70,62 +67,30 @@ enum tide_err tide__open_blocks_new(struct tide_objects *objects, uint64_t cache
     return TIDE_OK;
 }
 
-/* The name is NUL-terminated. */
-static struct item **place_of(struct tide__open_blocks *blocks, struct tide_slice name)
-{
-    struct item **place = &blocks->buckets[tide_hash64(name, 0) % BUCKETS];
-
-    while (*place != NULL && strcmp((*place)->name, (const char *)name.ptr) != 0)
-        place = &(*place)->next;
-    return place;
-}
-
-static void use_unlink(struct tide__open_blocks *blocks, struct item *item)
-{
-    *(item->newer != NULL ? &item->newer->older : &blocks->newest) = item->older;
-    *(item->older != NULL ? &item->older->newer : &blocks->oldest) = item->newer;
-}
-
-static void use_first(struct tide__open_blocks *blocks, struct item *item)
-{
-    item->newer = NULL;
-    item->older = blocks->newest;
-    *(blocks->newest != NULL ? &blocks->newest->newer : &blocks->oldest) = item;
-    blocks->newest = item;
-}
-
 /* Removes an item. The caller frees it without the lock. */
 static void item_unlink_locked(struct tide__open_blocks *blocks, struct item *item)
 {
-    *place_of(blocks, tide_slice_str(item->name)) = item->next;
-    use_unlink(blocks, item);
-    blocks->count--;
+    tide_map_remove(&blocks->items, &item->node);
     blocks->bytes -= item->bytes;
     tide_metric_add(&open_count, -1);
     tide_metric_add(&open_bytes, -(int64_t)item->bytes);
 }
 
-static void items_free(struct item *items)
+static void item_free(void *entry)
 {
-    while (items != NULL) {
-        struct item *next = items->next;
+    struct item *item = entry;
 
-        tide_block_unref(items->block);
-        tide_mem_free(items);
-        items = next;
-    }
+    tide_block_unref(item->block);
+    tide_mem_free(item);
 }
 
 void tide__open_blocks_free(struct tide__open_blocks *blocks)
 {
     if (blocks == NULL)
         return;
-    while (blocks->oldest != NULL) {
-        struct item *item = blocks->oldest;
-
+    TIDE_MAP_EACH (struct item, item, &blocks->items) {
         item_unlink_locked(blocks, item);
-        item->next = NULL;
-        items_free(item);
+        item_free(item);
     }
     tide_block_cache_free(blocks->cache);
     pthread_cond_destroy(&blocks->opened);
@@ -135,7 +100,7 @@ void tide__open_blocks_free(struct tide__open_blocks *blocks)
 
 static bool is_full(const struct tide__open_blocks *blocks)
 {
-    return blocks->bytes > blocks->bytes_max || blocks->count > OPEN_MAX;
+    return blocks->bytes > blocks->bytes_max || blocks->items.count > OPEN_MAX;
 }
 
 /* Closes the least recently used blocks first. Files that were deleted after a compaction take disk
@@ -143,25 +108,28 @@ static bool is_full(const struct tide__open_blocks *blocks)
 void tide__open_blocks_trim(struct tide__open_blocks *blocks)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    struct item *gone = NULL;
-    bool looks;
+    struct item *closed = NULL;
+    bool checks_deleted;
 
     pthread_mutex_lock(&blocks->lock);
-    looks = now_ms >= blocks->deleted_ms;
-    if (looks)
+    checks_deleted = now_ms >= blocks->deleted_ms;
+    if (checks_deleted)
         blocks->deleted_ms = now_ms + DELETED_MS;
-    for (struct item *item = blocks->oldest, *newer; item != NULL && (looks || is_full(blocks));
-         item = newer) {
-        newer = item->newer;
+    TIDE_MAP_EACH (struct item, item, &blocks->items) {
+        if (!checks_deleted && !is_full(blocks))
+            break;
         if (item->block == NULL || tide_block_is_shared(item->block) ||
             (!is_full(blocks) && !tide_block_is_deleted(item->block)))
             continue;
         item_unlink_locked(blocks, item);
-        item->next = gone;
-        gone = item;
+        item->next_closed = closed;
+        closed = item;
     }
     pthread_mutex_unlock(&blocks->lock);
-    items_free(gone);
+    for (struct item *next; closed != NULL; closed = next) {
+        next = closed->next_closed;
+        item_free(closed);
+    }
 }
 
 static enum tide_err open_one(struct tide__open_blocks *blocks,
@@ -180,8 +148,7 @@ static enum tide_err open_one(struct tide__open_blocks *blocks,
 
 static struct tide_block *item_use_locked(struct tide__open_blocks *blocks, struct item *item)
 {
-    use_unlink(blocks, item);
-    use_first(blocks, item);
+    tide_map_touch(&blocks->items, &item->node);
     return tide_block_ref(item->block);
 }
 
@@ -191,7 +158,7 @@ struct tide_block *tide__open_blocks_find(struct tide__open_blocks *blocks, stru
     struct item *item;
 
     pthread_mutex_lock(&blocks->lock);
-    item = *place_of(blocks, name);
+    item = tide_map_get(&blocks->items, name);
     if (item != NULL && item->block != NULL)
         found = item_use_locked(blocks, item);
     pthread_mutex_unlock(&blocks->lock);
@@ -228,13 +195,12 @@ enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
                                     struct tide_diag *diag)
 {
     const struct tide_slice name = entry->name;
-    const size_t name_bytes = entry->name.len + 1;
-    struct item **place, *item;
+    struct item *item;
 
     pthread_mutex_lock(&blocks->lock);
     /* Another thread is opening it. */
-    while (*(place = place_of(blocks, name)) != NULL && (*place)->block == NULL) {
-        const bool stalled = tide_clock_mono_ms() - (*place)->begun_ms >= TIDE_WAITER_STALL_MS;
+    while ((item = tide_map_get(&blocks->items, name)) != NULL && item->block == NULL) {
+        const bool stalled = tide_clock_mono_ms() - item->begun_ms >= TIDE_WAITER_STALL_MS;
         enum tide_err err;
 
         pthread_mutex_unlock(&blocks->lock);
@@ -242,23 +208,19 @@ enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
         if (err != TIDE_OK)
             return tide_diag_err(diag, err, "still waiting for the object store");
         pthread_mutex_lock(&blocks->lock);
-        item = *place_of(blocks, name);
+        item = tide_map_get(&blocks->items, name);
         if (item != NULL && item->block == NULL)
             tide_cond_wait_until(&blocks->opened, &blocks->lock,
                                  tide_clock_mono_ms() + TIDE_WAITER_POLL_MS);
     }
-    if (*place != NULL) {
-        *out = item_use_locked(blocks, *place);
+    if (item != NULL) {
+        *out = item_use_locked(blocks, item);
         pthread_mutex_unlock(&blocks->lock);
         return TIDE_OK;
     }
-    item = tide_mem_new(sizeof(*item) + name_bytes);
+    item = tide_map_add(&blocks->items, name, sizeof(*item));
     if (item != NULL) {
-        memcpy(item->name, name.ptr, name_bytes);
         item->begun_ms = tide_clock_mono_ms();
-        *place = item;
-        use_first(blocks, item);
-        blocks->count++;
         tide_metric_add(&open_count, 1);
     }
     pthread_mutex_unlock(&blocks->lock);

@@ -3,6 +3,7 @@
 #ifndef TIDE_BLOCK_FILE_FILE_PRIVATE_H
 #define TIDE_BLOCK_FILE_FILE_PRIVATE_H
 
+#include "tide/base/list.h"
 #include "tide/block/block.h"
 #include "tide/block/values.h"
 
@@ -46,7 +47,8 @@ struct tide__cached {
     bool used_again, is_protected;
     uint64_t offset;
     struct tide__cache_owner *owner;
-    struct tide__cached *next, *newer, *older, *owner_next, **owner_link;
+    struct tide_list_node queued;
+    struct tide__cached *next, *owner_next, **owner_link;
 };
 
 struct tide__page_type {

@@ -22,7 +22,7 @@ TIDE_GAUGE(cache_bytes, "tide_block_cache_bytes", "", "Memory used by the block 
 #define BUCKETS_MIN 16u
 
 struct queue {
-    struct tide__cached *newest, *oldest;
+    struct tide_list pages; /* Oldest first. */
     uint64_t bytes;
 };
 
@@ -165,10 +165,7 @@ static void queue_add(struct shard *shard, struct tide__cached *page)
 {
     struct queue *queue = &shard->queues[page->is_protected];
 
-    page->newer = NULL;
-    page->older = queue->newest;
-    *(queue->newest != NULL ? &queue->newest->newer : &queue->oldest) = page;
-    queue->newest = page;
+    tide_list_push_back(&queue->pages, &page->queued);
     queue->bytes += page->memory_bytes;
 }
 
@@ -176,8 +173,7 @@ static void queue_remove(struct shard *shard, struct tide__cached *page)
 {
     struct queue *queue = &shard->queues[page->is_protected];
 
-    *(page->newer != NULL ? &page->newer->older : &queue->newest) = page->older;
-    *(page->older != NULL ? &page->older->newer : &queue->oldest) = page->newer;
+    tide_list_remove(&queue->pages, &page->queued);
     queue->bytes -= page->memory_bytes;
 }
 
@@ -216,8 +212,10 @@ static void evict(struct shard *shard, uint64_t bytes_max)
     const struct queue *probation = &shard->queues[0], *protected = &shard->queues[1];
 
     while (probation->bytes + protected->bytes > bytes_max) {
+        const struct queue *queue =
+            probation->bytes > bytes_max / PROBATION_PART ? probation : protected;
         struct tide__cached *page =
-            probation->bytes > bytes_max / PROBATION_PART ? probation->oldest : protected->oldest;
+            TIDE_CONTAINER_OF(queue->pages.first, struct tide__cached, queued);
         const uint64_t hash = hash_of(page->owner, page->offset);
 
         if (page->used_again) {

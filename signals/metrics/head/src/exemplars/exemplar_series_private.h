@@ -3,20 +3,18 @@
 #ifndef TIDE_HEAD_EXEMPLARS_EXEMPLAR_SERIES_PRIVATE_H
 #define TIDE_HEAD_EXEMPLARS_EXEMPLAR_SERIES_PRIVATE_H
 
-#include "links_private.h"
-
+#include "tide/base/map.h"
 #include "tide/labels/labels.h"
 
 /* A label name or value. Each is stored once, however many labels use it. */
 struct tide__text {
-    struct tide__link link;
+    struct tide_map_node node; /* The key is the text. */
     uint32_t uses;
-    uint32_t len;
-    uint8_t bytes[];
 };
 
 struct tide__exemplar_series {
-    struct tide__link link;
+    struct tide_map_node node;
+    struct tide_hash128 identity; /* The key. */
     uint32_t refs; /* One reference for the table, and one for each reader of the labels. */
     /* This field and the next two belong to the caller; they are 0 in a new series. */
     uint32_t exemplar_count;
@@ -27,10 +25,7 @@ struct tide__exemplar_series {
 };
 
 struct tide__exemplar_table {
-    struct tide__links series, texts;
-    /* Seed of the hashes. Clients must not know it, or they could choose labels that all have the
-     * same hash. */
-    uint64_t seed;
+    struct tide_map series, texts;
     uint64_t bytes; /* Memory of the series and texts. */
 };
 

@@ -37,8 +37,6 @@ enum tide_err tide_exemplars_new(uint32_t count_max, struct tide_exemplars **out
     if (store == NULL)
         return TIDE_ERR_NO_MEMORY;
     store->count_max = count_max > 0 ? count_max : 1;
-    /* Hard to guess, because the system places memory at random. */
-    store->table.seed = (uint64_t)(uintptr_t)store;
     pthread_mutex_init(&store->lock, NULL);
     *out = store;
     return TIDE_OK;
@@ -191,14 +189,14 @@ static void found_release(struct tide_exemplars *store, struct found *found)
 
 static enum tide_err hold_all(struct tide_exemplars *store, struct found *found)
 {
-    const struct tide__links *links = &store->table.series;
+    const struct tide_map *all = &store->table.series;
 
     pthread_mutex_lock(&store->lock);
-    found->series = tide_mem_array(links->count, sizeof(struct tide__exemplar_series *));
-    for (size_t i = 0; found->series != NULL && i < links->bucket_count; i++) {
-        for (struct tide__link *link = links->buckets[i]; link != NULL; link = link->next) {
-            found->series[found->count] = (struct tide__exemplar_series *)link;
-            found->series[found->count++]->refs++;
+    found->series = tide_mem_array(all->count, sizeof(struct tide__exemplar_series *));
+    if (found->series != NULL) {
+        TIDE_MAP_EACH (struct tide__exemplar_series, series, all) {
+            found->series[found->count++] = series;
+            series->refs++;
         }
     }
     pthread_mutex_unlock(&store->lock);

@@ -4,33 +4,15 @@
 
 /* ---- Texts ---- */
 
-static struct tide_slice text_slice(const struct tide__text *text)
-{
-    return (struct tide_slice){text->bytes, text->len};
-}
-
 static enum tide_err text_take(struct tide__exemplar_table *table, struct tide_slice slice,
                                struct tide__text **out)
 {
-    const uint64_t hash = tide_hash64(slice, table->seed);
-    struct tide__link *link = tide__links_bucket(&table->texts, hash);
-    struct tide__text *text;
+    struct tide__text *text = tide_map_get(&table->texts, slice);
 
-    while (link != NULL &&
-           (link->hash != hash || !tide_slice_eq(text_slice((struct tide__text *)link), slice)))
-        link = link->next;
-    text = (struct tide__text *)link;
     if (text == NULL) {
-        text = tide_mem_new(sizeof(*text) + slice.len);
+        text = tide_map_add(&table->texts, slice, sizeof(*text));
         if (text == NULL)
             return TIDE_ERR_NO_MEMORY;
-        text->link.hash = hash;
-        text->len = (uint32_t)slice.len;
-        memcpy(text->bytes, slice.ptr, slice.len);
-        if (tide__links_add(&table->texts, &text->link) != TIDE_OK) {
-            tide_mem_free(text);
-            return TIDE_ERR_NO_MEMORY;
-        }
         table->bytes += sizeof(*text) + slice.len;
     }
     text->uses++;
@@ -42,8 +24,8 @@ static void text_drop(struct tide__exemplar_table *table, struct tide__text *tex
 {
     if (text == NULL || --text->uses > 0)
         return;
-    table->bytes -= sizeof(*text) + text->len;
-    tide__links_remove(&table->texts, &text->link);
+    table->bytes -= sizeof(*text) + text->node.key.len;
+    tide_map_remove(&table->texts, &text->node);
     tide_mem_free(text);
 }
 
@@ -54,27 +36,20 @@ static size_t series_bytes(size_t label_count)
     return sizeof(struct tide__exemplar_series) + 2 * label_count * sizeof(struct tide__text *);
 }
 
-static bool has_labels(const struct tide__exemplar_series *series, struct tide_labels labels)
+/* The seed is secret, so that senders cannot choose labels with the same identity. */
+static struct tide_hash128 identity_of(struct tide_labels labels)
 {
-    if (series->label_count != labels.count)
-        return false;
-    for (size_t i = 0; i < labels.count; i++)
-        if (!tide_slice_eq(text_slice(series->texts[2 * i]), labels.pairs[i].name) ||
-            !tide_slice_eq(text_slice(series->texts[2 * i + 1]), labels.pairs[i].value))
-            return false;
-    return true;
+    const struct tide_slice none = TIDE_SLICE("");
+
+    return tide_labels_identity(none, labels, tide_hash_keyed(none));
 }
 
 struct tide__exemplar_series *tide__exemplar_series_find(const struct tide__exemplar_table *table,
                                                          struct tide_labels labels)
 {
-    const uint64_t hash = tide_labels_fingerprint(labels, table->seed);
-    struct tide__link *link = tide__links_bucket(&table->series, hash);
+    const struct tide_hash128 identity = identity_of(labels);
 
-    while (link != NULL &&
-           (link->hash != hash || !has_labels((struct tide__exemplar_series *)link, labels)))
-        link = link->next;
-    return (struct tide__exemplar_series *)link;
+    return tide_map_get(&table->series, TIDE_MAP_KEY(identity));
 }
 
 static void series_free(struct tide__exemplar_table *table, struct tide__exemplar_series *series)
@@ -95,7 +70,7 @@ enum tide_err tide__exemplar_series_add(struct tide__exemplar_table *table,
     if (series == NULL)
         return TIDE_ERR_NO_MEMORY;
     table->bytes += series_bytes(labels.count);
-    series->link.hash = tide_labels_fingerprint(labels, table->seed);
+    series->identity = identity_of(labels);
     series->label_count = (uint32_t)labels.count;
     for (size_t i = 0; err == TIDE_OK && i < labels.count; i++) {
         err = text_take(table, labels.pairs[i].name, &series->texts[2 * i]);
@@ -103,7 +78,7 @@ enum tide_err tide__exemplar_series_add(struct tide__exemplar_table *table,
             err = text_take(table, labels.pairs[i].value, &series->texts[2 * i + 1]);
     }
     if (err == TIDE_OK)
-        err = tide__links_add(&table->series, &series->link);
+        err = tide_map_insert(&table->series, &series->node, TIDE_MAP_KEY(series->identity));
     if (err != TIDE_OK) {
         series_free(table, series);
         return err;
@@ -123,7 +98,7 @@ void tide__exemplar_series_unref(struct tide__exemplar_table *table,
 void tide__exemplar_series_remove(struct tide__exemplar_table *table,
                                   struct tide__exemplar_series *series)
 {
-    tide__links_remove(&table->series, &series->link);
+    tide_map_remove(&table->series, &series->node);
     tide__exemplar_series_unref(table, series);
 }
 
@@ -135,21 +110,16 @@ enum tide_err tide__exemplar_series_labels(const struct tide__exemplar_series *s
     if (pairs == NULL && series->label_count > 0)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < series->label_count; i++)
-        pairs[i] = (struct tide_label){text_slice(series->texts[2 * i]),
-                                       text_slice(series->texts[2 * i + 1])};
+        pairs[i] =
+            (struct tide_label){series->texts[2 * i]->node.key, series->texts[2 * i + 1]->node.key};
     *out = (struct tide_labels){pairs, series->label_count};
     return TIDE_OK;
 }
 
 /* ---- The table ---- */
 
-static void link_free(struct tide__link *link)
-{
-    tide_mem_free(link); /* The link is the record's first member. */
-}
-
 void tide__exemplar_table_deinit(struct tide__exemplar_table *table)
 {
-    tide__links_deinit(&table->series, link_free);
-    tide__links_deinit(&table->texts, link_free);
+    tide_map_clear(&table->series, tide_mem_free);
+    tide_map_clear(&table->texts, tide_mem_free);
 }

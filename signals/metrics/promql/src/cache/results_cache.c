@@ -7,23 +7,21 @@
 
 TIDE_GAUGE(cache_bytes, "tide_promql_cache_bytes", "", "Memory used by the query results cache.");
 
-#define BUCKETS 4096u
 /* One result may take at most the size of the cache divided by this. */
 #define RESULTS_MIN 8
 
 /* One tenant's share of the cache. */
 struct tide__results_cache_share {
-    uint64_t tenant;
+    struct tide_map_node node;
     uint64_t bytes;
-    struct tide__cached_result *newest, *oldest;
-    struct tide__results_cache_share *next;
+    struct tide_list lru; /* Least recently used first. */
 };
 
 struct tide__results_cache {
     pthread_mutex_t lock; /* No other lock is taken while this one is held. */
     uint64_t bytes_max, bytes;
-    struct tide__cached_result *buckets[BUCKETS];
-    struct tide__results_cache_share *shares;
+    struct tide_map results; /* By key. */
+    struct tide_map shares;  /* By tenant. */
 };
 
 struct tide__cached_result *tide__cached_result_new(void)
@@ -84,85 +82,54 @@ uint64_t tide__results_cache_item_bytes_max(const struct tide__results_cache *ca
 
 /* ---- Under the lock ---- */
 
-static struct tide__cached_result **place_of(struct tide__results_cache *cache,
-                                             struct tide_hash128 key)
-{
-    struct tide__cached_result **place = &cache->buckets[key.lo % BUCKETS];
-
-    while (*place != NULL && !tide_hash128_eq((*place)->key, key))
-        place = &(*place)->next;
-    return place;
-}
-
-static void use_unlink(struct tide__cached_result *cached)
-{
-    struct tide__results_cache_share *share = cached->share;
-
-    *(cached->newer != NULL ? &cached->newer->older : &share->newest) = cached->older;
-    *(cached->older != NULL ? &cached->older->newer : &share->oldest) = cached->newer;
-}
-
-static void use_first(struct tide__cached_result *cached)
-{
-    struct tide__results_cache_share *share = cached->share;
-
-    cached->newer = NULL;
-    cached->older = share->newest;
-    *(share->newest != NULL ? &share->newest->newer : &share->oldest) = cached;
-    share->newest = cached;
-}
-
-static struct tide__results_cache_share *share_of(struct tide__results_cache *cache,
-                                                  uint64_t tenant)
-{
-    struct tide__results_cache_share *share = cache->shares;
-
-    while (share != NULL && share->tenant != tenant)
-        share = share->next;
-    if (share != NULL)
-        return share;
-    share = tide_mem_new(sizeof(*share));
-    if (share == NULL)
-        return NULL;
-    share->tenant = tenant;
-    share->next = cache->shares;
-    cache->shares = share;
-    return share;
-}
-
-static void share_free(struct tide__results_cache *cache, struct tide__results_cache_share *share)
-{
-    struct tide__results_cache_share **link = &cache->shares;
-
-    while (*link != share)
-        link = &(*link)->next;
-    *link = share->next;
-    tide_mem_free(share);
-}
-
 static void drop(struct tide__results_cache *cache, struct tide__cached_result *cached)
 {
     struct tide__results_cache_share *share = cached->share;
     const uint64_t bytes = bytes_of(cached);
 
-    *place_of(cache, cached->key) = cached->next;
-    use_unlink(cached);
+    tide_map_remove(&cache->results, &cached->node);
+    tide_list_remove(&share->lru, &cached->lru);
     share->bytes -= bytes;
     cache->bytes -= bytes;
     tide_metric_add(&cache_bytes, -(int64_t)bytes);
-    if (share->newest == NULL)
-        share_free(cache, share);
+    if (share->lru.first == NULL) {
+        tide_map_remove(&cache->shares, &share->node);
+        tide_mem_free(share);
+    }
     tide__cached_result_unref(cached);
 }
 
-static struct tide__results_cache_share *largest_share(const struct tide__results_cache *cache)
+/* Evicts the least recently used result of the tenant that has the most memory. */
+static void evict(struct tide__results_cache *cache)
 {
-    struct tide__results_cache_share *largest = cache->shares;
+    const struct tide__results_cache_share *largest = tide_map_first(&cache->shares);
 
-    for (struct tide__results_cache_share *share = largest; share != NULL; share = share->next)
+    TIDE_MAP_EACH (const struct tide__results_cache_share, share, &cache->shares)
         if (share->bytes > largest->bytes)
             largest = share;
-    return largest;
+    drop(cache, TIDE_CONTAINER_OF(largest->lru.first, struct tide__cached_result, lru));
+}
+
+/* Returns false if there is no memory. */
+static bool add(struct tide__results_cache *cache, struct tide__cached_result *cached)
+{
+    const struct tide_slice tenant = TIDE_MAP_KEY(cached->tenant);
+    const uint64_t bytes = bytes_of(cached);
+
+    if (tide_map_insert(&cache->results, &cached->node, TIDE_MAP_KEY(cached->key)) != TIDE_OK)
+        return false;
+    cached->share = tide_map_get(&cache->shares, tenant);
+    if (cached->share == NULL)
+        cached->share = tide_map_add(&cache->shares, tenant, sizeof(*cached->share));
+    if (cached->share == NULL) {
+        tide_map_remove(&cache->results, &cached->node);
+        return false;
+    }
+    tide_list_push_back(&cached->share->lru, &cached->lru);
+    cached->share->bytes += bytes;
+    cache->bytes += bytes;
+    tide_metric_add(&cache_bytes, (int64_t)bytes);
+    return true;
 }
 
 /* ---- For queries ---- */
@@ -173,10 +140,9 @@ struct tide__cached_result *tide__results_cache_get(struct tide__results_cache *
     struct tide__cached_result *cached;
 
     (void)pthread_mutex_lock(&cache->lock);
-    cached = *place_of(cache, key);
+    cached = tide_map_get(&cache->results, TIDE_MAP_KEY(key));
     if (cached != NULL) {
-        use_unlink(cached);
-        use_first(cached);
+        tide_list_move_to_back(&cached->share->lru, &cached->lru);
         atomic_fetch_add_explicit(&cached->refs, 1, memory_order_relaxed);
     }
     (void)pthread_mutex_unlock(&cache->lock);
@@ -185,34 +151,23 @@ struct tide__cached_result *tide__results_cache_get(struct tide__results_cache *
 
 void tide__results_cache_put(struct tide__results_cache *cache, struct tide__cached_result *cached)
 {
-    const uint64_t bytes = bytes_of(cached);
-    struct tide__cached_result **place;
+    struct tide__cached_result *old;
 
     (void)pthread_mutex_lock(&cache->lock);
-    place = place_of(cache, cached->key);
-    if (*place != NULL)
-        drop(cache, *place);
-    cached->share = share_of(cache, cached->tenant);
-    if (cached->share == NULL) {
-        (void)pthread_mutex_unlock(&cache->lock);
+    old = tide_map_get(&cache->results, TIDE_MAP_KEY(cached->key));
+    if (old != NULL)
+        drop(cache, old);
+    if (!add(cache, cached))
         tide__cached_result_unref(cached);
-        return;
-    }
-    cached->next = NULL;
-    *place_of(cache, cached->key) = cached;
-    use_first(cached);
-    cached->share->bytes += bytes;
-    cache->bytes += bytes;
-    tide_metric_add(&cache_bytes, (int64_t)bytes);
     while (cache->bytes > cache->bytes_max)
-        drop(cache, largest_share(cache)->oldest);
+        evict(cache);
     (void)pthread_mutex_unlock(&cache->lock);
 }
 
 void tide__results_cache_clear(struct tide__results_cache *cache)
 {
     (void)pthread_mutex_lock(&cache->lock);
-    while (cache->shares != NULL)
-        drop(cache, cache->shares->newest);
+    TIDE_MAP_EACH (struct tide__cached_result, cached, &cache->results)
+        drop(cache, cached);
     (void)pthread_mutex_unlock(&cache->lock);
 }

@@ -5,10 +5,12 @@
 #include "eval_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/map.h"
 
 /* The states of a node (partial_private.h) at the steps of one query, as of one epoch
  * (tide/signal/changes.h). Reference-counted, and never changed once it is in the cache. */
 struct tide__cached_result {
+    struct tide_map_node node; /* Private, like the last two fields. */
     atomic_uint_fast32_t refs;
     struct tide_hash128 key;
     uint64_t tenant; /* A hash of its name. */
@@ -20,8 +22,7 @@ struct tide__cached_result {
     int64_t annotations_ms; /* A step that has all these annotations on its own. */
 
     /* private to results_cache.c, and guarded by the lock of the cache. */
-    struct tide__cached_result *next;          /* In the same bucket. */
-    struct tide__cached_result *newer, *older; /* Neighbours in the order of use by the tenant. */
+    struct tide_list_node lru; /* In the list of its share. */
     struct tide__results_cache_share *share;
 };
 
