@@ -4,6 +4,7 @@
  * shards, which also tells their owners that the shards are being served. */
 #include "compactor_private.h"
 
+#include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/file.h"
@@ -37,9 +38,10 @@ void tide__shard_retry_locked(struct tide__shard *shard, bool is_failure, enum t
                               const struct tide_diag *diag)
 {
     shard->next_ms =
-        tide_clock_mono_ms() + ((int64_t)ERROR_WAIT_MS << (is_failure ? 0 : shard->errors));
+        tide_clock_mono_ms() + tide_backoff_ms(is_failure ? 0 : shard->errors, ERROR_WAIT_MS,
+                                               ERROR_WAIT_MS << ERROR_DOUBLINGS_MAX);
     /* Failed blocks have their own delay. */
-    if (!is_failure && shard->errors < ERROR_DOUBLINGS_MAX)
+    if (!is_failure)
         shard->errors++;
     if (is_failure || shard->failure == TIDE_OK) {
         shard->failure = err;
@@ -147,7 +149,7 @@ static void visit(struct tide_compactor *c, struct tide__shard *shard)
     if (err != TIDE_OK) {
         tide_diag_set(&diag, "%s", tide_err_text(err));
         /* A few errors are normal when a leader changes. Report only if they continue. */
-        if (shard->errors == ERROR_DOUBLINGS_MAX)
+        if (shard->errors >= ERROR_DOUBLINGS_MAX)
             tide__status_failure(c, shard->number, (struct tide_slice){NULL, 0}, diag.text);
         pthread_mutex_lock(&c->lock);
         tide__shard_retry_locked(shard, false, err, &diag);

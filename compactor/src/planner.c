@@ -1,6 +1,7 @@
 #include "downsample_private.h"
 #include "job_private.h"
 
+#include "tide/base/backoff.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -9,7 +10,7 @@
 /* After a failed merge, its blocks are skipped for a minute. The delay doubles with each further
  * failure, up to a day. */
 #define RETRY_MS INT64_C(60000)
-#define RETRY_DOUBLINGS_MAX 10u
+#define RETRY_MS_MAX (1024 * RETRY_MS)
 /* A tenant that reaches its size limit has at least this many blocks in a shard. */
 #define TENANT_BLOCKS_MIN 8u
 
@@ -490,9 +491,7 @@ void tide__planner_failed(struct tide__planner *planner, const struct tide__job 
 
         if (bad != NULL && bad != &block->entry)
             continue;
-        history->retry_ms = mono_ms + (RETRY_MS << history->failures);
-        if (history->failures < RETRY_DOUBLINGS_MAX)
-            history->failures++;
+        history->retry_ms = mono_ms + tide_backoff_ms(history->failures++, RETRY_MS, RETRY_MS_MAX);
     }
 }
 

@@ -8,7 +8,6 @@
 
 #include <stdio.h>
 #include <string.h>
-#include <time.h>
 
 /* Bytes of a query's text in the list: enough to recognise it. */
 #define TEXT_BYTES_MAX 4096
@@ -322,12 +321,11 @@ bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *
                          const struct tide_querier_list_request *question)
 {
     struct look look = {.querier = querier, .tenant = question->tenant, .id = question->item};
-    const struct timespec pause = {.tv_nsec = 1000000};
     bool found;
 
     while (!(found = cancel_waiting(&look, server) || cancel_running(&look)) &&
            question->may_wait && !look.is_foreign && is_taken(&look, server))
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(1);
     tide_metric_add(&canceled, found);
     return found;
 }

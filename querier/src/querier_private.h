@@ -59,7 +59,7 @@ struct call {
     struct tide_diag diag;
     uint64_t arena_charged;
     uint64_t list_bytes; /* Charged by tide__call_grow(). */
-    int64_t pause_ms;    /* The last pause before the call was evaluated again; 0: none. */
+    uint32_t retries;    /* How often the call was evaluated again. */
 
     const char *refused_by; /* The limit of the tenant that the call has exceeded, as its key in
                                limits.tenants. NULL: none. */

@@ -2,12 +2,12 @@
  * names them. */
 #include "querier_private.h"
 
+#include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
 #include <stdlib.h>
-#include <time.h>
 
 /* A shard has a new leader within seconds. The pause grows, so that many waiting queries do not
  * keep the other shards busy. */
@@ -28,9 +28,7 @@ static enum tide_err wait_ms(const struct call *call, int64_t ms)
     enum tide_err err = TIDE_OK;
 
     for (; ms > 0 && err == TIDE_OK; ms -= LOOK_MS) {
-        const struct timespec pause = {.tv_nsec = (ms < LOOK_MS ? ms : LOOK_MS) * 1000000};
-
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(ms < LOOK_MS ? ms : LOOK_MS);
         err = tide_query_check(&call->limits);
     }
     return err;
@@ -54,17 +52,16 @@ static void forget(struct call *call)
 bool tide__call_retry(struct call *call, enum tide_err *err)
 {
     enum tide_err waited;
+    int64_t delay_ms;
 
     if ((*err != TIDE_ERR_UNAVAILABLE && *err != TIDE_ERR_NOT_LEADER) ||
         atomic_load(&call->limits.shard_lost))
         return false;
-    call->pause_ms = call->pause_ms == 0                 ? PAUSE_MS_MIN
-                     : call->pause_ms * 2 < PAUSE_MS_MAX ? call->pause_ms * 2
-                                                         : PAUSE_MS_MAX;
+    delay_ms = tide_backoff_ms(call->retries++, PAUSE_MS_MIN, PAUSE_MS_MAX);
     /* call->diag names the shard, which says more than that the time is up. */
-    if (tide_clock_mono_ms() + call->pause_ms >= call->limits.deadline_mono_ms)
+    if (tide_clock_mono_ms() + delay_ms >= call->limits.deadline_mono_ms)
         return false;
-    waited = wait_ms(call, call->pause_ms);
+    waited = wait_ms(call, delay_ms);
     if (waited == TIDE_ERR_CANCELED) {
         call->diag.text[0] = '\0';
         *err = tide_diag_err(&call->diag, waited, "query was canceled in expression evaluation");

@@ -12,7 +12,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <time.h>
 
 /* Timeout for one answer of the cluster. */
 #define ASK_MS 10000
@@ -101,13 +100,6 @@ static bool node_arg(const struct cli *cli, int i, uint32_t *out)
     return found;
 }
 
-static void pause_ms(long ms)
-{
-    const struct timespec pause = {ms / 1000, ms % 1000 * 1000000L};
-
-    nanosleep(&pause, NULL);
-}
-
 /* ---- status ---- */
 
 static void print_status(const struct cli *cli, const struct tide_cluster_status *status)
@@ -147,7 +139,7 @@ static int run_status(struct cli *cli)
         }
         if (err == TIDE_OK)
             tide_cluster_status_deinit(&status);
-        pause_ms(POLL_MS);
+        tide_clock_sleep_ms(POLL_MS);
     }
 }
 
@@ -202,7 +194,7 @@ static int wait_for_command(struct cli *cli, const struct tide_cluster_command *
                 "tidemark cluster: timed out waiting; the operation continues in the background\n");
             return EXIT_NOT_AS_WANTED;
         }
-        pause_ms(POLL_MS);
+        tide_clock_sleep_ms(POLL_MS);
     }
 }
 

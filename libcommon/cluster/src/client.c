@@ -5,18 +5,9 @@
 #include "tide/base/mem.h"
 #include "tide/raft/node.h"
 
-#include <time.h>
-
 /* If an ingester has not answered in this time, another one is asked. */
 #define TRY_MS 4000
 #define RETRY_MS 100
-
-static void pause_ms(int64_t ms)
-{
-    struct timespec t = {.tv_sec = (time_t)(ms / 1000), .tv_nsec = (long)(ms % 1000) * 1000000};
-
-    nanosleep(&t, NULL);
-}
 
 /* Returns the node to ask in a turn: first the control leader, if it is known, then the nodes
  * that hold it, then all others. Returns 0 if there is none. */
@@ -79,7 +70,7 @@ static enum tide_err ask(struct tide_cluster_view *view, const char *method,
         if (until_ms - tide_clock_mono_ms() <= RETRY_MS)
             return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "no ingester responded: %s",
                                  last.text[0] != 0 ? last.text : tide_err_text(err));
-        pause_ms(RETRY_MS);
+        tide_clock_sleep_ms(RETRY_MS);
     }
 }
 

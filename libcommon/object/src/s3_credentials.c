@@ -2,6 +2,7 @@
  * keys are due fetches them, so an idle store asks nobody. */
 #include "s3_private.h"
 
+#include "tide/base/backoff.h"
 #include "tide/base/cond.h"
 #include "tide/base/log.h"
 
@@ -65,7 +66,7 @@ static void replace_locked(struct tide__s3 *s3, struct tide__s3_credentials *key
     give_locked(s3->keys);
     s3->keys = keys;
     s3->renew_ms = now_ms + wait_ms;
-    s3->retry_ms = 0;
+    s3->keys_failures = 0;
 }
 
 /* Fetches new keys. Releases the lock meanwhile. */
@@ -88,10 +89,8 @@ static void renew_locked(struct tide__s3 *s3)
     if (err == TIDE_OK) {
         replace_locked(s3, keys);
     } else {
-        s3->retry_ms = s3->retry_ms == 0 ? RETRY_MIN_MS : s3->retry_ms * 2;
-        if (s3->retry_ms > RETRY_MAX_MS)
-            s3->retry_ms = RETRY_MAX_MS;
-        s3->renew_ms = tide_clock_mono_ms() + s3->retry_ms;
+        s3->renew_ms =
+            tide_clock_mono_ms() + tide_backoff_ms(s3->keys_failures++, RETRY_MIN_MS, RETRY_MAX_MS);
         s3->keys_err = err;
         s3->keys_why = why;
     }

@@ -60,7 +60,7 @@ struct tide__s3 {
     bool renewing;                     /* A thread fetches new keys. */
     int64_t renew_ms;       /* When to fetch new keys. All times are on the monotonic clock. */
     int64_t refused_ms;     /* When S3 last refused keys before their time. */
-    int64_t retry_ms;       /* Time between the last failure to fetch keys and the next try. */
+    uint32_t keys_failures; /* Consecutive failures to fetch keys. */
     enum tide_err keys_err; /* The last failure. */
     struct tide_diag keys_why;
 };

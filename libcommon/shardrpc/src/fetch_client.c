@@ -15,7 +15,6 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
-#include <time.h>
 
 #define METHOD "/tide.Files/Fetch"
 /* When this many messages wait to be written, the stream is paused. */
@@ -194,10 +193,7 @@ static void sleep_until(int64_t until_ms, const _Atomic bool *stop)
 
     for (; left_ms > 0 && !atomic_load_explicit(stop, memory_order_relaxed);
          left_ms = until_ms - tide_clock_mono_ms()) {
-        const struct timespec pause = {.tv_nsec =
-                                           (long)(left_ms < POLL_MS ? left_ms : POLL_MS) * 1000000};
-
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(left_ms < POLL_MS ? left_ms : POLL_MS);
     }
 }
 

@@ -14,7 +14,6 @@
 #include "tide/proto/proto.h"
 
 #include <stdlib.h>
-#include <time.h>
 
 /* A node that does not answer a read in time is passed over. It gets another chance, with more
  * time, if no other node has the block. */
@@ -208,7 +207,6 @@ static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin 
 {
     const uint32_t first = atomic_load_explicit(&origin->node, memory_order_relaxed);
     const uint64_t damaged = atomic_load_explicit(&origin->damaged, memory_order_relaxed);
-    const struct timespec pause = {.tv_nsec = RETRY_PAUSE_MS * 1000000L};
     struct tide_diag why = {{0}};
     struct nodes nodes;
     enum tide_err err = nodes_find(blocks, range->name, &nodes, diag);
@@ -228,7 +226,7 @@ static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin 
         const uint32_t count = nodes.count;
 
         if (pass > 0)
-            nanosleep(&pause, NULL);
+            tide_clock_sleep_ms(RETRY_PAUSE_MS);
         nodes.count = 0;
         busy = false;
         for (uint32_t i = 0; i < count; i++) {

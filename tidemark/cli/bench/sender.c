@@ -1,6 +1,7 @@
 #include "sender.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/backoff.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
 #include "tide/loadgen/body.h"
@@ -211,9 +212,9 @@ static void send_body(struct worker *w, const struct batch *b)
     const struct sender_options *o = &w->sender->options;
     const int64_t give_up_ns = tide_clock_mono_ns() + o->retry_for_ms * 1000000;
     const uint64_t samples = (uint64_t)b->series_count * b->each;
-    int64_t pause_ms = PAUSE_MS_FIRST;
 
-    for (;;) {
+    for (uint32_t retries = 0;; retries++) {
+        int64_t pause_ms = tide_backoff_ms(retries, PAUSE_MS_FIRST, PAUSE_MS_MAX);
         int64_t start_ns = tide_clock_mono_ns();
         struct http_answer answer;
         enum tide_err err =
@@ -242,7 +243,6 @@ static void send_body(struct worker *w, const struct batch *b)
         sleep_until(w->sender, end_ns + pause_ms * 1000000);
         if (stops(w->sender)) /* The same. */
             return;
-        pause_ms = pause_ms < PAUSE_MS_MAX / 2 ? pause_ms * 2 : PAUSE_MS_MAX;
     }
 }
 

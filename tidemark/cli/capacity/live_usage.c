@@ -8,7 +8,6 @@
 #include <math.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 struct kind {
     const char *name;
@@ -218,14 +217,6 @@ static bool read_cluster(struct server *server, struct sums *sums, struct runnin
 
 /* ---- All servers ---- */
 
-static void wait_ms(int64_t ms)
-{
-    const struct timespec time = {.tv_sec = (time_t)(ms / 1000),
-                                  .tv_nsec = (long)(ms % 1000) * 1000000};
-
-    nanosleep(&time, NULL);
-}
-
 /* Looks at a server for the first time. */
 static enum tide_err open_server(struct server *server, const char *url,
                                  const struct http_client_options *client, struct sums *sums,
@@ -330,7 +321,7 @@ enum tide_err live_usage_read(const struct option_texts *urls,
     for (size_t i = 0; i < urls->count && err == TIDE_OK; i++)
         err = open_server(&servers[i], urls->items[i], client, &sums, asked, out, diag);
     if (err == TIDE_OK)
-        wait_ms(watch_ms);
+        tide_clock_sleep_ms(watch_ms);
     for (size_t i = 0; i < urls->count && err == TIDE_OK; i++)
         err = close_sample(&servers[i], &sums, out, diag);
     if (err == TIDE_OK)

@@ -10,8 +10,6 @@
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
-#include <time.h>
-
 /* Time limit for a response. Nodes that are alive answer much sooner. */
 #define ASK_MS 3000
 #define POLL_MS 50
@@ -199,7 +197,6 @@ static bool is_better(const struct tide_raft_log_end *a, const struct tide_raft_
 static enum tide_err await_end(const struct planner *planner, uint32_t node, uint32_t shard,
                                struct tide_raft_log_end *out, struct tide_diag *diag)
 {
-    const struct timespec pause = {0, POLL_MS * 1000000L};
     enum tide_err err;
 
     while (true) {
@@ -207,7 +204,7 @@ static enum tide_err await_end(const struct planner *planner, uint32_t node, uin
         err = ask_end(planner->view, node, shard, out, diag);
         if (err != TIDE_ERR_BUSY || tide_clock_mono_ms() >= planner->until_ms)
             return err;
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(POLL_MS);
     }
 }
 
@@ -335,7 +332,6 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
                                 struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + timeout_ms;
-    const struct timespec pause = {0, POLL_MS * 1000000L};
     struct tide_diag why = {""};
 
     /* The replica may still take a lost one for its leader, and store its last entries. */
@@ -353,7 +349,7 @@ enum tide_err tide_recovery_run(struct tide_cluster_view *view,
             if (err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_FORBIDDEN)
                 return tide_diag_err(diag, err, "node %u: %s", step->node, why.text);
         }
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(POLL_MS);
     } while (tide_clock_mono_ms() < until_ms);
     return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "node %u is not the leader yet%s%s: try again",
                          step->node, why.text[0] != '\0' ? ": " : "", why.text);
