@@ -2,13 +2,10 @@
 
 #include "store_migration.h"
 #include "tide/base/file.h"
-#include "tide/base/hash.h"
 
 #include <stdio.h>
 
 #define HEADER "tidemark-blocks-store 1\n"
-#define CHECK "crc32c "
-#define CHECK_BYTES (sizeof(CHECK) - 1 + 9) /* With eight digits and a newline. */
 #define FORMER "former."
 #define FILE_BYTES_MAX 65536u
 
@@ -40,27 +37,19 @@ static enum tide_err save(const char *data_dir, const struct store_locations *lo
     while (tide_settings_next(&former, &setting))
         tide_buf_printf(&text, FORMER "%.*s=%.*s\n", TIDE_SLICE_ARGS(setting.key),
                         TIDE_SLICE_ARGS(setting.value));
-    tide_buf_printf(&text, CHECK "%08x\n", tide_crc32c(0, tide_buf_view(&text)));
-    err = tide_buf_ok(&text);
-    if (err == TIDE_OK)
-        err = tide_file_save(path, tide_buf_view(&text), diag);
+    err = tide_file_save_checksummed(path, &text, diag);
     tide_buf_deinit(&text);
     return err;
 }
 
-/* Returns the settings in the file; an empty slice if the file is damaged. */
-static struct tide_slice checked(struct tide_slice text)
+/* Returns the settings in the file; an empty slice if the header is wrong. */
+static struct tide_slice after_header(struct tide_slice text)
 {
     const struct tide_slice header = TIDE_SLICE(HEADER);
-    const size_t end = text.len < CHECK_BYTES ? 0 : text.len - CHECK_BYTES;
-    char check[CHECK_BYTES + 1];
 
-    snprintf(check, sizeof(check), CHECK "%08x\n",
-             tide_crc32c(0, (struct tide_slice){text.ptr, end}));
-    if (end <= header.len || !tide_slice_starts(text, header) ||
-        !tide_slice_eq((struct tide_slice){text.ptr + end, CHECK_BYTES}, tide_slice_str(check)))
+    if (!tide_slice_starts(text, header))
         return (struct tide_slice){NULL, 0};
-    return (struct tide_slice){text.ptr + header.len, end - header.len};
+    return (struct tide_slice){text.ptr + header.len, text.len - header.len};
 }
 
 /* Reads the file. *out stays empty if there is none. */
@@ -75,12 +64,14 @@ static enum tide_err load(const char *data_dir, struct store_locations *out, str
     enum tide_err err;
 
     path_of(data_dir, path);
-    err = tide_file_read(path, FILE_BYTES_MAX, &text, &cause);
+    err = tide_file_read_checksummed(path, FILE_BYTES_MAX, &text, &cause);
     if (err == TIDE_ERR_NOT_FOUND)
         return TIDE_OK;
-    rest = checked(tide_buf_view(&text));
-    if (err == TIDE_OK && rest.len == 0)
-        err = tide_diag_err(&cause, TIDE_ERR_CORRUPT, "%s is damaged: remove it", path);
+    rest = after_header(tide_buf_view(&text));
+    if (err == TIDE_ERR_CORRUPT || (err == TIDE_OK && rest.len == 0)) {
+        tide_buf_deinit(&text);
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s is damaged: remove it", path);
+    }
     while (err == TIDE_OK && tide_settings_next(&rest, &setting)) {
         const bool former = tide_slice_starts(setting.key, prefix);
         const size_t skipped = former ? prefix.len : 0;
