@@ -233,6 +233,48 @@ enum tide_err tide__cluster_map_check(const struct tide_cluster_map *map, struct
     return TIDE_OK;
 }
 
+/* Returns whether each replica of `next` is either in `shard` or has a number from first_new on. */
+static bool shard_follows(const struct tide_cluster_shard *shard,
+                          const struct tide_cluster_shard *next, uint32_t first_new)
+{
+    for (uint32_t n = 0; n < next->replica_count; n++) {
+        bool allowed = (uint32_t)next->replicas[n].id >= first_new;
+
+        for (uint32_t i = 0; i < shard->replica_count && !allowed; i++)
+            allowed = shard->replicas[i].id == next->replicas[n].id;
+        if (!allowed)
+            return false;
+    }
+    return true;
+}
+
+static bool node_follows(const struct tide_cluster_map *map, const struct tide_cluster_node *next)
+{
+    const struct tide_cluster_node *node = tide_cluster_map_node(map, next->id);
+
+    if (node == NULL)
+        return next->id >= map->next_node;
+    return node->state != TIDE_NODE_REMOVED || next->state == TIDE_NODE_REMOVED;
+}
+
+bool tide__cluster_map_follows(const struct tide_cluster_map *map,
+                               const struct tide_cluster_map *next)
+{
+    if (memcmp(map->cluster_id, next->cluster_id, sizeof(map->cluster_id)) != 0 ||
+        next->identity_seed != map->identity_seed || next->shard_count != map->shard_count)
+        return false;
+    if (next->version <= map->version || next->format.level < map->format.level ||
+        next->next_node < map->next_node || next->next_replica < map->next_replica)
+        return false;
+    for (uint32_t i = 0; i < next->node_count; i++)
+        if (!node_follows(map, &next->nodes[i]))
+            return false;
+    for (uint32_t s = 0; s < next->shard_count; s++)
+        if (!shard_follows(&map->shards[s], &next->shards[s], map->next_replica))
+            return false;
+    return shard_follows(&map->control, &next->control, map->next_replica);
+}
+
 /* ---- Encoding ---- */
 
 struct shard_message {

@@ -20,6 +20,12 @@ const struct tide_cluster_map *tide__cluster_map_ref(const struct tide_cluster_m
 TIDE_CHECK_RESULT enum tide_err tide__cluster_map_check(const struct tide_cluster_map *map,
                                                         struct tide_diag *diag);
 
+/* Returns whether `next` may replace `map`; both must be valid. The cluster keeps its identity and
+ * its shards, versions and format levels only rise, node ids and replica numbers are never reused,
+ * and a decommissioned node stays so. Nodes that act on maps of different versions rely on this. */
+bool tide__cluster_map_follows(const struct tide_cluster_map *map,
+                               const struct tide_cluster_map *next);
+
 /* Saves a map durably, and loads it again: docs/format/cluster-map.md. Errors with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__cluster_map_save(const char *path,
                                                        const struct tide_cluster_map *map,

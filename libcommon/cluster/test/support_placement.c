@@ -9,6 +9,8 @@
 
 #include "map_private.h"
 
+#include "map_private.h"
+
 #include "tide/base/mem.h"
 #include "tide/raft/node.h"
 
@@ -336,6 +338,7 @@ static void check_step(const struct model *model, const struct tide_cluster_map 
     uint32_t joins[MODEL_NODES_MAX] = {0}, moving = 0;
 
     assert_int_equal(after->version, before->version + 1);
+    assert_true(tide__cluster_map_follows(before, after));
     tide_cluster_map_encode(after, &bytes);
     if (tide_cluster_map_decode(tide_buf_view(&bytes), &decoded, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);

@@ -50,6 +50,7 @@ static enum tide_err apply(struct tide_cluster_map **map, struct tide_cluster_co
     }
     if (next == NULL)
         return TIDE_END;
+    assert_true(tide__cluster_map_follows(*map, next));
     /* A lost node may have changed the map alone. */
     if (command.what == TIDE_CLUSTER_DECOMMISSION && command.force)
         assert_true(next->version > (*map)->version + 1000000);
@@ -137,6 +138,7 @@ static enum tide_err join(struct tide_cluster_map **map, const Cluster__JoinRequ
         tide__join_apply(*map, request, dead_is_replaced, ask, NULL, node, &next, NULL);
 
     if (err == TIDE_OK && next != NULL) {
+        assert_true(tide__cluster_map_follows(*map, next));
         tide_cluster_map_free(*map);
         *map = next;
     }

@@ -479,6 +479,44 @@ static void test_map_decode__survives_each_failed_allocation(void **state)
     tide_cluster_map_free(map);
 }
 
+/* Asserts whether a successor of `map` still follows it after the statement `change`. */
+#define ASSERT_FOLLOWS(expected, change)                                                           \
+    do {                                                                                           \
+        struct tide_cluster_map *next;                                                             \
+                                                                                                   \
+        assert_int_equal(tide_cluster_map_copy(map, &next), TIDE_OK);                              \
+        next->version++;                                                                           \
+        change;                                                                                    \
+        assert_int_equal(tide__cluster_map_follows(map, next), expected);                          \
+        tide_cluster_map_free(next);                                                               \
+    } while (0)
+
+static void test_map_follows__only_if_nothing_is_reused_or_undone(void **state)
+{
+    struct tide_cluster_map *map = plain_map();
+
+    (void)state;
+    map->nodes[1].state = TIDE_NODE_REMOVED;
+    map->next_node = 10;
+    ASSERT_FOLLOWS(true, next->nodes[0].state = TIDE_NODE_REMOVED);
+    ASSERT_FOLLOWS(true, next->nodes[2].id = next->next_node++);
+    ASSERT_FOLLOWS(true, next->shards[3].replica_count--);
+    ASSERT_FOLLOWS(true,
+                   next->shards[3].replicas[0].id = TIDE_RAFT_REPLICA(1, next->next_replica++));
+    ASSERT_FOLLOWS(false, next->version--);
+    ASSERT_FOLLOWS(false, next->cluster_id[15]++);
+    ASSERT_FOLLOWS(false, next->identity_seed++);
+    ASSERT_FOLLOWS(false, next->shard_count--);
+    ASSERT_FOLLOWS(false, next->format.level--);
+    ASSERT_FOLLOWS(false, next->next_node--);
+    ASSERT_FOLLOWS(false, next->next_replica--);
+    ASSERT_FOLLOWS(false, next->nodes[1].state = TIDE_NODE_ACTIVE);
+    ASSERT_FOLLOWS(false, next->nodes[2].id = 9);
+    ASSERT_FOLLOWS(false, next->shards[3].replicas[0].id = map->shards[0].replicas[0].id);
+    ASSERT_FOLLOWS(false, next->control.replicas[0].id = map->shards[0].replicas[0].id);
+    tide_cluster_map_free(map);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -490,6 +528,7 @@ int main(void)
         cmocka_unit_test(test_map_decode__what_it_takes_from_spoiled_bytes_is_a_sound_map),
         cmocka_unit_test(test_map_check__says_what_is_wrong_with_a_map),
         cmocka_unit_test(test_map_encode__the_largest_cluster_stays_small),
+        cmocka_unit_test(test_map_follows__only_if_nothing_is_reused_or_undone),
         cmocka_unit_test(test_map__finds_nodes_and_replicas),
         cmocka_unit_test(test_map_decode__survives_each_failed_allocation),
     };

@@ -334,10 +334,11 @@ void tide__group0_transfer_leadership(struct tide__group0 *group);
 struct tide_cluster_map *tide__group0_map(struct tide__group0 *group);
 /* Returns the term in which this node leads group 0; 0: it does not lead. Threads: any. */
 uint64_t tide__group0_term(struct tide__group0 *group);
-/* Replaces the map of version expected (0: there is none yet), and waits for the outcome. Errors:
- * TIDE_ERR_EXISTS: there is another version by now; TIDE_ERR_NOT_LEADER; TIDE_ERR_LIMIT: the map is
- * too long; TIDE_ERR_UNAVAILABLE: the outcome is not known; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__group0_propose(struct tide__group0 *group, uint64_t expected,
+/* Replaces `current` (NULL: there is no map yet) by its successor `map`, and waits for the outcome.
+ * Errors: TIDE_ERR_EXISTS: there is another version by now; TIDE_ERR_NOT_LEADER; TIDE_ERR_LIMIT:
+ * the map is too long; TIDE_ERR_UNAVAILABLE: the outcome is not known; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__group0_propose(struct tide__group0 *group,
+                                                     const struct tide_cluster_map *current,
                                                      const struct tide_cluster_map *map);
 /* Returns the report on the replica of group 0 here, in arena, NULL if there is none. Threads: any.
  */

@@ -76,6 +76,7 @@ static void proposal_end(struct proposal *proposal, enum tide_err err)
     bool given_up;
 
     pthread_mutex_lock(&group->lock);
+    TIDE_ASSERT(!proposal->done); /* Raft ends each proposal exactly once. */
     proposal->err = err;
     proposal->done = true;
     given_up = proposal->given_up;
@@ -511,7 +512,8 @@ Cluster__ShardReport *tide__group0_report(struct tide__group0 *group, struct tid
     return report;
 }
 
-enum tide_err tide__group0_propose(struct tide__group0 *group, uint64_t expected,
+enum tide_err tide__group0_propose(struct tide__group0 *group,
+                                   const struct tide_cluster_map *current,
                                    const struct tide_cluster_map *map)
 {
     struct proposal *proposal;
@@ -521,6 +523,7 @@ enum tide_err tide__group0_propose(struct tide__group0 *group, uint64_t expected
     enum tide_err err;
     bool in_time = true;
 
+    TIDE_ASSERT(current == NULL || tide__cluster_map_follows(current, map));
     if (group->raft == NULL)
         return TIDE_ERR_NOT_LEADER;
     tide_cluster_map_encode(map, &bytes);
@@ -532,7 +535,7 @@ enum tide_err tide__group0_propose(struct tide__group0 *group, uint64_t expected
         return err;
     }
     cluster__map_change__init(&change);
-    change.expected = expected;
+    change.expected = current == NULL ? 0 : current->version;
     change.map = tide_proto_bytes(tide_buf_view(&bytes));
     tide_proto_write(&change, &item);
     tide_buf_deinit(&bytes);

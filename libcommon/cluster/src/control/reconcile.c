@@ -72,7 +72,7 @@ static enum tide_err job_try(struct tide_control *control, const struct tide__jo
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "this node is not the control leader");
     err = job_apply(control, job, now, node, &next, diag);
     if (err == TIDE_OK && next != NULL) {
-        err = tide__group0_propose(control->group0, now->version, next);
+        err = tide__group0_propose(control->group0, now, next);
         if (err == TIDE_OK)
             tide_metric_add(&requests_total, 1);
         else if (err != TIDE_ERR_EXISTS)
@@ -137,7 +137,7 @@ static void begin(struct tide_control *control)
 
     if (map == NULL)
         return;
-    if (tide__group0_propose(control->group0, 0, map) == TIDE_OK)
+    if (tide__group0_propose(control->group0, NULL, map) == TIDE_OK)
         tide_log(TIDE_LOG_INFO, "cluster", "bootstrapping a new cluster", "nodes=%u shards=%u",
                  map->node_count, map->shard_count);
     tide_cluster_view_release(control->view, map);
@@ -244,7 +244,7 @@ static int64_t step(struct tide_control *control)
     }
     tide__reports_release(control, kept, map->node_count);
     if (err == TIDE_OK && next != NULL)
-        err = tide__group0_propose(control->group0, map->version, next);
+        err = tide__group0_propose(control->group0, map, next);
     if (err == TIDE_OK && next != NULL) {
         tide_metric_add(&steps_total, 1);
         tide__format_decided(control, map, next);

@@ -7,6 +7,8 @@
  * between nodes that differ by two or more. */
 #include "placement_private.h"
 
+#include "tide/base/assert.h"
+
 #include "tide/raft/node.h"
 
 /* ---- Beginning a move ---- */
@@ -67,6 +69,7 @@ static void begin(struct tide__placement *p, uint32_t number, uint64_t without, 
 {
     struct tide_cluster_shard *shard = tide__placement_shard(p, number);
 
+    TIDE_ASSERT(shard->replica_count < TIDE_CLUSTER_REPLICAS_MAX);
     for (uint32_t i = 0; i < shard->replica_count; i++)
         if (shard->replicas[i].id == without)
             shard->replicas[i].replaced = true;
