@@ -24,12 +24,12 @@ set_tests_properties(sim/stalls PROPERTIES TIMEOUT 900 LABELS sim COST 1000)
 add_test(NAME sim/quiescence COMMAND sim_raft --seeds ${special_seeds} --quiesce 1)
 set_tests_properties(sim/quiescence PROPERTIES TIMEOUT 600 LABELS sim)
 
-# Without a rule the simulator must find the fault that the rule masks: a run that finds nothing fails. Each
+# Without a patch the simulator must find the bug that the patch fixes: a run that finds nothing fails. Each
 # starts at a seed known to show it; when the simulator changes, the search goes on from there.
-# Rules from 262144 on are always off here, because the seeds were found before them.
+# Patches from 262144 on are always off here, because the seeds were found before them.
 function(sim_ablation bit first find)
-    math(EXPR rules "262143 - ${bit}")
-    add_test(NAME sim/without_patch_${bit} COMMAND sim_raft --patches ${rules} --first ${first} --find ${find} ${ARGN})
+    math(EXPR patches "262143 - ${bit}")
+    add_test(NAME sim/without_patch_${bit} COMMAND sim_raft --patches ${patches} --first ${first} --find ${find} ${ARGN})
     set_tests_properties(sim/without_patch_${bit} PROPERTIES TIMEOUT 600 LABELS sim)
 endfunction()
 sim_ablation(2 4 100 --members 1)
@@ -43,7 +43,7 @@ sim_ablation(8192 1 100)
 sim_ablation(16384 1 100 --members 1)
 sim_ablation(32768 1 100 --quiesce 1 --members 0)
 
-# Rules 1, 2, 512, 2048, 65536, 131072, 524288 and 1048576 as scripts: random runs show them rarely or never.
+# Patches 1, 2, 512, 2048, 65536, 131072, 524288 and 1048576 as scripts: random runs show them rarely or never.
 add_executable(sim_test_patches test_patches.c)
 target_link_libraries(sim_test_patches PRIVATE tide_sim cmocka)
 add_test(NAME sim/patches COMMAND sim_test_patches)

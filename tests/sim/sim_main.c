@@ -4,7 +4,7 @@
  *   sim_raft --find COUNT [options]                     at least one of COUNT seeds must not be
  * well
  *
- *   --patches MASK      patches that are on (rules_private.h)
+ *   --patches MASK      patches that are on (libraft_patches_private.h)
  *   --voters N --groups N --voters-min N --reorder 0|1 --members 0|1 --disk-errors 0|1 --stalls 0|1
  *   --is quiescent 0|1
  *                      instead of what the seed chooses

@@ -1,4 +1,5 @@
-/* quiescent Groups: what nodes tell each other of them, and whether they wake when a leader dies.
+/* Quiescent groups: the coalesced heartbeats that nodes exchange, and whether they wake when a
+ * leader dies.
  */
 #include "sim.h"
 

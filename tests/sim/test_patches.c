@@ -1,5 +1,5 @@
 /* Faults of libraft that random runs find rarely or never, as scripts: each must show with its
- * rule off, so that we notice when a rule is no longer needed, and must not with all rules on.
+ * patch off, so that we notice when a patch is no longer needed, and must not with all patches on.
  *
  * The laboratory: replicas with instant disks and links that are there or not. */
 #include <setjmp.h>
@@ -592,9 +592,9 @@ static uint64_t old_leader_script(unsigned patches)
 static void test_patch_old_leader__promises_no_entries(void **state)
 {
     (void)state;
-    /* Without the rule, the number depends on the compiler. */
-    print_message("without the rule: %llu\n", (unsigned long long)old_leader_script(
-                                                  TIDE__PATCHES_ALL & ~TIDE__PATCH_OLD_LEADER));
+    /* Without the patch, the number depends on the compiler. */
+    print_message("without the patch: %llu\n", (unsigned long long)old_leader_script(
+                                                   TIDE__PATCHES_ALL & ~TIDE__PATCH_OLD_LEADER));
     assert_int_equal(old_leader_script(TIDE__PATCHES_ALL), 0);
 }
 

@@ -8,8 +8,8 @@
 #include "tide/proto/proto.h"
 
 /* An ingester gathers answers for a second. */
-#define ASK_MS 2000
-#define ANSWER_MS 1000
+#define REQUEST_TIMEOUT_MS 2000
+#define RESPOND_TIMEOUT_MS 1000
 
 /* ---- Answering ---- */
 
@@ -58,7 +58,7 @@ void tide__broadcast_receive(struct tide_cluster_view *view, struct tide_rpc_cha
     answer.text = tide_proto_bytes(tide_buf_view(&text));
     tide_proto_write(&answer, &message);
     if (tide_buf_ok(&text) == TIDE_OK && tide_buf_ok(&message) == TIDE_OK)
-        tide_rpc_call(channel, TIDE__CLUSTER_ANSWER, &message, ANSWER_MS, answered, NULL);
+        tide_rpc_call(channel, TIDE__CLUSTER_ANSWER, &message, RESPOND_TIMEOUT_MS, answered, NULL);
     tide_buf_deinit(&text);
     tide_buf_deinit(&message);
 }
@@ -149,7 +149,7 @@ void tide_cluster_broadcast(struct tide_cluster_view *view,
         tide_mem_free(kept);
     } else {
         *kept = asking;
-        tide_rpc_call(channel, TIDE__CLUSTER_GATHER, &bytes, ASK_MS, asked, kept);
+        tide_rpc_call(channel, TIDE__CLUSTER_GATHER, &bytes, REQUEST_TIMEOUT_MS, asked, kept);
     }
     tide_buf_deinit(&bytes);
 }

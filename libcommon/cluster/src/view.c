@@ -53,13 +53,13 @@ struct watch {
     const char *address; /* The address of a seed. */
     struct tide_rpc_channel *channel;
     struct tide_rpc_link link;
-    bool told_all;    /* The ingester has heard the newest about this process. */
+    bool registered;  /* The ingester has heard the newest about this process. */
     int64_t heard_ms; /* When the last message came, or the stream was opened. */
     int64_t told_ms;  /* When the last message came; 0: none since this process forgot what the node
                          leads. */
-    uint32_t mute_ticks; /* Ticks since the last message. */
-    bool heard;          /* This stream has brought a message. */
-    bool unwanted;       /* It will be freed once it has no stream. */
+    uint32_t unreachable_ticks; /* Ticks since the last message. */
+    bool heard;                 /* This stream has brought a message. */
+    bool unwanted;              /* It will be freed once it has no stream. */
 };
 
 struct leader {
@@ -356,18 +356,18 @@ void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t s
     pthread_mutex_unlock(&view->lock);
 }
 
-static bool is_mute_locked(const struct tide_cluster_view *view, uint32_t node)
+static bool is_unreachable_locked(const struct tide_cluster_view *view, uint32_t node)
 {
     const struct watch *watch = view->watches;
 
     while (watch != NULL && (watch->node != node || watch->unwanted))
         watch = watch->next;
-    return watch != NULL && watch->mute_ticks >= LOST_TICKS;
+    return watch != NULL && watch->unreachable_ticks >= LOST_TICKS;
 }
 
 bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shard)
 {
-    uint32_t voters = 0, mute = 0;
+    uint32_t voters = 0, unreachable = 0;
 
     pthread_mutex_lock(&view->lock);
     if (view->map != NULL && shard < view->map->shard_count && view->leaders[shard].node == 0) {
@@ -378,11 +378,11 @@ bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shar
                 in_map->replicas[i].state == TIDE_REPLICA_LEAVING)
                 continue;
             voters++;
-            mute += is_mute_locked(view, TIDE_RAFT_NODE_OF(in_map->replicas[i].id));
+            unreachable += is_unreachable_locked(view, TIDE_RAFT_NODE_OF(in_map->replicas[i].id));
         }
     }
     pthread_mutex_unlock(&view->lock);
-    return mute > 0 && 2 * mute >= voters;
+    return unreachable > 0 && 2 * unreachable >= voters;
 }
 
 /* ---- Connections ---- */
@@ -420,30 +420,30 @@ bool tide_cluster_view_address(struct tide_cluster_view *view, uint32_t node,
 
 /* ---- Streams ---- */
 
-static enum tide_err take_news(const struct watch *watch, struct tide_slice bytes,
-                               struct tide_diag *diag)
+static enum tide_err apply_update(const struct watch *watch, struct tide_slice bytes,
+                                  struct tide_diag *diag)
 {
     struct tide_cluster_view *view = watch->view;
     struct tide_cluster_map *map;
     struct tide_arena *arena;
     enum tide_err err;
-    const Cluster__WatchResponse *news =
+    const Cluster__WatchResponse *update =
         tide_proto_read_new(&cluster__watch_response__descriptor, bytes, &arena, &err);
 
-    if (news == NULL) {
+    if (update == NULL) {
         tide_diag_set(diag, "%s", tide_err_text(err));
-    } else if (news->map.len > 0) {
-        err = tide_cluster_map_decode(tide_proto_slice(news->map), &map, diag);
+    } else if (update->map.len > 0) {
+        err = tide_cluster_map_decode(tide_proto_slice(update->map), &map, diag);
         if (err == TIDE_OK)
             offer_owned(view, map);
     }
-    for (size_t i = 0; news != NULL && err == TIDE_OK && i < news->n_leads; i++)
-        tide_cluster_view_set_leadership(view, news->leads[i]->shard, news->node,
-                                         news->leads[i]->term, news->leads[i]->leads);
-    if (news != NULL && news->question != NULL)
-        tide__broadcast_receive(view, watch->channel, news->question);
-    if (news != NULL && news->map.len == 0 && news->node == 0 && news->question == NULL)
-        tide__cluster_view_distributor(view, !news->no_distributor); /* It is a keepalive. */
+    for (size_t i = 0; update != NULL && err == TIDE_OK && i < update->n_leads; i++)
+        tide_cluster_view_set_leadership(view, update->leads[i]->shard, update->node,
+                                         update->leads[i]->term, update->leads[i]->leads);
+    if (update != NULL && update->question != NULL)
+        tide__broadcast_receive(view, watch->channel, update->question);
+    if (update != NULL && update->map.len == 0 && update->node == 0 && update->question == NULL)
+        tide__cluster_view_distributor(view, !update->no_distributor); /* It is a keepalive. */
     tide_arena_free(arena);
     return err;
 }
@@ -453,11 +453,11 @@ static enum tide_err watch_message(void *context, struct tide_buf *message)
     struct watch *watch = context;
     struct tide_cluster_view *view = watch->view;
     struct tide_diag diag = {""};
-    enum tide_err err = take_news(watch, tide_buf_view(message), &diag);
+    enum tide_err err = apply_update(watch, tide_buf_view(message), &diag);
 
     pthread_mutex_lock(&view->lock);
     watch->heard = true;
-    watch->mute_ticks = 0;
+    watch->unreachable_ticks = 0;
     watch->heard_ms = watch->told_ms = tide_clock_mono_ms();
     pthread_mutex_unlock(&view->lock);
     if (err == TIDE_ERR_NEWER)
@@ -493,7 +493,7 @@ static void watch_request(void *context, struct tide_buf *out)
     Cluster__Process process = tide__cluster_view_process(view);
     Cluster__WatchRequest request;
 
-    if (watch->told_all)
+    if (watch->registered)
         return;
     cluster__watch_request__init(&request);
     if (cluster != NULL)
@@ -503,7 +503,7 @@ static void watch_request(void *context, struct tide_buf *out)
     if (process.id != 0)
         request.process = &process;
     tide_proto_write(&request, out);
-    watch->told_all = true;
+    watch->registered = true;
 }
 
 static struct tide_rpc_channel *watch_open(void *context, struct tide_buf *hello)
@@ -512,7 +512,7 @@ static struct tide_rpc_channel *watch_open(void *context, struct tide_buf *hello
 
     watch->heard = false;
     watch->heard_ms = tide_clock_mono_ms();
-    watch->told_all = false;
+    watch->registered = false;
     watch_request(watch, hello);
     return watch->channel;
 }
@@ -527,7 +527,7 @@ static const struct tide_rpc_link_owner watch_owner = {.method = TIDE__CLUSTER_W
 static void send_process_locked(struct tide_cluster_view *view)
 {
     for (struct watch *watch = view->watches; watch != NULL; watch = watch->next) {
-        watch->told_all = false;
+        watch->registered = false;
         tide_rpc_link_flush(&watch->link);
     }
 }
@@ -675,7 +675,7 @@ static void keep_watches(struct tide_cluster_view *view)
         struct watch *watch = *at;
         bool wanted = !watch->unwanted && (watch->node != 0 || seeds);
 
-        watch->mute_ticks += !watch->heard;
+        watch->unreachable_ticks += !watch->heard;
         forget_silent_locked(view, watch, now_ms);
         if (watch->link.stream != NULL) {
             if (!wanted || now_ms - watch->heard_ms > SILENCE_MS)

@@ -567,7 +567,7 @@ static void test_control__a_seed_that_stops_answers_who_begins(void **state)
     assert_int_equal(err, TIDE_OK);
     first_map(&rig, &request);
     assert_int_equal(
-        tide_rpc_call_wait(channel, TIDE__CLUSTER_FOUND, &request, 5000, &response, NULL),
+        tide_rpc_call_wait(channel, TIDE__CLUSTER_BOOTSTRAP, &request, 5000, &response, NULL),
         TIDE_ERR_UNAVAILABLE);
     tide_buf_deinit(&request);
     tide_buf_deinit(&response);

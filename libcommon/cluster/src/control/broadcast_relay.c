@@ -7,70 +7,70 @@
 #include "tide/base/worker.h"
 #include "tide/proto/proto.h"
 
-#define GATHER_MS 1000
+#define COLLECT_MS 1000
 /* Limit for all responses to a request together. */
 #define BYTES_MAX ((size_t)8 << 20)
 #define REQUESTS_MAX 8u
 
-struct asked {
+struct recipient {
     uint64_t process;
     const char *address;
     bool is_waiting; /* Its answer may still come. */
-    bool has_answered;
+    bool has_responded;
     struct tide_slice text;
 };
 
 /* A request whose responses are being gathered. Everything is in the arena. */
-struct tide__gather {
-    struct tide__gather *next;
+struct tide__relay {
+    struct tide__relay *next;
     struct tide_arena *arena;
     struct tide_rpc_call *call;
     const Cluster__BroadcastRequest *request;
     int64_t until_ms; /* By tide_clock_mono_ms(). */
     size_t bytes;
-    struct asked *asked;
+    struct recipient *recipient;
     size_t count;
     size_t room;
     size_t waiting;
 };
 
 /* Adds a process, unless it has been added or has not the role. Returns whether it was added. */
-static bool add(struct tide__gather *gather, const Cluster__Process *process, bool is_there)
+static bool add(struct tide__relay *relay, const Cluster__Process *process, bool is_there)
 {
-    if (process->id == 0 || process->id == gather->request->process ||
-        gather->count == gather->room || !tide__has_role(process->roles, gather->request->role))
+    if (process->id == 0 || process->id == relay->request->process || relay->count == relay->room ||
+        !tide__has_role(process->roles, relay->request->role))
         return false;
-    for (size_t i = 0; i < gather->count; i++)
-        if (gather->asked[i].process == process->id)
+    for (size_t i = 0; i < relay->count; i++)
+        if (relay->recipient[i].process == process->id)
             return false;
-    gather->asked[gather->count++] =
-        (struct asked){.process = process->id,
-                       .address = tide_arena_printf(gather->arena, "%s", process->address),
-                       .is_waiting = is_there};
-    gather->waiting += is_there;
+    relay->recipient[relay->count++] =
+        (struct recipient){.process = process->id,
+                           .address = tide_arena_printf(relay->arena, "%s", process->address),
+                           .is_waiting = is_there};
+    relay->waiting += is_there;
     return true;
 }
 
 /* Answers the process that has asked, and frees the request. Call it without locks. */
-static void finish(struct tide__gather *gather)
+static void finish(struct tide__relay *relay)
 {
     struct tide_buf response = {0};
     Cluster__BroadcastResponse gathered;
     ProtobufCBinaryData *texts =
-        tide_arena_new_array(gather->arena, gather->count + 1, sizeof(*texts));
-    char **silent = tide_arena_new_array(gather->arena, gather->count + 1, sizeof(*silent));
+        tide_arena_new_array(relay->arena, relay->count + 1, sizeof(*texts));
+    char **silent = tide_arena_new_array(relay->arena, relay->count + 1, sizeof(*silent));
     enum tide_err err = texts == NULL || silent == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     cluster__broadcast_response__init(&gathered);
     gathered.texts = texts;
     gathered.silent = silent;
-    for (size_t i = 0; i < gather->count && err == TIDE_OK; i++) {
-        const struct asked *asked = &gather->asked[i];
+    for (size_t i = 0; i < relay->count && err == TIDE_OK; i++) {
+        const struct recipient *recipient = &relay->recipient[i];
 
-        if (asked->has_answered)
-            texts[gathered.n_texts++] = tide_proto_bytes(asked->text);
-        else if (asked->address != NULL)
-            silent[gathered.n_silent++] = (char *)(uintptr_t)asked->address;
+        if (recipient->has_responded)
+            texts[gathered.n_texts++] = tide_proto_bytes(recipient->text);
+        else if (recipient->address != NULL)
+            silent[gathered.n_silent++] = (char *)(uintptr_t)recipient->address;
         else
             err = TIDE_ERR_NO_MEMORY;
     }
@@ -78,43 +78,43 @@ static void finish(struct tide__gather *gather)
         tide_proto_write(&gathered, &response);
         err = tide_buf_ok(&response);
     }
-    tide_rpc_reply(gather->call, err, NULL, &response);
+    tide_rpc_reply(relay->call, err, NULL, &response);
     tide_buf_deinit(&response);
-    tide_arena_free(gather->arena);
+    tide_arena_free(relay->arena);
 }
 
 /* Keeps the response of a process. Returns the request if that was the last response; it is then no
  * longer in the list. */
-static struct tide__gather *take_locked(struct tide_control *control, uint64_t question,
-                                        uint64_t process, struct tide_slice text)
+static struct tide__relay *take_locked(struct tide_control *control, uint64_t question,
+                                       uint64_t process, struct tide_slice text)
 {
-    struct tide__gather **at = &control->gathers, *gather;
-    struct asked *asked = NULL;
+    struct tide__relay **at = &control->relays, *relay;
+    struct recipient *recipient = NULL;
 
     while (*at != NULL && (*at)->request->question->id != question)
         at = &(*at)->next;
-    gather = *at;
-    for (size_t i = 0; gather != NULL && i < gather->count && asked == NULL; i++)
-        if (gather->asked[i].process == process && gather->asked[i].is_waiting)
-            asked = &gather->asked[i];
-    if (asked == NULL) /* The response is too late. */
+    relay = *at;
+    for (size_t i = 0; relay != NULL && i < relay->count && recipient == NULL; i++)
+        if (relay->recipient[i].process == process && relay->recipient[i].is_waiting)
+            recipient = &relay->recipient[i];
+    if (recipient == NULL) /* The response is too late. */
         return NULL;
-    asked->is_waiting = false;
-    if (text.len <= TIDE_CLUSTER_RESPONSE_BYTES_MAX && text.len <= BYTES_MAX - gather->bytes) {
-        asked->text = tide_arena_copy(gather->arena, text);
-        asked->has_answered = text.len == 0 || asked->text.ptr != NULL;
-        gather->bytes += text.len;
+    recipient->is_waiting = false;
+    if (text.len <= TIDE_CLUSTER_RESPONSE_BYTES_MAX && text.len <= BYTES_MAX - relay->bytes) {
+        recipient->text = tide_arena_copy(relay->arena, text);
+        recipient->has_responded = text.len == 0 || recipient->text.ptr != NULL;
+        relay->bytes += text.len;
     }
-    if (--gather->waiting > 0)
+    if (--relay->waiting > 0)
         return NULL;
-    *at = gather->next;
-    return gather;
+    *at = relay->next;
+    return relay;
 }
 
 static void take(struct tide_control *control, uint64_t question, uint64_t process,
                  struct tide_slice text)
 {
-    struct tide__gather *complete;
+    struct tide__relay *complete;
 
     pthread_mutex_lock(&control->watch_lock);
     complete = take_locked(control, question, process, text);
@@ -123,7 +123,7 @@ static void take(struct tide_control *control, uint64_t question, uint64_t proce
         finish(complete);
 }
 
-static void handle_answer(void *context, struct tide_rpc_call *call, struct tide_buf *request)
+static void handle_response(void *context, struct tide_rpc_call *call, struct tide_buf *request)
 {
     struct tide_arena *arena;
     enum tide_err err;
@@ -137,28 +137,28 @@ static void handle_answer(void *context, struct tide_rpc_call *call, struct tide
 }
 
 /* Sends the request to all processes that watch this node. */
-static void forward_locked(struct tide_control *control, struct tide__gather *gather)
+static void forward_locked(struct tide_control *control, struct tide__relay *relay)
 {
-    Cluster__WatchResponse news;
+    Cluster__WatchResponse update;
 
-    cluster__watch_response__init(&news);
-    news.question = gather->request->question;
+    cluster__watch_response__init(&update);
+    update.question = relay->request->question;
     for (struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
-        if (w->ready && add(gather, &w->process.message, true))
-            tide__watcher_send_locked(w, &news);
+        if (w->ready && add(relay, &w->process.message, true))
+            tide__watcher_send_locked(w, &update);
     for (const struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
-        (void)add(gather, &w->process.message, false); /* Not ready: it cannot answer. */
+        (void)add(relay, &w->process.message, false); /* Not ready: it cannot answer. */
 }
 
-static void begin(struct tide_control *control, struct tide__gather *gather)
+static void begin(struct tide_control *control, struct tide__relay *relay)
 {
     const Cluster__Process own = tide__cluster_view_process(control->view);
     /* Once it is in the list, another thread may free the request. */
-    const Cluster__ProcessRequest question = *gather->request->question;
+    const Cluster__ProcessRequest question = *relay->request->question;
     struct tide_buf text = {0};
     bool asks_itself, ended, is_complete;
 
-    asks_itself = add(gather, &own, true);
+    asks_itself = add(relay, &own, true);
     if (asks_itself) {
         tide__broadcast_respond(control->view, &question, &text);
         if (tide_buf_ok(&text) != TIDE_OK)
@@ -167,17 +167,17 @@ static void begin(struct tide_control *control, struct tide__gather *gather)
     pthread_mutex_lock(&control->watch_lock);
     ended = control->watching_ended;
     if (!ended) {
-        forward_locked(control, gather);
-        gather->next = control->gathers;
-        control->gathers = gather;
-        tide_worker_wake(control->gatherer);
+        forward_locked(control, relay);
+        relay->next = control->relays;
+        control->relays = relay;
+        tide_worker_wake(control->relay_worker);
     }
-    is_complete = !ended && gather->waiting == 0;
+    is_complete = !ended && relay->waiting == 0;
     if (is_complete)
-        control->gathers = gather->next;
+        control->relays = relay->next;
     pthread_mutex_unlock(&control->watch_lock);
     if (ended || is_complete)
-        finish(gather);
+        finish(relay);
     else if (asks_itself)
         take(control, question.id, own.id, tide_buf_view(&text));
     tide_buf_deinit(&text);
@@ -196,28 +196,28 @@ static size_t count_watchers(struct tide_control *control)
 }
 
 /* Returns NULL if there is no memory. */
-static struct tide__gather *gather_new(struct tide_control *control, struct tide_rpc_call *call,
-                                       const Cluster__BroadcastRequest *request,
-                                       struct tide_arena *arena)
+static struct tide__relay *relay_new(struct tide_control *control, struct tide_rpc_call *call,
+                                     const Cluster__BroadcastRequest *request,
+                                     struct tide_arena *arena)
 {
-    struct tide__gather *gather = tide_arena_new_array(arena, 1, sizeof(*gather));
+    struct tide__relay *relay = tide_arena_new_array(arena, 1, sizeof(*relay));
     uint64_t *id = &request->question->id;
 
-    if (gather == NULL || tide_random_bytes(id, sizeof(*id), NULL) != TIDE_OK)
+    if (relay == NULL || tide_random_bytes(id, sizeof(*id), NULL) != TIDE_OK)
         return NULL;
-    gather->arena = arena;
-    gather->call = call;
-    gather->request = request;
-    gather->until_ms = tide_clock_mono_ms() + GATHER_MS;
-    gather->room = count_watchers(control);
-    gather->asked = tide_arena_new_array(arena, gather->room, sizeof(*gather->asked));
-    return gather->asked == NULL ? NULL : gather;
+    relay->arena = arena;
+    relay->call = call;
+    relay->request = request;
+    relay->until_ms = tide_clock_mono_ms() + COLLECT_MS;
+    relay->room = count_watchers(control);
+    relay->recipient = tide_arena_new_array(arena, relay->room, sizeof(*relay->recipient));
+    return relay->recipient == NULL ? NULL : relay;
 }
 
-static void handle_gather(void *context, struct tide_rpc_call *call, struct tide_buf *bytes)
+static void handle_broadcast(void *context, struct tide_rpc_call *call, struct tide_buf *bytes)
 {
     struct tide_control *control = context;
-    struct tide__gather *gather;
+    struct tide__relay *relay;
     struct tide_arena *arena;
     enum tide_err err;
     const Cluster__BroadcastRequest *request = tide_proto_read_new(
@@ -229,9 +229,9 @@ static void handle_gather(void *context, struct tide_rpc_call *call, struct tide
                        "malformed broadcast request", NULL);
         return;
     }
-    gather = gather_new(control, call, request, arena);
-    if (gather != NULL) {
-        begin(control, gather);
+    relay = relay_new(control, call, request, arena);
+    if (relay != NULL) {
+        begin(control, relay);
         return;
     }
     tide_arena_free(arena);
@@ -242,29 +242,29 @@ static void handle_gather(void *context, struct tide_rpc_call *call, struct tide
  * has, or TIDE_WORKER_IDLE. */
 static int64_t end_due(struct tide_control *control, int64_t now_ms)
 {
-    struct tide__gather *due = NULL;
+    struct tide__relay *due = NULL;
     int64_t wait_ms = TIDE_WORKER_IDLE;
 
     pthread_mutex_lock(&control->watch_lock);
-    for (struct tide__gather **at = &control->gathers; *at != NULL;) {
-        struct tide__gather *gather = *at;
+    for (struct tide__relay **at = &control->relays; *at != NULL;) {
+        struct tide__relay *relay = *at;
 
-        if (gather->until_ms > now_ms) {
-            if (gather->until_ms - now_ms < wait_ms)
-                wait_ms = gather->until_ms - now_ms;
-            at = &gather->next;
+        if (relay->until_ms > now_ms) {
+            if (relay->until_ms - now_ms < wait_ms)
+                wait_ms = relay->until_ms - now_ms;
+            at = &relay->next;
             continue;
         }
-        *at = gather->next;
-        gather->next = due;
-        due = gather;
+        *at = relay->next;
+        relay->next = due;
+        due = relay;
     }
     pthread_mutex_unlock(&control->watch_lock);
     while (due != NULL) {
-        struct tide__gather *gather = due;
+        struct tide__relay *relay = due;
 
-        due = gather->next;
-        finish(gather);
+        due = relay->next;
+        finish(relay);
     }
     return wait_ms;
 }
@@ -274,22 +274,22 @@ static int64_t turn(void *control)
     return end_due(control, tide_clock_mono_ms());
 }
 
-void tide__gathers_end(struct tide_control *control)
+void tide__relay_end_all(struct tide_control *control)
 {
     (void)end_due(control, INT64_MAX);
 }
 
-enum tide_err tide__gather_register(struct tide_control *control, struct tide_rpc_server *server)
+enum tide_err tide__relay_register(struct tide_control *control, struct tide_rpc_server *server)
 {
-    const struct tide_rpc_unary gather = {.method = TIDE__CLUSTER_GATHER,
-                                          .handle = handle_gather,
-                                          .context = control,
-                                          .in_flight_max = REQUESTS_MAX};
+    const struct tide_rpc_unary relay = {.method = TIDE__CLUSTER_GATHER,
+                                         .handle = handle_broadcast,
+                                         .context = control,
+                                         .in_flight_max = REQUESTS_MAX};
     const struct tide_rpc_unary answer = {
-        .method = TIDE__CLUSTER_ANSWER, .handle = handle_answer, .context = control};
-    enum tide_err err = tide_worker_new(turn, control, 1, &control->gatherer);
+        .method = TIDE__CLUSTER_ANSWER, .handle = handle_response, .context = control};
+    enum tide_err err = tide_worker_new(turn, control, 1, &control->relay_worker);
 
     if (err == TIDE_OK)
-        err = tide_rpc_server_unary(server, &gather);
+        err = tide_rpc_server_unary(server, &relay);
     return err == TIDE_OK ? tide_rpc_server_unary(server, &answer) : err;
 }

@@ -51,7 +51,7 @@ static enum tide_err seeds_copy(struct tide_control *control,
 }
 
 /* Hashes the seeds. Those that do not have the same list would begin another cluster. */
-static enum tide_err terms_hash(struct tide_control *control)
+static enum tide_err hash_seeds(struct tide_control *control)
 {
     struct tide_buf bytes = {0};
     enum tide_err err;
@@ -59,7 +59,7 @@ static enum tide_err terms_hash(struct tide_control *control)
     for (uint32_t i = 0; i < control->seed_count; i++)
         tide_buf_bytes(&bytes, tide_slice_str(control->seeds[i]));
     err = tide_buf_ok(&bytes);
-    control->terms = tide_hash64(tide_buf_view(&bytes), 0);
+    control->seeds_hash = tide_hash64(tide_buf_view(&bytes), 0);
     tide_buf_deinit(&bytes);
     return err;
 }
@@ -117,7 +117,7 @@ static enum tide_err init(struct tide_control *control, const struct tide_contro
         return TIDE_ERR_NO_MEMORY;
     err = seeds_copy(control, options);
     if (err == TIDE_OK)
-        err = terms_hash(control);
+        err = hash_seeds(control);
     if (err == TIDE_OK)
         err = tide__group0_new(control, &control->group0);
     if (err == TIDE_OK)
@@ -157,7 +157,7 @@ enum tide_err tide_control_register(struct tide_control *control, struct tide_rp
     enum tide_err err = tide__watch_register(control, server);
 
     if (err == TIDE_OK)
-        err = tide__gather_register(control, server);
+        err = tide__relay_register(control, server);
     if (err == TIDE_OK)
         err = tide__join_register(control, server);
     if (err == TIDE_OK)
@@ -225,13 +225,13 @@ void tide_control_free(struct tide_control *control)
     tide__cluster_view_hook(control->view, NULL, NULL);
     tide_worker_free(control->reconciler);
     tide_worker_free(control->reporter_worker);
-    tide_worker_free(control->gatherer);
+    tide_worker_free(control->relay_worker);
     pthread_mutex_lock(&control->watch_lock);
     tide__processes_forget_locked(control, 0); /* All watchers are gone by now. */
     pthread_mutex_unlock(&control->watch_lock);
     tide__group0_free(control->group0);
     tide_cluster_map_free(control->bootstrap_map);
-    tide_cluster_map_free(control->found_map);
+    tide_cluster_map_free(control->proposed_map);
     pthread_mutex_lock(&control->lock);
     tide__reports_drop_locked(control);
     pthread_mutex_unlock(&control->lock);

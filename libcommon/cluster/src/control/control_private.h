@@ -117,7 +117,7 @@ struct tide__watcher {
 };
 
 struct tide__group0;
-struct tide__gather;
+struct tide__relay;
 
 /* The state of the reporting worker. Times are those of tide_clock_mono_ms(). */
 struct tide__reporter {
@@ -149,13 +149,13 @@ struct tide_control {
     int64_t dead_after_ms;
     enum tide_err (*report)(void *context, struct tide_arena *arena, Cluster__Report *out);
     void *context;
-    uint64_t terms;              /* Hash of the seeds. */
+    uint64_t seeds_hash;         /* Hash of the seeds. */
     struct tide_raft_node *node; /* Set by tide_control_start(). */
     struct tide__group0 *group0;
     struct tide__reporter reporter;
     struct tide_worker *reporter_worker;
     /* Ends requests to other processes in time, also while this node still opens its shards. */
-    struct tide_worker *gatherer;
+    struct tide_worker *relay_worker;
     /* Used by the reconciler worker only. Times are those of tide_clock_mono_ms(). */
     int64_t reconciled_ms;   /* When its last turn was; 0: there was none. */
     int64_t step_at_ms;      /* When it next looks whether replicas should move. */
@@ -171,8 +171,9 @@ struct tide_control {
     Cluster__Hello__State state;
     struct tide__identity identity;         /* When state is MEMBER. */
     struct tide_cluster_map *bootstrap_map; /* When state is PREPARED. */
-    struct tide_rpc_call *found_call; /* A seed asks this one to keep found_map as the first map. */
-    struct tide_cluster_map *found_map;
+    struct tide_rpc_call
+        *bootstrap_call; /* A seed asks this one to keep proposed_map as the first map. */
+    struct tide_cluster_map *proposed_map;
     struct tide__job *first_job, *last_job;
     uint32_t job_count;
     struct tide__node_report reports[TIDE_CLUSTER_NODES_MAX];
@@ -186,7 +187,7 @@ struct tide_control {
                                    while it is held. */
     struct tide__watcher *watchers;
     bool watching_ended;
-    struct tide__gather *gathers; /* Requests to other processes. */
+    struct tide__relay *relays; /* Requests to other processes. */
     /* The shards that this node leads. Group 0 is the last. Term 0: it has never led the shard. */
     Cluster__Leadership leads[TIDE_CLUSTER_SHARDS_MAX + 1];
 };
@@ -219,14 +220,14 @@ void tide__watch_alive(struct tide_control *control);
 void tide__watch_end(struct tide_control *control);
 
 /* Sends an update to a watcher that is ready. */
-void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__WatchResponse *news);
+void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__WatchResponse *update);
 
 /* ---- broadcast_relay.c ---- */
 
-TIDE_CHECK_RESULT enum tide_err tide__gather_register(struct tide_control *control,
-                                                      struct tide_rpc_server *server);
+TIDE_CHECK_RESULT enum tide_err tide__relay_register(struct tide_control *control,
+                                                     struct tide_rpc_server *server);
 /* Returns the responses to all requests that have come so far. */
-void tide__gathers_end(struct tide_control *control);
+void tide__relay_end_all(struct tide_control *control);
 
 /* ---- join.c ---- */
 

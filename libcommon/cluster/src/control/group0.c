@@ -426,7 +426,7 @@ static void checkpoint(struct tide__group0 *group)
         log_failure(group, "failed to checkpoint the control group; retrying", err, "");
 }
 
-static void answer_fetch(struct tide__group0 *group)
+static void complete_fetch(struct tide__group0 *group)
 {
     uint64_t ticket;
     bool fetching;
@@ -455,7 +455,7 @@ bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster
     if (group->raft == NULL)
         return map != NULL &&
                tide_cluster_shard_replica_on(&map->control, group->control->identity.node) == NULL;
-    answer_fetch(group);
+    complete_fetch(group);
     if (map != NULL && is_dropped(map, group->replica)) {
         destroy(group);
         return false;

@@ -29,7 +29,7 @@
 #include <stdio.h>
 
 #define HELLO_MS 800
-#define FOUND_MS 4000
+#define BOOTSTRAP_TIMEOUT_MS 4000
 #define JOIN_MS 4000
 #define RETRY_MS 300
 #define LOG_INTERVAL_MS 5000
@@ -139,7 +139,7 @@ static enum tide_err become(struct tide_control *control, const struct tide_clus
     tide__cluster_view_self(control->view, node);
     tide__cluster_view_pin(control->view, map->cluster_id);
     tide_cluster_view_offer(control->view, map);
-    err = tide__cluster_view_await(control->view, map->version, FOUND_MS);
+    err = tide__cluster_view_await(control->view, map->version, BOOTSTRAP_TIMEOUT_MS);
     if (err != TIDE_OK)
         return tide_diag_err(diag, TIDE_ERR_IO, "%s: cannot save the cluster map",
                              control->data_dir);
@@ -170,7 +170,7 @@ static void handle_hello(void *context, struct tide_rpc_call *call, struct tide_
 
     (void)request;
     cluster__hello__init(&hello);
-    hello.terms = control->terms;
+    hello.seeds_hash = control->seeds_hash;
     hello.level = tide_format_supported();
     hello.zone = control->zone;
     hello.cluster_id = tide_proto_bytes((struct tide_slice){id, sizeof(id)});
@@ -189,7 +189,7 @@ static void handle_hello(void *context, struct tide_rpc_call *call, struct tide_
 }
 
 /* Leaves the map to the joining thread, since saving it waits for the disk. */
-static void handle_found(void *context, struct tide_rpc_call *call, struct tide_buf *request)
+static void handle_bootstrap(void *context, struct tide_rpc_call *call, struct tide_buf *request)
 {
     struct tide_control *control = context;
     struct tide_cluster_map *map;
@@ -211,10 +211,10 @@ static void handle_found(void *context, struct tide_rpc_call *call, struct tide_
     } else if (!control->joining) {
         err = TIDE_ERR_UNAVAILABLE;
     } else {
-        older = control->found_call;
-        tide_cluster_map_free(control->found_map);
-        control->found_call = call;
-        control->found_map = map;
+        older = control->bootstrap_call;
+        tide_cluster_map_free(control->proposed_map);
+        control->bootstrap_call = call;
+        control->proposed_map = map;
         map = NULL;
         pthread_cond_broadcast(&control->wake);
     }
@@ -238,9 +238,10 @@ enum tide_err tide__join_register(struct tide_control *control, struct tide_rpc_
                     .method = TIDE__CLUSTER_HELLO, .handle = handle_hello, .context = control});
 
     if (err == TIDE_OK)
-        err = tide_rpc_server_unary(server, &(struct tide_rpc_unary){.method = TIDE__CLUSTER_FOUND,
-                                                                     .handle = handle_found,
-                                                                     .context = control});
+        err = tide_rpc_server_unary(server,
+                                    &(struct tide_rpc_unary){.method = TIDE__CLUSTER_BOOTSTRAP,
+                                                             .handle = handle_bootstrap,
+                                                             .context = control});
     return err;
 }
 
@@ -251,17 +252,17 @@ void tide__join_end(struct tide_control *control)
     pthread_mutex_lock(&control->lock);
     /* From now on Found is refused: the server waits for all responses before it stops. */
     control->joining = false;
-    call = control->found_call;
-    control->found_call = NULL;
-    tide_cluster_map_free(control->found_map);
-    control->found_map = NULL;
+    call = control->bootstrap_call;
+    control->bootstrap_call = NULL;
+    tide_cluster_map_free(control->proposed_map);
+    control->proposed_map = NULL;
     pthread_mutex_unlock(&control->lock);
     if (call != NULL)
         tide_rpc_reply(call, TIDE_ERR_UNAVAILABLE, "this node is stopping", NULL);
 }
 
 /* Saves the first map that another seed has sent, if there is one, and answers. */
-static void do_found(struct tide_control *control)
+static void accept_bootstrap(struct tide_control *control)
 {
     struct tide_cluster_map *map;
     struct tide_rpc_call *call;
@@ -270,10 +271,10 @@ static void do_found(struct tide_control *control)
     enum tide_err err;
 
     pthread_mutex_lock(&control->lock);
-    call = control->found_call;
-    map = control->found_map;
-    control->found_call = NULL;
-    control->found_map = NULL;
+    call = control->bootstrap_call;
+    map = control->proposed_map;
+    control->bootstrap_call = NULL;
+    control->proposed_map = NULL;
     pthread_mutex_unlock(&control->lock);
     if (call == NULL)
         return;
@@ -326,7 +327,7 @@ static bool stopped(const struct joiner *joiner)
 }
 
 /* Makes the first map of a cluster and saves it. */
-static enum tide_err found(struct joiner *joiner, struct tide_diag *diag)
+static enum tide_err bootstrap(struct joiner *joiner, struct tide_diag *diag)
 {
     struct tide_control *control = joiner->control;
     struct tide_cluster_node *nodes = tide_mem_array(control->seed_count, sizeof(*nodes));
@@ -381,8 +382,8 @@ static enum tide_err prepare_all(struct joiner *joiner)
         if (joiner->channels[i] == NULL)
             continue;
         tide_cluster_map_encode(control->bootstrap_map, &request);
-        err = tide_rpc_call_wait(joiner->channels[i], TIDE__CLUSTER_FOUND, &request, FOUND_MS,
-                                 &response, &why);
+        err = tide_rpc_call_wait(joiner->channels[i], TIDE__CLUSTER_BOOTSTRAP, &request,
+                                 BOOTSTRAP_TIMEOUT_MS, &response, &why);
         tide_buf_deinit(&request);
         tide_buf_deinit(&response);
         if (err != TIDE_OK) {
@@ -456,7 +457,7 @@ static enum tide_err join_through(struct joiner *joiner, uint32_t i, struct tide
 
 /* Asks all seeds once and does what follows from their responses. Returns TIDE_OK if this node now
  * has an identity, and TIDE_ERR_UNAVAILABLE if it should ask again. */
-static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
+static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
 {
     struct tide_control *control = joiner->control;
     const bool founder = joiner->self == 0;
@@ -464,7 +465,7 @@ static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
     uint32_t member = UINT32_MAX;
     enum tide_err err;
 
-    do_found(control);
+    accept_bootstrap(control);
     tide_arena_reset(joiner->arena);
     for (uint32_t i = 0; i < control->seed_count && !stopped(joiner); i++) {
         if (joiner->channels[i] == NULL)
@@ -476,10 +477,10 @@ static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
             member = i;
             break;
         }
-        if (joiner->hellos[i]->terms != control->terms)
+        if (joiner->hellos[i]->seeds_hash != control->seeds_hash)
             tide_diag_set(&missing, "seed %s has a different list of seeds", control->seeds[i]);
     }
-    do_found(control);
+    accept_bootstrap(control);
     if (stopped(joiner)) /* Not all seeds were asked. */
         return TIDE_ERR_UNAVAILABLE;
     if (member != UINT32_MAX) {
@@ -504,7 +505,7 @@ static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
         return TIDE_ERR_UNAVAILABLE;
     }
     if (control->bootstrap_map == NULL) {
-        err = found(joiner, diag);
+        err = bootstrap(joiner, diag);
         if (err != TIDE_OK)
             return err;
     }
@@ -513,10 +514,10 @@ static enum tide_err look(struct joiner *joiner, struct tide_diag *diag)
     return become(control, control->bootstrap_map, 1, 0, diag);
 }
 
-static void pause_look(struct tide_control *control)
+static void pause_polling(struct tide_control *control)
 {
     pthread_mutex_lock(&control->lock);
-    if (control->found_call == NULL)
+    if (control->bootstrap_call == NULL)
         (void)tide_cond_wait_ms(&control->wake, &control->lock, RETRY_MS);
     pthread_mutex_unlock(&control->lock);
 }
@@ -623,10 +624,10 @@ enum tide_err tide_control_join(struct tide_control *control, const _Atomic bool
             err = TIDE_ERR_CANCELED;
             break;
         }
-        err = look(&joiner, &why);
+        err = poll_seeds(&joiner, &why);
         if (err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_TIMEOUT) {
             err = TIDE_OK;
-            pause_look(control);
+            pause_polling(control);
         } else if (err != TIDE_OK) {
             tide_diag_set(diag, "%s", why.text);
         }

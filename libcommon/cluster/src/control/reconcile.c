@@ -23,7 +23,7 @@
 #define STABLE_MS 10000
 /* No proposal takes this long. If it passes between two turns, the process was halted and has heard
  * no reports. */
-#define HALT_MS 8000
+#define PAUSE_MS 8000
 /* How often a request is tried. Another leader may have changed the map in the meantime. */
 #define TRIES 5
 
@@ -31,9 +31,9 @@ TIDE_COUNTER(steps_total, "tide_cluster_map_changes_total", "source=\"placement\
              "Changes of the cluster map made by this node, by source.");
 TIDE_COUNTER(requests_total, "tide_cluster_map_changes_total", "source=\"request\"",
              "Changes of the cluster map made by this node, by source.");
-TIDE_GAUGE(control_leads, "tide_cluster_control_is_leader", "",
+TIDE_GAUGE(control_is_leader, "tide_cluster_control_is_leader", "",
            "1 if this node leads the control group (Raft group 0), which decides placement.");
-TIDE_GAUGE(silent_nodes, "tide_cluster_unreachable_nodes", "",
+TIDE_GAUGE(unreachable_nodes, "tide_cluster_unreachable_nodes", "",
            "Nodes from which the control leader receives no reports.");
 TIDE_GAUGE(moving_shards, "tide_cluster_moving_shards", "",
            "Shards with a joining or leaving replica, as seen by the control leader.");
@@ -131,7 +131,7 @@ static void job_do(struct tide_control *control, struct tide__job *job)
 /* ---- Placement ---- */
 
 /* Proposes the first map of a new cluster as the first entry. */
-static void begin(struct tide_control *control)
+static void propose_initial_map(struct tide_control *control)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
 
@@ -157,7 +157,7 @@ static void count(const struct tide_cluster_map *map, const struct tide_placemen
                 moving++;
                 break;
             }
-    tide_metric_set(&silent_nodes, silent);
+    tide_metric_set(&unreachable_nodes, silent);
     tide_metric_set(&moving_shards, moving);
 }
 
@@ -169,7 +169,7 @@ static void count_lost(struct tide_control *control)
     int64_t ms_ago[TIDE_CLUSTER_NODES_MAX];
     const struct tide_cluster_map *map;
 
-    tide_metric_set(&silent_nodes, 0);
+    tide_metric_set(&unreachable_nodes, 0);
     tide_metric_set(&moving_shards, 0);
     if (!tide__control_lost_quorum(control))
         return;
@@ -218,21 +218,21 @@ static int64_t step(struct tide_control *control)
     enum tide_err err;
     int64_t wait_ms = STEP_MS;
     uint64_t seen;
-    bool is_known, stable_hash;
+    bool is_known, is_stable;
 
-    tide_metric_set(&control_leads, map != NULL);
+    tide_metric_set(&control_is_leader, map != NULL);
     if (map == NULL) {
         count_lost(control);
         if (term != 0)
-            begin(control);
+            propose_initial_map(control);
         return wait_ms;
     }
     is_known = tide__reports_known(control, map, known, kept, ms_ago);
     seen = hash_seen(map, term, known);
-    stable_hash = map->shard_count > MANY && seen != 0 && seen == control->stable_hash &&
-                  tide_clock_mono_ms() < control->stable_until_ms;
-    err = stable_hash ? TIDE_OK : tide__map_renew(map, term, &next);
-    if (is_known && !stable_hash && err == TIDE_OK && next == NULL) {
+    is_stable = map->shard_count > MANY && seen != 0 && seen == control->stable_hash &&
+                tide_clock_mono_ms() < control->stable_until_ms;
+    err = is_stable ? TIDE_OK : tide__map_renew(map, term, &next);
+    if (is_known && !is_stable && err == TIDE_OK && next == NULL) {
         count(map, known);
         err = tide_placement_step(map, known, map->node_count, &control->placement, &next);
         if (err == TIDE_OK && next == NULL)
@@ -292,11 +292,11 @@ void tide__jobs_refuse(struct tide_control *control)
         tide__job_reply(job, TIDE_ERR_UNAVAILABLE, "this node is stopping", NULL);
 }
 
-static void notice_halt(struct tide_control *control)
+static void detect_pause(struct tide_control *control)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    if (control->reconciled_ms != 0 && now_ms - control->reconciled_ms > HALT_MS) {
+    if (control->reconciled_ms != 0 && now_ms - control->reconciled_ms > PAUSE_MS) {
         pthread_mutex_lock(&control->lock);
         if (control->leading_since_ms != 0)
             control->leading_since_ms = now_ms;
@@ -306,7 +306,7 @@ static void notice_halt(struct tide_control *control)
 }
 
 /* Looks after the replica of group 0. Returns the milliseconds until that is due again. */
-static int64_t keep(struct tide_control *control)
+static int64_t maintain(struct tide_control *control)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
     const bool is_quiet = tide__group0_maintain(control->group0, map);
@@ -319,8 +319,8 @@ void tide__reconcile_metrics_register(void)
 {
     tide_metric_register(&steps_total);
     tide_metric_register(&requests_total);
-    tide_metric_register(&control_leads);
-    tide_metric_register(&silent_nodes);
+    tide_metric_register(&control_is_leader);
+    tide_metric_register(&unreachable_nodes);
     tide_metric_register(&moving_shards);
 }
 
@@ -328,12 +328,12 @@ int64_t tide__reconcile(void *context)
 {
     struct tide_control *control = context;
     struct tide__job *job;
-    int64_t keep_ms, step_ms;
+    int64_t maintain_ms, step_ms;
 
     if (tide_worker_stopping(control->reconciler))
         return MAINTAIN_MS;
-    notice_halt(control);
-    keep_ms = keep(control);
+    detect_pause(control);
+    maintain_ms = maintain(control);
     job = job_next(control);
     if (job != NULL && job->recover != NULL)
         tide__recover_handle(control, job);
@@ -348,7 +348,7 @@ int64_t tide__reconcile(void *context)
         return 0;
     step_ms = control->step_at_ms - tide_clock_mono_ms();
     /* Only the leader wakes for its next step. On other nodes, steps just set metrics. */
-    if (tide__group0_term(control->group0) == 0 || step_ms >= keep_ms)
-        return keep_ms;
+    if (tide__group0_term(control->group0) == 0 || step_ms >= maintain_ms)
+        return maintain_ms;
     return step_ms > 0 ? step_ms : 1;
 }

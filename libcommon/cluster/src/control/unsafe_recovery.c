@@ -11,7 +11,7 @@
 #include "tide/proto/proto.h"
 
 /* Time limit for a response. Nodes that are alive answer much sooner. */
-#define ASK_MS 3000
+#define REQUEST_TIMEOUT_MS 3000
 #define POLL_MS 50
 /* How long all nodes together may take to open their replicas. */
 #define OPEN_MS 10000
@@ -97,7 +97,8 @@ static enum tide_err ask(struct tide_cluster_view *view, const Cluster__RecoverR
     tide_proto_write(request, &bytes);
     err = tide_buf_ok(&bytes);
     if (err == TIDE_OK)
-        err = tide_rpc_call_wait(channel, TIDE__CLUSTER_RECOVER, &bytes, ASK_MS, &response, diag);
+        err = tide_rpc_call_wait(channel, TIDE__CLUSTER_RECOVER, &bytes, REQUEST_TIMEOUT_MS,
+                                 &response, diag);
     if (err == TIDE_OK && out != NULL)
         end = tide_proto_read_new(&cluster__log_end__descriptor, tide_buf_view(&response), &arena,
                                   &err);
@@ -127,7 +128,7 @@ static enum tide_err ask_end(struct tide_cluster_view *view, uint32_t node, uint
 
 /* Returns whether the node itself has answered, also with a refusal. INVALID comes from another
  * node that has got its address. */
-static bool has_answered(enum tide_err err)
+static bool has_responded(enum tide_err err)
 {
     return err != TIDE_ERR_UNAVAILABLE && err != TIDE_ERR_TIMEOUT && err != TIDE_ERR_CANCELED &&
            err != TIDE_ERR_INVALID;
@@ -227,7 +228,7 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
         /* Asking a silent node takes long, so once is enough. */
         err = is_silent(planner, node) ? TIDE_ERR_UNAVAILABLE
                                        : await_end(planner, node, shard, &end, &cause);
-        if (!has_answered(err))
+        if (!has_responded(err))
             silent = node;
         else if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT)
             without[without_count++] = node;
@@ -268,7 +269,7 @@ static enum tide_err check_lost(const struct planner *planner, struct tide_diag 
 
         if (tide_cluster_map_node(planner->map, node) == NULL)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "there is no node %u", node);
-        if (has_answered(ask_end(planner->view, node, TIDE_CLUSTER_CONTROL, &end, NULL)))
+        if (has_responded(ask_end(planner->view, node, TIDE_CLUSTER_CONTROL, &end, NULL)))
             return tide_diag_err(diag, TIDE_ERR_INVALID,
                                  "node %u (%s) is not lost: it is reachable", node,
                                  address_of(planner, node));

@@ -18,60 +18,60 @@ static void send_locked(struct tide__watcher *watcher, struct tide_buf *message)
     tide_buf_deinit(message);
 }
 
-void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__WatchResponse *news)
+void tide__watcher_send_locked(struct tide__watcher *watcher, const Cluster__WatchResponse *update)
 {
     struct tide_buf message = {0};
 
-    tide_proto_write(news, &message);
+    tide_proto_write(update, &message);
     send_locked(watcher, &message);
 }
 
 /* Encodes an update of a map once for all watchers. map may be NULL. */
-static void map_news(const struct tide_cluster_map *map, struct tide_buf *out)
+static void map_update(const struct tide_cluster_map *map, struct tide_buf *out)
 {
     struct tide_buf bytes = {0};
-    Cluster__WatchResponse news;
+    Cluster__WatchResponse update;
 
     if (map == NULL)
         return;
-    cluster__watch_response__init(&news);
+    cluster__watch_response__init(&update);
     tide_cluster_map_encode(map, &bytes);
-    news.map = tide_proto_bytes(tide_buf_view(&bytes));
-    tide_proto_write(&news, out);
+    update.map = tide_proto_bytes(tide_buf_view(&bytes));
+    tide_proto_write(&update, out);
     out->failed = out->failed || bytes.failed;
     tide_buf_deinit(&bytes);
 }
 
 static void send_map_locked(struct tide__watcher *watcher, const struct tide_cluster_map *map,
-                            const struct tide_buf *news)
+                            const struct tide_buf *update)
 {
     struct tide_buf message = {0};
 
     if (map == NULL || map->version <= watcher->map_version)
         return;
     watcher->map_version = map->version;
-    tide_buf_slice(&message, tide_buf_view(news));
-    message.failed = message.failed || news->failed;
+    tide_buf_slice(&message, tide_buf_view(update));
+    message.failed = message.failed || update->failed;
     send_locked(watcher, &message);
 }
 
 static void send_leads_locked(struct tide__watcher *watcher)
 {
     struct tide_control *control = watcher->control;
-    Cluster__WatchResponse news;
+    Cluster__WatchResponse update;
 
-    cluster__watch_response__init(&news);
-    news.node = control->identity.node;
-    news.leads = tide_mem_array(TIDE_CLUSTER_SHARDS_MAX + 1u, sizeof(Cluster__Leadership *));
-    if (news.leads == NULL) {
+    cluster__watch_response__init(&update);
+    update.node = control->identity.node;
+    update.leads = tide_mem_array(TIDE_CLUSTER_SHARDS_MAX + 1u, sizeof(Cluster__Leadership *));
+    if (update.leads == NULL) {
         tide_rpc_stream_cancel(watcher->stream);
         return;
     }
     for (uint32_t i = 0; i <= TIDE_CLUSTER_SHARDS_MAX; i++)
         if (control->leads[i].term > 0 && control->leads[i].leads)
-            news.leads[news.n_leads++] = &control->leads[i];
-    tide__watcher_send_locked(watcher, &news);
-    tide_mem_free(news.leads);
+            update.leads[update.n_leads++] = &control->leads[i];
+    tide__watcher_send_locked(watcher, &update);
+    tide_mem_free(update.leads);
 }
 
 static void watcher_message(void *context, struct tide_rpc_stream *stream, struct tide_buf *message)
@@ -91,18 +91,18 @@ static void watcher_message(void *context, struct tide_rpc_stream *stream, struc
                               (struct tide_slice){map->cluster_id, sizeof(map->cluster_id)})) {
         tide_rpc_stream_finish(stream, TIDE_ERR_INVALID, "this node belongs to another cluster");
     } else {
-        struct tide_buf news = {0};
+        struct tide_buf update = {0};
 
-        map_news(map, &news);
+        map_update(map, &update);
         pthread_mutex_lock(&control->watch_lock);
         tide__process_register_locked(watcher, request->process);
         if (!watcher->ready) {
             watcher->ready = true;
-            send_map_locked(watcher, map, &news);
+            send_map_locked(watcher, map, &update);
             send_leads_locked(watcher);
         }
         pthread_mutex_unlock(&control->watch_lock);
-        tide_buf_deinit(&news);
+        tide_buf_deinit(&update);
     }
     tide_arena_free(arena);
     tide_cluster_view_release(control->view, map);
@@ -167,16 +167,16 @@ void tide__watch_map(void *context)
 {
     struct tide_control *control = context;
     const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
-    struct tide_buf news = {0};
+    struct tide_buf update = {0};
 
-    map_news(map, &news);
+    map_update(map, &update);
     pthread_mutex_lock(&control->watch_lock);
     for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
          watcher = watcher->next)
         if (watcher->ready)
-            send_map_locked(watcher, map, &news);
+            send_map_locked(watcher, map, &update);
     pthread_mutex_unlock(&control->watch_lock);
-    tide_buf_deinit(&news);
+    tide_buf_deinit(&update);
     tide_cluster_view_release(control->view, map);
 }
 
@@ -214,7 +214,7 @@ void tide__watch_end(struct tide_control *control)
         if (watcher->stream != NULL)
             tide_rpc_stream_finish(watcher->stream, TIDE_ERR_UNAVAILABLE, "this node is stopping");
     pthread_mutex_unlock(&control->watch_lock);
-    tide__gathers_end(control);
+    tide__relay_end_all(control);
 }
 
 void tide_control_set_leadership(struct tide_control *control, uint32_t shard, uint64_t term,
@@ -222,26 +222,26 @@ void tide_control_set_leadership(struct tide_control *control, uint32_t shard, u
 {
     const uint32_t slot = shard == TIDE_CLUSTER_CONTROL ? TIDE_CLUSTER_SHARDS_MAX : shard;
     Cluster__Leadership *lead;
-    Cluster__WatchResponse news;
+    Cluster__WatchResponse update;
 
     if (slot > TIDE_CLUSTER_SHARDS_MAX)
         return;
     lead = &control->leads[slot];
-    cluster__watch_response__init(&news);
-    news.n_leads = 1;
-    news.leads = &lead;
+    cluster__watch_response__init(&update);
+    update.n_leads = 1;
+    update.leads = &lead;
     pthread_mutex_lock(&control->watch_lock);
-    news.node = control->identity.node;
+    update.node = control->identity.node;
     if (term >= lead->term) {
         cluster__leadership__init(lead);
         lead->shard = shard;
         lead->term = term;
         lead->leads = leads;
-        tide_cluster_view_set_leadership(control->view, shard, news.node, term, leads);
+        tide_cluster_view_set_leadership(control->view, shard, update.node, term, leads);
         for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
              watcher = watcher->next)
             if (watcher->ready)
-                tide__watcher_send_locked(watcher, &news);
+                tide__watcher_send_locked(watcher, &update);
     }
     pthread_mutex_unlock(&control->watch_lock);
 }

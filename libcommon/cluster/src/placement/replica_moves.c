@@ -65,7 +65,7 @@ static uint32_t choose_target(const struct tide__placement *p, uint32_t number, 
     return best;
 }
 
-static void begin(struct tide__placement *p, uint32_t number, uint64_t without, uint32_t to)
+static void begin_move(struct tide__placement *p, uint32_t number, uint64_t without, uint32_t to)
 {
     struct tide_cluster_shard *shard = tide__placement_shard(p, number);
 
@@ -146,7 +146,7 @@ static void repair(struct tide__placement *p, uint32_t number)
         return;
     to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN);
     if (to != UINT32_MAX)
-        begin(p, number, without, to);
+        begin_move(p, number, without, to);
 }
 
 static void drain(struct tide__placement *p, uint32_t number)
@@ -158,7 +158,7 @@ static void drain(struct tide__placement *p, uint32_t number)
         return;
     to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN);
     if (to != UINT32_MAX)
-        begin(p, number, without, to);
+        begin_move(p, number, without, to);
 }
 
 static void spread(struct tide__placement *p, uint32_t number)
@@ -170,7 +170,7 @@ static void spread(struct tide__placement *p, uint32_t number)
         return;
     to = choose_target(p, number, without, mates - 1, TIDE__DISK_FREE_PERCENT_TARGET);
     if (to != UINT32_MAX)
-        begin(p, number, without, to);
+        begin_move(p, number, without, to);
 }
 
 /* ---- Evenness ---- */
@@ -261,8 +261,8 @@ void tide__placement_moves(struct tide__placement *p)
                 reasons[i](p, s);
     while (p->moving < p->options.moves_max &&
            tide__placement_find_disk_move(p, &number, &replica, &to))
-        begin(p, number, replica, to);
+        begin_move(p, number, replica, to);
     while (p->moving < p->options.moves_max &&
            tide__placement_find_balancing_move(p, true, &number, &replica, &to))
-        begin(p, number, replica, to);
+        begin_move(p, number, replica, to);
 }
