@@ -180,7 +180,7 @@ static void test_map_check__says_what_is_wrong_with_a_map(void **state)
     map->version = 1;
     map->nodes[1].id = 1;
     assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
-    assert_non_null(strstr(diag.text, "rising"));
+    assert_non_null(strstr(diag.text, "ascending"));
     map->nodes[1].id = 2;
     map->nodes[1].address[0] = 0;
     assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
