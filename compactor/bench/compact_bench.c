@@ -179,7 +179,7 @@ static uint64_t make_block(int64_t from_ms, int64_t interval_ms, uint32_t target
         }
     }
     check(tide_block_builder_finish(builder, &info, &diag), "finish", &diag);
-    check(tide_block_name_new(&info, &name, &diag), "name", &diag);
+    check(tide_block_name_of(&info, &name, &diag), "name", &diag);
     check(tide_objects_put(catalog.objects, name.text, path, &diag), "put", &diag);
     unlink(path);
     entry = tide_block_entry_of(&info, &name);

@@ -530,7 +530,7 @@ static enum tide_err put_parts(struct compaction *c, struct tide_block_entry *en
         char path[PATH_BYTES];
 
         part_path(c, i, path);
-        err = tide_block_name_new(&made->info, &made->name, diag);
+        err = tide_block_name_of(&made->info, &made->name, diag);
         if (err != TIDE_OK)
             break;
         *put = i + 1; /* Count it even if the upload fails, because the object may exist. */

@@ -435,7 +435,7 @@ bool world_publish(struct world *w, struct tide_block_builder *builder)
     if (err == TIDE_END)
         return false;
     assert_int_equal(err, TIDE_OK);
-    assert_int_equal(tide_block_name_new(&info, &name, NULL), TIDE_OK);
+    assert_int_equal(tide_block_name_of(&info, &name, NULL), TIDE_OK);
     assert_int_equal(__real_tide_objects_put(w->objects, name.text, path, NULL), TIDE_OK);
     unlink(path);
     entry = tide_block_entry_of(&info, &name);

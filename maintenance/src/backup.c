@@ -370,7 +370,7 @@ static enum tide_err add_block(const struct tide_backup *backup, struct tide_sli
         info.max_ms = *max_ms;
     }
     if (err == TIDE_OK)
-        err = tide_block_name_new(&info, &name, diag);
+        err = tide_block_name_of(&info, &name, diag);
     if (err == TIDE_OK)
         err = tide_objects_put(backup->options.objects, name.text, backup->path, diag);
     if (err != TIDE_OK)

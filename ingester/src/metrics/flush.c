@@ -152,7 +152,7 @@ static enum tide_err make_block(struct writer *w, const struct tenant *tenant,
     if (err == TIDE_END)
         return TIDE_OK;
     if (err == TIDE_OK)
-        err = tide_block_name_new(&info, &name, &w->diag);
+        err = tide_block_name_of(&info, &name, &w->diag);
     if (err == TIDE_OK)
         err = tide_objects_put(m->shard->ingester->options.objects, name.text, w->path, &w->diag);
     (void)unlink(w->path);

@@ -1,10 +1,13 @@
 #include "tide/signal/catalog.h"
 
+const int64_t tide_resolutions_ms[TIDE_RESOLUTIONS] = {INT64_C(300000), INT64_C(3600000)};
+
 /* ---- Blocks ---- */
 
 void tide_block_entry_to_message(const struct tide_block_entry *entry, Store__BlockEntry *out)
 {
     store__block_entry__init(out);
+    out->signal = entry->signal;
     out->level = entry->level;
     out->tenant = tide_proto_bytes(entry->tenant);
     out->name = tide_proto_bytes(entry->name);
@@ -39,9 +42,11 @@ enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
     const struct tide_slice name = tide_proto_slice(message->name);
 
     if (name.len == 0 || name.len > TIDE_BLOCK_NAME_BYTES_MAX ||
-        memchr(name.ptr, 0, name.len) != NULL || message->min_ms > message->max_ms)
+        memchr(name.ptr, 0, name.len) != NULL || message->min_ms > message->max_ms ||
+        message->signal >= TIDE_SIGNALS)
         return TIDE_ERR_CORRUPT;
     *out = (struct tide_block_entry){.shard = message->shard,
+                                     .signal = (enum tide_signal_id)message->signal,
                                      .level = message->level,
                                      .index = message->index,
                                      .tenant = tide_proto_slice(message->tenant),
@@ -113,6 +118,7 @@ Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombsto
     if (out == NULL || matchers == NULL)
         return NULL;
     store__tombstone__init(out);
+    out->signal = tombstone->signal;
     out->tenant = tide_proto_bytes(tombstone->tenant);
     out->min_ms = tombstone->min_ms;
     out->max_ms = tombstone->max_ms;
@@ -129,6 +135,7 @@ enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struc
 {
     struct tide_tombstone t = {
         .shard = message->shard,
+        .signal = (enum tide_signal_id)message->signal,
         .index = message->index,
         .tenant = tide_arena_copy(arena, tide_proto_slice(message->tenant)),
         .min_ms = message->min_ms,
@@ -136,7 +143,8 @@ enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struc
         .step_ms = message->step_ms,
         .matcher_count = message->n_matchers,
     };
-    enum tide_err err = t.tenant.len != message->tenant.len
+    enum tide_err err = message->signal >= TIDE_SIGNALS ? TIDE_ERR_CORRUPT
+                        : t.tenant.len != message->tenant.len
                             ? TIDE_ERR_NO_MEMORY
                             : tide_matchers_from_messages(message->matchers, message->n_matchers,
                                                           arena, &t.matchers, NULL);

@@ -1,97 +1,24 @@
 #include "tide/block/name.h"
 
-#include "tide/base/number.h"
-#include "tide/base/random.h"
-
-#include <inttypes.h>
-#include <stdio.h>
-
-/* Longest file name in a folder, because an object store may be a folder. */
-#define FOLDER_NAME_BYTES_MAX 255u
-#define END ".block"
-/* Longest text for slashes, numbers and END. */
-#define REST_BYTES_MAX 96u
-_Static_assert(FOLDER_NAME_BYTES_MAX + REST_BYTES_MAX <= TIDE_BLOCK_NAME_BYTES_MAX,
-               "names may be too long");
-
-/* Returns whether a byte may stay unencoded: these are the characters that Mimir allows in tenant
- * names. */
-static bool stays(uint8_t c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           (c != 0 && strchr("!-_.*'()", c) != NULL);
-}
-
-/* Writes the encoded name of a tenant. Returns its length, or 0 if it is empty or too long. */
-static size_t tenant_write(const char *tenant, char out[FOLDER_NAME_BYTES_MAX + 1])
-{
-    size_t len = 0;
-
-    for (const char *c = tenant; *c != '\0'; c++) {
-        /* "." and ".." have a meaning in folders, and names that begin with a dot are hidden. */
-        const bool plain = stays((uint8_t)*c) && (*c != '.' || c != tenant);
-
-        if (len + (plain ? 1 : 3) > FOLDER_NAME_BYTES_MAX)
-            return 0;
-        if (plain)
-            out[len++] = *c;
-        else
-            len += (size_t)snprintf(out + len, 4, "%%%02X", (unsigned)(uint8_t)*c);
-    }
-    out[len] = '\0';
-    return len;
-}
-
-enum tide_err tide_block_name_new(const struct tide_block_info *info, struct tide_block_name *out,
-                                  struct tide_diag *diag)
-{
-    char tenant[FOLDER_NAME_BYTES_MAX + 1];
-    uint64_t random;
-    enum tide_err err;
-
-    if (tenant_write(info->tenant, tenant) == 0)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "block: cannot derive an object name from tenant \"%s\"",
-                             info->tenant);
-    err = tide_random_bytes(&random, sizeof(random), diag);
-    if (err != TIDE_OK)
-        return err;
-    snprintf(out->text, sizeof(out->text),
-             "%s/%" PRIu32 "/%" PRId64 "-%" PRId64 "-%" PRIu32 "-%016" PRIx64 END, tenant,
-             info->shard, info->min_ms, info->max_ms, info->level, random);
-    return TIDE_OK;
-}
-
-bool tide_block_name_shard(const char *name, uint32_t *shard)
-{
-    const char *from = strchr(name, '/');
-    const char *to = from == NULL ? NULL : strchr(from + 1, '/');
-    const size_t len = strlen(name), end = strlen(END);
-    int64_t number;
-
-    /* Foreign files may be next to the blocks, and some callers delete blocks that are not
-     * listed. */
-    if (to == NULL || strchr(to + 1, '/') != NULL || len < end ||
-        strcmp(name + len - end, END) != 0 ||
-        !tide_number_parse_i64(
-            (struct tide_slice){(const uint8_t *)from + 1, (size_t)(to - from - 1)}, &number) ||
-        number < 0 || number > UINT32_MAX)
-        return false;
-    *shard = (uint32_t)number;
-    return true;
-}
-
 struct tide_block_entry tide_block_entry_of(const struct tide_block_info *info,
                                             const struct tide_block_name *name)
 {
     return (struct tide_block_entry){.shard = info->shard,
                                      .level = info->level,
                                      .tenant = tide_slice_str(info->tenant),
-                                     .name = tide_slice_str(name->text),
+                                     .name = tide_slice_str(name == NULL ? "" : name->text),
                                      .min_ms = info->min_ms,
                                      .max_ms = info->max_ms,
                                      .bytes = info->bytes,
                                      .series = info->series,
                                      .samples = info->samples,
                                      .tail_hash = info->tail_hash};
+}
+
+enum tide_err tide_block_name_of(const struct tide_block_info *info, struct tide_block_name *out,
+                                 struct tide_diag *diag)
+{
+    const struct tide_block_entry entry = tide_block_entry_of(info, NULL);
+
+    return tide_block_name_new(&entry, out, diag);
 }

@@ -28,7 +28,7 @@ static void assert_name(const char *tenant, const char *expected)
     struct tide_diag diag = {""};
     size_t head = strlen(expected);
 
-    assert_int_equal(tide_block_name_new(&info, &name, &diag), TIDE_OK);
+    assert_int_equal(tide_block_name_of(&info, &name, &diag), TIDE_OK);
     assert_memory_equal(name.text, expected, head);
     assert_int_equal(strspn(name.text + head, "0123456789abcdef"), 16);
     assert_string_equal(name.text + head + 16, ".block");
@@ -56,14 +56,14 @@ static void test_name__fits_every_tenant_that_is_accepted(void **state)
     struct tide_diag diag = {""};
 
     (void)state;
-    assert_int_equal(tide_block_name_new(&info, &name, &diag), TIDE_ERR_INVALID);
+    assert_int_equal(tide_block_name_of(&info, &name, &diag), TIDE_ERR_INVALID);
     memset(info.tenant, '(', TIDE_BLOCK_TENANT_BYTES_MAX);
     info.min_ms = info.max_ms = INT64_MIN;
     info.shard = info.level = UINT32_MAX;
-    assert_int_equal(tide_block_name_new(&info, &name, &diag), TIDE_OK);
+    assert_int_equal(tide_block_name_of(&info, &name, &diag), TIDE_OK);
     assert_string_equal(name.text + strlen(name.text) - 6, ".block");
     memset(info.tenant, '/', TIDE_BLOCK_TENANT_BYTES_MAX);
-    assert_int_equal(tide_block_name_new(&info, &name, &diag), TIDE_ERR_INVALID);
+    assert_int_equal(tide_block_name_of(&info, &name, &diag), TIDE_ERR_INVALID);
 }
 
 static void test_name__is_given_once(void **state)
@@ -72,8 +72,8 @@ static void test_name__is_given_once(void **state)
     struct tide_block_name a, b;
 
     (void)state;
-    assert_int_equal(tide_block_name_new(&info, &a, NULL), TIDE_OK);
-    assert_int_equal(tide_block_name_new(&info, &b, NULL), TIDE_OK);
+    assert_int_equal(tide_block_name_of(&info, &a, NULL), TIDE_OK);
+    assert_int_equal(tide_block_name_of(&info, &b, NULL), TIDE_OK);
     assert_string_not_equal(a.text, b.text);
 }
 
@@ -92,7 +92,7 @@ static void test_shard__only_of_blocks(void **state)
     uint32_t shard = 0;
 
     (void)state;
-    assert_int_equal(tide_block_name_new(&info, &name, NULL), TIDE_OK);
+    assert_int_equal(tide_block_name_of(&info, &name, NULL), TIDE_OK);
     assert_true(tide_block_name_shard(name.text, &shard));
     assert_int_equal(shard, 7);
     for (size_t i = 0; i < sizeof(others) / sizeof(others[0]); i++)
@@ -106,7 +106,7 @@ static void test_entry__is_what_the_block_says(void **state)
     struct tide_block_entry entry;
 
     (void)state;
-    assert_int_equal(tide_block_name_new(&info, &name, NULL), TIDE_OK);
+    assert_int_equal(tide_block_name_of(&info, &name, NULL), TIDE_OK);
     entry = tide_block_entry_of(&info, &name);
     assert_true(tide_slice_eq(entry.tenant, TIDE_SLICE("t")));
     assert_true(tide_slice_eq(entry.name, tide_slice_str(name.text)));

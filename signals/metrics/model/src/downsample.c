@@ -2,8 +2,6 @@
 
 #define DAY_MS INT64_C(86400000)
 
-const int64_t tide_resolutions_ms[TIDE_RESOLUTIONS] = {INT64_C(300000), INT64_C(3600000)};
-
 int64_t tide_downsample_interval_end(int64_t ts_ms, int64_t resolution_ms)
 {
     const int64_t over = ts_ms % resolution_ms;

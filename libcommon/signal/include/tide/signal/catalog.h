@@ -12,11 +12,31 @@
 /* Longest name of an object in bytes. */
 #define TIDE_BLOCK_NAME_BYTES_MAX 400u
 
+/* The kinds of telemetry (signal.h). These numbers are stored. */
+enum tide_signal_id { TIDE_SIGNAL_METRICS, TIDE_SIGNAL_LOGS, TIDE_SIGNAL_TRACES, TIDE_SIGNALS };
+
+/* The resolutions of downsampled blocks: 5 minutes and 1 hour. */
+#define TIDE_RESOLUTIONS 2
+extern const int64_t tide_resolutions_ms[TIDE_RESOLUTIONS];
+
+/* Returns the level of a downsampled block: its resolution in minutes times 2^16. */
+static inline uint32_t tide_resolution_level(int64_t resolution_ms)
+{
+    return (uint32_t)(resolution_ms / 60000) << 16;
+}
+
+/* Returns the resolution of a block with this level, or 0 if it is not downsampled. */
+static inline int64_t tide_level_resolution_ms(uint32_t level)
+{
+    return (int64_t)(level >> 16) * 60000;
+}
+
 /* A block of one tenant in one shard. Blocks may overlap in time. If out-of-order samples were sent
  * twice, two blocks may have the same one, and it counts once. If they have different values for
  * one timestamp, tide_sample_wins() picks one, regardless of the order in which they are read. */
 struct tide_block_entry {
     uint32_t shard;
+    enum tide_signal_id signal;
     /* 0 for a block made from a head, otherwise one more than the highest level it was merged from.
      * From 2^16 on, the block is downsampled; see tide/model/downsample.h. A downsampled block has
      * the index, tenant and times of the block it was made from. It is removed when that block is
@@ -43,7 +63,8 @@ struct tide_block_entry {
  * matchers. Applies to blocks with a lower index. */
 struct tide_tombstone {
     uint32_t shard;
-    uint64_t index; /* See struct tide_block_entry. */
+    enum tide_signal_id signal; /* It applies only to this signal's blocks. */
+    uint64_t index;             /* See struct tide_block_entry. */
     struct tide_slice tenant;
     int64_t min_ms, max_ms;
     /* Above 0 only if a rule's results were replaced by new ones (struct tide_push_rule_range).
@@ -56,6 +77,15 @@ static inline bool tide_tombstone_is_retention(const struct tide_tombstone *tomb
 {
     return tombstone->index >= TIDE_TOMBSTONE_RETENTION;
 }
+/* Returns whether one of the matchers needs the regular expression engine. */
+static inline bool tide_tombstone_has_regex(const struct tide_tombstone *tombstone)
+{
+    for (size_t i = 0; i < tombstone->matcher_count; i++)
+        if (tombstone->matchers[i].kind == TIDE_MATCH_REGEX)
+            return true;
+    return false;
+}
+
 /* Returns whether a sample between min_ms and max_ms is deleted. */
 static inline bool tide_tombstone_hits(const struct tide_tombstone *tombstone, int64_t ts_ms)
 {

@@ -1,39 +1,17 @@
-/* Names of the objects that hold blocks, and their entries in catalogs. */
+/* The catalog entries of blocks with samples. */
 #ifndef TIDE_BLOCK_NAME_H
 #define TIDE_BLOCK_NAME_H
 
 #include "tide/block/block.h"
+#include "tide/signal/block_name.h"
 
-/* A stored object is published in its shard's Raft log within this time, or never. Unlisted objects
- * are garbage-collected when they are twice as old. */
-#define TIDE_BLOCK_PUBLISH_MS INT64_C(1800000)
-
-/* The largest block range: 14 days, aligned to the Unix epoch. A query over 30 days opens three
- * such blocks. Retention drops whole blocks, so samples are kept at most this much too long. Longer
- * blocks would have to be rewritten more often for deletions and out-of-order samples. */
-#define TIDE_BLOCK_RANGE_MS (INT64_C(14) * 24 * 3600 * 1000)
-
-/* NUL-terminated. */
-struct tide_block_name {
-    char text[TIDE_BLOCK_NAME_BYTES_MAX + 1];
-};
-
-/* Creates the name for a new block: TENANT/SHARD/MIN-MAX-LEVEL-RANDOM.block. Numbers are decimal;
- * RANDOM has 16 hexadecimal digits from the system's random source, so that no two blocks ever have
- * the same name. In the tenant's name, all bytes but letters, digits and !-_.*'() are
- * percent-encoded, and so is a leading dot. Errors: TIDE_ERR_INVALID, the tenant's name is empty,
- * or too long when encoded; TIDE_ERR_IO. Threads: any. */
-TIDE_CHECK_RESULT enum tide_err tide_block_name_new(const struct tide_block_info *info,
-                                                    struct tide_block_name *out,
-                                                    struct tide_diag *diag);
-
-/* Gets the shard from the name of a block. Returns false if the object is not a block: only
- * TENANT/SHARD/….block is one. */
-bool tide_block_name_shard(const char *name, uint32_t *shard);
-
-/* Returns the catalog entry of a block. It borrows the tenant from info, and name. Its index is 0
- * until the shard's log sets it. */
+/* Returns the catalog entry of a block. It borrows the tenant from info, and name, which may be
+ * NULL. Its index is 0 until the shard's log sets it. */
 struct tide_block_entry tide_block_entry_of(const struct tide_block_info *info,
                                             const struct tide_block_name *name);
+/* Calls tide_block_name_new() for such an entry. */
+TIDE_CHECK_RESULT enum tide_err tide_block_name_of(const struct tide_block_info *info,
+                                                   struct tide_block_name *out,
+                                                   struct tide_diag *diag);
 
 #endif

@@ -14,6 +14,9 @@
 struct tide_chunk_file;
 struct tide_head;
 
+/* The default length of a time partition: two hours. */
+#define TIDE_HEAD_PARTITION_MS (INT64_C(2) * 60 * 60 * 1000)
+
 struct tide_head_options {
     /* Length of a time partition. Chunks never cross a multiple of it. 1 to INT32_MAX; default 2 h.
      */

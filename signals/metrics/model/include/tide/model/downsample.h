@@ -9,11 +9,10 @@
 #ifndef TIDE_MODEL_DOWNSAMPLE_H
 #define TIDE_MODEL_DOWNSAMPLE_H
 
+#include "tide/signal/catalog.h"
+
 #include <stdbool.h>
 #include <stdint.h>
-
-#define TIDE_RESOLUTIONS 2
-extern const int64_t tide_resolutions_ms[TIDE_RESOLUTIONS]; /* 5 minutes, 1 hour. */
 
 enum tide_downsample_aggregate {
     /* Unchanged samples with their own timestamps: */
@@ -70,17 +69,6 @@ static inline bool tide_downsample_is_count(int64_t start_ms)
 static inline double tide_downsample_count(int64_t start_ms)
 {
     return tide_downsample_is_count(start_ms) ? (double)(start_ms - TIDE_DOWNSAMPLE_COUNT_BASE) : 1;
-}
-
-/* Returns the level of a downsampled block: its resolution in minutes times 2^16. */
-static inline uint32_t tide_resolution_level(int64_t resolution_ms)
-{
-    return (uint32_t)(resolution_ms / 60000) << 16;
-}
-/* Returns the resolution of a block, or 0 if it has raw samples. */
-static inline int64_t tide_level_resolution_ms(uint32_t level)
-{
-    return (int64_t)(level >> 16) * 60000;
 }
 
 /* Return the last and the first timestamp of the interval that contains ts_ms. The last one

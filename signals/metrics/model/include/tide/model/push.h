@@ -7,10 +7,8 @@
 #include "tide/base/assert.h"
 #include "tide/model/histogram.h"
 #include "tide/model/sample.h"
+#include "tide/signal/push_sink.h"
 
-/* References have 31 bits. If this bit is set in a reference column, the other bits are an index
- * into the push's new series. */
-#define TIDE_PUSH_NEW 0x80000000u
 /* The version of the encoding. It is the first byte of a push, and under 0x80 in every version to
  * come. A later version belongs to a format level (tide/base/format.h). */
 #define TIDE_PUSH_VERSION 4
@@ -31,8 +29,6 @@
 /* Returns the newest version that this program reads: TIDE_PUSH_VERSION_LAST, except in tests that
  * simulate a later one. */
 uint8_t tide_push_version_known(void);
-/* Longest encoded push: it must fit into one log entry and one frame. */
-#define TIDE_PUSH_BYTES_MAX (32u << 20)
 /* Maximum memory that decoding a push may take. Short labels and metadata take much more memory
  * than their encoded bytes. The limit is checked when a push is encoded: a shard that could not
  * decode its own log would never start again. */
@@ -202,48 +198,5 @@ bool tide_push_peek(struct tide_slice bytes, struct tide_slice *tenant, bool *so
  * from tide_push_encode(), including unused ends of the arena's chunks. */
 TIDE_CHECK_RESULT enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena,
                                                  struct tide_push *out);
-
-/* ---- Where pushes go ---- */
-
-/* A rejected sample. */
-struct tide_push_reject {
-    /* Index in the push. Histograms follow the samples: the first has index sample_count. */
-    uint32_t index;
-    /* DUPLICATE_TIMESTAMP, TOO_OLD, TOO_NEW or LIMIT. NOT_FOUND: the shard does not know the
-     * reference, so send the labels. EXISTS: see `replaces`. */
-    enum tide_err why;
-};
-
-/* The outcome of one push. Valid during the callback only. */
-struct tide_push_result {
-    /* TIDE_OK: the push is applied and durable. Otherwise it may or may not be stored, and sending
-     * all of it again is safe. */
-    enum tide_err err;
-    /* References of the new series, series_count of them. TIDE_PUSH_NEW marks a series that was
-     * rejected (limit). */
-    const uint32_t *new_refs;
-    uint32_t new_ref_count;
-    const struct tide_push_reject *rejects; /* Sorted by index. */
-    uint32_t reject_count;
-    uint32_t exemplar_reject_count;
-    uint64_t index; /* Its index in the Raft log of the shard; 0: unknown, or it was not stored. */
-    /* NULL, or the encoded push, which was not stored: the callback may take ownership of it to
-     * retry. */
-    struct tide_buf *rest;
-};
-typedef void (*tide_push_done)(void *context, const struct tide_push_result *result);
-
-/* Takes pushes: the shards of this process, or a client of other processes. */
-struct tide_push_sink {
-    void *context;
-    uint32_t shard_count;
-    /* Takes ownership of bytes. Calls done exactly once, from any thread, possibly before it
-     * returns. If too much is queued, it calls done with TIDE_ERR_UNAVAILABLE. */
-    void (*push)(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
-                 void *done_context);
-    /* Call this after one or more calls of push, unless it is NULL. Until then the sink may hold
-     * pushes back, to send those for one destination together. */
-    void (*flush)(void *context);
-};
 
 #endif

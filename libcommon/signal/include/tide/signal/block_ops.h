@@ -1,0 +1,113 @@
+/* What a signal does with the content of its blocks. The compactor, repair, backup and restore
+ * decide which blocks are read and where new ones go; only these operations look inside them.
+ * Threads: all operations may run at once, on any thread. */
+#ifndef TIDE_SIGNAL_BLOCK_OPS_H
+#define TIDE_SIGNAL_BLOCK_OPS_H
+
+#include "tide/base/blob.h"
+#include "tide/signal/catalog.h"
+#include "tide/signal/query_limits.h"
+
+/* The blocks that an operation reads. Everything is borrowed during the operation. */
+struct tide_block_input {
+    /* At least one. All have the same tenant, signal and resolution, and are sorted by min_ms. */
+    const struct tide_block_entry *entries;
+    size_t count;
+    /* Tombstones of the tenant. Each applies to the blocks of its shard with a lower index. */
+    const struct tide_tombstone *tombstones;
+    size_t tombstone_count;
+    void *context;
+    /* Opens one of the entries. The operation closes the blob. */
+    enum tide_err (*open)(void *context, const struct tide_block_entry *entry,
+                          struct tide_blob *out, struct tide_diag *diag);
+};
+
+/* Longest temp_prefix in bytes. */
+#define TIDE_BLOCK_TEMP_PREFIX_BYTES_MAX 4400u
+
+/* Receives the blocks that an operation writes. */
+struct tide_block_output {
+    /* The operation names its files by appending up to 32 bytes to this path. It removes those
+     * that it does not pass to `add`. `compact` gives each file another name; `reshard` may reuse a
+     * name once `add` has returned. */
+    const char *temp_prefix;
+    void *context;
+    /* Takes over a complete file, also if it fails. The entry is borrowed during the call, and has
+     * neither a name nor an index. An error ends the operation. */
+    enum tide_err (*add)(void *context, const struct tide_block_entry *entry, const char *path,
+                         struct tide_diag *diag);
+};
+
+/* Neighbouring block ranges may share a block if each has fewer bytes than this. Otherwise sparse
+ * data would result in one block for each range. The compactor does not split such a block again.
+ */
+#define TIDE_BLOCK_SPARSE_BYTES ((uint64_t)64 << 10)
+
+enum tide_compaction_kind {
+    /* Merges the input into one block for each block range that has data. */
+    TIDE_COMPACTION_MERGE,
+    /* Does the same with a single block, but only if a tombstone hides some of its data. */
+    TIDE_COMPACTION_ERASE,
+    /* Writes a block for each of the signal's resolutions from a single raw block. They have the
+     * time range of that block. */
+    TIDE_COMPACTION_DOWNSAMPLE
+};
+
+struct tide_compaction {
+    enum tide_compaction_kind kind;
+    struct tide_block_input input; /* Blocks of one shard. */
+    struct tide_block_output output;
+    uint64_t identity_seed;           /* The identity seed of the store. */
+    uint64_t memory_bytes;            /* Approximate memory limit. */
+    struct tide_query_limits *limits; /* Cancels the compaction. */
+};
+
+/* How a store routes data to its shards. */
+struct tide_sharding {
+    uint64_t identity_seed;
+    uint32_t shard_count; /* At least 1. */
+};
+
+/* The size limit of the blocks that `reshard` writes. */
+#define TIDE_RESHARD_BLOCK_BYTES_MAX ((size_t)32 << 20)
+
+struct tide_reshard {
+    struct tide_block_input input; /* Blocks of any shards of the old store. */
+    struct tide_block_output output;
+    struct tide_slice tenant; /* The tenant of the new blocks. */
+    struct tide_sharding sharding;
+};
+
+/* All operations describe their errors in diag. Besides those listed, they return
+ * TIDE_ERR_NO_MEMORY and the errors of files, of blobs and of callbacks. */
+struct tide_block_ops {
+    /* Reads a whole block, and checks that it is intact and matches the entry, which may be NULL.
+     * Takes over the blob, also on failure. Errors: TIDE_ERR_CORRUPT; TIDE_ERR_UNSUPPORTED for
+     * another format version.
+     */
+    enum tide_err (*verify)(struct tide_blob *blob, const struct tide_block_entry *entry,
+                            struct tide_diag *diag);
+
+    /* Writes new blocks, in order of time and without deleted data. There are none if no data is
+     * left. Returns TIDE_END if the kind is TIDE_COMPACTION_ERASE and there is nothing to erase.
+     * Errors: those of `verify`, TIDE_ERR_NOT_FOUND and those of tide_query_check(). If one input
+     * block is the cause, *bad is set to its entry. */
+    enum tide_err (*compact)(const struct tide_compaction *compaction,
+                             const struct tide_block_entry **bad, struct tide_diag *diag);
+    /* Returns whether a block with this time range can be downsampled. NULL if the signal has no
+     * downsampling. */
+    bool (*can_downsample)(int64_t min_ms, int64_t max_ms);
+
+    /* Rewrites blocks for another store or tenant, without deleted data. Errors: those of `verify`.
+     */
+    enum tide_err (*reshard)(const struct tide_reshard *reshard, struct tide_diag *diag);
+    /* Verifies a block from an untrusted source, checks that all its data belongs to the shard that
+     * it names, and describes it in *out, whose tenant is in arena. Takes over the blob, also on
+     * failure. The time range of a downsampled block is undefined. Errors: those of `verify`;
+     * TIDE_ERR_INVALID if the block was written for another sharding. */
+    enum tide_err (*inspect)(struct tide_blob *blob, const struct tide_sharding *sharding,
+                             struct tide_arena *arena, struct tide_block_entry *out,
+                             struct tide_diag *diag);
+};
+
+#endif

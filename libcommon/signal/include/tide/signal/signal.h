@@ -1,0 +1,273 @@
+/* The interface between the store and one kind of telemetry: metrics, logs or traces.
+ *
+ * Ingesters and compactors replicate, checkpoint, flush, compact, move, repair and expire data
+ * without knowing what it is. All that depends on the kind of data is behind one constant struct
+ * tide_signal, which the program passes to them. Its operations are called once for a push, a head
+ * or a block, never once for an item. A signal calls the ingester through tide/ingester/shard.h.
+ *
+ *   item     the unit of data, which has a timestamp: a sample, a log line or a span
+ *   key      32 bits that the signal derives from an item. A shard owns a range of keys.
+ *   head     the recent items of one tenant in one shard
+ *   applier  the signal's state for one replica of a shard, and the thread that applies its log
+ *
+ * Operations that change a head run on the applier. They must be deterministic: the result may
+ * depend only on the head and on the arguments, so that all replicas stay equal. After
+ * TIDE_ERR_NO_MEMORY from one of them, the shard's state is not used any more.
+ */
+#ifndef TIDE_SIGNAL_SIGNAL_H
+#define TIDE_SIGNAL_SIGNAL_H
+
+#include "tide/base/file.h"
+#include "tide/base/hash.h"
+#include "tide/signal/catalog.h"
+#include "tide/signal/push_sink.h"
+
+#include <pthread.h>
+
+struct tide_block_ops;
+struct tide_ingester;
+struct tide_ingester_options;
+struct tide_read_ops;
+struct tide_shard;
+struct tide_tenant_limits;
+
+/* ---- Keys ---- */
+
+/* Both ends are inclusive. The range is empty if first is above last. */
+struct tide_key_range {
+    uint32_t first, last;
+};
+
+#define TIDE_KEYS_ALL ((struct tide_key_range){0, UINT32_MAX})
+
+/* Returns the shard that owns a key. */
+static inline uint32_t tide_key_shard(uint32_t key, uint32_t shard_count)
+{
+    return (uint32_t)(((uint64_t)key * shard_count) >> 32);
+}
+
+/* ---- Pushes ---- */
+
+/* The first byte of a push is signal * TIDE_PUSH_VERSIONS + version. The signal defines the rest.
+ */
+#define TIDE_PUSH_VERSIONS 32u
+
+/* The contents of a valid push. */
+struct tide_push_summary {
+    struct tide_slice tenant;   /* Borrows from the push. */
+    struct tide_key_range keys; /* The keys that the push states; empty if it has none. */
+    int64_t min_ms, max_ms;     /* Its oldest and newest item; min_ms > max_ms without items. */
+    int64_t clock_ms;           /* The wall clock of its sender. */
+};
+
+/* A committed push. */
+struct tide_apply {
+    struct tide_slice push;
+    /* Memory was short at the leader: items that need a new series get TIDE_ERR_MEMORY_SHORT. */
+    bool no_new_series;
+    /* A client on this node waits for the result. The state of the head must not depend on this. */
+    bool has_client;
+
+    struct tide_slice tenant; /* Set by `decode`. Borrows from the push. */
+    bool is_backfill;         /* Set by `decode`: all items are old enough to be flushed. */
+    bool is_new_head;         /* Set for `apply`: the head was created for this push. */
+    /* The response. Its arrays belong to the applier, and are valid until the next `decode`. */
+    struct tide_push_result result;
+};
+
+/* ---- Heads ---- */
+
+struct tide_head_owner {
+    void *context;            /* From `open`. */
+    struct tide_slice tenant; /* Valid until the head is freed. */
+    /* Clients may cache references that a head gives out. They start here, above those of any
+     * earlier head of the tenant in this shard. At most 2^30. */
+    uint32_t ref_base;
+};
+
+struct tide_head_usage {
+    uint64_t items;
+    uint32_t series;
+    uint32_t refs;         /* References given out since ref_base. Equal on all replicas. */
+    uint64_t bytes;        /* On the heap. */
+    uint64_t mapped_bytes; /* In mapped files. */
+};
+
+/* ---- Flushes ---- */
+
+/* A request to write the items of a head before cut_ms into blocks. */
+struct tide_flush {
+    uint32_t shard;
+    int64_t cut_ms;
+    const char *path;         /* The file in which to write each block. */
+    const _Atomic bool *stop; /* If it is set, the flush ends early with TIDE_ERR_CANCELED. */
+    /* Several heads are flushed at a time. Hold this while writing a large block, to bound memory.
+     */
+    pthread_mutex_t *large;
+    /* Names the block at `path`, uploads it and removes the file. It sets the name, signal, shard
+     * and index of the entry itself. Errors with diag: those of the object store. */
+    enum tide_err (*upload)(const struct tide_flush *flush, const struct tide_block_entry *entry,
+                            struct tide_diag *diag);
+    void *context; /* For `upload`. */
+};
+
+/* The blocks of a flush are in the catalog. */
+struct tide_flush_commit {
+    int64_t cut_ms;
+    int64_t now_ms;  /* The time of the Raft log; INT64_MIN if it is unknown. */
+    bool keeps_idle; /* Series that later pushes depend on stay in the head, without items. */
+    bool evicts;     /* Memory is short: series that have been idle for a while are removed. */
+    const struct tide_tenant_limits *limits; /* The tenant's limits on series. */
+};
+
+/* ---- Deletions ---- */
+
+/* A deletion in a head, or one step of it. */
+struct tide_deletion {
+    const struct tide_tombstone *tombstone;
+    bool items; /* Deletes the matching items that have one of `keys`. */
+    struct tide_key_range keys;
+    bool attachments; /* Deletes what the signal stores beside items, such as exemplars. */
+};
+
+struct tide_deletion_sink {
+    void *context;
+    /* Replicates a step, and waits until it is applied. It has either `items` or `attachments`. */
+    enum tide_err (*step)(void *context, const struct tide_deletion *step);
+};
+
+/* ---- The interface ---- */
+
+/* Operations that are marked as optional may be NULL. */
+struct tide_signal {
+    enum tide_signal_id id;
+    const char *name;     /* For logs and errors: "metrics". */
+    int64_t partition_ms; /* Flushes cut heads at multiples of this time. Above 0. */
+
+    /* -- An ingester and its replicas -- */
+
+    /* Creates the signal's state for an ingester, before any shard is opened. The options live as
+     * long as the ingester. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_IO. */
+    enum tide_err (*open)(struct tide_ingester *ingester,
+                          const struct tide_ingester_options *options, void **context);
+    void (*close)(void *context);
+    /* Appends the signal's own metrics in the text exposition format. Optional. Threads: any. */
+    void (*collect)(void *context, struct tide_buf *out);
+    /* Errors: TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*applier_new)(void *context, struct tide_shard *shard, void **applier);
+    void (*applier_free)(void *applier);
+
+    /* -- Pushes before the Raft log. Threads: any. -- */
+
+    /* Returns the newest version of pushes that this program reads, below TIDE_PUSH_VERSIONS. */
+    uint8_t (*push_version)(void);
+    /* Reads only the header of a push. Returns false if it is unreadable. */
+    bool (*peek)(struct tide_slice push, struct tide_slice *tenant, bool *has_new_series);
+    /* Decodes a push, and checks that every replica will be able to apply it. Errors with diag:
+     * TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. Without diag: TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*check)(void *context, struct tide_slice push, struct tide_push_summary *out,
+                           struct tide_diag *diag);
+    /* Replaces the sender's clock in a push. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*set_clock)(struct tide_buf *push, int64_t clock_ms);
+
+    /* -- Committed pushes. On the applier. -- */
+
+    /* Decodes a push into the applier, and changes no head. Sets result.err to reject the whole
+     * push. Errors: TIDE_ERR_CORRUPT, every replica skips the push; TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*decode)(void *applier, struct tide_apply *apply);
+    /* Adds the decoded push to the head of its tenant. While the shard is sealed, it must remember
+     * the items before the cut, because `flush` may have missed them. Errors: as `decode`. */
+    enum tide_err (*apply)(void *applier, void *head, struct tide_apply *apply);
+
+    /* -- Heads. Threads: any, unless the operation changes the head. -- */
+
+    /* Errors: TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*head_new)(const struct tide_head_owner *owner, void **head);
+    void (*head_free)(void *head);
+    void (*usage)(void *head, struct tide_head_usage *out);
+    /* Returns whether nothing is left, so that the head may be removed. Metadata counts only if
+     * keeps_metadata is set. On the applier. */
+    bool (*is_empty)(void *head, bool keeps_metadata);
+    /* Returns whether the head has items before before_ms, and estimates their number. exact: the
+     * number is an upper bound that is equal on all replicas, which may take longer to compute. */
+    bool (*count_before)(void *head, int64_t before_ms, bool exact, uint64_t *items);
+    /* Returns the number of series with a label, or of all series if its name is empty. Limits on
+     * series count these. Optional. */
+    uint32_t (*count_series)(void *head, struct tide_label label);
+    /* Invalidates cached query results of a time range, because blocks or tombstones have changed.
+     * Optional. */
+    void (*invalidate)(void *head, int64_t min_ms, int64_t max_ms);
+    /* Computes a hash of the head's contents that is equal on all replicas. On the applier. */
+    enum tide_err (*digest)(void *head, struct tide_hash128 *out);
+    /* Splits a head at a key, and keeps the items from the key on if `upper` is set, else those
+     * below it. Both halves of a shard start from the same checkpoint, so references stay valid. No
+     * other thread may have the head yet. */
+    enum tide_err (*split)(void *head, uint32_t key, bool upper);
+
+    /* -- Retention and deletion. On the applier, except for `delete_plan`. -- */
+
+    /* Drops items before before_ms. It may keep some until a later call. */
+    enum tide_err (*truncate)(void *head, int64_t before_ms);
+    /* Drops state that expires by the time of the Raft log, and sets *removed if series are gone.
+     * Optional. */
+    enum tide_err (*expire)(void *head, int64_t now_ms, bool *removed);
+    enum tide_err (*delete_step)(void *head, const struct tide_deletion *deletion);
+    /* Cuts a long deletion into steps of some milliseconds each, on the leader. A last step deletes
+     * the rest, unless the tombstone has regular expressions: replicas never evaluate those, so the
+     * steps must have literal matchers and delete everything. Errors: those of the sink;
+     * TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT, TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*delete_plan)(void *head, const struct tide_tombstone *tombstone,
+                                 const struct tide_deletion_sink *sink);
+
+    /* -- Checkpoints -- */
+
+    /* Takes a snapshot of a head, on the applier. Writes wait meanwhile, so it should copy little.
+     * The head outlives the snapshot. Errors: TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*freeze)(void *head, void **frozen);
+    void (*frozen_free)(void *frozen);
+    /* Writes a snapshot while pushes go on. Errors with diag: those of the writer. */
+    enum tide_err (*checkpoint_write)(const void *frozen, struct tide_file_writer *writer,
+                                      struct tide_diag *diag);
+    /* Reads exactly what `checkpoint_write` wrote into a new head. Errors: TIDE_ERR_CORRUPT, which
+     * may have diag; TIDE_ERR_NO_MEMORY. */
+    enum tide_err (*checkpoint_read)(const struct tide_head_owner *owner,
+                                     struct tide_reader *reader, void **head,
+                                     struct tide_diag *diag);
+
+    /* -- Flushes -- */
+
+    /* Writes blocks, on the leader, while pushes go on. Errors with diag: those of `upload` and of
+     * writing files. */
+    enum tide_err (*flush)(void *head, const struct tide_flush *flush, struct tide_diag *diag);
+    /* Drops the items before the cut, except those that were applied after the seal. On the
+     * applier. */
+    enum tide_err (*flush_commit)(void *head, const struct tide_flush_commit *commit);
+    /* Forgets which items were applied after the seal, which has ended. On the applier. */
+    void (*unseal)(void *head);
+    /* Two optional hints for cutting a head while a backfill still writes to it. Threads: any.
+     * The first returns the number of items before before_ms in full chunks, and sets *last_ms to
+     * the start of the last partition that has some. The second returns a time before which series
+     * of at least bytes_min have ended, or INT64_MIN. It ignores series with items from old_ms on.
+     */
+    uint64_t (*count_full)(void *head, int64_t before_ms, int64_t *last_ms);
+    int64_t (*ended_before)(void *head, int64_t old_ms, uint64_t bytes_min);
+
+    /* -- Outside of the ingester's shards -- */
+
+    const struct tide_block_ops *blocks; /* tide/signal/block_ops.h */
+    const struct tide_read_ops *reads;   /* tide/signal/read_ops.h */
+};
+
+/* The signals of a process, by their ids. NULL: the process does not store this signal. */
+struct tide_signals {
+    const struct tide_signal *of[TIDE_SIGNALS];
+};
+
+/* Returns the block operations of a signal, or NULL if the process does not store it. */
+static inline const struct tide_block_ops *
+tide_signals_block_ops(const struct tide_signals *signals, enum tide_signal_id id)
+{
+    return signals->of[id] == NULL ? NULL : signals->of[id]->blocks;
+}
+
+#endif

@@ -1,0 +1,93 @@
+#include "tide/signal/block_name.h"
+
+#include "tide/base/number.h"
+#include "tide/base/random.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+/* Longest file name in a folder, because an object store may be a folder. */
+#define FOLDER_NAME_BYTES_MAX 255u
+#define END ".block"
+/* Longest text for slashes, numbers and END. */
+#define REST_BYTES_MAX 96u
+_Static_assert(FOLDER_NAME_BYTES_MAX + REST_BYTES_MAX <= TIDE_BLOCK_NAME_BYTES_MAX,
+               "names may be too long");
+
+/* Returns whether a byte may stay unencoded: these are the characters that Mimir allows in tenant
+ * names. */
+static bool stays(uint8_t c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+           (c != 0 && strchr("!-_.*'()", c) != NULL);
+}
+
+/* Writes the encoded name of a tenant. Returns its length, or 0 if it is empty or too long. */
+static size_t tenant_write(struct tide_slice tenant, char out[FOLDER_NAME_BYTES_MAX + 1])
+{
+    size_t len = 0;
+
+    for (size_t i = 0; i < tenant.len; i++) {
+        const uint8_t c = tenant.ptr[i];
+        /* "." and ".." have a meaning in folders, and names that begin with a dot are hidden. */
+        const bool plain = stays(c) && (c != '.' || i > 0);
+
+        if (len + (plain ? 1 : 3) > FOLDER_NAME_BYTES_MAX)
+            return 0;
+        if (plain)
+            out[len++] = (char)c;
+        else
+            len += (size_t)snprintf(out + len, 4, "%%%02X", (unsigned)c);
+    }
+    out[len] = '\0';
+    return len;
+}
+
+enum tide_err tide_block_name_new(const struct tide_block_entry *entry, struct tide_block_name *out,
+                                  struct tide_diag *diag)
+{
+    char tenant[FOLDER_NAME_BYTES_MAX + 1];
+    const char signal[] = {entry->signal == TIDE_SIGNAL_METRICS ? '\0' : '.',
+                           (char)('0' + entry->signal), '\0'};
+    uint64_t random;
+    enum tide_err err;
+
+    if (tenant_write(entry->tenant, tenant) == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "block: cannot derive an object name from tenant \"%.*s\"",
+                             TIDE_SLICE_ARGS(entry->tenant));
+    err = tide_random_bytes(&random, sizeof(random), diag);
+    if (err != TIDE_OK)
+        return err;
+    snprintf(out->text, sizeof(out->text),
+             "%s/%" PRIu32 "/%" PRId64 "-%" PRId64 "-%" PRIu32 "-%016" PRIx64 "%s" END, tenant,
+             entry->shard, entry->min_ms, entry->max_ms, entry->level, random, signal);
+    return TIDE_OK;
+}
+
+bool tide_block_name_shard(const char *name, uint32_t *shard)
+{
+    const char *from = strchr(name, '/');
+    const char *to = from == NULL ? NULL : strchr(from + 1, '/');
+    const size_t len = strlen(name), end = strlen(END);
+    int64_t number;
+
+    /* Foreign files may be next to the blocks, and some callers delete blocks that are not
+     * listed. */
+    if (to == NULL || strchr(to + 1, '/') != NULL || len < end ||
+        strcmp(name + len - end, END) != 0 ||
+        !tide_number_parse_i64(
+            (struct tide_slice){(const uint8_t *)from + 1, (size_t)(to - from - 1)}, &number) ||
+        number < 0 || number > UINT32_MAX)
+        return false;
+    *shard = (uint32_t)number;
+    return true;
+}
+
+uint32_t tide_block_name_signal(const char *name)
+{
+    const size_t len = strlen(name), end = strlen(END);
+
+    return len >= end + 2 && name[len - end - 2] == '.' ? (uint32_t)(name[len - end - 1] - '0')
+                                                        : TIDE_SIGNAL_METRICS;
+}
