@@ -1,10 +1,9 @@
-#include "shard/shard_private.h"
+#include "service/service_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
-#include "tide/head/chunk_file.h"
 
 #include <stdio.h>
 
@@ -12,26 +11,9 @@
 
 /* ---- Checkpoints ---- */
 
-/* The log may grow to the size of the last checkpoint: then all checkpoints together cost about as
- * many writes as the log itself, however large the heads are, and a restart replays at most as much
- * as it restores. While old samples are about to go into blocks, the log may grow twice as long,
- * because the checkpoint after that is small. */
-bool tide__checkpoint_is_due(struct shard *shard, uint64_t log_bytes_min)
-{
-    struct tide_raft_group_stats stats;
-    uint64_t due = log_bytes_min;
-
-    pthread_mutex_lock(&shard->files_lock);
-    if (due < shard->checkpoint_bytes)
-        due = shard->checkpoint_bytes;
-    pthread_mutex_unlock(&shard->files_lock);
-    tide_raft_group_stats(shard->group, &stats);
-    return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !tide__flush_is_near(shard));
-}
-
 /* Removes files that a checkpoint of another replica has replaced, and a fetched state that is no
  * longer needed. */
-static void leftovers_sweep(struct shard *shard)
+static void leftovers_sweep(struct tide_shard *shard)
 {
     struct shard_state *unused = NULL;
     struct tide_raft_group_stats stats;
@@ -60,7 +42,7 @@ static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_onl
 
     tide__dirty_begin(looks);
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard =
+        struct tide_shard *shard =
             due_only ? tide__dirty_use(looks, ingester, i) : tide__shard_use(ingester, i);
         struct tide_diag cause = {{0}};
         enum tide_err err = TIDE_OK;
@@ -108,7 +90,7 @@ static void tell_shards(struct tide_ingester *ingester)
         looks->all_ms = 0;
     tide__dirty_begin(looks);
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard = tide__dirty_use(looks, ingester, i);
+        struct tide_shard *shard = tide__dirty_use(looks, ingester, i);
 
         if (shard == NULL)
             continue;
@@ -152,7 +134,7 @@ static void collect_needs(struct tide_ingester *ingester, struct tide_buf *out)
                         "Present for shards that stopped at a Raft log entry that needs a newer "
                         "version of Tidemark. The value is the type of the entry.");
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
         char labels[32];
 
         if (shard == NULL)
@@ -165,40 +147,14 @@ static void collect_needs(struct tide_ingester *ingester, struct tide_buf *out)
     }
 }
 
-static void collect_chunk_file(const struct tide_ingester *ingester, struct tide_buf *out)
-{
-    const struct tide_chunk_file_stats stats = tide_chunk_file_stats(ingester->chunk_file);
-
-    tide_metrics_family(out, "tide_head_chunk_file_bytes", "gauge",
-                        "Size of the memory-mapped head chunk file.");
-    tide_metrics_sample(out, "tide_head_chunk_file_bytes", "", (double)stats.bytes);
-    tide_metrics_family(out, "tide_head_chunk_file_write_failures_total", "counter",
-                        "Failed writes to the head chunk file. The chunks stay on the heap.");
-    tide_metrics_sample(out, "tide_head_chunk_file_write_failures_total", "",
-                        (double)stats.write_failures);
-}
-
 static void collect(void *context, struct tide_buf *out)
 {
-    static const struct {
-        const char *label;
-        size_t offset;
-    } purposes[] = {
-        {"purpose=\"records\"", offsetof(struct tide_head_stats, bytes_records)},
-        {"purpose=\"open_chunks\"", offsetof(struct tide_head_stats, bytes_open)},
-        {"purpose=\"sealed_chunks\"", offsetof(struct tide_head_stats, bytes_sealed)},
-        {"purpose=\"timestamp_columns\"", offsetof(struct tide_head_stats, bytes_columns)},
-        {"purpose=\"out_of_order_samples\"", offsetof(struct tide_head_stats, bytes_out_of_order)},
-        {"purpose=\"histograms\"", offsetof(struct tide_head_stats, bytes_histograms)},
-        {"purpose=\"labels\"", offsetof(struct tide_head_stats, bytes_labels)},
-        {"purpose=\"postings\"", offsetof(struct tide_head_stats, bytes_postings)},
-        {"purpose=\"start_timestamps\"", offsetof(struct tide_head_stats, bytes_starts)}};
     struct tide_ingester *ingester = context;
-    struct tide_head_stats sum = {0};
-    uint64_t tenants = 0, log_bytes = 0, queue_bytes = 0, exemplar_bytes = 0;
+
+    uint64_t tenants = 0, log_bytes = 0, queue_bytes = 0;
 
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
         struct tide_raft_group_stats raft;
         struct shard_state *state;
 
@@ -208,43 +164,20 @@ static void collect(void *context, struct tide_buf *out)
         log_bytes += raft.log_bytes;
         queue_bytes += raft.queue_bytes;
         state = tide__shard_state(shard);
-        pthread_rwlock_rdlock(&state->tenants_lock);
-        tenants = state->tenant_count > tenants ? state->tenant_count : tenants;
-        for (size_t b = 0; b < TENANT_BUCKETS; b++) {
-            for (struct tenant *t = state->tenants[b]; t != NULL; t = t->next) {
-                struct tide_head_stats stats;
-
-                tide_head_stats(t->head, &stats);
-                exemplar_bytes += tide_exemplars_bytes(atomic_load(&t->exemplars));
-                sum.series += stats.series;
-                sum.samples += stats.samples;
-                sum.chunks += stats.chunks;
-                for (size_t p = 0; p < sizeof(purposes) / sizeof(purposes[0]); p++)
-                    *(uint64_t *)(void *)((char *)&sum + purposes[p].offset) +=
-                        *(uint64_t *)(void *)((char *)&stats + purposes[p].offset);
-            }
-        }
-        pthread_rwlock_unlock(&state->tenants_lock);
+        pthread_rwlock_rdlock(&state->lock);
+        for (size_t s = 0; s < TIDE_SIGNALS; s++)
+            tenants = state->tenant_counts[s] > tenants ? state->tenant_counts[s] : tenants;
+        pthread_rwlock_unlock(&state->lock);
         tide__state_unref(state);
         tide__shard_release(shard);
     }
     collect_needs(ingester, out);
-    collect_chunk_file(ingester, out);
+
     tide__grace_print(ingester, out);
-    tide__ha_counters_print(&ingester->sender_counts, out);
+    for (size_t i = 0; i < TIDE_SIGNALS; i++)
+        if (ingester->contexts[i] != NULL && ingester->options.signals.of[i]->collect != NULL)
+            ingester->options.signals.of[i]->collect(ingester->contexts[i], out);
     tide__series_counts_print(ingester, out);
-    tide_metrics_family(out, "tide_head_series", "gauge", "Series in the heads.");
-    tide_metrics_sample(out, "tide_head_series", "", (double)sum.series);
-    tide_metrics_family(out, "tide_head_samples", "gauge", "Samples in the heads.");
-    tide_metrics_sample(out, "tide_head_samples", "", (double)sum.samples);
-    tide_metrics_family(out, "tide_head_chunks", "gauge", "Sealed chunks in the heads.");
-    tide_metrics_sample(out, "tide_head_chunks", "", (double)sum.chunks);
-    tide_metrics_family(out, "tide_head_memory_bytes", "gauge", "Memory of the heads by purpose.");
-    for (size_t p = 0; p < sizeof(purposes) / sizeof(purposes[0]); p++)
-        tide_metrics_sample(out, "tide_head_memory_bytes", purposes[p].label,
-                            (double)*(uint64_t *)(void *)((char *)&sum + purposes[p].offset));
-    tide_metrics_sample(out, "tide_head_memory_bytes", "purpose=\"exemplars\"",
-                        (double)exemplar_bytes);
     tide_metrics_family(out, "tide_ingester_tenants", "gauge",
                         "Highest number of tenants in any shard.");
     tide_metrics_sample(out, "tide_ingester_tenants", "", (double)tenants);
@@ -257,7 +190,31 @@ static void collect(void *context, struct tide_buf *out)
     tide_metrics_sample(out, "tide_ingester_queue_bytes", "", (double)queue_bytes);
 }
 
-/* ---- Life ---- */
+/* ---- The sink ---- */
+
+static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
+                 void *done_context)
+{
+    struct tide_ingester *ingester = context;
+    struct write write = {.signal = tide__push_signal(ingester, tide_buf_view(bytes)),
+                          .shard = shard,
+                          .bytes = *bytes,
+                          .done = done,
+                          .done_context = done_context};
+
+    *bytes = (struct tide_buf){0};
+    if (!tide__throttle_hold(ingester, &write))
+        tide__write_submit(ingester, &write);
+}
+
+static void flush(void *context)
+{
+    const struct tide_ingester *ingester = context;
+
+    tide_raft_flush(ingester->node);
+}
+
+/* ---- Opening and closing ---- */
 
 static void destroy(struct tide_ingester *ingester)
 {
@@ -269,14 +226,14 @@ static void destroy(struct tide_ingester *ingester)
     tide__shards_free(ingester);
     tide__replicas_free(ingester);
     tide__quotas_free(ingester);
-    tide_chunk_file_close(ingester->chunk_file);
+    tide__signals_close(ingester);
     pthread_rwlock_destroy(&ingester->shards_lock);
     pthread_rwlock_destroy(&ingester->publish_lock);
     pthread_mutex_destroy(&ingester->drained_lock);
     pthread_cond_destroy(&ingester->drained);
     pthread_mutex_destroy(&ingester->lock);
     pthread_mutex_destroy(&ingester->rules_lock);
-    tide__ha_counters_deinit(&ingester->sender_counts);
+
     tide_arena_free(ingester->rules_memory);
     tide__selector_retention_unref(ingester->standing);
     tide_mem_free(ingester->data_dir);
@@ -297,21 +254,6 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
     return err;
 }
 
-/* The file leaves twice the usual reserve free, so that it stops growing before writes are refused.
- */
-static enum tide_err open_chunk_file(struct tide_ingester *ingester)
-{
-    const uint64_t reserve = ingester->options.disk_free_bytes_min;
-
-    if (tide_chunk_file_saves_memory(ingester->data_dir))
-        return tide_chunk_file_open(ingester->data_dir,
-                                    reserve < UINT64_MAX / 2 ? 2 * reserve : UINT64_MAX,
-                                    &ingester->chunk_file);
-    tide_log(TIDE_LOG_INFO, "ingester", "sealed chunks stay in memory", "reason=%s",
-             "the data directory is in memory, or the address space has a limit");
-    return TIDE_OK;
-}
-
 static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_ingester_options *options = &ingester->options;
@@ -325,7 +267,7 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     enum tide_err err = tide__data_dir_open(ingester, diag);
 
     if (err == TIDE_OK)
-        err = open_chunk_file(ingester);
+        err = tide__signals_open(ingester);
     if (err == TIDE_OK && options->cluster != NULL) {
         raft_options.node = options->cluster->node;
         raft_options.transport = options->cluster->transport;
@@ -382,12 +324,12 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     pthread_mutex_init(&ingester->drained_lock, NULL);
     pthread_cond_init(&ingester->drained, NULL);
     pthread_mutex_init(&ingester->rules_lock, NULL);
-    tide__ha_counters_init(&ingester->sender_counts);
+
     ingester->options = *options;
     ingester->data_dir = tide_mem_alloc(strlen(options->data_dir) + 1);
     ingester->shards =
         tide_mem_array(options->cluster != NULL ? TIDE_CLUSTER_SHARDS_MAX : options->shard_count,
-                       sizeof(struct shard *));
+                       sizeof(struct tide_shard *));
     if (ingester->data_dir == NULL || ingester->shards == NULL ||
         tide__desired_settings_set(ingester, options) != TIDE_OK) {
         destroy(ingester);
@@ -398,9 +340,9 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     ingester->sink =
         (struct tide_push_sink){.context = ingester,
                                 .shard_count = options->cluster != NULL ? 0 : options->shard_count,
-                                .push = tide__shard_push,
-                                .flush = tide__shard_flush};
-    ingester->source = tide__source(ingester);
+                                .push = push,
+                                .flush = flush};
+
     ingester->catalog = tide__compaction_catalog(ingester);
     err = open_all(ingester, diag);
     ingester->options.cluster = NULL; /* The caller's; what is needed of it was copied. */
@@ -451,11 +393,6 @@ const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *inge
     return &ingester->sink;
 }
 
-const struct tide_source *tide_ingester_source(const struct tide_ingester *ingester)
-{
-    return &ingester->source;
-}
-
 const struct tide_catalog *tide_ingester_catalog(const struct tide_ingester *ingester)
 {
     return &ingester->catalog;
@@ -476,7 +413,7 @@ uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester)
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
 
         if (shard == NULL)
             continue;

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "support_blocks.h"
-#include "support_ingester.h"
+#include "support_dir.h"
 
 #include "tide/base/file.h"
 

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "support_cluster.h"
-#include "support_ingester.h"
+#include "support_dir.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
@@ -16,8 +16,6 @@
 #include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
-
-#define WAIT_MS 120000
 
 static void pause_ms(int64_t ms)
 {
@@ -136,7 +134,7 @@ static uint32_t leader_of(void *context, uint32_t shard)
     pthread_rwlock_rdlock(&c->lock);
     for (uint32_t node = 1; node <= CLUSTER_NODES; node++) {
         struct tide_ingester *ingester = c->members[node - 1].ingester;
-        struct shard *here = ingester == NULL ? NULL : tide__shard_use(ingester, shard);
+        struct tide_shard *here = ingester == NULL ? NULL : tide__shard_use(ingester, shard);
 
         if (here == NULL)
             continue;
@@ -172,7 +170,7 @@ int64_t cluster_clock_hold(struct cluster *c, uint32_t shard)
 {
     const uint32_t node = cluster_leader(c, shard);
     struct tide_ingester *ingester = c->members[node - 1].ingester;
-    struct shard *led = tide__shard_use(ingester, shard);
+    struct tide_shard *led = tide__shard_use(ingester, shard);
     struct tide_raft_members members;
     uint64_t index;
     int64_t now_ms;
@@ -190,7 +188,7 @@ int64_t cluster_clock_hold(struct cluster *c, uint32_t shard)
 
 /* ---- Life ---- */
 
-void cluster_init(struct cluster *c)
+void cluster_init(struct cluster *c, const struct tide_signal *signal)
 {
     *c = (struct cluster){.map = {.version = 1,
                                   .identity_seed = CLUSTER_SEED,
@@ -228,6 +226,7 @@ void cluster_init(struct cluster *c)
                                                     .disk_free_bytes_min = 1,
                                                     .tenants_max = 100,
                                                     .exemplars_max = 100};
+        m->options.signals.of[signal->id] = signal;
     }
     for (uint32_t i = 0; i < CLUSTER_SHARDS; i++) {
         struct tide_cluster_shard *shard = &c->shards[i];
@@ -294,7 +293,7 @@ void cluster_map_next(struct cluster *c)
 void cluster_wait(struct cluster *c, bool (*ready)(struct cluster *c, void *context), void *context,
                   const char *what)
 {
-    const int64_t until_ms = tide_clock_mono_ms() + WAIT_MS;
+    const int64_t until_ms = tide_clock_mono_ms() + CLUSTER_WAIT_MS;
 
     while (!ready(c, context)) {
         if (tide_clock_mono_ms() > until_ms)
@@ -391,9 +390,9 @@ static enum tide_err push_to(struct tide_ingester *ingester, uint32_t shard, str
     return pushing.err;
 }
 
-static void push_somewhere(struct cluster *c, uint32_t shard, struct tide_slice item)
+void cluster_push(struct cluster *c, uint32_t shard, struct tide_slice item)
 {
-    const int64_t until_ms = tide_clock_mono_ms() + WAIT_MS;
+    const int64_t until_ms = tide_clock_mono_ms() + CLUSTER_WAIT_MS;
 
     for (uint32_t i = 0;; i++) {
         struct tide_ingester *ingester = c->members[i % CLUSTER_NODES].ingester;
@@ -411,85 +410,7 @@ static void push_somewhere(struct cluster *c, uint32_t shard, struct tide_slice 
     }
 }
 
-/* Bits of a value that no encoding makes much smaller. */
-static uint64_t noise(uint64_t seed)
-{
-    const double value = (double)(seed * 0x9e3779b97f4a7c15u >> 11);
-
-    return tide_value_bits(value);
-}
-
-void cluster_write(struct cluster *c, int n, int64_t ts_ms, int count)
-{
-    char number[16];
-    struct tide_label pairs[] = {{TIDE_SLICE(TIDE_LABEL_METRIC), TIDE_SLICE("x")},
-                                 {TIDE_SLICE("n"), {NULL, 0}}};
-    const struct tide_labels labels = {pairs, 2};
-    struct tide_push_builder builder = {.series_count = 0};
-    struct tide_hash128 identity;
-    struct tide_buf item = {0};
-    uint32_t ref;
-
-    snprintf(number, sizeof(number), "%d", n);
-    pairs[1].value = tide_slice_str(number);
-    identity = tide_labels_identity(TIDE_SLICE("a"), labels, CLUSTER_SEED);
-    ref = tide_push_add_series(&builder, identity, labels) | TIDE_PUSH_NEW;
-    for (int i = 0; i < count; i++)
-        tide_push_add_sample(&builder, ref, ts_ms + i, noise((uint64_t)n << 32 | (uint32_t)i));
-    assert_int_equal(tide_push_encode(&builder, TIDE_SLICE("a"), ts_ms, &item), TIDE_OK);
-    push_somewhere(c, tide_shard_of(identity, CLUSTER_SHARDS), tide_buf_view(&item));
-    tide_push_builder_deinit(&builder);
-    tide_buf_deinit(&item);
-}
-
 /* ---- Reading ---- */
-
-enum tide_err cluster_read(struct cluster *c, uint32_t node, uint32_t shard, uint64_t *samples,
-                           struct tide_diag *diag)
-{
-    const struct tide_source *source = tide_ingester_source(c->members[node - 1].ingester);
-    const struct tide_select select = {.tenant = TIDE_SLICE("a"),
-                                       .mint_ms = INT64_MIN,
-                                       .maxt_ms = INT64_MAX,
-                                       .shards = &shard,
-                                       .shard_count = 1};
-    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + WAIT_MS};
-    struct tide_batch batch = {.arena = tide_arena_new(0)};
-    struct tide_series_set *set;
-    enum tide_err err;
-
-    *diag = (struct tide_diag){{0}};
-    *samples = 0;
-    err = source->select(source->context, &select, &limits, &set, diag);
-    if (err == TIDE_OK) {
-        if (set->count > 0)
-            assert_int_equal(
-                set->ops->read(set, 0, set->count, select.mint_ms, select.maxt_ms, &batch),
-                TIDE_OK);
-        for (size_t i = 0; i < batch.count; i++)
-            *samples += batch.series[i].count;
-        set->ops->free(set);
-    }
-    tide_arena_free(batch.arena);
-    return err;
-}
-
-uint64_t cluster_samples(struct cluster *c)
-{
-    const int64_t until_ms = tide_clock_mono_ms() + WAIT_MS;
-    uint64_t sum = 0, samples;
-    struct tide_diag diag;
-
-    for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++) {
-        while (cluster_read(c, cluster_leader(c, shard), shard, &samples, &diag) != TIDE_OK) {
-            if (tide_clock_mono_ms() > until_ms)
-                fail_msg("nobody answers for shard %u: %s", shard, diag.text);
-            pause_ms(20);
-        }
-        sum += samples;
-    }
-    return sum;
-}
 
 struct digest_of {
     uint32_t shard;
@@ -521,7 +442,7 @@ static bool all_digested(struct cluster *c, void *context)
 
 void cluster_digest(struct cluster *c, uint32_t shard, const uint32_t *nodes, uint32_t count)
 {
-    const int64_t until_ms = tide_clock_mono_ms() + WAIT_MS;
+    const int64_t until_ms = tide_clock_mono_ms() + CLUSTER_WAIT_MS;
     struct digest_of of = {.shard = shard, .nodes = nodes, .count = count};
 
     while (tide_ingester_digest_request(c->members[cluster_leader(c, shard) - 1].ingester, shard,

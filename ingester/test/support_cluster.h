@@ -3,13 +3,14 @@
 #ifndef SUPPORT_CLUSTER_H
 #define SUPPORT_CLUSTER_H
 
-#include "shard/shard_private.h"
+#include "service/service_private.h"
 
 #include "cluster.pb-c.h"
 
 #define CLUSTER_NODES 4u
 #define CLUSTER_SHARDS 4u
 #define CLUSTER_SEED 77u
+#define CLUSTER_WAIT_MS 120000
 
 struct cluster;
 
@@ -36,7 +37,7 @@ struct cluster {
 };
 
 /* Folders for all; the map has each shard on nodes 1 to 3, as first voters. */
-void cluster_init(struct cluster *c);
+void cluster_init(struct cluster *c, const struct tide_signal *signal);
 void cluster_deinit(struct cluster *c);
 void cluster_open(struct cluster *c, uint32_t node);
 /* With another map than the newest. */
@@ -47,13 +48,9 @@ void cluster_map_next(struct cluster *c);
 
 /* Waits until some node leads shard, and answers which. */
 uint32_t cluster_leader(struct cluster *c, uint32_t shard);
-/* Stores samples ts_ms … in steps of one, count of them, of series n of "x", whoever leads. */
-void cluster_write(struct cluster *c, int n, int64_t ts_ms, int count);
-/* Reads the samples of a shard from a node, and counts them. */
-enum tide_err cluster_read(struct cluster *c, uint32_t node, uint32_t shard, uint64_t *samples,
-                           struct tide_diag *diag);
-/* Samples of all shards, each read where it is led. */
-uint64_t cluster_samples(struct cluster *c);
+/* Sends a push to all nodes in turn until one has stored it. */
+void cluster_push(struct cluster *c, uint32_t shard, struct tide_slice item);
+
 /* Marks shard, waits until all count nodes have the digest of that mark, and that it is the same on
  * all. */
 void cluster_digest(struct cluster *c, uint32_t shard, const uint32_t *nodes, uint32_t count);

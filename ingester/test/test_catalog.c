@@ -86,7 +86,7 @@ static struct seen *look(const struct model *m)
 
     seen.m = m;
     seen.entry_count = seen.tombstone_count = 0;
-    tide__catalog_list(&m->blocks, TENANT, INT64_MIN, INT64_MAX, &sink);
+    tide__catalog_list(&m->blocks, &sink);
     return &seen;
 }
 
@@ -305,7 +305,7 @@ static void restore(struct model *m)
     const Store__Catalog *message;
     enum tide_err err = TIDE_OK;
 
-    tide__catalog_list(&m->blocks, TENANT, INT64_MIN, INT64_MAX, &sink);
+    tide__catalog_list(&m->blocks, &sink);
     message = tide_proto_read(&store__catalog__descriptor, tide_buf_view(&catalog), arena, &err);
     assert_non_null(message);
     assert_int_equal(tide__catalog_restore(&blocks, message, 0), TIDE_OK);
@@ -432,7 +432,7 @@ static void test_catalog__tombstones_that_hide_nothing_go(void **state)
         tide__tombstones_expire(&blocks);
         assert_int_equal(blocks.tombstone_count, count);
         seen.entry_count = seen.tombstone_count = 0;
-        tide__catalog_list(&blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
+        tide__catalog_list(&blocks, &sink);
         for (size_t i = 0; i < count; i++)
             assert_true(seen.tombstones[i].index == needed[i]);
         kept += count;

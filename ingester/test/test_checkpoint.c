@@ -199,7 +199,7 @@ static void test_checkpoint__a_fetched_file_that_the_log_names_counts(void **sta
 /* A shard with nothing running, for tide__checkpoint_restore(). */
 struct bench_shard {
     struct tide_ingester ingester;
-    struct shard *shard;
+    struct tide_shard *shard;
 };
 
 static void bench_shard_init(struct bench_shard *b, struct store *store, uint32_t id)
@@ -207,7 +207,14 @@ static void bench_shard_init(struct bench_shard *b, struct store *store, uint32_
     *b = (struct bench_shard){.ingester = {.options = store->options,
                                            .data_dir = store->dir,
                                            .shard_count = STORE_SHARDS}};
+    assert_int_equal(tide__signals_open(&b->ingester), TIDE_OK);
     assert_int_equal(tide__shard_new(&b->ingester, id, &b->shard), TIDE_OK);
+}
+
+static void bench_shard_deinit(struct bench_shard *b)
+{
+    tide__shard_free(b->shard);
+    tide__signals_close(&b->ingester);
 }
 
 static void manifest_write(struct tide_buf *out, uint64_t bytes, uint32_t crc)
@@ -251,7 +258,7 @@ static enum tide_err restore_bytes(struct store *store, uint32_t id, uint64_t in
     struct bench_shard b;
     const enum tide_err err = restore_into(&b, store, id, index, bytes, diag);
 
-    tide__shard_free(b.shard);
+    bench_shard_deinit(&b);
     return err;
 }
 
@@ -354,7 +361,7 @@ static void test_checkpoint__a_damaged_manifest_is_refused(void **state)
     assert_int_equal(tide__checkpoint_restore(b.shard, 1, tide_buf_view(&manifest), &diag),
                      TIDE_ERR_CORRUPT);
     assert_non_null(strstr(diag.text, "shard 0"));
-    tide__shard_free(b.shard);
+    bench_shard_deinit(&b);
     tide_buf_deinit(&manifest);
 }
 
@@ -382,7 +389,7 @@ static void test_checkpoint__restoring_survives_each_failed_allocation(void **st
         else
             assert_int_equal(err, TIDE_OK);
         assert_true(live > 0);
-        tide__shard_free(b.shard);
+        bench_shard_deinit(&b);
     }
     tide_buf_deinit(&bytes);
     tide_buf_deinit(&manifest);
@@ -421,7 +428,7 @@ static void test_checkpoint__each_failed_file_call_loses_nothing(void **state)
         assert_int_equal(err, fired ? TIDE_ERR_IO : TIDE_OK);
         failures += fired;
         for (uint32_t id = 0; id < STORE_SHARDS; id++) {
-            struct shard *shard = tide__shard_use(store->ingester, id);
+            struct tide_shard *shard = tide__shard_use(store->ingester, id);
 
             shard_file(store, id, "checkpoint-", path, sizeof(path));
             assert_null(strstr(path, ".tmp"));

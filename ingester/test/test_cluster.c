@@ -10,6 +10,7 @@
 
 #include "support_cluster.h"
 #include "support_ingester.h"
+#include "support_samples.h"
 
 #include "tide/base/clock.h"
 #include "tide/signal/consistency.h"
@@ -28,7 +29,7 @@ static int setup(void **state)
 {
     static struct cluster c;
 
-    cluster_init(&c);
+    cluster_init(&c, &tide_metrics_signal);
     *state = &c;
     return 0;
 }
@@ -126,7 +127,7 @@ static void test_cluster__the_clocks_of_most_replicas_count(void **state)
 }
 
 struct kept {
-    struct shard *shard;
+    struct tide_shard *shard;
     int64_t time_ms;
 };
 
@@ -216,7 +217,7 @@ static void test_cluster__shards_led_elsewhere_are_told_as_missing(void **state)
     write_some(c, 0, 8);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
         (void)cluster_leader(c, shard);
-    source = tide_ingester_source(c->members[0].ingester);
+    source = tide_ingest_source(c->members[0].ingester);
     assert_int_equal(source->request(source->context, &question, &limits,
                                      (struct tide_response_sink){NULL, ignore_answer}, &diag),
                      TIDE_OK);
@@ -228,7 +229,7 @@ static enum tide_err ask_fresh(const struct tide_ingester *ingester,
                                const struct tide_read_consistency *read_consistency, uint32_t shard,
                                bool canceled)
 {
-    const struct tide_source *source = tide_ingester_source(ingester);
+    const struct tide_source *source = tide_ingest_source(ingester);
     const struct tide_source_request question = {
         .kind = TIDE_REQUEST_STATS,
         .select = {.tenant = TIDE_SLICE("a"), .shards = &shard, .shard_count = 1}};
@@ -276,7 +277,7 @@ static void test_cluster__before_the_first_map_nothing_is_answered(void **state)
     struct tide_diag diag = {{0}};
 
     assert_int_equal(tide_ingester_open(&c->members[0].options, &ingester, &diag), TIDE_OK);
-    source = tide_ingester_source(ingester);
+    source = tide_ingest_source(ingester);
     assert_int_equal(source->request(source->context, &question, &limits,
                                      (struct tide_response_sink){NULL, ignore_answer}, &diag),
                      TIDE_ERR_UNAVAILABLE);

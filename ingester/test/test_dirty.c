@@ -13,7 +13,7 @@
 /* A worker, and a node with two shards: 0 changes in the tests, and 1 rests all the time. */
 struct world {
     struct tide_ingester *ingester;
-    struct shard *shards[2];
+    struct tide_shard *shards[2];
     struct looks looks;
 };
 

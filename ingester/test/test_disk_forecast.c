@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "service/disk_forecast_private.h"
+#include "service/service_private.h"
 
 #include <math.h>
 #include <stdio.h>

@@ -196,7 +196,7 @@ static void test_flush__blocks_of_short_series_end_with_a_fortnight(void **state
 static enum tide_err propose(struct archived *a, uint32_t shard_id, struct tide_buf *item,
                              uint64_t *index)
 {
-    struct shard *shard = tide__shard_use(a->store.ingester, shard_id);
+    struct tide_shard *shard = tide__shard_use(a->store.ingester, shard_id);
     enum tide_err err = tide__shard_propose_wait(shard, item, index);
 
     tide__shard_release(shard);
@@ -322,7 +322,7 @@ static void test_flush__a_seal_that_ends_changes_nothing(void **state)
 static void test_flush__sets_notice_that_samples_have_moved(void **state)
 {
     struct archived *a = *state;
-    const struct tide_source *source = tide_ingester_source(a->store.ingester);
+    const struct tide_source *source = tide_ingest_source(a->store.ingester);
     struct counting c = {.a = a};
     const struct tide_catalog_sink sink = {&c, count_block, count_tombstone};
     const struct tide_select select = {
@@ -463,7 +463,7 @@ static void test_flush__replaced_blocks_go_when_no_query_reads_them(void **state
 {
     struct archived *a = *state;
     const struct tide_catalog *catalog = tide_ingester_catalog(a->store.ingester);
-    const struct tide_source *source = tide_ingester_source(a->store.ingester);
+    const struct tide_source *source = tide_ingest_source(a->store.ingester);
     struct names names = {.count = 0};
     const struct tide_catalog_sink sink = {&names, take_name, take_tombstone};
     const struct tide_select select = {
@@ -599,7 +599,7 @@ static void test_flush__what_is_deleted_while_blocks_are_made_stays_away(void **
 
 /* Two items that the log puts into one entry, since they are handed in on its own thread. */
 struct together {
-    struct shard *shard;
+    struct tide_shard *shard;
     struct tide_buf items[2];
     uint64_t indexes[2];
     atomic_uint done;

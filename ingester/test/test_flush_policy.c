@@ -80,7 +80,7 @@ static void test_flush_policy__short_memory_takes_all_old_samples(void **state)
     struct request request;
     struct outcome out;
     bool soon, evicts;
-    struct shard *shard;
+    struct tide_shard *shard;
     uint32_t id;
 
     (void)state;
@@ -100,12 +100,13 @@ static void test_flush_policy__short_memory_takes_all_old_samples(void **state)
     store_clock_set(&store, day_ms + 5 * DAY_MS);
     shard = tide__shard_use(store.ingester, id);
     used_percent = 10; /* The samples wait for more, and only the clock ends that. */
-    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), INT64_MIN);
+    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MIN);
     assert_true(soon);
     used_percent = 60;
-    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), day_ms);
+    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), day_ms);
     used_percent = 80;
-    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), day_ms + 4 * DAY_MS);
+    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts),
+                     day_ms + 4 * DAY_MS);
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
@@ -116,7 +117,7 @@ static int64_t ended_after(struct store *store, int first_series, int64_t at_ms,
 {
     struct request request;
     struct outcome out;
-    struct shard *shard;
+    struct tide_shard *shard;
     struct shard_state *state;
     int64_t before_ms;
 
@@ -130,7 +131,7 @@ static int64_t ended_after(struct store *store, int first_series, int64_t at_ms,
     assert_int_equal(out.reject_count, 0);
     shard = tide__shard_use(store->ingester, 0);
     state = tide__shard_state(shard);
-    before_ms = tide__flush_backfill_cut(state, archive_now_ms, bytes_min);
+    before_ms = tide__flush_backfill_cut(state, &tide_metrics_signal, archive_now_ms, bytes_min);
     tide__state_unref(state);
     tide__shard_release(shard);
     return before_ms;
@@ -156,7 +157,7 @@ static void test_flush_policy__series_are_evicted_when_new_series_are_refused(vo
     struct store store;
     struct request request;
     bool soon, evicts;
-    struct shard *shard;
+    struct tide_shard *shard;
     uint32_t id;
 
     (void)state;
@@ -170,12 +171,13 @@ static void test_flush_policy__series_are_evicted_when_new_series_are_refused(vo
     request_deinit(&request);
     write_one(&store, "t", "x", 0, now_ms, 1);
     shard = tide__shard_use(store.ingester, id);
-    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), INT64_MIN);
+    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MIN);
     used_percent = 85;
-    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), INT64_MAX);
+    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MAX);
     assert_true(evicts);
-    shard->archived_ms = tide_clock_mono_ms() + DAY_MS; /* The last flush is never long ago. */
-    assert_int_equal(tide__flush_cut(shard, &soon, &evicts), INT64_MIN);
+    shard->flushes[TIDE_SIGNAL_METRICS].flushed_ms =
+        tide_clock_mono_ms() + DAY_MS; /* The last flush is never long ago. */
+    assert_int_equal(tide__flush_cut(shard, &tide_metrics_signal, &soon, &evicts), INT64_MIN);
     tide__shard_release(shard);
     store_close(&store);
     store_deinit(&store);
@@ -187,7 +189,7 @@ static uint64_t write_many(struct store *store, int64_t first_ms, uint32_t *id)
     struct tide_raft_group_stats stats;
     struct request request;
     struct outcome out;
-    struct shard *shard;
+    struct tide_shard *shard;
 
     request_init(&request, store, "t");
     request_series(&request, "x", 0, id);
@@ -205,7 +207,7 @@ static uint64_t write_many(struct store *store, int64_t first_ms, uint32_t *id)
 static void test_flush_policy__old_samples_put_a_checkpoint_off(void **state)
 {
     struct store *store = &((struct archived *)*state)->store;
-    struct shard *shard;
+    struct tide_shard *shard;
     uint64_t bytes;
     uint32_t id;
 
@@ -224,7 +226,7 @@ static void test_flush_policy__a_seal_that_is_left_ends(void **state)
 {
     const int64_t now_ms = INT64_C(21000) * DAY_MS;
     struct store store;
-    struct shard *shard;
+    struct tide_shard *shard;
 
     (void)state;
     store_init(&store);
@@ -249,7 +251,7 @@ static void test_flush_policy__a_seal_that_is_left_ends(void **state)
 /* Pretends that many samples are kept apart, so that there is no room for others. */
 static void fill_up(void *context, uint64_t applied)
 {
-    struct shard *shard = context;
+    struct tide_shard *shard = context;
 
     (void)applied;
     shard->state->seal.deferred_samples = UINT32_MAX;

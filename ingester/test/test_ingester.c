@@ -513,7 +513,7 @@ static int64_t shown_clock(void)
 static void test_ingester__a_clock_that_is_set_back_is_told_at_once(void **state)
 {
     struct store *store = *state;
-    struct shard *shard;
+    struct tide_shard *shard;
     int64_t told_ms[2];
     uint64_t index;
 
@@ -741,7 +741,7 @@ static bool print_text(void *context, const union tide_source_response *answer)
 /* Checks the values of __name__ of series with a sample between mint_ms and maxt_ms. */
 static void check_names(struct store *store, int64_t mint_ms, int64_t maxt_ms, const char *expected)
 {
-    const struct tide_source *source = tide_ingester_source(store->ingester);
+    const struct tide_source *source = tide_ingest_source(store->ingester);
     const struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS,
                                                  .select = {.tenant = TIDE_SLICE("a"),
                                                             .mint_ms = mint_ms,
@@ -808,7 +808,7 @@ static bool print_metadata(void *context, const union tide_source_response *answ
 /* Both, of tenant a, from mint_ms on; allocated: tide_buf_deinit(). */
 static struct tide_buf read_side(struct store *store, int64_t mint_ms)
 {
-    const struct tide_source *source = tide_ingester_source(store->ingester);
+    const struct tide_source *source = tide_ingest_source(store->ingester);
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
     struct tide_source_request question = {
         .kind = TIDE_REQUEST_EXEMPLARS,

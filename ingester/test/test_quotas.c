@@ -129,7 +129,7 @@ static void test_quotas__a_limit_below_the_number_of_shards_is_exact_too(void **
 static void rules_await(struct store *store)
 {
     for (uint32_t i = 0; i < STORE_SHARDS; i++) {
-        struct shard *shard = store->ingester->shards[i];
+        struct tide_shard *shard = store->ingester->shards[i];
         uint64_t index;
 
         while (atomic_load(&shard->rules_failed))

@@ -33,14 +33,14 @@ static enum tide_err push(const struct tide_ingester_readiness *gate)
     return err;
 }
 
-static enum tide_err read(const struct tide_ingester_readiness *gate)
+static enum tide_err read(struct tide_ingester_readiness *gate)
 {
+    const struct tide_source source = tide_ingest_source_when_ready(gate);
     const struct tide_select select = {.tenant = TIDE_SLICE("team-a"), .maxt_ms = 1000};
     struct tide_query_limits limits = {0};
     struct tide_series_set *set = NULL;
     struct tide_diag diag = {{0}};
-    const enum tide_err err =
-        gate->source.select(gate->source.context, &select, &limits, &set, &diag);
+    const enum tide_err err = source.select(source.context, &select, &limits, &set, &diag);
 
     if (err == TIDE_OK)
         set->ops->free(set);
@@ -55,15 +55,16 @@ static void count_change(void *context, int64_t min_ms, int64_t max_ms)
 }
 
 /* Asks which samples have ever changed. */
-static enum tide_err changes(const struct tide_ingester_readiness *gate, int *count)
+static enum tide_err changes(struct tide_ingester_readiness *gate, int *count)
 {
+    const struct tide_source source = tide_ingest_source_when_ready(gate);
     const struct tide_select select = {.tenant = TIDE_SLICE("team-a"), .maxt_ms = 1000};
     struct tide_query_limits limits = {0};
     struct tide_diag diag = {{0}};
 
     *count = 0;
-    return gate->source.changes(gate->source.context, &select, 0, &limits,
-                                &(struct tide_changes_sink){count, count_change}, &diag);
+    return source.changes(source.context, &select, 0, &limits,
+                          &(struct tide_changes_sink){count, count_change}, &diag);
 }
 
 static void test_readiness__lets_through_once_it_is_open(void **state)

@@ -1,5 +1,7 @@
 /* Ingesters keep blocks on their disks. Each replica gets the blocks that it lacks, damaged ones
  * are copied again, and a block leaves a node only when all replicas have it. */
+#include "tide/block/block.h"
+
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -11,6 +13,7 @@
 #include "support_ingester.h"
 
 #include "repair/repair_private.h"
+#include "support_samples.h"
 
 #include <stdio.h>
 #include <unistd.h>
@@ -21,7 +24,7 @@ static int setup(void **state)
 {
     static struct cluster c;
 
-    cluster_init(&c);
+    cluster_init(&c, &tide_metrics_signal);
     blocks_init(&c);
     for (uint32_t node = 1; node <= 3; node++)
         cluster_open(&c, node);
@@ -165,7 +168,7 @@ static bool has_lost_one(struct cluster *c, void *context)
     uint64_t count = 0;
 
     for (uint32_t i = 0; i < CLUSTER_SHARDS; i++) {
-        struct shard *shard = tide__shard_use(c->members[goal->node - 1].ingester, i);
+        struct tide_shard *shard = tide__shard_use(c->members[goal->node - 1].ingester, i);
 
         count += atomic_load(&shard->lost_blocks);
         tide__shard_release(shard);

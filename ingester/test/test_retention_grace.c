@@ -27,7 +27,7 @@ static void fill(struct archived *a)
 
 static int visible_of(struct archived *a, const char *tenant)
 {
-    const struct tide_storage_options options = {.recent = tide_ingester_source(a->store.ingester),
+    const struct tide_storage_options options = {.recent = tide_ingest_source(a->store.ingester),
                                                  .objects = a->objects,
                                                  .identity_seed =
                                                      tide_ingester_identity_seed(a->store.ingester),

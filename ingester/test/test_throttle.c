@@ -70,7 +70,7 @@ static void setup(struct store *store, bool old)
  * later. Sets *shard to its shard. */
 static bool waits(struct store *store, int n, int64_t ts_ms, uint32_t *shard)
 {
-    struct tide_buf bytes = {0};
+    struct write write = {.signal = &tide_metrics_signal, .done = count};
     struct request request;
     bool held;
 
@@ -78,12 +78,14 @@ static bool waits(struct store *store, int n, int64_t ts_ms, uint32_t *shard)
     (void)request_series(&request, "x", n, shard);
     tide_push_builder_reset(&request.builders[*shard]);
     request_sample(&request, "x", n, ts_ms, n);
-    assert_int_equal(tide_push_encode(&request.builders[*shard], TIDE_SLICE("t"), NOW_MS, &bytes),
-                     TIDE_OK);
+    assert_int_equal(
+        tide_push_encode(&request.builders[*shard], TIDE_SLICE("t"), NOW_MS, &write.bytes),
+        TIDE_OK);
     request_deinit(&request);
-    held = tide__throttle_hold(store->ingester, *shard, &bytes, count, NULL);
-    assert_int_equal(bytes.len == 0, held);
-    tide_buf_deinit(&bytes);
+    write.shard = *shard;
+    held = tide__throttle_hold(store->ingester, &write);
+    if (!held)
+        tide_buf_deinit(&write.bytes);
     return held;
 }
 
@@ -138,7 +140,7 @@ static void wait_for_one(void *context, uint64_t applied)
 
 static void *stall(void *context)
 {
-    struct shard *shard = context;
+    struct tide_shard *shard = context;
 
     assert_int_equal(tide_raft_group_call(shard->group, wait_for_one, NULL), TIDE_OK);
     return NULL;

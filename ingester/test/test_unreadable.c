@@ -29,7 +29,7 @@ static int teardown(void **state)
 /* Puts an item of two bytes into the log, as a newer program would. */
 static enum tide_err propose(struct store *store, uint32_t id, uint8_t first, uint8_t second)
 {
-    struct shard *shard = tide__shard_use(store->ingester, id);
+    struct tide_shard *shard = tide__shard_use(store->ingester, id);
     struct tide_buf item = {0};
     enum tide_err err;
 
@@ -42,7 +42,7 @@ static enum tide_err propose(struct store *store, uint32_t id, uint8_t first, ui
 
 static bool has_stopped(struct store *store, uint32_t id)
 {
-    struct shard *shard = tide__shard_use(store->ingester, id);
+    struct tide_shard *shard = tide__shard_use(store->ingester, id);
     const bool stopped = tide__shard_has_stopped(shard);
 
     tide__shard_release(shard);
@@ -59,11 +59,11 @@ static void count_missing(void *context, uint32_t shard, enum tide_err why, cons
 /* Returns how a query fails that needs all shards. */
 static enum tide_err read_all_shards(struct store *store)
 {
-    const struct tide_select select = {.tenant = TIDE_SLICE("t"), .maxt_ms = 1};
+    const struct tide_pin_request select = {.tenant = TIDE_SLICE("t")};
     struct tide_diag diag = {{0}};
-    struct cover cover;
+    struct tide_pinned cover;
 
-    return tide__cover(store->ingester, &select, NULL, &cover, &diag);
+    return tide_ingester_pin(store->ingester, &select, NULL, &cover, &diag);
 }
 
 /* The shards that a query does without, as bits. */
@@ -71,12 +71,12 @@ static uint32_t missing(struct store *store)
 {
     uint32_t shards = 0;
     struct tide_query_limits limits = {.missing = count_missing, .missing_context = &shards};
-    const struct tide_select select = {.tenant = TIDE_SLICE("t"), .maxt_ms = 1};
+    const struct tide_pin_request select = {.tenant = TIDE_SLICE("t")};
     struct tide_diag diag = {{0}};
-    struct cover cover;
+    struct tide_pinned cover;
 
-    assert_int_equal(tide__cover(store->ingester, &select, &limits, &cover, &diag), TIDE_OK);
-    tide__cover_release(&cover);
+    assert_int_equal(tide_ingester_pin(store->ingester, &select, &limits, &cover, &diag), TIDE_OK);
+    tide_pinned_release(&cover);
     return shards;
 }
 
@@ -106,7 +106,9 @@ static void test_unreadable__all_items_of_this_version_are_known(void **state)
 {
     static const uint8_t newer[] = {TIDE_PUSH_VERSION_LAST + 1, 0x7f, TIDE__ITEM_LAST + 1, 0xff};
     /* Without a store, because no thread may read the environment while it changes. */
-    static struct shard shard;
+    static struct tide_ingester ingester = {.options.signals.of[TIDE_SIGNAL_METRICS] =
+                                                &tide_metrics_signal};
+    static struct tide_shard shard = {.ingester = &ingester};
 
     (void)state;
     for (unsigned kind = 0; kind <= TIDE__ITEM_LAST; kind++) {

@@ -4,6 +4,7 @@
 
 #include "tide/base/file.h"
 #include "tide/base/log.h"
+#include "tide/ingest/ingest.h"
 #include "tide/ingester/ingester.h"
 #include "tide/ruler/ruler.h"
 
@@ -107,7 +108,7 @@ static enum tide_err run_in(const char *folder, char **paths, size_t count, bool
         return err;
     err = tide_engine_new(&engine_options, &tests.engine);
     if (err == TIDE_OK) {
-        tests.source = tide_ingester_source(ingester);
+        tests.source = tide_ingest_source(ingester);
         tests.sink = tide_ingester_sink(ingester);
         tests.identity_seed = tide_ingester_identity_seed(ingester);
         *passed = run_files(&tests, paths, count);

@@ -7,6 +7,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/ingest/ingest.h"
 #include "tide/maintenance/client.h"
 #include "tide/maintenance/service.h"
 #include "tide/maintenance/status.h"
@@ -46,6 +47,7 @@ struct node {
     struct tide_read_server *read;
     struct tide_shard_service *shard_service;
     struct tide_ingester_readiness gate;
+    struct tide_source heads; /* Reads through the gate. */
     struct pushdown *pushdown;
     bool control_started;
     struct tide_alarms *alarms;
@@ -370,9 +372,10 @@ enum tide_err node_open(const struct config *config, struct cluster_settings *cl
     self->view = view;
     self->blocks = blocks;
     tide_ingester_readiness_init(&self->gate, memory_admit);
+    self->heads = tide_ingest_source_when_ready(&self->gate);
     err = make_control(self, diag);
     if (err == TIDE_OK)
-        err = pushdown_open(config, cluster_settings, &self->gate.source, &self->pushdown);
+        err = pushdown_open(config, cluster_settings, &self->heads, &self->pushdown);
     if (err == TIDE_OK)
         err = tide_raft_rpc_new(env, view, receive, self, &self->peers);
     if (err == TIDE_OK)

@@ -4,6 +4,7 @@
 #include "memory.h"
 #include "tide/base/file.h"
 #include "tide/base/log.h"
+#include "tide/ingest/ingest.h"
 
 /* References the distributor remembers: 16-byte slots, so at most 1 GiB. */
 #define CACHE_SERIES_MAX (32u << 20)
@@ -37,6 +38,7 @@ struct tide_ingester_options process_ingester_options(const struct config *confi
                                           .tenants_max = config->tenants_max + 1,
                                           .ahead_max_ms = config->ahead_max_ms,
                                           .limits = config->limits,
+                                          .signals.of[TIDE_SIGNAL_METRICS] = &tide_metrics_signal,
                                           .exemplars_max = config->exemplars_per_tenant_max,
                                           .objects = objects,
                                           .flush_delay_ms = config->blocks_after_ms,
@@ -84,7 +86,7 @@ static enum tide_err open_standalone(struct process *process, struct tide_diag *
         return err;
     cluster_settings_ingester_set(process->cluster_settings, process->ingester);
     process->sink = tide_ingester_sink(process->ingester);
-    process->source = tide_ingester_source(process->ingester);
+    process->source = tide_ingest_source(process->ingester);
     process->identity_seed = tide_ingester_identity_seed(process->ingester);
     process->shard_count = process->sink->shard_count;
     return TIDE_OK;

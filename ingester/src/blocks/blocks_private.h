@@ -1,8 +1,72 @@
-/* Objects of the store that may be removed. */
+/* What the leader of a shard does about its blocks: it flushes heads, publishes compactions,
+ * removes unused objects, and migrates blocks to another object store. */
 #ifndef TIDE_INGESTER_BLOCKS_BLOCKS_PRIVATE_H
 #define TIDE_INGESTER_BLOCKS_BLOCKS_PRIVATE_H
 
-#include "shard/shard_private.h"
+#include "replica/replica_private.h"
+
+/* ---- flush.c ---- */
+
+/* Starts moving samples into blocks; does nothing without a store of blocks. The shards must be
+ * open. */
+TIDE_CHECK_RESULT enum tide_err tide__flusher_start(struct tide_ingester *ingester,
+                                                    struct tide_diag *diag);
+void tide__flusher_stop(struct tide_ingester *ingester);
+
+/* ---- flush_policy.c ---- */
+
+/* Returns the time before which samples should go into blocks now; INT64_MIN: none should. Sets
+ * *soon to whether samples are due, or may become due before the shard changes, and *evicts to
+ * whether this flush has to evict idle series (idle.c). The caller holds archive.lock. */
+int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *signal, bool *soon,
+                        bool *evicts);
+/* Returns whether the shard has a seal of a leader that has died, or that no longer leads it. Until
+ * such a seal ends, samples are kept apart, and at some point refused. The caller holds
+ * archive.lock, so no blocks are being built. */
+bool tide__seal_is_abandoned(struct tide_shard *shard);
+/* Returns whether the Raft log of the shard is long enough for a checkpoint. */
+bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min);
+
+/* Returns whether the shard has so many old samples that they go into blocks within minutes. May be
+ * called for any replica, without a lock. */
+bool tide__flush_is_near(struct tide_shard *shard);
+/* Returns the end of the last whole fortnight of a backfill, if series of a tenant that take at
+ * least bytes_min, which is above 0, have ended before it. Otherwise returns INT64_MIN. */
+int64_t tide__flush_backfill_cut(struct shard_state *state, const struct tide_signal *signal,
+                                 int64_t old_ms, uint64_t bytes_min);
+/* Returns whether more old samples will probably follow, because their number still changes.
+ * samples: their present number. */
+bool tide__flush_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms);
+
+/* ---- flush_upload.c ---- */
+
+struct tide__making {
+    struct tide_shard *shard;
+    const struct tide_signal *signal;
+    struct shard_state *state; /* The state at the seal, or a later one. */
+    int64_t cut_ms;            /* Samples before it go into blocks. */
+    const char *dir;           /* The folder for blocks that are being written. */
+    const _Atomic bool *stop;  /* Set to end early, with TIDE_ERR_CANCELED. */
+
+    /* The result. The caller frees the buffer, also after a failure. */
+    struct tide_buf blocks; /* store.Publish messages. Together they can be read as one. */
+    uint32_t count;
+};
+
+/* Makes the blocks of a shard, and puts them into the store of blocks. Errors: those of
+ * tide_objects_put() and tide_signal.flush. */
+TIDE_CHECK_RESULT enum tide_err tide__make_blocks(struct tide__making *making,
+                                                  struct tide_diag *diag);
+
+/* ---- compaction.c ---- */
+
+struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
+
+/* ---- gc.c ---- */
+
+/* Age at which an object that no log names is removed. Until then somebody may be about to publish
+ * it; publishing gives up after half of this time. */
+#define TIDE__ORPHAN_MS (2 * TIDE_BLOCK_PUBLISH_MS)
 
 struct candidate {
     uint32_t shard;
@@ -23,5 +87,42 @@ struct candidates {
 /* Removes those of the objects that belong to the shard and that its log does not name. Returns how
  * many of the shard's blocks the store lacks, if the list is whole. */
 uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c);
+/* Removes unused objects, and counts blocks that the store lacks, for the shards that this node
+ * leads. The store must be ours. */
+void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop);
+
+/* ---- gc_replaced.c ---- */
+
+TIDE_CHECK_RESULT enum tide_err tide__replaced_new(struct replaced **out);
+void tide__replaced_free(struct replaced *replaced); /* NULL is allowed. */
+/* Adds the blocks that the change will replace to out. */
+void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
+                         struct candidates *out);
+/* Takes over these blocks after the change. */
+void tide__replaced_add(struct tide_ingester *ingester, struct candidates *found);
+/* Removes those that no query reads any more, or that have waited for long. */
+void tide__replaced_gc(struct tide_ingester *ingester);
+
+/* ---- ownership.c ---- */
+
+/* Checks that the store of blocks is ours and the one that was used before. A store that was never
+ * used becomes ours. Errors with diag: TIDE_ERR_EXISTS: it belongs to another Tidemark;
+ * TIDE_ERR_IO: it is another store than before; errors of the store itself. */
+TIDE_CHECK_RESULT enum tide_err tide__ownership_check(const struct tide_ingester *ingester,
+                                                      struct tide_diag *diag);
+
+/* ---- migration.c ---- */
+
+/* Starts copying blocks from the former store, whenever there is one. The shards must be open. */
+TIDE_CHECK_RESULT enum tide_err tide__migration_start(struct tide_ingester *ingester);
+void tide__migration_stop(struct tide_ingester *ingester);
+
+/* ---- verify.c ---- */
+
+/* Reads the whole file of a block, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is damaged
+ * or is another block; TIDE_ERR_UNSUPPORTED, this process lacks its signal; those of reading. */
+TIDE_CHECK_RESULT enum tide_err tide__block_verify(struct tide_ingester *ingester, uint32_t shard,
+                                                   const char *name, struct tide_blob *file,
+                                                   struct tide_diag *diag);
 
 #endif

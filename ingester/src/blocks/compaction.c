@@ -17,26 +17,26 @@ static enum tide_err catalog_list(void *context, uint32_t shard_id,
                                   const struct tide_catalog_sink *sink, uint64_t *index,
                                   struct tide_diag *diag)
 {
-    const struct tide_select select = {.shards = &shard_id, .shard_count = 1};
+    const struct tide_pin_request select = {.shards = &shard_id, .shard_count = 1};
     struct tide_ingester *ingester = context;
-    struct standing *standing;
-    struct cover cover;
-    enum tide_err err = tide__cover(ingester, &select, NULL, &cover, diag);
+    struct tide_selector_set *standing;
+    struct tide_pinned cover;
+    enum tide_err err = tide_ingester_pin(ingester, &select, NULL, &cover, diag);
 
     if (err != TIDE_OK)
         return err;
     standing = tide__selector_retention_use(ingester);
     for (size_t i = 0; i < cover.count; i++) {
-        pthread_rwlock_rdlock(&cover.states[i]->tenants_lock);
-        tide__catalog_list(&cover.states[i]->blocks, (struct tide_slice){NULL, 0}, INT64_MIN,
-                           INT64_MAX, sink);
-        tide__selector_retention_list(standing, cover.states[i], (struct tide_slice){NULL, 0},
-                                      INT64_MIN, sink);
-        *index = cover.states[i]->blocks.last + 1;
-        pthread_rwlock_unlock(&cover.states[i]->tenants_lock);
+        pthread_rwlock_rdlock(&cover.pins[i].state->lock);
+        tide__catalog_list(&cover.pins[i].state->blocks, sink);
+        tide__selector_retention_list(
+            standing, cover.pins[i].state,
+            &(struct catalog_filter){.signal = TIDE_SIGNALS, .min_ms = INT64_MIN}, sink);
+        *index = cover.pins[i].state->blocks.last + 1;
+        pthread_rwlock_unlock(&cover.pins[i].state->lock);
     }
     tide__selector_retention_unref(standing);
-    tide__cover_release(&cover);
+    tide_pinned_release(&cover);
     return TIDE_OK;
 }
 
@@ -46,19 +46,19 @@ static enum tide_err catalog_list(void *context, uint32_t shard_id,
 static enum tide_err check_made(struct tide_ingester *ingester, uint32_t shard_id,
                                 const Store__Replace *change, struct tide_diag *diag)
 {
-    const struct tide_select select = {.shards = &shard_id, .shard_count = 1};
-    struct cover cover;
-    enum tide_err err = tide__cover(ingester, &select, NULL, &cover, diag);
+    const struct tide_pin_request select = {.shards = &shard_id, .shard_count = 1};
+    struct tide_pinned cover;
+    enum tide_err err = tide_ingester_pin(ingester, &select, NULL, &cover, diag);
     bool all = true;
 
     if (err != TIDE_OK)
         return err;
-    pthread_rwlock_rdlock(&cover.states[0]->tenants_lock);
+    pthread_rwlock_rdlock(&cover.pins[0].state->lock);
     for (size_t i = 0; i < change->n_names; i++)
-        all =
-            all && tide__catalog_has(&cover.states[0]->blocks, tide_proto_slice(change->names[i]));
-    pthread_rwlock_unlock(&cover.states[0]->tenants_lock);
-    tide__cover_release(&cover);
+        all = all &&
+              tide__catalog_has(&cover.pins[0].state->blocks, tide_proto_slice(change->names[i]));
+    pthread_rwlock_unlock(&cover.pins[0].state->lock);
+    tide_pinned_release(&cover);
     return all ? TIDE_ERR_BUSY : TIDE_OK;
 }
 
@@ -89,7 +89,7 @@ static enum tide_err check_new(struct tide_ingester *ingester, uint32_t shard_id
 static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Store__Replace *change,
                                      struct tide_diag *diag)
 {
-    struct shard *shard = tide__shard_use(context, shard_id);
+    struct tide_shard *shard = tide__shard_use(context, shard_id);
     struct candidates replaced = {.count = 0};
     struct tide_buf item = {0};
     enum tide_err err;

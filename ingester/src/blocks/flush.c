@@ -1,7 +1,7 @@
 /* Moves old samples from the heads into blocks, for the shards that this node leads, and removes
  * unused objects from the store. One worker does it, one shard after another; requests flush
  * several at once. It costs a few percent of the CPU time that taking the samples in has cost. */
-#include "metrics/flush_private.h"
+#include "blocks_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
@@ -96,11 +96,13 @@ static enum tide_err prove_store(struct archive *archive, struct tide_diag *diag
 
 /* ---- One shard ---- */
 
-static enum tide_err propose_seal(struct shard *shard, int64_t cut_ms, uint64_t *index)
+static enum tide_err propose_seal(struct tide_shard *shard, enum tide_signal_id signal,
+                                  int64_t cut_ms, uint64_t *index)
 {
     Store__Seal seal = STORE__SEAL__INIT;
     struct tide_buf item = {0};
 
+    seal.signal = signal;
     seal.cut_ms = cut_ms;
     tide__item_write(TIDE__ITEM_SEAL, &seal, &item);
     return tide__shard_propose_wait(shard, &item, index);
@@ -125,25 +127,29 @@ static enum tide_err propose_publish(const struct tide__making *m, uint64_t seal
 }
 
 /* Ends a seal without blocks, so that late samples are no longer kept apart. */
-static void end_seal(struct shard *shard)
+static void end_seal(struct tide_shard *shard)
 {
-    if (propose_seal(shard, INT64_MIN, NULL) != TIDE_OK)
+    if (propose_seal(shard, TIDE_SIGNAL_METRICS, INT64_MIN, NULL) != TIDE_OK)
         tide_log(TIDE_LOG_DEBUG, "ingester", "cannot end a seal now", "shard=%u", shard->id);
 }
 
 /* Moves all samples before cut_ms from the heads of a shard into blocks. After a failure, the sweep
  * removes blocks that were put into the store but not published. */
-static enum tide_err archive_shard(struct archive *archive, struct shard *shard, int64_t cut_ms,
-                                   bool evicts, struct tide_diag *diag)
+static enum tide_err archive_shard(struct archive *archive, struct tide_shard *shard,
+                                   const struct tide_signal *signal, int64_t cut_ms, bool evicts,
+                                   struct tide_diag *diag)
 {
-    struct tide__making m = {
-        .shard = shard, .cut_ms = cut_ms, .dir = archive->dir, .stop = &archive->stop};
+    struct tide__making m = {.shard = shard,
+                             .signal = signal,
+                             .cut_ms = cut_ms,
+                             .dir = archive->dir,
+                             .stop = &archive->stop};
     const int64_t start_ns = tide_clock_mono_ns();
     uint64_t seal;
     enum tide_err err = prove_store(archive, diag);
 
     if (err == TIDE_OK)
-        err = propose_seal(shard, cut_ms, &seal);
+        err = propose_seal(shard, signal->id, cut_ms, &seal);
     if (err != TIDE_OK)
         return err;
     m.state = tide__shard_state(shard);
@@ -155,7 +161,7 @@ static enum tide_err archive_shard(struct archive *archive, struct shard *shard,
         err = propose_publish(&m, seal, evicts, start_ns / 1000000, diag);
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
     if (err == TIDE_OK)
-        shard->archived_ms = tide_clock_mono_ms();
+        shard->flushes[signal->id].flushed_ms = tide_clock_mono_ms();
     else
         end_seal(shard);
     tide__state_unref(m.state);
@@ -170,6 +176,29 @@ static enum tide_err archive_shard(struct archive *archive, struct shard *shard,
 
 /* ---- The shards that are due ---- */
 
+/* Flushes the signals of a shard that are due. Sets *soon if some may be due before the shard
+ * changes. */
+static enum tide_err flush_signals(struct archive *archive, struct tide_shard *shard, bool *soon,
+                                   struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (tide__seal_is_abandoned(shard))
+        end_seal(shard);
+    *soon = false;
+    for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SIGNALS; id++) {
+        const struct tide_signal *signal = tide__signal(archive->ingester, id);
+        bool own_soon = false, evicts = false;
+        const int64_t cut_ms =
+            signal == NULL ? INT64_MIN : tide__flush_cut(shard, signal, &own_soon, &evicts);
+
+        *soon = *soon || own_soon;
+        if (cut_ms != INT64_MIN)
+            err = archive_shard(archive, shard, signal, cut_ms, evicts, diag);
+    }
+    return err;
+}
+
 /* Archives the shards that are due. Stops at the first failure, since its cause is mostly the
  * store; the next call begins with another shard. */
 static enum tide_err archive_due(struct archive *archive)
@@ -181,26 +210,20 @@ static enum tide_err archive_due(struct archive *archive)
     tide__dirty_begin(&archive->looks);
     for (uint32_t i = 0; i < count && err == TIDE_OK; i++) {
         const uint32_t id = (first + i) % count;
-        struct shard *shard = tide__dirty_use(&archive->looks, ingester, id);
+        struct tide_shard *shard = tide__dirty_use(&archive->looks, ingester, id);
         struct tide_diag cause = {{0}};
-        int64_t cut_ms = INT64_MIN;
-        bool soon, evicts = false;
+        bool soon;
 
         if (shard == NULL)
             continue;
         archive->next = id + 1;
         soon = tide__shard_proposes(shard);
         if (soon && !atomic_load_explicit(&archive->stop, memory_order_relaxed) &&
-            tide_raft_node_health(ingester->node) == TIDE_OK) {
-            if (tide__seal_is_abandoned(shard))
-                end_seal(shard);
-            cut_ms = tide__flush_cut(shard, &soon, &evicts);
-        }
+            tide_raft_node_health(ingester->node) == TIDE_OK)
+            err = flush_signals(archive, shard, &soon, &cause);
         /* Look at this shard again in the next turn, even if it rests. */
         if (soon && !tide__shard_is_empty(shard))
             archive->looks.seen[id] = 0;
-        if (cut_ms != INT64_MIN)
-            err = archive_shard(archive, shard, cut_ms, evicts, &cause);
         tide__shard_release(shard);
         if (err == TIDE_ERR_CANCELED || err == TIDE_ERR_NOT_LEADER)
             err = TIDE_OK; /* Another replica will do it. */
@@ -329,10 +352,10 @@ void tide__flusher_stop(struct tide_ingester *ingester)
 
 /* ---- What is asked for ---- */
 
-static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct shard **out,
+static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct tide_shard **out,
                              struct tide_diag *diag)
 {
-    struct shard *shard;
+    struct tide_shard *shard;
 
     if (ingester->archive == NULL || !tide_objects_is_configured(ingester->options.objects)) {
         tide_diag_set(diag, "there is no store of blocks (blocks.store)");
@@ -352,14 +375,17 @@ static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct
 enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
                                   struct tide_diag *diag)
 {
-    struct shard *shard;
+    struct tide_shard *shard;
     enum tide_err err = use_led(ingester, id, &shard, diag);
 
     if (err != TIDE_OK)
         return err;
     pthread_rwlock_rdlock(&ingester->archive->lock);
     pthread_mutex_lock(&ingester->archive->requests[id % REQUESTS_MAX]);
-    err = archive_shard(ingester->archive, shard, INT64_MAX, false, diag);
+    for (uint32_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
+        if (tide__signal(ingester, i) != NULL)
+            err = archive_shard(ingester->archive, shard, tide__signal(ingester, i), INT64_MAX,
+                                false, diag);
     ingester->archive->sweep_ms = 0; /* The next turn also removes unused objects. */
     pthread_mutex_unlock(&ingester->archive->requests[id % REQUESTS_MAX]);
     pthread_rwlock_unlock(&ingester->archive->lock);

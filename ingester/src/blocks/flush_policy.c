@@ -1,9 +1,9 @@
 /* Decides when the old samples of a shard go into blocks, and which. Only the leader does, so it
  * may use its own clock and memory. */
-#include "shard/shard_private.h"
+#include "blocks_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/block/name.h"
+#include "tide/signal/block_name.h"
 
 #define DAY_MS (INT64_C(24) * 3600 * 1000)
 
@@ -25,10 +25,7 @@
 #define BYTES_DUE ((uint64_t)128 << 20)
 #define WAIT_PERCENT 50u
 /* With churn, series never get that many samples. Whole fortnights then leave as soon as the series
- * that have ended in them take the shard's part of BYTES_DUE. About PROBES series of a tenant are
- * examined, and at most one in PROBE_STEP_MIN. */
-#define PROBES 256u
-#define PROBE_STEP_MIN 64u
+ * that have ended in them take the shard's part of BYTES_DUE. */
 /* From this percentage of memory in use on, samples of any age go into blocks. The limits below say
  * how many samples a shard and a series must have, so that this is worth it: series that are still
  * written come back with their next sample. As soon as new series are refused, it is done in any
@@ -47,63 +44,55 @@ struct held {
     bool some;        /* There are samples before a certain time. */
     uint64_t samples; /* Number of samples before that time. */
     uint64_t series;
+    uint64_t bytes; /* On the heap or mapped. */
 };
 
-static struct held held_before(struct shard_state *state, int64_t cut_ms)
+static struct held held_before(struct shard_state *state, const struct tide_signal *signal,
+                               int64_t cut_ms)
 {
     struct held held = {.some = false};
 
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
-        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next) {
-            uint64_t here;
+    pthread_rwlock_rdlock(&state->lock);
+    TIDE__EACH_HEAD (head, state) {
+        struct tide_head_usage usage;
+        uint64_t items = 0;
 
-            if (tide_head_has_before(tenant->head, cut_ms, &here))
-                held.some = true;
-            held.samples += here;
-            held.series += tide_head_series_count(tenant->head);
-        }
+        if (head->signal != signal)
+            continue;
+        usage = tide__state_head_usage(head);
+        held.some = signal->count_before(head->data, cut_ms, false, &items) || held.some;
+        held.samples += items;
+        held.series += usage.series;
+        held.bytes += usage.bytes + usage.mapped_bytes;
     }
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     return held;
 }
 
-/* Returns the size of all series and samples, on the heap or mapped. */
-static uint64_t bytes_held(struct shard_state *state)
-{
-    uint64_t bytes = 0;
-
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    for (size_t i = 0; i < TENANT_BUCKETS; i++)
-        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
-            bytes += tide_head_bytes(tenant->head) + tide_head_mapped_bytes(tenant->head);
-    pthread_rwlock_unlock(&state->tenants_lock);
-    return bytes;
-}
-
 /* Returns the start of the partition of two hours that time_ms is in. */
-static int64_t partition_begin(int64_t time_ms)
+static int64_t partition_begin(const struct tide_signal *signal, int64_t time_ms)
 {
-    const int64_t into_ms = time_ms % tide_head_options_default.partition_ms;
+    const int64_t into_ms = time_ms % signal->partition_ms;
 
-    return time_ms - into_ms - (into_ms < 0 ? tide_head_options_default.partition_ms : 0);
+    return time_ms - into_ms - (into_ms < 0 ? signal->partition_ms : 0);
 }
 
 /* Returns the time before which samples are old enough for blocks. */
-static int64_t old_before(const struct shard *shard, int64_t now_ms)
+static int64_t old_before(const struct tide_shard *shard, const struct tide_signal *signal,
+                          int64_t now_ms)
 {
-    return partition_begin(now_ms - shard->ingester->options.flush_delay_ms);
+    return partition_begin(signal, now_ms - shard->ingester->options.flush_delay_ms);
 }
 
 /* Returns whether old samples should be archived now. since_ms: time since that was done last. */
-static bool is_due(const struct held *old, int64_t since_ms)
+static bool is_due(const struct tide_signal *signal, const struct held *old, int64_t since_ms)
 {
     return old->some && (old->samples >= SAMPLES_DUE ||
                          (old->samples >= SAMPLES_DUE / 10 && since_ms >= SOON_MS) ||
-                         since_ms >= tide_head_options_default.partition_ms);
+                         since_ms >= signal->partition_ms);
 }
 
-static uint64_t bytes_due(const struct shard *shard)
+static uint64_t bytes_due(const struct tide_shard *shard)
 {
     const uint32_t shards =
         atomic_load_explicit(&shard->ingester->shard_count, memory_order_relaxed);
@@ -112,100 +101,57 @@ static uint64_t bytes_due(const struct shard *shard)
 }
 
 /* Returns whether the heads have enough old samples for large blocks. */
-static bool are_many(const struct shard *shard, struct shard_state *state, uint64_t series)
+static bool are_many(const struct tide_shard *shard, const struct held *held)
 {
-    const uint64_t bytes = bytes_held(state);
-
-    return bytes / SERIES_BYTES_DUE >= series && bytes >= bytes_due(shard);
+    return held->bytes / SERIES_BYTES_DUE >= held->series && held->bytes >= bytes_due(shard);
 }
 
-/* Gets the extents of evenly spaced series of a head, if all their samples are before old_ms.
- * Returns their number, and sets *step to the number of series that each stands for. */
-static size_t probe(struct tide_head *head, int64_t old_ms, struct tide_head_extent out[PROBES],
-                    uint64_t *step)
-{
-    const uint64_t end = tide_head_ref_count(head), series = tide_head_series_count(head);
-    /* Most earlier references are those of series that have left. */
-    const uint64_t refs = end < 2 * series ? end : 2 * series;
-    size_t count = 0;
-
-    *step = refs / PROBES < PROBE_STEP_MIN ? PROBE_STEP_MIN : refs / PROBES + 1;
-    for (uint64_t back = *step; back <= refs; back += *step) {
-        tide_head_extent(head, (uint32_t)(end - back), &out[count]);
-        count += out[count].samples > 0 && out[count].last_ms < old_ms;
-    }
-    return count;
-}
-
-/* Returns the start of the fortnight that a backfill has reached in a head, if series that take
- * bytes_min have ended before it. Otherwise returns INT64_MIN. A series has ended if it has been
- * silent for twice as long as it was written. */
-static int64_t ended_before(struct tide_head *head, int64_t old_ms, uint64_t bytes_min)
-{
-    struct tide_head_extent extents[PROBES];
-    const uint64_t bytes = tide_head_bytes(head);
-    uint64_t step = 0, ended = 0;
-    const size_t count = bytes < bytes_min ? 0 : probe(head, old_ms, extents, &step);
-    int64_t newest_ms = 0, before_ms;
-
-    for (size_t i = 0; i < count; i++)
-        newest_ms = extents[i].last_ms > newest_ms ? extents[i].last_ms : newest_ms;
-    before_ms = newest_ms - newest_ms % TIDE_BLOCK_RANGE_MS;
-    for (size_t i = 0; i < count; i++) {
-        const struct tide_head_extent *e = &extents[i];
-
-        if (e->last_ms < before_ms && (newest_ms - e->last_ms) / 2 > e->last_ms - e->first_ms)
-            ended += step;
-    }
-    return bytes / (tide_head_series_count(head) + UINT64_C(1)) * ended >= bytes_min ? before_ms
-                                                                                     : INT64_MIN;
-}
-
-int64_t tide__flush_backfill_cut(struct shard_state *state, int64_t old_ms, uint64_t bytes_min)
+int64_t tide__flush_backfill_cut(struct shard_state *state, const struct tide_signal *signal,
+                                 int64_t old_ms, uint64_t bytes_min)
 {
     int64_t before_ms = INT64_MIN;
 
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    for (size_t i = 0; i < TENANT_BUCKETS; i++)
-        for (struct tenant *t = state->tenants[i]; t != NULL && before_ms == INT64_MIN; t = t->next)
-            before_ms = ended_before(t->head, old_ms, bytes_min);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
+    TIDE__EACH_HEAD (head, state)
+        if (before_ms == INT64_MIN && head->signal == signal && signal->ended_before != NULL)
+            before_ms = signal->ended_before(head->data, old_ms, bytes_min);
+    pthread_rwlock_unlock(&state->lock);
     return before_ms;
 }
 
 /* Returns the number of samples in full chunks before before_ms. Sets *last_ms to the start of the
  * last partition that has some. */
-static uint64_t count_full(struct shard_state *state, int64_t before_ms, int64_t *last_ms)
+static uint64_t count_full(struct shard_state *state, const struct tide_signal *signal,
+                           int64_t before_ms, int64_t *last_ms)
 {
     uint64_t samples = 0;
 
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
-        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next) {
-            int64_t here_ms = INT64_MIN;
+    pthread_rwlock_rdlock(&state->lock);
+    TIDE__EACH_HEAD (head, state) {
+        int64_t here_ms = INT64_MIN;
 
-            samples += tide_head_count_full(tenant->head, INT64_MIN, before_ms, &here_ms);
-            *last_ms = here_ms > *last_ms ? here_ms : *last_ms;
-        }
+        if (head->signal == signal && signal->count_full != NULL)
+            samples += signal->count_full(head->data, before_ms, &here_ms);
+        *last_ms = here_ms > *last_ms ? here_ms : *last_ms;
     }
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     return samples;
 }
 
 /* Returns the time before which samples are archived while others still arrive. Imports usually
  * send samples in the order of time, so the newest fortnight, day or partition is probably
  * incomplete, and stays in memory. Returns old_ms if most samples would stay. */
-static int64_t settled_before(struct shard_state *state, int64_t old_ms)
+static int64_t settled_before(struct shard_state *state, const struct tide_signal *signal,
+                              int64_t old_ms)
 {
-    const int64_t lengths_ms[] = {TIDE_BLOCK_RANGE_MS, DAY_MS,
-                                  tide_head_options_default.partition_ms};
+    const int64_t lengths_ms[] = {TIDE_BLOCK_RANGE_MS, DAY_MS, signal->partition_ms};
     int64_t last_ms = INT64_MIN, ignored_ms = INT64_MIN;
-    const uint64_t all = count_full(state, old_ms, &last_ms);
+    const uint64_t all = count_full(state, signal, old_ms, &last_ms);
 
     for (size_t i = 0; last_ms >= 0 && i < sizeof(lengths_ms) / sizeof(lengths_ms[0]); i++) {
         const int64_t before_ms = last_ms - last_ms % lengths_ms[i];
 
-        if (count_full(state, before_ms, &ignored_ms) > all / 2)
+        if (count_full(state, signal, before_ms, &ignored_ms) > all / 2)
             return before_ms;
     }
     return old_ms;
@@ -223,12 +169,15 @@ bool tide__flush_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms)
 
 /* Ages are measured from the time of the log, so a clock that is wrong for a moment does not make
  * samples old. */
-static int64_t due_before(struct shard *shard, struct shard_state *state, bool *soon, bool *evicts)
+static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
+                          const struct tide_signal *signal, bool *soon, bool *evicts)
 {
     const struct tide_ingester_options *options = &shard->ingester->options;
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
-    const int64_t published_ms = atomic_load_explicit(&state->published_ms, memory_order_relaxed);
+    const int64_t published_ms =
+        atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
     const uint32_t used = options->memory_percent == NULL ? 0 : options->memory_percent();
+    struct flush_timing *timing = &shard->flushes[signal->id];
     struct held held;
     int64_t old_ms;
 
@@ -236,65 +185,91 @@ static int64_t due_before(struct shard *shard, struct shard_state *state, bool *
     *evicts = false;
     if (now_ms == INT64_MIN || published_ms == INT64_MIN)
         return INT64_MIN;
-    old_ms = old_before(shard, now_ms);
-    held = held_before(state, old_ms);
+    old_ms = old_before(shard, signal, now_ms);
+    held = held_before(state, signal, old_ms);
     /* If the time was set back since then, the last archiving counts as very long ago. */
-    if (is_due(&held, published_ms <= now_ms ? now_ms - published_ms : INT64_MAX)) {
+    if (is_due(signal, &held, published_ms <= now_ms ? now_ms - published_ms : INT64_MAX)) {
         *soon = true;
         if (used >= SHORT_PERCENT ||
-            !tide__flush_waits(&shard->due_wait, held.samples, tide_clock_mono_ms()))
+            !tide__flush_waits(&timing->wait, held.samples, tide_clock_mono_ms()))
             return old_ms;
-        if (used >= WAIT_PERCENT || are_many(shard, state, held.series))
-            return settled_before(state, old_ms);
-        return tide__flush_backfill_cut(state, old_ms, bytes_due(shard));
+        if (used >= WAIT_PERCENT || are_many(shard, &held))
+            return settled_before(state, signal, old_ms);
+        return tide__flush_backfill_cut(state, signal, old_ms, bytes_due(shard));
     }
     if (used < SHORT_PERCENT)
         return INT64_MIN;
-    held = held_before(state, INT64_MAX);
+    held = held_before(state, signal, INT64_MAX);
     if (held.samples < SAMPLES_SHORT || held.samples / SERIES_SAMPLES_SHORT < held.series) {
         *evicts =
             used >= TIDE__MEMORY_REFUSES_PERCENT && held.series > 0 &&
-            (shard->archived_ms == 0 || tide_clock_mono_ms() >= shard->archived_ms + EVICT_MS);
+            (timing->flushed_ms == 0 || tide_clock_mono_ms() >= timing->flushed_ms + EVICT_MS);
         return *evicts ? INT64_MAX : INT64_MIN;
     }
-    return held_before(state, partition_begin(now_ms)).samples >= held.samples / 2
-               ? partition_begin(now_ms)
+    return held_before(state, signal, partition_begin(signal, now_ms)).samples >= held.samples / 2
+               ? partition_begin(signal, now_ms)
                : INT64_MAX;
 }
 
-bool tide__seal_is_abandoned(struct shard *shard)
+bool tide__seal_is_abandoned(struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
     bool sealed;
 
-    pthread_rwlock_rdlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
     sealed = state->blocks.coming != 0 && now_ms != INT64_MIN;
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     if (!sealed || shard->sealed_ms == 0 || now_ms < shard->sealed_ms)
         shard->sealed_ms = sealed ? now_ms : 0;
     return sealed && now_ms - shard->sealed_ms >= LEFT_MS;
 }
 
-bool tide__flush_is_near(struct shard *shard)
+bool tide__flush_is_near(struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
     struct tide_objects *objects = shard->ingester->options.objects;
-    const bool many = objects != NULL && tide_objects_is_configured(objects) &&
-                      now_ms != INT64_MIN &&
-                      held_before(state, old_before(shard, now_ms)).samples >= SAMPLES_DUE / 10;
+    const bool flushes =
+        objects != NULL && tide_objects_is_configured(objects) && now_ms != INT64_MIN;
+    bool many = false;
+
+    for (uint32_t id = 0; flushes && !many && id < TIDE_SIGNALS; id++) {
+        const struct tide_signal *signal = tide__signal(shard->ingester, id);
+
+        many = signal != NULL &&
+               held_before(state, signal, old_before(shard, signal, now_ms)).samples >=
+                   SAMPLES_DUE / 10;
+    }
 
     tide__state_unref(state);
     return many;
 }
 
-int64_t tide__flush_cut(struct shard *shard, bool *soon, bool *evicts)
+int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *signal, bool *soon,
+                        bool *evicts)
 {
     struct shard_state *state = tide__shard_state(shard);
-    const int64_t cut_ms = due_before(shard, state, soon, evicts);
+    const int64_t cut_ms = due_before(shard, state, signal, soon, evicts);
 
     tide__state_unref(state);
     return cut_ms;
+}
+
+/* The log may grow to the size of the last checkpoint: then all checkpoints together cost about as
+ * many writes as the log itself, however large the heads are, and a restart replays at most as much
+ * as it restores. While old samples are about to go into blocks, the log may grow twice as long,
+ * because the checkpoint after that is small. */
+bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min)
+{
+    struct tide_raft_group_stats stats;
+    uint64_t due = log_bytes_min;
+
+    pthread_mutex_lock(&shard->files_lock);
+    if (due < shard->checkpoint_bytes)
+        due = shard->checkpoint_bytes;
+    pthread_mutex_unlock(&shard->files_lock);
+    tide_raft_group_stats(shard->group, &stats);
+    return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !tide__flush_is_near(shard));
 }

@@ -66,19 +66,13 @@ static void doubt(void *context, const struct tide_block_entry *block)
         memcpy(doubts->names[doubts->count++], wanted.name, sizeof(wanted.name));
 }
 
-static void ignore_tombstone(void *context, const struct tide_tombstone *tombstone)
-{
-    (void)context;
-    (void)tombstone;
-}
-
 static bool is_named(struct shard_state *state, const char *name)
 {
     bool named;
 
-    pthread_rwlock_rdlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
     named = tide__catalog_has(&state->blocks, tide_slice_str(name));
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     return named;
 }
 
@@ -88,15 +82,15 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
 {
     struct doubts doubts = {.listed = listed,
                             .names = tide_mem_array(DOUBTS_MAX, sizeof(*doubts.names))};
-    const struct tide_catalog_sink sink = {&doubts, doubt, ignore_tombstone};
+    const struct tide_catalog_sink sink = {&doubts, doubt, NULL};
     const char *first = NULL;
     uint64_t count = 0;
 
     if (doubts.names == NULL)
         return 0;
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    tide__catalog_list(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
+    tide__catalog_list(&state->blocks, &sink);
+    pthread_rwlock_unlock(&state->lock);
     for (size_t i = 0; i < doubts.count; i++) {
         struct tide_blob blob;
         const enum tide_err err =
@@ -123,16 +117,17 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
  * a moment makes no object old. */
 uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c)
 {
-    const struct tide_select select = {.shards = &shard, .shard_count = 1};
-    struct cover cover;
+    const struct tide_pin_request select = {.shards = &shard, .shard_count = 1};
+    struct tide_pinned cover;
     uint64_t lacks = 0;
 
-    if (tide__cover(ingester, &select, NULL, &cover, NULL) != TIDE_OK)
+    if (tide_ingester_pin(ingester, &select, NULL, &cover, NULL) != TIDE_OK)
         return 0;
     if (c->whole && cover.count == 1)
-        lacks = count_missing(ingester, shard, cover.states[0], c);
+        lacks = count_missing(ingester, shard, cover.pins[0].state, c);
     for (size_t i = 0; i < c->count && cover.count == 1; i++) {
-        const int64_t now_ms = atomic_load_explicit(&cover.states[0]->now_ms, memory_order_relaxed);
+        const int64_t now_ms =
+            atomic_load_explicit(&cover.pins[0].state->now_ms, memory_order_relaxed);
         const char *name = c->list[i].name;
         struct tide_diag diag = {{0}};
 
@@ -140,14 +135,14 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
             c->list[i].modified_ms >= c->before_ms ||
             c->list[i].modified_ms >= now_ms - TIDE__ORPHAN_MS)
             continue;
-        if (is_named(cover.states[0], name))
+        if (is_named(cover.pins[0].state, name))
             continue;
         if (tide_objects_remove(ingester->options.objects, name, &diag) == TIDE_OK)
             tide_metric_add(&swept, !c->again);
         else
             tide_log(TIDE_LOG_WARN, "ingester", "cannot remove an object", "error=%s", diag.text);
     }
-    tide__cover_release(&cover);
+    tide_pinned_release(&cover);
     return lacks;
 }
 
@@ -166,7 +161,7 @@ void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop)
     if (c.count > 1)
         qsort(c.list, c.count, sizeof(*c.list), by_name);
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
         const bool ours = shard != NULL && tide__shard_proposes(shard);
 
         if (shard != NULL)

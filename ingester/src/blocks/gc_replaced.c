@@ -23,41 +23,6 @@
 /* Further replaced blocks are left to the sweep. */
 #define REPLACED_MAX 4096u
 
-/* ---- Who reads ---- */
-
-uint64_t tide__readers_begin(struct readers *readers)
-{
-    for (;;) {
-        const uint64_t epoch = atomic_load(&readers->epoch);
-
-        atomic_fetch_add(&readers->counts[epoch % 2], 1);
-        if (atomic_load(&readers->epoch) == epoch)
-            return epoch;
-        atomic_fetch_sub(&readers->counts[epoch % 2], 1); /* The next epoch has begun. */
-    }
-}
-
-void tide__readers_end(struct readers *readers, uint64_t epoch)
-{
-    atomic_fetch_sub(&readers->counts[epoch % 2], 1);
-}
-
-bool tide__readers_any(struct readers *readers)
-{
-    return atomic_load(&readers->counts[0]) + atomic_load(&readers->counts[1]) > 0;
-}
-
-bool tide__readers_gone(struct readers *readers, uint64_t epoch)
-{
-    for (int i = 0; i < 2; i++) {
-        uint64_t now = atomic_load(&readers->epoch);
-
-        if (now < epoch + 2 && atomic_load(&readers->counts[(now + 1) % 2]) == 0)
-            (void)atomic_compare_exchange_strong(&readers->epoch, &now, now + 1);
-    }
-    return atomic_load(&readers->epoch) >= epoch + 2;
-}
-
 /* ---- The list ---- */
 
 struct replaced {
@@ -105,25 +70,20 @@ static void note(void *context, const struct tide_block_entry *block)
     append(context, &found);
 }
 
-static void ignore_tombstone(void *context, const struct tide_tombstone *tombstone)
+void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
+                         struct candidates *out)
 {
-    (void)context;
-    (void)tombstone;
-}
-
-void tide__replaced_find(struct shard *shard, const Store__Replace *change, struct candidates *out)
-{
-    const struct tide_catalog_sink sink = {out, note, ignore_tombstone};
+    const struct tide_catalog_sink sink = {out, note, NULL};
     struct shard_state *state;
 
     if (change->n_with > 0 && change->n_names == 1 &&
         tide_slice_eq(tide_proto_slice(change->with[0]->name), tide_proto_slice(change->names[0])))
         return; /* The block stays. */
     state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
     for (size_t i = 0; i < change->n_names; i++)
         tide__catalog_list_replaced(&state->blocks, tide_proto_slice(change->names[i]), &sink);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
 }
 
@@ -157,16 +117,16 @@ static uint64_t led_bytes(struct tide_ingester *ingester)
     uint64_t bytes = 0;
 
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
 
         if (shard == NULL)
             continue;
         if (tide__shard_proposes(shard)) {
             struct shard_state *state = tide__shard_state(shard);
 
-            pthread_rwlock_rdlock(&state->tenants_lock);
+            pthread_rwlock_rdlock(&state->lock);
             bytes += state->blocks.bytes;
-            pthread_rwlock_unlock(&state->tenants_lock);
+            pthread_rwlock_unlock(&state->lock);
             tide__state_unref(state);
         }
         tide__shard_release(shard);

@@ -2,7 +2,7 @@
  * leads. Until that is done, all processes read from both (tide/object/migration.h). A shard is
  * done when the new store has all blocks that its log names. After a crash or a change of leaders
  * the next pass finds what is still missing. */
-#include "shard/shard_private.h"
+#include "blocks_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
@@ -160,31 +160,24 @@ static void drop_held(const struct copier *copier, struct pass *pass, uint32_t s
     pass->lacking_count = kept;
 }
 
-static void ignore_tombstone(void *context, const struct tide_tombstone *tombstone)
-{
-    (void)context;
-    (void)tombstone;
-}
-
 /* Finds the blocks of one shard that the new store lacks. Proving that this node leads the shard
  * makes sure that it knows all that were published. */
-static enum tide_err count_shard(struct copier *copier, struct pass *pass, struct shard *shard)
+static enum tide_err count_shard(struct copier *copier, struct pass *pass, struct tide_shard *shard)
 {
-    const struct tide_select select = {.shards = &shard->id, .shard_count = 1};
-    const struct tide_catalog_sink sink = {pass, see_named, ignore_tombstone};
+    const struct tide_pin_request select = {.shards = &shard->id, .shard_count = 1};
+    const struct tide_catalog_sink sink = {pass, see_named, NULL};
     const size_t first = pass->lacking_count;
-    struct cover cover;
+    struct tide_pinned cover;
     uint64_t bytes = 0;
-    enum tide_err err = tide__cover(copier->ingester, &select, NULL, &cover, NULL);
+    enum tide_err err = tide_ingester_pin(copier->ingester, &select, NULL, &cover, NULL);
 
     if (err != TIDE_OK)
         return err;
     pass->shard = shard->id;
     for (size_t i = 0; i < cover.count; i++) {
-        pthread_rwlock_rdlock(&cover.states[i]->tenants_lock);
-        tide__catalog_list(&cover.states[i]->blocks, (struct tide_slice){NULL, 0}, INT64_MIN,
-                           INT64_MAX, &sink);
-        pthread_rwlock_unlock(&cover.states[i]->tenants_lock);
+        pthread_rwlock_rdlock(&cover.pins[i].state->lock);
+        tide__catalog_list(&cover.pins[i].state->blocks, &sink);
+        pthread_rwlock_unlock(&cover.pins[i].state->lock);
     }
     if (copier->on_ingesters)
         drop_held(copier, pass, shard->id, first);
@@ -199,12 +192,12 @@ static enum tide_err count_shard(struct copier *copier, struct pass *pass, struc
             atomic_store(&shard->copying.done, copier->mark);
         tide__shard_changed(shard);
     }
-    tide__cover_release(&cover);
+    tide_pinned_release(&cover);
     return pass->err;
 }
 
 /* Returns whether this node leads a shard that is not done. */
-static bool is_open(const struct copier *copier, const struct shard *shard)
+static bool is_open(const struct copier *copier, const struct tide_shard *shard)
 {
     return shard != NULL && tide__shard_proposes(shard) &&
            atomic_load(&shard->copying.done) != copier->mark;
@@ -215,7 +208,7 @@ static bool any_open(const struct copier *copier)
     bool any = false;
 
     for (uint32_t i = 0; i < atomic_load(&copier->ingester->shard_count) && !any; i++) {
-        struct shard *shard = tide__shard_use(copier->ingester, i);
+        struct tide_shard *shard = tide__shard_use(copier->ingester, i);
 
         any = is_open(copier, shard);
         if (shard != NULL)
@@ -235,7 +228,7 @@ static enum tide_err count(struct copier *copier, struct pass *pass, struct tide
     if (pass->listed_count > 1)
         qsort(pass->listed, pass->listed_count, sizeof(*pass->listed), by_hash);
     for (uint32_t i = 0; i < atomic_load(&copier->ingester->shard_count) && err == TIDE_OK; i++) {
-        struct shard *shard = tide__shard_use(copier->ingester, i);
+        struct tide_shard *shard = tide__shard_use(copier->ingester, i);
 
         if (is_open(copier, shard))
             err = count_shard(copier, pass, shard);
@@ -291,31 +284,27 @@ static enum tide_err download(struct copier *copier, const char *name, struct ti
     return err;
 }
 
-static enum tide_err verify(const char *path, struct tide_diag *diag)
+static enum tide_err verify(const struct copier *copier, const struct lacking *lacking,
+                            struct tide_diag *diag)
 {
-    struct tide_block *block;
     struct tide_blob blob;
-    enum tide_err err = tide_blob_open_file(path, &blob, diag);
+    const enum tide_err err = tide_blob_open_file(copier->path, &blob, diag);
 
-    if (err == TIDE_OK)
-        err = tide_block_open(&blob, NULL, &block, diag);
-    if (err != TIDE_OK)
-        return err;
-    err = tide_block_verify(block, diag);
-    tide_block_unref(block);
-    return err;
+    return err == TIDE_OK
+               ? tide__block_verify(copier->ingester, lacking->shard, lacking->name, &blob, diag)
+               : err;
 }
 
 /* Returns whether the log still names the block. A merge may have replaced it by another one, which
  * is in the new store. */
-static bool is_named(struct shard *shard, const char *name)
+static bool is_named(struct tide_shard *shard, const char *name)
 {
     struct shard_state *state = tide__shard_state(shard);
     bool named;
 
-    pthread_rwlock_rdlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
     named = tide__catalog_has(&state->blocks, tide_slice_str(name));
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     return named;
 }
@@ -342,13 +331,13 @@ static bool is_there(struct copier *copier, const struct lacking *lacking)
 static enum tide_err copy(struct copier *copier, const struct lacking *lacking,
                           struct tide_diag *diag)
 {
-    struct shard *shard = tide__shard_use(copier->ingester, lacking->shard);
+    struct tide_shard *shard = tide__shard_use(copier->ingester, lacking->shard);
     enum tide_err err = TIDE_OK;
 
     if (is_open(copier, shard) && is_named(shard, lacking->name) && !is_there(copier, lacking)) {
         err = download(copier, lacking->name, diag);
         if (err == TIDE_OK)
-            err = verify(copier->path, diag);
+            err = verify(copier, lacking, diag);
         if (err == TIDE_OK)
             err = tide_objects_put(copier->newest, lacking->name, copier->path, diag);
         (void)unlink(copier->path);
@@ -466,7 +455,7 @@ static void forget(struct copier *copier)
     copier->closed = 0;
     copier->remembers = false;
     for (uint32_t i = 0; i < atomic_load(&copier->ingester->shard_count); i++) {
-        struct shard *shard = tide__shard_use(copier->ingester, i);
+        struct tide_shard *shard = tide__shard_use(copier->ingester, i);
 
         if (shard == NULL)
             continue;

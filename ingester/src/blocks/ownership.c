@@ -1,7 +1,7 @@
 /* Checks that the store of blocks is ours and the one that was used before (tide/object/owner.h).
  * The mark that proves it is remembered in the data directory, or in the map of a cluster. Without
  * it nothing is put into the store or removed there, and samples stay in memory. */
-#include "shard/shard_private.h"
+#include "blocks_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/random.h"

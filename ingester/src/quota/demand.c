@@ -1,6 +1,6 @@
 /* Which shards of this node have refused series because their quota is used up. A thread asks the
  * leader of shard 0 for more places. */
-#include "shard/shard_private.h"
+#include "quota_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
@@ -77,7 +77,9 @@ static struct need **find(struct quota_needs *needs, uint32_t shard, const struc
     return link;
 }
 
-bool tide__quota_demand_add(struct shard *shard, const struct quota_key *key)
+/* Notes that the push being applied has exceeded a quota. Returns whether the shard may get a
+ * larger one soon; if not, the limit is used up in all shards. */
+static bool demand_add(struct tide_shard *shard, const struct quota_key *key)
 {
     struct quota_needs *needs = shard->ingester->quota_needs;
     const int64_t now_ms = tide_clock_mono_ms();
@@ -109,6 +111,19 @@ bool tide__quota_demand_add(struct shard *shard, const struct quota_key *key)
     if (asks)
         tide_worker_wake(shard->ingester->quota_worker);
     return is_scarce;
+}
+
+enum tide_err tide_shard_quota_exceeded(struct tide_shard *shard, struct tide_slice tenant,
+                                        struct tide_label label)
+{
+    const struct quota_key key = {tenant, label.name, label.value};
+    const bool of_tenant = label.name.len == 0;
+
+    if (of_tenant && (tide_shard_limits(shard, tenant)->series_max == 0 || shard->answering == 0))
+        return TIDE_ERR_LIMIT;
+    if (shard->answering != 0 && demand_add(shard, &key))
+        return TIDE_ERR_SERIES_SCARCE;
+    return of_tenant ? TIDE_ERR_SERIES_LIMIT : TIDE_ERR_METRIC_LIMIT;
 }
 
 void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota)

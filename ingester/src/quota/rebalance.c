@@ -1,6 +1,6 @@
 /* Divides limits of series among the shards of the cluster. The node that leads shard 0 does it;
  * quota_private.h says why it is safe if two nodes do. */
-#include "shard/shard_private.h"
+#include "quota_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
@@ -107,7 +107,7 @@ enum tide_err tide_ingester_quotas_demand(struct tide_ingester *ingester,
                                           const struct tide_quotas *request)
 {
     struct quota_rounds *rounds = ingester->quota_rounds;
-    struct shard *first = tide__shard_use(ingester, 0);
+    struct tide_shard *first = tide__shard_use(ingester, 0);
     const bool leads = first != NULL && tide__shard_proposes(first);
     enum tide_err err = leads ? TIDE_OK : TIDE_ERR_NOT_LEADER;
 

@@ -1,5 +1,5 @@
 /* Calls between the node that divides limits of series and the leaders of the shards. */
-#include "shard/shard_private.h"
+#include "quota_private.h"
 
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
@@ -39,7 +39,8 @@ static void done(void *context, const struct tide_push_result *result)
     proposals_unref(context);
 }
 
-static void propose(struct shard *shard, const Store__Quotas *quotas, struct proposals *proposals)
+static void propose(struct tide_shard *shard, const Store__Quotas *quotas,
+                    struct proposals *proposals)
 {
     struct tide_buf item = {0};
 
@@ -67,7 +68,7 @@ static void await(struct proposals *proposals)
 }
 
 struct question {
-    struct shard *shard;
+    struct tide_shard *shard;
     const Store__Quotas *request;
     struct tide_arena *arena;
     Store__Quotas *answer; /* NULL: no memory. */
@@ -93,7 +94,7 @@ static bool has_effect(const Store__Quotas *quotas)
 }
 
 /* Tells what the shard has after its part of the request. */
-static enum tide_err conclude(struct shard *shard, const Store__Quotas *request,
+static enum tide_err conclude(struct tide_shard *shard, const Store__Quotas *request,
                               struct tide_arena *arena, struct tide_quotas *out)
 {
     struct question question = {shard, request, arena, NULL};
@@ -114,7 +115,8 @@ enum tide_err tide_ingester_quotas_update(struct tide_ingester *ingester,
                                           struct tide_arena *arena, struct tide_quotas *answers,
                                           struct tide_diag *diag)
 {
-    struct shard **led = tide_arena_new_array(arena, request->count + 1, sizeof(struct shard *));
+    struct tide_shard **led =
+        tide_arena_new_array(arena, request->count + 1, sizeof(struct tide_shard *));
     struct proposals *proposals = tide_mem_new(sizeof(*proposals));
     enum tide_err err = TIDE_OK;
 
@@ -183,6 +185,8 @@ enum tide_err tide__quotas_start(struct tide_ingester *ingester)
 {
     enum tide_err err = tide__quota_demand_new(&ingester->quota_needs);
 
+    if (err == TIDE_OK)
+        ingester->limits_changed = tide__quota_demand_reset;
     if (err == TIDE_OK)
         err = tide__quota_rounds_new(&ingester->quota_rounds);
     return err == TIDE_OK ? tide_worker_new(turn, ingester, 1, &ingester->quota_worker) : err;

@@ -33,7 +33,7 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
 /* Returns whether the log of the shard no longer names the block. */
 static bool is_unlisted(struct keeper *keeper, const struct file *file)
 {
-    struct shard *shard = tide__shard_use(keeper->ingester, file->shard);
+    struct tide_shard *shard = tide__shard_use(keeper->ingester, file->shard);
     struct shard_state *state;
     bool unlisted = false;
 
@@ -41,9 +41,9 @@ static bool is_unlisted(struct keeper *keeper, const struct file *file)
         return false;
     if (!shard->doomed && tide__repair_is_current(shard)) {
         state = tide__shard_state(shard);
-        pthread_rwlock_rdlock(&state->tenants_lock);
+        pthread_rwlock_rdlock(&state->lock);
         unlisted = !tide__catalog_has(&state->blocks, tide_slice_str(file->name));
-        pthread_rwlock_unlock(&state->tenants_lock);
+        pthread_rwlock_unlock(&state->lock);
         tide__state_unref(state);
     }
     tide__shard_release(shard);

@@ -44,7 +44,7 @@ static enum tide_err copy_from(struct keeper *keeper, uint32_t node, uint32_t sh
                             "says",
                             name, node);
     } else if (err == TIDE_OK) {
-        err = tide__scrub_verify(keeper, shard, name, &file, diag);
+        err = tide__block_verify(keeper->ingester, shard, name, &file, diag);
     }
     if (err == TIDE_OK)
         err = tide_objects_put(keeper->folder, name, keeper->copy_path, diag);

@@ -28,7 +28,7 @@ enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32
                                           enum tide_block_presence *claims, struct tide_diag *diag)
 {
     struct keeper *keeper = ingester->keeper;
-    struct shard *shard = keeper == NULL ? NULL : tide__shard_use(ingester, id);
+    struct tide_shard *shard = keeper == NULL ? NULL : tide__shard_use(ingester, id);
     struct shard_state *state;
 
     if (shard == NULL || shard->doomed || !tide__repair_is_current(shard) || is_clearing(keeper)) {
@@ -43,9 +43,9 @@ enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32
     for (size_t i = 0; i < count; i++) {
         bool listed;
 
-        pthread_rwlock_rdlock(&state->tenants_lock);
+        pthread_rwlock_rdlock(&state->lock);
         listed = tide__catalog_has(&state->blocks, tide_slice_str(files[i].name));
-        pthread_rwlock_unlock(&state->tenants_lock);
+        pthread_rwlock_unlock(&state->lock);
         claims[i] = tide__repair_has(keeper->folder, files[i].name, files[i].bytes)
                         ? TIDE_BLOCK_PRESENT
                     : listed ? TIDE_BLOCK_MISSING

@@ -78,12 +78,6 @@ static void gather(void *context, const struct tide_block_entry *block)
             .name = tide_slice_str(name), .bytes = block->bytes, .newest_ms = block->max_ms};
 }
 
-static void ignore_tombstone(void *context, const struct tide_tombstone *tombstone)
-{
-    (void)context;
-    (void)tombstone;
-}
-
 static void wants_clear(struct wants *wants)
 {
     tide_mem_free(wants->list);
@@ -92,19 +86,19 @@ static void wants_clear(struct wants *wants)
 }
 
 /* Gets all blocks of the shard. */
-static enum tide_err wants_all(struct shard *shard, struct wants *out)
+static enum tide_err wants_all(struct tide_shard *shard, struct wants *out)
 {
     struct gathering g = {.wants = out, .err = TIDE_OK};
-    const struct tide_catalog_sink sink = {&g, gather, ignore_tombstone};
+    const struct tide_catalog_sink sink = {&g, gather, NULL};
     struct shard_state *state;
 
     out->names = tide_arena_new(0);
     if (out->names == NULL)
         return TIDE_ERR_NO_MEMORY;
     state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    tide__catalog_list(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
+    tide__catalog_list(&state->blocks, &sink);
+    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     return g.err;
 }
@@ -153,7 +147,7 @@ static void wants_reduce(struct keeper *keeper, struct wants *wants, const struc
 static void wants_tell(struct keeper *keeper, uint32_t id)
 {
     const struct wants *wants = &keeper->wants[id];
-    struct shard *shard = tide__shard_use(keeper->ingester, id);
+    struct tide_shard *shard = tide__shard_use(keeper->ingester, id);
     uint64_t bytes = 0, lost = 0, before;
 
     if (shard == NULL)
@@ -213,7 +207,7 @@ void tide__repair_corrupted(struct keeper *keeper, uint32_t shard, const char *n
 
 /* ---- Comparing ---- */
 
-bool tide__repair_is_current(const struct shard *shard)
+bool tide__repair_is_current(const struct tide_shard *shard)
 {
     struct tide_raft_group_stats stats;
 
@@ -223,7 +217,7 @@ bool tide__repair_is_current(const struct shard *shard)
 }
 
 /* Finds out which blocks of the shard the folder lacks. */
-static enum tide_err compare(struct keeper *keeper, struct shard *shard)
+static enum tide_err compare(struct keeper *keeper, struct tide_shard *shard)
 {
     struct wants now = {0}, *wants = &keeper->wants[shard->id];
     enum tide_err err = wants_all(shard, &now);
@@ -249,7 +243,7 @@ static void compare_changed(struct keeper *keeper)
     for (uint32_t i = 0; i < keeper->map->shard_count; i++) {
         struct wants *wants = &keeper->wants[i];
         const bool due = tide__dirty_check(&keeper->looks, keeper->ingester, i);
-        struct shard *shard;
+        struct tide_shard *shard;
         int64_t now_ms;
 
         if (!due && wants->compare_ms == 0)
@@ -285,7 +279,7 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
 
 bool tide__repair_holds(const struct keeper *keeper, uint32_t id)
 {
-    struct shard *shard = tide__shard_use(keeper->ingester, id);
+    struct tide_shard *shard = tide__shard_use(keeper->ingester, id);
 
     if (shard != NULL)
         tide__shard_release(shard);
@@ -439,7 +433,7 @@ static void collect(void *context, struct tide_buf *out)
                           [4] = atomic_load_explicit(&keeper->moved_bytes, memory_order_relaxed)};
 
     for (uint32_t i = 0; i < atomic_load(&keeper->ingester->shard_count); i++) {
-        struct shard *shard = tide__shard_use(keeper->ingester, i);
+        struct tide_shard *shard = tide__shard_use(keeper->ingester, i);
 
         if (shard == NULL)
             continue;

@@ -5,7 +5,7 @@
 #ifndef TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
 #define TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
 
-#include "shard/shard_private.h"
+#include "blocks/blocks_private.h"
 
 /* A block that this node should have and lacks, or has damaged. */
 struct want {
@@ -76,6 +76,14 @@ struct keeper {
 
 /* ---- repair.c ---- */
 
+/* Starts looking after the blocks on the disk of this node. Does nothing if it keeps none. */
+TIDE_CHECK_RESULT enum tide_err tide__repair_start(struct tide_ingester *ingester);
+void tide__repair_stop(struct tide_ingester *ingester);
+/* Returns whether the blocks of this node's shards belong on its disk. */
+bool tide__repair_has_blocks(const struct tide_ingester *ingester);
+/* Adds what other nodes need of this one to the report. */
+void tide__repair_report(const struct tide_ingester *ingester, struct Cluster__Report *out);
+
 /* Notes that the folder has a damaged block of a shard, so that it is copied again at once. */
 void tide__repair_corrupted(struct keeper *keeper, uint32_t shard, const char *name);
 /* Tells the reports about a try to copy a block, which is the want at this place in the list of its
@@ -84,7 +92,7 @@ void tide__repair_copy_done(struct keeper *keeper, uint32_t shard, size_t at, bo
 /* Returns whether the folder has a file of this name and size. */
 bool tide__repair_has(struct tide_objects *folder, const char *name, uint64_t bytes);
 /* Returns whether the replica knows which blocks its shard has. */
-bool tide__repair_is_current(const struct shard *shard);
+bool tide__repair_is_current(const struct tide_shard *shard);
 
 /* Appends a file. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__files_add(struct files *files, struct tide_slice name,
@@ -105,11 +113,6 @@ bool tide__repair_copy(struct keeper *keeper);
 
 /* ---- scrub.c ---- */
 
-/* Reads and checks the file of a block, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is
- * damaged or is another block; those of reading. */
-TIDE_CHECK_RESULT enum tide_err tide__scrub_verify(struct keeper *keeper, uint32_t shard,
-                                                   const char *name, const struct tide_blob *file,
-                                                   struct tide_diag *diag);
 /* Notes the blocks whose turn to be read has come since the last call. files has all blocks. */
 void tide__scrub_plan(struct keeper *keeper, const struct files *files);
 /* Reads the next block that a reader has found damaged, or whose turn has come. Returns whether

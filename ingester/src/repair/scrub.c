@@ -15,50 +15,6 @@ TIDE_COUNTER(checked_bytes, "tide_ingester_scrubbed_bytes_total", "",
 TIDE_COUNTER(damaged, "tide_ingester_blocks_corrupted_total", "",
              "Corrupted blocks found on this ingester's disk.");
 
-/* Gets the entry of a block, whose tenant is copied to `tenant`. Returns false if no shard on this
- * node lists it. */
-static bool entry_find(struct keeper *keeper, uint32_t shard_id, const char *name,
-                       uint8_t tenant[TIDE_BLOCK_TENANT_BYTES_MAX], struct tide_block_entry *out)
-{
-    struct shard *shard = tide__shard_use(keeper->ingester, shard_id);
-    const struct tide_block_entry *entry;
-    struct shard_state *state;
-    bool found;
-
-    if (shard == NULL)
-        return false;
-    state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    entry = tide__catalog_find(&state->blocks, tide_slice_str(name));
-    found = entry != NULL && entry->tenant.len <= TIDE_BLOCK_TENANT_BYTES_MAX;
-    if (found) {
-        memcpy(tenant, entry->tenant.ptr, entry->tenant.len);
-        *out = *entry;
-        out->tenant.ptr = tenant;
-        out->name = tide_slice_str(name);
-    }
-    pthread_rwlock_unlock(&state->tenants_lock);
-    tide__state_unref(state);
-    tide__shard_release(shard);
-    return found;
-}
-
-enum tide_err tide__scrub_verify(struct keeper *keeper, uint32_t shard, const char *name,
-                                 const struct tide_blob *file, struct tide_diag *diag)
-{
-    uint8_t tenant[TIDE_BLOCK_TENANT_BYTES_MAX];
-    struct tide_block_entry entry;
-    struct tide_block *block;
-    enum tide_err err = tide_block_open_entry(
-        file, entry_find(keeper, shard, name, tenant, &entry) ? &entry : NULL, NULL, &block, diag);
-
-    if (err != TIDE_OK)
-        return err;
-    err = tide_block_verify(block, diag);
-    tide_block_unref(block);
-    return err;
-}
-
 /* Reads a block of this node, and has it copied again if it is damaged. */
 static void check(struct keeper *keeper, uint32_t shard, const char *name)
 {
@@ -71,7 +27,7 @@ static void check(struct keeper *keeper, uint32_t shard, const char *name)
     if (err != TIDE_OK)
         return; /* It was removed, or the next comparison finds that it is missing. */
     bytes = file.size;
-    err = tide__scrub_verify(keeper, shard, name, &file, &diag);
+    err = tide__block_verify(keeper->ingester, shard, name, &file, &diag);
     tide_metric_add(&checked_bytes, (int64_t)bytes);
     tide__repair_throttle(keeper, began_ms, bytes);
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO)

@@ -3,7 +3,7 @@
  * A fetched file gets a temporary name and is read at once. This checks the file and builds the
  * state in it. Only then the log is told that the fetch has succeeded. When the log has recorded
  * the checkpoint, the shard uses that state. */
-#include "shard/shard_private.h"
+#include "replica_private.h"
 
 #include "tide/base/file.h"
 #include "tide/base/log.h"
@@ -19,7 +19,7 @@
 void tide__shard_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
                        struct tide_slice manifest)
 {
-    struct shard *shard = context;
+    struct tide_shard *shard = context;
     struct replicas *replicas = shard->ingester->replicas;
 
     pthread_mutex_lock(&replicas->fetch_lock);
@@ -36,7 +36,7 @@ void tide__shard_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t i
     tide_worker_wake(replicas->fetchers);
 }
 
-void tide__shard_fetch_cancel(struct shard *shard)
+void tide__shard_fetch_cancel(struct tide_shard *shard)
 {
     struct replicas *replicas = shard->ingester->replicas;
 
@@ -47,7 +47,7 @@ void tide__shard_fetch_cancel(struct shard *shard)
     pthread_mutex_unlock(&replicas->fetch_lock);
 }
 
-static void prepare(struct shard *shard, const struct fetch *fetch, uint32_t crc,
+static void prepare(struct tide_shard *shard, const struct fetch *fetch, uint32_t crc,
                     struct shard_state *state)
 {
     struct shard_state *before;
@@ -75,7 +75,7 @@ enum tide_err tide__disk_space_check(const struct tide_ingester *ingester, uint6
         (unsigned long long)free_bytes, what, (unsigned long long)bytes, (unsigned long long)keep);
 }
 
-static enum tide_err fetch_file(struct shard *shard, const struct fetch *fetch,
+static enum tide_err fetch_file(struct tide_shard *shard, const struct fetch *fetch,
                                 struct tide_diag *diag)
 {
     const struct tide_ingester_cluster *cluster = &shard->ingester->replicas->cluster;
@@ -104,7 +104,7 @@ static enum tide_err fetch_file(struct shard *shard, const struct fetch *fetch,
     return TIDE_OK;
 }
 
-static void fetch_one(struct shard *shard, const struct fetch *fetch)
+static void fetch_one(struct tide_shard *shard, const struct fetch *fetch)
 {
     struct replicas *replicas = shard->ingester->replicas;
     struct tide_diag diag = {{0}};
@@ -122,12 +122,12 @@ static void fetch_one(struct shard *shard, const struct fetch *fetch)
 
 /* Takes the request of a shard that needs a checkpoint, and returns the shard for use, or NULL if
  * there is none. The caller holds fetch_lock. */
-static struct shard *wish_take_locked(struct tide_ingester *ingester, struct fetch *out)
+static struct tide_shard *wish_take_locked(struct tide_ingester *ingester, struct fetch *out)
 {
     uint32_t *wanted = &ingester->replicas->fetches_wanted;
 
     for (uint32_t i = 0; *wanted > 0 && i < atomic_load(&ingester->shard_count); i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
 
         if (shard == NULL)
             continue;
@@ -148,7 +148,7 @@ int64_t tide__fetch_turn(void *context)
 {
     struct tide_ingester *ingester = context;
     struct replicas *replicas = ingester->replicas;
-    struct shard *shard = NULL;
+    struct tide_shard *shard = NULL;
     struct fetch fetch;
 
     pthread_mutex_lock(&replicas->fetch_lock);

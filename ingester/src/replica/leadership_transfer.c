@@ -1,6 +1,6 @@
 /* Giving up leadership before this node stops, so that writers wait for a message instead of an
  * election. */
-#include "shard/shard_private.h"
+#include "replica_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
@@ -31,7 +31,7 @@ static uint64_t heir(const struct tide_raft_members *members, uint64_t own)
 
 /* Returns whether this node still leads the shard and another replica could lead it. ask: also
  * requests the transfer. */
-static bool shard_hand_over(struct shard *shard, bool ask)
+static bool shard_hand_over(struct tide_shard *shard, bool ask)
 {
     struct tide_raft_group_stats stats;
     struct tide_raft_members members;
@@ -58,7 +58,7 @@ void tide_ingester_transfer_leadership(struct tide_ingester *ingester, int64_t t
     for (uint32_t look = 0;; look++) {
         left = 0;
         for (uint32_t i = 0; i < atomic_load(&ingester->shard_count); i++) {
-            struct shard *shard = tide__shard_use(ingester, i);
+            struct tide_shard *shard = tide__shard_use(ingester, i);
 
             if (shard == NULL)
                 continue;

@@ -4,7 +4,7 @@
  * log has. Every step can be repeated after a crash: the log knows a replica before it takes part
  * in anything, its files are deleted before the log forgets it, and only then another replica may
  * take its place. */
-#include "shard/shard_private.h"
+#include "replica_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
@@ -94,12 +94,14 @@ static enum tide_err replica_check(struct tide_ingester *ingester, uint32_t id, 
     return TIDE_OK;
 }
 
-static enum tide_err group_open(struct shard *shard, const struct place *place,
+static enum tide_err group_open(struct tide_shard *shard, const struct place *place,
                                 struct tide_diag *diag)
 {
     struct tide_raft_group_options options = {
         .id = shard->id + 1, .replica = shard->replica, .app = tide__shard_app(shard)};
 
+    options.app.fetch = tide__shard_fetch;
+    options.app.leadership = tide__shard_leadership;
     for (uint32_t i = 0; i < place->initial_count; i++) {
         if (place->initial[i] != shard->replica)
             continue;
@@ -113,7 +115,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
                                   struct place *place, struct tide_diag *diag)
 {
     struct tide_raft_group_stats stats;
-    struct shard *shard;
+    struct tide_shard *shard;
     char dir[4096];
     enum tide_err err;
 
@@ -161,10 +163,10 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
 
 /* Opens a shard only to destroy its replica. */
 static enum tide_err doomed_open(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
-                                 struct shard **out, struct tide_diag *diag)
+                                 struct tide_shard **out, struct tide_diag *diag)
 {
     const struct place nowhere = {.held = 0};
-    struct shard *shard;
+    struct tide_shard *shard;
     enum tide_err err = tide__shard_new(ingester, id, &shard);
 
     if (err != TIDE_OK)
@@ -190,13 +192,16 @@ static enum tide_err dying_take(struct tide_ingester *ingester, uint32_t id, uin
         return doomed_open(ingester, id, replica, &place->dying, diag);
     place->dying = ingester->shards[id];
     place->open = false;
-    tide__shard_take_away(place->dying);
+    tide__shard_unregister(place->dying);
+    /* Only now, or its group could request another fetch, and draining would wait for that one. */
+    tide__shard_fetch_cancel(place->dying);
+    tide__shard_drain(place->dying);
     return TIDE_OK;
 }
 
 /* Removes all checkpoint files of the replica. Otherwise the next replica on this node would use
  * them, and find that they do not fit its log. */
-static void files_clear(struct shard *shard)
+static void files_clear(struct tide_shard *shard)
 {
     pthread_mutex_lock(&shard->files_lock);
     shard->checkpoint_index = 0;
@@ -207,7 +212,7 @@ static void files_clear(struct shard *shard)
 
 /* Moves the files of a lost replica to DATA/aside, since they may have samples that no other
  * replica has. */
-static enum tide_err files_set_aside(struct shard *shard, struct tide_diag *diag)
+static enum tide_err files_set_aside(struct tide_shard *shard, struct tide_diag *diag)
 {
     char from[4096], to[4200], log[4300];
     enum tide_err err;
@@ -236,7 +241,7 @@ static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id
 {
     const struct tide_ingester_cluster *cluster = &ingester->replicas->cluster;
     enum tide_err err = dying_take(ingester, id, replica, place, diag);
-    struct shard *shard = place->dying;
+    struct tide_shard *shard = place->dying;
     struct tide_raft_group_stats stats;
 
     if (err != TIDE_OK)

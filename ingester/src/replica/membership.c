@@ -4,7 +4,7 @@
  * Members come before others go: a replica is added as a learner, promoted once it has nearly all
  * of the log, and only then another is removed. So a group never has fewer voters than the map
  * wants, unless the map itself wants fewer. */
-#include "shard/shard_private.h"
+#include "replica_private.h"
 
 /* Most log entries that a learner may lack when it is promoted, and a voter when it gets the
  * leadership. Catching up with so many takes some milliseconds, which delay the group's writes. */

@@ -1,7 +1,7 @@
 /* The thread that follows the cluster map. It notes which replicas the map wants on this node, and
  * changes the members of the groups that this node leads until they are those of the map, one
  * change at a time. */
-#include "shard/shard_private.h"
+#include "replica_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
@@ -157,7 +157,7 @@ struct tide_cluster_map *tide__map_newer(struct tide_ingester *ingester,
 
 void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t leader)
 {
-    struct shard *shard = context;
+    struct tide_shard *shard = context;
     struct tide_ingester *ingester = shard->ingester;
     struct replicas *replicas = ingester->replicas;
     const bool led = atomic_load_explicit(&shard->leads, memory_order_relaxed);
@@ -195,7 +195,7 @@ static bool handing_begin(struct handing *handing, uint32_t *under_way)
     return true;
 }
 
-static void step_do(struct shard *shard, const struct members_step *step)
+static void step_do(struct tide_shard *shard, const struct members_step *step)
 {
     static const char *const texts[] = {[TIDE_RAFT_ADD] = "adding a member",
                                         [TIDE_RAFT_PROMOTE] = "promoting a member to voter",
@@ -212,7 +212,7 @@ static void step_do(struct shard *shard, const struct members_step *step)
 
 /* Makes the next change that the shard's group needs, if this node leads it. Returns whether more
  * changes may be due soon. */
-static bool shard_lead(struct replicas *replicas, struct shard *shard, uint32_t *handings)
+static bool shard_lead(struct replicas *replicas, struct tide_shard *shard, uint32_t *handings)
 {
     struct handing *handing = &replicas->handings[shard->id];
     struct tide_raft_group_stats stats;
@@ -262,7 +262,7 @@ static bool lead_all(struct tide_ingester *ingester)
         replicas->looks.all_ms = 0;
     tide__dirty_begin(&replicas->looks);
     for (uint32_t i = 0; i < replicas->map->shard_count; i++) {
-        struct shard *shard = tide__dirty_use(&replicas->looks, ingester, i);
+        struct tide_shard *shard = tide__dirty_use(&replicas->looks, ingester, i);
         bool more;
 
         if (shard == NULL)

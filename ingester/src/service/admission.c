@@ -1,7 +1,7 @@
 /* Decides which pushes are accepted while memory is short. New series are refused first, since they
  * take the most memory and stay; then the largest tenants, which fill most of it. Samples of known
  * series are accepted as long as possible, while older ones move into blocks. */
-#include "shard/shard_private.h"
+#include "service_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
@@ -39,12 +39,12 @@ static uint64_t weigh(struct shard_state *state)
     uint64_t *bytes, sum = 0, half = 0, large = UINT64_MAX;
     size_t count = 0;
 
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    bytes = tide_mem_array(state->tenant_count, sizeof(*bytes));
-    for (size_t i = 0; bytes != NULL && i < TENANT_BUCKETS; i++)
-        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
-            sum += bytes[count++] = tide_head_bytes(tenant->head);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
+    bytes = tide_mem_array(state->head_count, sizeof(*bytes));
+    if (bytes != NULL)
+        TIDE__EACH_HEAD (head, state)
+            sum += bytes[count++] = tide__state_head_usage(head).bytes;
+    pthread_rwlock_unlock(&state->lock);
     if (count > 1) {
         qsort(bytes, count, sizeof(*bytes), compare);
         while (half < sum / 2)
@@ -54,13 +54,14 @@ static uint64_t weigh(struct shard_state *state)
     return large;
 }
 
-static bool is_large(struct shard *shard, struct shard_state *state, struct tide_slice tenant_name)
+static bool is_large(struct tide_shard *shard, struct shard_state *state,
+                     enum tide_signal_id signal, struct tide_slice tenant)
 {
-    struct tenant *tenant = tide__state_tenant_use(state, tenant_name);
+    struct head *head = tide__state_head_use(state, signal, tenant);
     uint64_t large;
     bool is;
 
-    if (tenant == NULL)
+    if (head == NULL)
         return false;
     pthread_mutex_lock(&shard->weigh_lock);
     if (tide_clock_mono_ms() >= shard->weigh_ms) {
@@ -69,8 +70,8 @@ static bool is_large(struct shard *shard, struct shard_state *state, struct tide
     }
     large = shard->large_bytes;
     pthread_mutex_unlock(&shard->weigh_lock);
-    is = tide_head_bytes(tenant->head) >= large;
-    tide__tenant_unref(tenant);
+    is = tide__state_head_usage(head).bytes >= large;
+    tide__state_head_unref(head);
     return is;
 }
 
@@ -93,7 +94,8 @@ static enum tide_err leave_out_new(struct tide_buf *push)
     return TIDE_OK;
 }
 
-enum tide_err tide__admit(struct shard *shard, struct tide_buf *push)
+enum tide_err tide__admit(struct tide_shard *shard, const struct tide_signal *signal,
+                          struct tide_buf *push)
 {
     const struct tide_ingester_options *options = &shard->ingester->options;
     const uint32_t used = options->memory_percent == NULL ? 0 : options->memory_percent();
@@ -101,10 +103,10 @@ enum tide_err tide__admit(struct shard *shard, struct tide_buf *push)
     struct tide_slice tenant;
     bool some_new, large;
 
-    if (used < LARGE_PERCENT || !tide_push_peek(tide_buf_view(push), &tenant, &some_new))
+    if (used < LARGE_PERCENT || !signal->peek(tide_buf_view(push), &tenant, &some_new))
         return TIDE_OK;
     state = tide__shard_state(shard);
-    large = is_large(shard, state, tenant);
+    large = is_large(shard, state, signal->id, tenant);
     tide__state_unref(state);
     if (large && used >= LARGE_KNOWN_PERCENT) {
         tide_metric_add(&refused, 1);

@@ -1,4 +1,9 @@
-#include "shard/shard_private.h"
+/* Estimates when the disk of the data directory will be full.
+ *
+ * How fast blocks grow follows from the list of blocks: from the size of those of the last
+ * fortnight, and from how long retention keeps them. So merges, a restart and a wrong clock change
+ * nothing. How everything else on the disk grows follows from what was seen. */
+#include "service_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/metrics.h"
@@ -132,13 +137,13 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
     struct blocks_growth sum = {0};
 
     for (uint32_t i = 0; i < shards && tide__disk_has_blocks(ingester); i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
         struct shard_state *state;
 
         if (shard == NULL)
             continue;
         state = tide__shard_state(shard);
-        pthread_rwlock_rdlock(&state->tenants_lock);
+        pthread_rwlock_rdlock(&state->lock);
         pthread_mutex_lock(&ingester->rules_lock);
         tide__blocks_growth_add(&state->blocks,
                                 &(struct shard_rules){.retention = options->retention,
@@ -146,7 +151,7 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
                                                       .tenant_count = options->tenant_count},
                                 shards, &sum);
         pthread_mutex_unlock(&ingester->rules_lock);
-        pthread_rwlock_unlock(&state->tenants_lock);
+        pthread_rwlock_unlock(&state->lock);
         sum.lacking += atomic_load_explicit(&shard->lacking_bytes, memory_order_relaxed);
         tide__state_unref(state);
         tide__shard_release(shard);

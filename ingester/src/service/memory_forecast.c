@@ -1,4 +1,4 @@
-#include "shard/shard_private.h"
+#include "service_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/metrics.h"
@@ -15,17 +15,16 @@ static uint64_t heads_bytes(struct tide_ingester *ingester)
     uint64_t bytes = 0;
 
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
         struct shard_state *state;
 
         if (shard == NULL)
             continue;
         state = tide__shard_state(shard);
-        pthread_rwlock_rdlock(&state->tenants_lock);
-        for (size_t b = 0; b < TENANT_BUCKETS; b++)
-            for (struct tenant *tenant = state->tenants[b]; tenant != NULL; tenant = tenant->next)
-                bytes += tide_head_bytes(tenant->head);
-        pthread_rwlock_unlock(&state->tenants_lock);
+        pthread_rwlock_rdlock(&state->lock);
+        TIDE__EACH_HEAD (head, state)
+            bytes += tide__state_head_usage(head).bytes;
+        pthread_rwlock_unlock(&state->lock);
         tide__state_unref(state);
         tide__shard_release(shard);
     }

@@ -32,45 +32,6 @@ static void flush(void *context)
         sink->flush(sink->context);
 }
 
-static enum tide_err closed(struct tide_diag *diag)
-{
-    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the ingester has not opened its shards yet");
-}
-
-static const struct tide_source *inside(void *context)
-{
-    const struct tide_ingester *ingester = tide_ingester_readiness_get(context);
-
-    return ingester == NULL ? NULL : tide_ingester_source(ingester);
-}
-
-static enum tide_err source_select(void *context, const struct tide_select *select,
-                                   struct tide_query_limits *limits, struct tide_series_set **out,
-                                   struct tide_diag *diag)
-{
-    const struct tide_source *s = inside(context);
-
-    return s == NULL ? closed(diag) : s->select(s->context, select, limits, out, diag);
-}
-
-static enum tide_err source_ask(void *context, const struct tide_source_request *question,
-                                struct tide_query_limits *limits, struct tide_response_sink sink,
-                                struct tide_diag *diag)
-{
-    const struct tide_source *s = inside(context);
-
-    return s == NULL ? closed(diag) : s->request(s->context, question, limits, sink, diag);
-}
-
-static enum tide_err source_changes(void *context, const struct tide_select *select, uint64_t since,
-                                    const struct tide_query_limits *limits,
-                                    const struct tide_changes_sink *sink, struct tide_diag *diag)
-{
-    const struct tide_source *s = inside(context);
-
-    return s == NULL ? closed(diag) : s->changes(s->context, select, since, limits, sink, diag);
-}
-
 void tide_ingester_readiness_init(struct tide_ingester_readiness *gate,
                                   enum tide_err (*admit)(struct tide_diag *diag))
 {
@@ -78,8 +39,6 @@ void tide_ingester_readiness_init(struct tide_ingester_readiness *gate,
     gate->admit = admit;
     gate->sink = (struct tide_push_sink){
         .context = gate, .shard_count = TIDE_CLUSTER_SHARDS_MAX, .push = push, .flush = flush};
-    gate->source = (struct tide_source){
-        .context = gate, .select = source_select, .request = source_ask, .changes = source_changes};
 }
 
 void tide_ingester_readiness_set(struct tide_ingester_readiness *gate,

@@ -1,5 +1,5 @@
 /* Reports on replicas, and answers requests of other nodes about them. */
-#include "shard/shard_private.h"
+#include "service_private.h"
 
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
@@ -14,26 +14,24 @@
 /* ---- Reports ---- */
 
 /* Adds what the shard has in memory, and on the disk. */
-static void add_sizes(struct shard *shard, Cluster__ShardReport *out)
+static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
 {
     struct shard_state *state = tide__shard_state(shard);
 
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
-        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
-            out->series += tide_head_series_count(tenant->head);
-    }
+    pthread_rwlock_rdlock(&state->lock);
+    TIDE__EACH_HEAD (head, state)
+        out->series += tide__state_head_usage(head).series;
     if (tide__disk_has_blocks(shard->ingester) &&
         state->blocks.bytes > out->blocks_under_replicated_bytes)
         out->disk_bytes = state->blocks.bytes - out->blocks_under_replicated_bytes;
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     pthread_mutex_lock(&shard->files_lock);
     out->disk_bytes += out->log_bytes + shard->checkpoint_bytes;
     pthread_mutex_unlock(&shard->files_lock);
 }
 
-static Cluster__ShardReport *report_shard(struct shard *shard, struct tide_arena *arena)
+static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_arena *arena)
 {
     struct tide_raft_group_stats stats;
     struct tide_raft_members members;
@@ -132,7 +130,7 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
     out->map_version = replicas->map_version;
     pthread_mutex_unlock(&replicas->lock);
     for (uint32_t i = 0; out->shards_unchanged_since == 0 && i < shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
         Cluster__ShardReport *report;
         enum tide_err err = TIDE_OK;
 
@@ -164,7 +162,7 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
 enum tide_err tide_ingester_checkpoint_file(struct tide_ingester *ingester, uint32_t shard_id,
                                             const char *name, int *fd, uint64_t *size)
 {
-    struct shard *shard = tide__shard_use(ingester, shard_id);
+    struct tide_shard *shard = tide__shard_use(ingester, shard_id);
     struct stat info;
     char path[4096], last[TIDE__CHECKPOINT_NAME_BYTES];
     int file = -1;
@@ -195,7 +193,7 @@ enum tide_err tide_ingester_checkpoint_file(struct tide_ingester *ingester, uint
 enum tide_err tide_ingester_digest_request(struct tide_ingester *ingester, uint32_t shard_id,
                                            uint64_t *index)
 {
-    struct shard *shard = tide__shard_use(ingester, shard_id);
+    struct tide_shard *shard = tide__shard_use(ingester, shard_id);
     struct tide_buf item = {0};
     enum tide_err err;
 
@@ -210,7 +208,7 @@ enum tide_err tide_ingester_digest_request(struct tide_ingester *ingester, uint3
 enum tide_err tide_ingester_digest(struct tide_ingester *ingester, uint32_t shard_id,
                                    uint64_t *index, struct tide_hash128 *digest)
 {
-    struct shard *shard = tide__shard_use(ingester, shard_id);
+    struct tide_shard *shard = tide__shard_use(ingester, shard_id);
     enum tide_err err = TIDE_ERR_NOT_FOUND;
 
     if (shard == NULL)

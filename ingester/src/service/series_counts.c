@@ -1,5 +1,5 @@
 /* Counts the series of tenants, for /metrics. */
-#include "shard/shard_private.h"
+#include "service_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -25,30 +25,30 @@ struct counts {
 };
 
 static enum tide_err add(struct counts *counts, struct tide_ingester *ingester,
-                         const struct tenant *tenant)
+                         const struct head *head)
 {
-    const struct tide_slice name = tide_arena_copy(counts->arena, tenant->name);
+    const struct tide_slice name = tide_arena_copy(counts->arena, head->tenant);
     enum tide_err err = tide_mem_grow((void **)&counts->list, &counts->capacity, counts->count + 1,
                                       sizeof(*counts->list));
 
     if (err != TIDE_OK || name.ptr == NULL)
         return TIDE_ERR_NO_MEMORY;
     counts->list[counts->count++] =
-        (struct count){name, tide_head_series_count(tenant->head),
+        (struct count){name, head->signal->count_series(head->data, (struct tide_label){0}),
                        tide__quota_limit_desired(ingester, &(struct quota_key){.tenant = name})};
     return TIDE_OK;
 }
 
-static enum tide_err add_shard(struct counts *counts, struct shard *shard)
+static enum tide_err add_shard(struct counts *counts, struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
     enum tide_err err = TIDE_OK;
 
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    for (size_t i = 0; i < TENANT_BUCKETS; i++)
-        for (const struct tenant *t = state->tenants[i]; t != NULL && err == TIDE_OK; t = t->next)
-            err = add(counts, shard->ingester, t);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
+    TIDE__EACH_HEAD (head, state)
+        if (err == TIDE_OK && head->signal->count_series != NULL)
+            err = add(counts, shard->ingester, head);
+    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     return err;
 }
@@ -93,7 +93,7 @@ void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *
     size_t limited = 0;
 
     for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
 
         if (shard == NULL)
             continue;

@@ -5,7 +5,7 @@
  * The pushes that wait go to their shards in batches. After each batch there is a pause, which is a
  * multiple of the time that the batch took. So old samples get the same share of a fast machine and
  * of one that others use, too. */
-#include "shard/shard_private.h"
+#include "service_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
@@ -34,8 +34,7 @@ TIDE_COUNTER(held_total, "tide_ingester_pushes_throttled_total", "",
 struct held {
     struct held *next;
     struct pace *pace;
-    uint32_t shard;
-    struct tide_buf bytes;
+    struct write write; /* Its callback is answered(), which calls the next two. */
     tide_push_done done;
     void *done_context;
     int64_t since_ms;
@@ -59,34 +58,6 @@ struct pace {
 
 /* ---- Which pushes wait ---- */
 
-static bool are_before(const int64_t *times_ms, size_t count, int64_t before_ms)
-{
-    for (size_t i = 0; i < count; i++)
-        if (times_ms[i] >= before_ms)
-            return false;
-    return true;
-}
-
-/* Returns whether the push has samples, all of which are old enough for blocks: their two hours
- * have been over for flush_delay_ms. */
-static bool is_old(const struct tide_ingester *ingester, const struct tide_push *push)
-{
-    const int64_t after_ms =
-        ingester->options.flush_delay_ms + tide_head_options_default.partition_ms;
-    const int64_t before_ms =
-        push->now_ms < INT64_MIN + after_ms ? INT64_MIN : push->now_ms - after_ms;
-
-    return push->sample_count + push->histogram_count > 0 &&
-           are_before(push->times_ms, push->sample_count, before_ms) &&
-           are_before(push->histogram_times_ms, push->histogram_count, before_ms);
-}
-
-void tide__throttle_note(struct tide_ingester *ingester, const struct tide_push *push)
-{
-    if (is_old(ingester, push))
-        atomic_store_explicit(&ingester->old_ms, tide_clock_mono_ms(), memory_order_relaxed);
-}
-
 /* Returns whether queries are running, or were a moment ago. */
 static bool are_queries(struct pace *pace, int64_t now_ms)
 {
@@ -95,19 +66,17 @@ static bool are_queries(struct pace *pace, int64_t now_ms)
     return now_ms < atomic_load_explicit(&pace->until_ms, memory_order_relaxed);
 }
 
-static bool has_old(const struct tide_ingester *ingester, struct tide_slice bytes)
+/* Returns whether the push has items, all of which are old enough to be flushed. */
+static bool is_backfill(const struct tide_ingester *ingester, struct write *write)
 {
-    struct tide_arena *arena = tide_arena_new(TIDE__APPLY_BYTES_MAX);
-    struct tide_push push;
-    const bool old = arena != NULL && tide_push_decode(bytes, arena, &push) == TIDE_OK &&
-                     is_old(ingester, &push);
+    const struct tide_push_summary *summary = &write->summary;
 
-    tide_arena_free(arena);
-    return old;
+    return tide__write_check(ingester, write, NULL) == TIDE_OK &&
+           summary->min_ms <= summary->max_ms &&
+           summary->max_ms < tide__backfill_before(ingester, write->signal, summary->clock_ms);
 }
 
-bool tide__throttle_hold(struct tide_ingester *ingester, uint32_t shard, struct tide_buf *bytes,
-                         tide_push_done done, void *done_context)
+bool tide__throttle_hold(struct tide_ingester *ingester, struct write *write)
 {
     struct pace *pace = ingester->pace;
     const int64_t now_ms = tide_clock_mono_ms();
@@ -116,21 +85,20 @@ bool tide__throttle_hold(struct tide_ingester *ingester, uint32_t shard, struct 
     bool fits;
 
     if (old_ms == 0 || now_ms - old_ms > OLD_MS || !are_queries(pace, now_ms) ||
-        !has_old(ingester, tide_buf_view(bytes)))
+        !is_backfill(ingester, write))
         return false;
     held = tide_mem_new(sizeof(*held));
     if (held == NULL)
         return false;
     *held = (struct held){.pace = pace,
-                          .shard = shard,
-                          .bytes = *bytes,
-                          .done = done,
-                          .done_context = done_context,
+                          .write = *write,
+                          .done = write->done,
+                          .done_context = write->done_context,
                           .since_ms = now_ms};
     pthread_mutex_lock(&pace->lock);
-    fits = !pace->stopped && pace->bytes + bytes->len <= HELD_BYTES_MAX;
+    fits = !pace->stopped && pace->bytes + write->bytes.len <= HELD_BYTES_MAX;
     if (fits) {
-        pace->bytes += bytes->len;
+        pace->bytes += write->bytes.len;
         *pace->end = held;
         pace->end = &held->next;
     }
@@ -139,7 +107,7 @@ bool tide__throttle_hold(struct tide_ingester *ingester, uint32_t shard, struct 
         tide_mem_free(held);
         return false;
     }
-    *bytes = (struct tide_buf){0};
+
     tide_metric_add(&held_total, 1);
     tide_worker_wake(pace->worker);
     return true;
@@ -177,7 +145,7 @@ static struct held *take(struct pace *pace, int64_t now_ns)
            (all || (next && bytes < BATCH_BYTES) || now_ms - (*end)->since_ms >= WAIT_MS_MAX)) {
         if (pace->released++ == 0)
             pace->begun_ns = now_ns;
-        bytes += (*end)->bytes.len;
+        bytes += (*end)->write.bytes.len;
         end = &(*end)->next;
     }
     pace->first = *end;
@@ -204,9 +172,11 @@ static int64_t turn(void *context)
             struct held *held = batch;
 
             batch = held->next;
-            tide__shard_push_now(pace->ingester, held->shard, &held->bytes, answered, held);
+            held->write.done = answered;
+            held->write.done_context = held;
+            tide__write_submit(pace->ingester, &held->write);
         }
-        tide__shard_flush(pace->ingester);
+        tide_raft_flush(pace->ingester->node);
         /* Some may have been refused at once. */
         if (replicas != NULL && replicas->cluster.answered != NULL)
             replicas->cluster.answered(replicas->cluster.context);

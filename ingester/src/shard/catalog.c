@@ -3,7 +3,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
-#include "tide/block/name.h"
+#include "tide/signal/block_name.h"
 
 #include <stdlib.h>
 
@@ -32,25 +32,25 @@ static bool has_rows(const struct tide_block_entry *entry)
 /* Rows have times up to this long after their samples. */
 #define ROW_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
-static void note_change(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                        int64_t max_ms)
+static void note_change(const struct blocks *blocks, enum tide_signal_id signal,
+                        struct tide_slice tenant, int64_t min_ms, int64_t max_ms)
 {
     if (blocks->changed != NULL)
-        blocks->changed(blocks->changed_context, tenant, min_ms, max_ms);
+        blocks->changed(blocks->changed_context, signal, tenant, min_ms, max_ms);
 }
 
 /* Notes that a block was added, has another index, or is gone. If it is gone, its rows may now be
  * read in place of its samples. */
 static void note_block(const struct blocks *blocks, const struct tide_block_entry *entry, bool gone)
 {
-    note_change(blocks, entry->tenant, entry->min_ms,
+    note_change(blocks, entry->signal, entry->tenant, entry->min_ms,
                 gone || has_rows(entry) ? entry->max_ms + ROW_MS_MAX : entry->max_ms);
 }
 
 /* Notes a deletion. It hides whole rows, also those that it covers only in part. */
 static void note_tombstone(const struct blocks *blocks, const struct tide_tombstone *t)
 {
-    note_change(blocks, t->tenant,
+    note_change(blocks, t->signal, t->tenant,
                 t->min_ms < INT64_MIN + ROW_MS_MAX ? INT64_MIN : t->min_ms - ROW_MS_MAX,
                 t->max_ms > INT64_MAX - ROW_MS_MAX ? INT64_MAX : t->max_ms + ROW_MS_MAX);
 }
@@ -166,7 +166,7 @@ static void block_free(struct blocks *blocks, struct block *block)
 static bool is_made_of(const struct tide_block_entry *rows, const struct tide_block_entry *block)
 {
     return has_rows(rows) && !has_rows(block) && rows->index == block->index &&
-           tide_slice_eq(rows->tenant, block->tenant);
+           rows->signal == block->signal && tide_slice_eq(rows->tenant, block->tenant);
 }
 
 void tide__catalog_list_replaced(const struct blocks *blocks, struct tide_slice name,
@@ -350,8 +350,8 @@ static struct policy policy_at(const struct blocks *blocks, size_t first,
  * span several block ranges stay apart. */
 static bool joins(const struct tide_block_entry *late, const struct tide_block_entry *block)
 {
-    return late != block && !has_rows(late) && late->min_ms <= block->max_ms &&
-           late->max_ms >= block->min_ms &&
+    return late != block && late->signal == block->signal && !has_rows(late) &&
+           late->min_ms <= block->max_ms && late->max_ms >= block->min_ms &&
            (late->level == 0 ||
             (uint64_t)late->max_ms - (uint64_t)late->min_ms < (uint64_t)TIDE_BLOCK_RANGE_MS);
 }
@@ -492,8 +492,9 @@ static bool hides_some(const struct tide_tombstone *tombstone, const struct bloc
     for (size_t i = first; i < end; i++) {
         const struct tide_block_entry *entry = &blocks->list[i]->entry;
 
-        if (entry->index < tombstone->index && entry->min_ms <= tombstone->max_ms &&
-            entry->max_ms >= tombstone->min_ms && tide_slice_eq(entry->tenant, tombstone->tenant))
+        if (entry->index < tombstone->index && entry->signal == tombstone->signal &&
+            entry->min_ms <= tombstone->max_ms && entry->max_ms >= tombstone->min_ms &&
+            tide_slice_eq(entry->tenant, tombstone->tenant))
             return true;
     }
     return false;
@@ -636,50 +637,58 @@ void tide__catalog_deinit(struct blocks *blocks)
     *blocks = (struct blocks){0};
 }
 
-static void tell_blocks(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                        int64_t max_ms, const struct tide_catalog_sink *sink)
+bool tide__catalog_filter_has(const struct catalog_filter *filter, enum tide_signal_id signal,
+                              struct tide_slice tenant)
+{
+    return (filter->signal == TIDE_SIGNALS || signal == filter->signal) &&
+           (filter->tenant.len == 0 || tide_slice_eq(tenant, filter->tenant));
+}
+
+static void tell_blocks(const struct blocks *blocks, const struct catalog_filter *filter,
+                        const struct tide_catalog_sink *sink)
 {
     for (size_t i = 0; i < blocks->count; i++) {
         const struct tide_block_entry *entry = &blocks->list[i]->entry;
 
-        if (entry->min_ms <= max_ms && entry->max_ms >= min_ms &&
-            (tenant.len == 0 || tide_slice_eq(entry->tenant, tenant)))
+        if (entry->min_ms <= filter->max_ms && entry->max_ms >= filter->min_ms &&
+            tide__catalog_filter_has(filter, entry->signal, entry->tenant))
             sink->block(sink->context, entry);
     }
 }
 
 /* Gives the tombstones of replaced results if `spans` is set, and all others if `others` is. */
-static void tell_tombstones(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                            int64_t max_ms, bool spans, bool others,
-                            const struct tide_catalog_sink *sink)
+static void tell_tombstones(const struct blocks *blocks, const struct catalog_filter *filter,
+                            bool spans, bool others, const struct tide_catalog_sink *sink)
 {
     for (size_t i = 0; i < blocks->tombstone_count; i++) {
         const struct tide_tombstone *tombstone = &blocks->tombstones[i]->tombstone;
 
-        if ((tombstone->step_ms > 0 ? spans : others) && tombstone->min_ms <= max_ms &&
-            tombstone->max_ms >= min_ms &&
-            (tenant.len == 0 || tide_slice_eq(tombstone->tenant, tenant)))
+        if ((tombstone->step_ms > 0 ? spans : others) && tombstone->min_ms <= filter->max_ms &&
+            tombstone->max_ms >= filter->min_ms &&
+            tide__catalog_filter_has(filter, tombstone->signal, tombstone->tenant))
             sink->tombstone(sink->context, tombstone);
     }
 }
 
-void tide__catalog_list(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                        int64_t max_ms, const struct tide_catalog_sink *sink)
+void tide__catalog_list(const struct blocks *blocks, const struct tide_catalog_sink *sink)
 {
-    tell_blocks(blocks, tenant, min_ms, max_ms, sink);
-    tell_tombstones(blocks, tenant, min_ms, max_ms, true, true, sink);
+    const struct catalog_filter all = {
+        .signal = TIDE_SIGNALS, .min_ms = INT64_MIN, .max_ms = INT64_MAX};
+
+    tell_blocks(blocks, &all, sink);
+    if (sink->tombstone != NULL)
+        tell_tombstones(blocks, &all, true, true, sink);
 }
 
-void tide__catalog_read_begin(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                              int64_t max_ms, const struct tide_catalog_sink *sink,
-                              struct blocks_look *look)
+void tide__catalog_read_begin(const struct blocks *blocks, const struct catalog_filter *filter,
+                              const struct tide_catalog_sink *sink, struct blocks_look *look)
 {
     *look = (struct blocks_look){blocks->spans, blocks->merges};
-    tell_tombstones(blocks, tenant, min_ms, max_ms, true, false, sink);
+    tell_tombstones(blocks, filter, true, false, sink);
 }
 
-enum tide_err tide__catalog_read_end(const struct blocks *blocks, struct tide_slice tenant,
-                                     int64_t min_ms, int64_t max_ms,
+enum tide_err tide__catalog_read_end(const struct blocks *blocks,
+                                     const struct catalog_filter *filter,
                                      const struct tide_catalog_sink *sink,
                                      const struct blocks_look *look)
 {
@@ -687,8 +696,8 @@ enum tide_err tide__catalog_read_end(const struct blocks *blocks, struct tide_sl
      * erased the old ones since. */
     if (look->spans != blocks->spans && look->merges != blocks->merges)
         return TIDE_ERR_UNAVAILABLE;
-    tell_blocks(blocks, tenant, min_ms, max_ms, sink);
-    tell_tombstones(blocks, tenant, min_ms, max_ms, false, true, sink);
+    tell_blocks(blocks, filter, sink);
+    tell_tombstones(blocks, filter, false, true, sink);
     return TIDE_OK;
 }
 

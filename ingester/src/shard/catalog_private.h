@@ -19,7 +19,7 @@
 struct block;
 struct tombstone;
 
-/* All zeros but the callback is an empty list. Guarded by shard_state.tenants_lock. */
+/* All zeros but the callback is an empty list. Guarded by shard_state.lock. */
 struct blocks {
     struct block **list; /* By rising name. */
     size_t count, capacity;
@@ -35,7 +35,8 @@ struct blocks {
     /* The numbers of tombstones of replaced results and of merges since the start. */
     uint64_t spans, merges;
     /* Called when blocks or tombstones change what can be read of a tenant between these times. */
-    void (*changed)(void *context, struct tide_slice tenant, int64_t min_ms, int64_t max_ms);
+    void (*changed)(void *context, enum tide_signal_id signal, struct tide_slice tenant,
+                    int64_t min_ms, int64_t max_ms);
     void *changed_context;
 };
 void tide__catalog_deinit(struct blocks *blocks);
@@ -105,10 +106,19 @@ TIDE_CHECK_RESULT enum tide_err tide__tombstones_add(struct blocks *blocks,
                                                      const Store__Tombstone *message,
                                                      uint32_t shard, uint64_t index);
 
-/* Gives sink the blocks and tombstones of a tenant whose time ranges overlap min_ms to max_ms. An
- * empty tenant stands for all. */
-void tide__catalog_list(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                        int64_t max_ms, const struct tide_catalog_sink *sink);
+/* Passes all blocks to sink, and all tombstones unless its callback for them is NULL. */
+void tide__catalog_list(const struct blocks *blocks, const struct tide_catalog_sink *sink);
+
+/* Selects the blocks and tombstones that overlap a time range. */
+struct catalog_filter {
+    enum tide_signal_id signal; /* TIDE_SIGNALS: all. */
+    struct tide_slice tenant;   /* Empty: all. */
+    int64_t min_ms, max_ms;
+};
+
+/* Returns whether the filter selects this signal and tenant. */
+bool tide__catalog_filter_has(const struct catalog_filter *filter, enum tide_signal_id signal,
+                              struct tide_slice tenant);
 
 /* Do the same in two steps for a reader that looks at the heads in between. New results are in a
  * head before the list has the tombstone that hides the old ones in blocks. So the first step gives
@@ -117,12 +127,10 @@ void tide__catalog_list(const struct blocks *blocks, struct tide_slice tenant, i
 struct blocks_look {
     uint64_t spans, merges;
 };
-void tide__catalog_read_begin(const struct blocks *blocks, struct tide_slice tenant, int64_t min_ms,
-                              int64_t max_ms, const struct tide_catalog_sink *sink,
-                              struct blocks_look *look);
+void tide__catalog_read_begin(const struct blocks *blocks, const struct catalog_filter *filter,
+                              const struct tide_catalog_sink *sink, struct blocks_look *look);
 TIDE_CHECK_RESULT enum tide_err tide__catalog_read_end(const struct blocks *blocks,
-                                                       struct tide_slice tenant, int64_t min_ms,
-                                                       int64_t max_ms,
+                                                       const struct catalog_filter *filter,
                                                        const struct tide_catalog_sink *sink,
                                                        const struct blocks_look *look);
 

@@ -27,20 +27,15 @@ TIDE_HISTOGRAM_SECONDS(checkpoint_seconds, "tide_ingester_checkpoint_duration_se
 
 /* ---- What is copied ---- */
 
-struct frozen_tenant {
-    struct tenant *tenant; /* Kept while it is frozen. */
-    struct tide_head_frozen *head;
-    struct deferred *deferred; /* Kept while it is frozen; NULL: none. */
-    struct tide_head_frozen *deferred_head;
-    struct tide_buf exemplars;
-    struct tide_buf metadata;
-    struct tide_buf tables[TENANT_TABLES];
+struct frozen_head {
+    struct head *head; /* Kept while it is frozen. */
+    void *data;        /* From tide_signal.freeze; NULL if that has failed. */
 };
 
 struct frozen_shard {
-    struct shard *shard;
+    struct tide_shard *shard;
     struct shard_state *state; /* Kept while it is frozen. */
-    struct frozen_tenant *tenants;
+    struct frozen_head *heads;
     size_t count;
     uint64_t index;
     uint64_t bytes; /* Size of the file. */
@@ -51,41 +46,15 @@ struct frozen_shard {
 static void frozen_free(struct frozen_shard *frozen)
 {
     for (size_t i = 0; i < frozen->count; i++) {
-        tide_head_frozen_free(frozen->tenants[i].head);
-        tide_head_frozen_free(frozen->tenants[i].deferred_head);
-        tide__deferred_unref(frozen->tenants[i].deferred);
-        tide_buf_deinit(&frozen->tenants[i].exemplars);
-        tide_buf_deinit(&frozen->tenants[i].metadata);
-        for (size_t k = 0; k < TENANT_TABLES; k++)
-            tide_buf_deinit(&frozen->tenants[i].tables[k]);
-        tide__tenant_unref(frozen->tenants[i].tenant);
+        const struct frozen_head *one = &frozen->heads[i];
+
+        if (one->data != NULL)
+            one->head->signal->frozen_free(one->data);
+        tide__state_head_unref(one->head);
     }
     tide_buf_deinit(&frozen->header);
-    tide_mem_free(frozen->tenants);
+    tide_mem_free(frozen->heads);
     tide__state_unref(frozen->state);
-}
-
-static enum tide_err freeze_tenant(struct tenant *tenant, struct frozen_tenant *out)
-{
-    enum tide_err err;
-
-    out->tenant = tide__tenant_ref(tenant);
-    tide_exemplars_write(atomic_load(&tenant->exemplars), &out->exemplars);
-    tide_metadata_table_write(atomic_load(&tenant->metadata), &out->metadata);
-    err = tide_buf_ok(&out->exemplars);
-    if (err == TIDE_OK)
-        err = tide_buf_ok(&out->metadata);
-    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++) {
-        tide__series_table_write(&tenant->tables[i], &out->tables[i]);
-        err = tide_buf_ok(&out->tables[i]);
-    }
-    if (err == TIDE_OK)
-        err = tide_head_freeze(tenant->head, &out->head);
-    if (err == TIDE_OK && tenant->deferred != NULL) {
-        out->deferred = tide__deferred_ref(tenant->deferred);
-        err = tide_head_freeze(out->deferred->head, &out->deferred_head);
-    }
-    return err;
 }
 
 void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t index,
@@ -95,6 +64,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     struct tide_buf catalog = {0};
     const struct tide_catalog_sink sink = tide_catalog_encoder(&catalog);
     Store__State message = STORE__STATE__INIT;
+    int64_t published_ms[TIDE_SIGNALS];
     bool told = arena != NULL && tide__kv_to_messages(&state->documents, arena, &message.documents,
                                                       &message.n_documents);
 
@@ -112,19 +82,23 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     message.pause_ms = state->time.pause_ms;
     message.behind_ms = state->time.behind_ms;
     message.truncated_ms = state->truncated_ms;
-    message.published_ms = atomic_load_explicit(&state->published_ms, memory_order_relaxed);
+    for (size_t i = 0; i < TIDE_SIGNALS; i++)
+        published_ms[i] = atomic_load_explicit(&state->published_ms[i], memory_order_relaxed);
+    message.published_ms = published_ms;
+    message.n_published_ms = TIDE_SIGNALS;
+    message.seal_signal = state->seal.signal;
     message.seal = state->seal.index;
     message.seal_cut_ms = state->seal.cut_ms;
     message.seal_deferred = state->seal.deferred_samples;
     message.seal_blocks = state->blocks.coming;
     message.blocks_last = state->blocks.last;
-    message.n_ref_bases = TENANT_BUCKETS;
+    message.n_ref_bases = TIDE__HEAD_BUCKETS;
     message.ref_bases = (uint32_t *)(uintptr_t)state->ref_bases;
     if (state->quotas.round != 0 || state->quotas.listed)
         message.quotas = arena == NULL ? NULL : tide__quotas_to_message(&state->quotas, arena);
     told = told && (message.quotas != NULL || (state->quotas.round == 0 && !state->quotas.listed));
     tide_proto_write_sized(&message, out);
-    tide__catalog_list(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
+    tide__catalog_list(&state->blocks, &sink);
     tide_buf_bytes(out, tide_buf_view(&catalog));
     out->failed = out->failed || message.rules == NULL || !told || catalog.failed;
     tide_buf_deinit(&catalog);
@@ -144,66 +118,38 @@ static void freeze(void *context, uint64_t applied)
     tide_buf_slice(&frozen->header, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC));
     tide_buf_u32(&frozen->header, TIDE__CHECKPOINT_VERSION);
     tide__state_write(state, frozen->shard->id, applied, &frozen->header);
-    tide_buf_uvarint(&frozen->header, state->tenant_count);
+    tide_buf_uvarint(&frozen->header, state->head_count);
     frozen->err = tide_buf_ok(&frozen->header);
-    frozen->tenants = tide_mem_array(state->tenant_count, sizeof(*frozen->tenants));
-    if (frozen->tenants == NULL)
+    frozen->heads = tide_mem_array(state->head_count, sizeof(*frozen->heads));
+    if (frozen->heads == NULL)
         frozen->err = TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
-        for (struct tenant *t = state->tenants[i]; t != NULL && frozen->err == TIDE_OK; t = t->next)
-            frozen->err = freeze_tenant(t, &frozen->tenants[frozen->count++]);
+    TIDE__EACH_HEAD (head, state) {
+        if (frozen->err != TIDE_OK)
+            break;
+        frozen->heads[frozen->count].head = tide__state_head_ref(head);
+        frozen->err = head->signal->freeze(head->data, &frozen->heads[frozen->count++].data);
     }
+    TIDE_ASSERT(frozen->err != TIDE_OK || frozen->count == state->head_count);
     tide_metric_observe(&freeze_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
 }
 
 /* ---- The file ---- */
 
-static enum tide_err write_section(struct tide_file_writer *writer, const struct tide_buf *section,
-                                   struct tide_diag *diag)
+static enum tide_err write_head(struct tide_file_writer *writer, const struct frozen_head *frozen,
+                                struct tide_diag *diag)
 {
-    struct tide_buf length = {0};
-    enum tide_err err;
-
-    tide_buf_uvarint(&length, section->len);
-    err = tide_buf_ok(&length);
-    if (err == TIDE_OK)
-        err = tide_file_writer_add(writer, tide_buf_view(&length), diag);
-    tide_buf_deinit(&length);
-    if (err == TIDE_OK)
-        err = tide_file_writer_add(writer, tide_buf_view(section), diag);
-    return err;
-}
-
-static enum tide_err write_tenant(struct tide_file_writer *writer,
-                                  const struct frozen_tenant *tenant, struct tide_diag *diag)
-{
-    uint8_t more = tenant->deferred != NULL ? TIDE__TENANT_DEFERRED : 0u;
+    const struct head *head = frozen->head;
     struct tide_buf start = {0};
     enum tide_err err;
 
-    for (size_t i = 0; i < TENANT_TABLES; i++)
-        if (tenant->tables[i].len > 0)
-            more |= (uint8_t)TIDE__TENANT_TABLE(i);
-    tide_buf_bytes(&start, tenant->tenant->name);
-    tide_buf_u32(&start, tenant->tenant->ref_base);
+    tide_buf_byte(&start, (uint8_t)head->signal->id);
+    tide_buf_bytes(&start, head->tenant);
+    tide_buf_u32(&start, head->ref_base);
     err = tide_buf_ok(&start);
     if (err == TIDE_OK)
         err = tide_file_writer_add(writer, tide_buf_view(&start), diag);
     tide_buf_deinit(&start);
-    if (err == TIDE_OK)
-        err = write_section(writer, &tenant->exemplars, diag);
-    if (err == TIDE_OK)
-        err = write_section(writer, &tenant->metadata, diag);
-    if (err == TIDE_OK)
-        err = tide_head_frozen_write(tenant->head, writer, diag);
-    if (err == TIDE_OK)
-        err = tide_file_writer_add(writer, (struct tide_slice){&more, 1}, diag);
-    if (err == TIDE_OK && tenant->deferred != NULL)
-        err = tide_head_frozen_write(tenant->deferred_head, writer, diag);
-    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
-        if (tenant->tables[i].len > 0)
-            err = write_section(writer, &tenant->tables[i], diag);
-    return err;
+    return err == TIDE_OK ? head->signal->checkpoint_write(frozen->data, writer, diag) : err;
 }
 
 static enum tide_err write_file(const struct frozen_shard *frozen, struct tide_file_writer *writer,
@@ -212,11 +158,12 @@ static enum tide_err write_file(const struct frozen_shard *frozen, struct tide_f
     enum tide_err err = tide_file_writer_add(writer, tide_buf_view(&frozen->header), diag);
 
     for (size_t i = 0; err == TIDE_OK && i < frozen->count; i++)
-        err = write_tenant(writer, &frozen->tenants[i], diag);
+        err = write_head(writer, &frozen->heads[i], diag);
     return err;
 }
 
-void tide__shard_path(const struct shard *shard, const char *name, char *path, size_t path_bytes)
+void tide__shard_path(const struct tide_shard *shard, const char *name, char *path,
+                      size_t path_bytes)
 {
     snprintf(path, path_bytes, "%s/shards/%u/%s", shard->ingester->data_dir, shard->id, name);
 }
@@ -227,7 +174,7 @@ void tide__checkpoint_name(uint64_t index, char name[TIDE__CHECKPOINT_NAME_BYTES
              (unsigned long long)index);
 }
 
-static void checkpoint_path(const struct shard *shard, uint64_t index, char *path,
+static void checkpoint_path(const struct tide_shard *shard, uint64_t index, char *path,
                             size_t path_bytes)
 {
     char name[TIDE__CHECKPOINT_NAME_BYTES];
@@ -237,7 +184,8 @@ static void checkpoint_path(const struct shard *shard, uint64_t index, char *pat
 }
 
 /* Stores the manifest in the log and removes the file of the previous checkpoint. */
-static enum tide_err adopt(struct shard *shard, uint64_t index, const Store__Manifest *manifest)
+static enum tide_err adopt(struct tide_shard *shard, uint64_t index,
+                           const Store__Manifest *manifest)
 {
     struct tide_buf bytes = {0};
     char path[4096];
@@ -270,7 +218,8 @@ static enum tide_err adopt(struct shard *shard, uint64_t index, const Store__Man
     return TIDE_OK;
 }
 
-static enum tide_err take(struct shard *shard, struct frozen_shard *frozen, struct tide_diag *diag)
+static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
+                          struct tide_diag *diag)
 {
     struct tide_file_writer *writer;
     Store__Manifest manifest = STORE__MANIFEST__INIT;
@@ -313,7 +262,7 @@ static enum tide_err take(struct shard *shard, struct frozen_shard *frozen, stru
     return TIDE_OK;
 }
 
-enum tide_err tide__checkpoint_take(struct shard *shard, struct tide_diag *diag)
+enum tide_err tide__checkpoint_take(struct tide_shard *shard, struct tide_diag *diag)
 {
     struct frozen_shard frozen = {.shard = shard};
     const int64_t start_ns = tide_clock_mono_ns();

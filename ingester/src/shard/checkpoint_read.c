@@ -8,87 +8,25 @@
 #include <stdio.h>
 #include <unistd.h>
 
-static enum tide_err restore_deferred(const struct shard_state *state, struct tenant *tenant,
-                                      struct tide_reader *r, struct tide_diag *diag)
+static enum tide_err restore_head(struct shard_state *state, uint32_t version,
+                                  struct tide_reader *r, struct tide_diag *diag)
 {
-    struct tide_head_options options = tide__state_head_options(state);
-    struct tide_head *head;
-    enum tide_err err;
-
-    options.series_max = UINT32_MAX;
-    err = tide_head_restore(&options, r, &head, diag);
-    if (err != TIDE_OK)
-        return err;
-    err = tide__deferred_new(state, head, &tenant->deferred);
-    if (err != TIDE_OK)
-        tide_head_free(head);
-    return err;
-}
-
-/* Most tenants have no exemplars or metadata in most shards. Then the sections have only counts of
- * 0, and the tenant needs no stores. */
-static enum tide_err restore_stores(const struct shard_state *state, struct tenant *tenant,
-                                    struct tide_slice exemplars, struct tide_slice metadata)
-{
-    enum tide_err err = TIDE_OK;
-
-    if (!tide_slice_eq(exemplars, TIDE_SLICE("\0\0"))) {
-        struct tide_exemplars *store;
-
-        err = tide__tenant_exemplars(state, tenant, &store);
-        if (err == TIDE_OK)
-            err = tide_exemplars_restore(store, exemplars);
-    }
-    if (err == TIDE_OK && !tide_slice_eq(metadata, TIDE_SLICE("\0"))) {
-        struct tide_metadata_table *store;
-
-        err = tide__tenant_metadata(tenant, &store);
-        if (err == TIDE_OK)
-            err = tide_metadata_table_restore(store, metadata);
-    }
-    return err;
-}
-
-static enum tide_err restore_tenant(struct shard_state *state, struct tide_reader *r,
-                                    struct tide_diag *diag)
-{
-    const struct tide_head_options head_options = tide__state_head_options(state);
-    const struct tide_slice name = tide_get_bytes(r);
+    /* Version 1 has only metrics. */
+    const uint8_t id = version == 1 ? TIDE_SIGNAL_METRICS : tide_get_kind(r, UINT8_MAX);
+    const struct tide_signal *signal = tide__signal(state->ingester, id);
+    const struct tide_slice tenant = tide_get_bytes(r);
     const uint32_t ref_base = tide_get_u32(r);
-    const struct tide_slice exemplars = tide_get_bytes(r), metadata = tide_get_bytes(r);
-    struct tide_head *head;
-    struct tenant *tenant;
-    enum tide_err err;
-    uint8_t more;
 
-    if (r->failed || ref_base > TIDE__REF_BASE_MAX)
+    if (r->failed || tenant.len == 0 || ref_base > TIDE__REF_BASE_MAX)
         return TIDE_ERR_CORRUPT;
-    if (tide__state_tenant(state, name) != NULL)
+    if (signal == NULL)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "tenant %.*s has data of signal %u, which this process does not store",
+                             TIDE_SLICE_ARGS(tenant), id);
+    if (tide__state_head_find(state, signal->id, tenant) != NULL)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "tenant %.*s is there twice",
-                             TIDE_SLICE_ARGS(name));
-    err = tide_head_restore(&head_options, r, &head, diag);
-    if (err != TIDE_OK)
-        return err;
-    err = tide__state_tenant_add(state, name, head, &tenant);
-    if (err != TIDE_OK) {
-        tide_head_free(head);
-        return err;
-    }
-    tenant->ref_base = ref_base;
-    more = tide_get_kind(r, TIDE__TENANT_TABLE(TENANT_TABLES) - 1);
-    err = tide_get_ok(r);
-    if (err == TIDE_OK && (more & TIDE__TENANT_DEFERRED) != 0)
-        err = restore_deferred(state, tenant, r, diag);
-    if (err == TIDE_OK && (more & TIDE__TENANT_LEGACY_MERGED) != 0)
-        err = (more & TIDE__TENANT_TABLE(TABLE_MERGED)) != 0
-                  ? TIDE_ERR_CORRUPT
-                  : tide__ha_series_restore_legacy(&tenant->tables[TABLE_MERGED], tide_get_bytes(r),
-                                                   tide_head_ref_count(head));
-    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
-        if ((more & TIDE__TENANT_TABLE(i)) != 0)
-            err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r),
-                                             tide_head_ref_count(head));
-    return err == TIDE_OK ? restore_stores(state, tenant, exemplars, metadata) : err;
+                             TIDE_SLICE_ARGS(tenant));
+    return tide__state_head_restore(state, signal, tenant, ref_base, r, diag);
 }
 
 /* Fills a state from a checkpoint, without its tenants. */
@@ -97,11 +35,11 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
 {
     enum tide_err err;
 
-    if (message->rules == NULL || message->n_ref_bases != TENANT_BUCKETS ||
-        (message->seal == 0) != (message->seal_blocks == 0))
+    if (message->rules == NULL || message->n_ref_bases != TIDE__HEAD_BUCKETS ||
+        (message->seal == 0) != (message->seal_blocks == 0) || message->seal_signal >= TIDE_SIGNALS)
         return TIDE_ERR_CORRUPT;
     state->next_index = message->index + 1;
-    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
+    for (size_t i = 0; i < TIDE__HEAD_BUCKETS; i++) {
         if (message->ref_bases[i] > TIDE__REF_BASE_MAX)
             return TIDE_ERR_CORRUPT;
         state->ref_bases[i] = message->ref_bases[i];
@@ -115,8 +53,11 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
     atomic_store_explicit(&state->now_ms, message->now_ms, memory_order_relaxed);
     state->standing_ms = tide__retention_step(message->now_ms);
     state->truncated_ms = message->truncated_ms;
-    atomic_store_explicit(&state->published_ms, message->published_ms, memory_order_relaxed);
+    for (size_t i = 0; i < message->n_published_ms && i < TIDE_SIGNALS; i++)
+        atomic_store_explicit(&state->published_ms[i], message->published_ms[i],
+                              memory_order_relaxed);
     state->seal = (struct seal){.index = message->seal,
+                                .signal = (enum tide_signal_id)message->seal_signal,
                                 .cut_ms = message->seal_cut_ms,
                                 .deferred_samples = message->seal_deferred};
     state->blocks.coming = message->seal_blocks;
@@ -162,12 +103,12 @@ static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uin
     struct tide_arena *arena;
     const struct tide_slice magic = tide_get_slice(&r, sizeof(TIDE__CHECKPOINT_MAGIC) - 1);
     const uint32_t version = tide_get_u32(&r);
-    size_t tenant_count = 0;
+    size_t head_count = 0;
     enum tide_err err = tide_get_ok(&r);
 
     if (!tide_slice_eq(magic, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC)))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "not a checkpoint: wrong magic");
-    if (err == TIDE_OK && version != TIDE__CHECKPOINT_VERSION)
+    if (err == TIDE_OK && (version == 0 || version > TIDE__CHECKPOINT_VERSION))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "checkpoint version %u, this program reads %u",
                              version, TIDE__CHECKPOINT_VERSION);
     arena = tide_arena_new(0);
@@ -177,11 +118,11 @@ static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uin
         err = read_state(state, shard, index, &r, arena, diag);
     tide_arena_free(arena);
     if (err == TIDE_OK) {
-        tenant_count = tide_get_count(&r, 1);
+        head_count = tide_get_count(&r, 1);
         err = tide_get_ok(&r);
     }
-    for (size_t i = 0; err == TIDE_OK && i < tenant_count; i++)
-        err = restore_tenant(state, &r, diag);
+    for (size_t i = 0; err == TIDE_OK && i < head_count; i++)
+        err = restore_head(state, version, &r, diag);
     if (err == TIDE_OK)
         err = tide_get_end(&r);
     return err == TIDE_OK ? TIDE_OK
@@ -189,7 +130,7 @@ static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uin
                                           (size_t)(r.rest.ptr - bytes.ptr), tide_err_text(err));
 }
 
-enum tide_err tide__checkpoint_read(const struct shard *shard, uint64_t index,
+enum tide_err tide__checkpoint_read(const struct tide_shard *shard, uint64_t index,
                                     const Store__Manifest *manifest, const char *path,
                                     struct shard_state **out, struct tide_diag *diag)
 {
@@ -217,7 +158,8 @@ enum tide_err tide__checkpoint_read(const struct shard *shard, uint64_t index,
                          cause.text[0] != '\0' ? cause.text : tide_err_text(err));
 }
 
-void tide__fetched_path(const struct shard *shard, uint64_t index, char *path, size_t path_bytes)
+void tide__fetched_path(const struct tide_shard *shard, uint64_t index, char *path,
+                        size_t path_bytes)
 {
     char name[TIDE__CHECKPOINT_NAME_BYTES];
 
@@ -226,7 +168,7 @@ void tide__fetched_path(const struct shard *shard, uint64_t index, char *path, s
 }
 
 /* Returns the state that was read from a fetched file, if it is the wanted one. */
-static struct shard_state *take_prepared(struct shard *shard, uint64_t index, uint32_t crc)
+static struct shard_state *take_prepared(struct tide_shard *shard, uint64_t index, uint32_t crc)
 {
     struct shard_state *state = NULL;
 
@@ -242,7 +184,7 @@ static struct shard_state *take_prepared(struct shard *shard, uint64_t index, ui
 /* Reads the checkpoint that the log names. It is at path, or still has the name of a fetched file
  * if the process ended after the log had named it. Then it replaces a file at path, which is that
  * of another replica. */
-static enum tide_err find_state(struct shard *shard, uint64_t index,
+static enum tide_err find_state(struct tide_shard *shard, uint64_t index,
                                 const Store__Manifest *manifest, const char *path,
                                 struct shard_state **out, struct tide_diag *diag)
 {
@@ -281,7 +223,7 @@ enum tide_err tide__manifest_read(struct tide_slice bytes, Store__Manifest *out)
 enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tide_slice bytes,
                                        struct tide_diag *diag)
 {
-    struct shard *shard = context;
+    struct tide_shard *shard = context;
     struct shard_state *state;
     Store__Manifest manifest = STORE__MANIFEST__INIT;
     char path[4096], name[TIDE__CHECKPOINT_NAME_BYTES];
@@ -307,7 +249,7 @@ enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tid
     return TIDE_OK;
 }
 
-enum tide_err tide__checkpoint_check(const struct shard *shard, uint64_t last_index,
+enum tide_err tide__checkpoint_check(const struct tide_shard *shard, uint64_t last_index,
                                      struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
@@ -338,7 +280,7 @@ enum tide_err tide__checkpoint_check(const struct shard *shard, uint64_t last_in
     return err;
 }
 
-void tide__checkpoint_cleanup(struct shard *shard, bool fetched)
+void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched)
 {
     char path[4096], last[TIDE__CHECKPOINT_NAME_BYTES];
     DIR *dir;

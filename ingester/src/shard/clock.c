@@ -13,49 +13,8 @@
 #define TELL_EMPTY_MS ((int64_t)TIDE__RETENTION_STEP_MS)
 /* Smallest jump of the wall clock that is logged. */
 #define JUMP_MS 60000
-/* Larger differences between two readings of a clock mean that it was set. */
-#define SET_MS 500
 
-bool tide__clocks_were_set(struct replicas *replicas)
-{
-    const struct tide_ingester_cluster *cluster = &replicas->cluster;
-    const struct tide_cluster_map *map = replicas->map;
-    bool were_set = false;
-
-    for (uint32_t i = 0; i < map->node_count; i++) {
-        int64_t *before_ms = &replicas->clock_offsets_ms[i], clock_ms, offset_ms = 0;
-
-        if (cluster->clock_of(cluster->context, map->nodes[i].id, &clock_ms))
-            offset_ms = clock_ms - tide_clock_mono_ms();
-        if (offset_ms > *before_ms + SET_MS || offset_ms < *before_ms - SET_MS) {
-            *before_ms = offset_ms;
-            were_set = true;
-        }
-    }
-    return were_set;
-}
-
-void tide__clock_learn(struct shard *shard, const struct tide_raft_members *members)
-{
-    const struct tide_ingester_cluster *cluster = &shard->ingester->replicas->cluster;
-    int64_t clocks_ms[TIDE_RAFT_MEMBERS_MAX], most_ms;
-    size_t count = 0, all = 0;
-
-    for (uint32_t i = 0; i < members->count; i++) {
-        const uint64_t replica = members->list[i].replica;
-
-        if (members->list[i].role != TIDE_RAFT_VOTER)
-            continue;
-        all++;
-        count += cluster->clock_of(cluster->context, TIDE_RAFT_NODE_OF(replica), &clocks_ms[count]);
-    }
-    most_ms = tide__time_of_quorum(clocks_ms, count, all);
-    atomic_store_explicit(&shard->clock_offset_ms,
-                          most_ms == INT64_MIN ? INT64_MIN : most_ms - tide_clock_mono_ms(),
-                          memory_order_relaxed);
-}
-
-int64_t tide__clock_now(const struct shard *shard)
+int64_t tide__clock_now(const struct tide_shard *shard)
 {
     const struct tide_ingester_options *options = &shard->ingester->options;
     int64_t offset_ms;
@@ -90,7 +49,7 @@ static void told(void *context, const struct tide_push_result *result)
 }
 
 /* Logs the time that the clocks showed ago_ms before now. */
-static void tell(struct shard *shard, int64_t passed_ms, int64_t ago_ms)
+static void tell(struct tide_shard *shard, int64_t passed_ms, int64_t ago_ms)
 {
     Store__Clock clock = STORE__CLOCK__INIT;
     struct tide_buf item = {0};
@@ -106,12 +65,12 @@ static void tell(struct shard *shard, int64_t passed_ms, int64_t ago_ms)
     tide_buf_deinit(&item);
 }
 
-void tide__clock_propose(struct shard *shard, int64_t passed_ms)
+void tide__clock_propose(struct tide_shard *shard, int64_t passed_ms)
 {
     tell(shard, passed_ms, 0);
 }
 
-bool tide__clock_propose_due(struct shard *shard, bool now)
+bool tide__clock_propose_due(struct tide_shard *shard, bool now)
 {
     const int64_t mono_ms = tide_clock_mono_ms();
     const uint64_t term = atomic_load_explicit(&shard->term, memory_order_relaxed);

@@ -1,19 +1,13 @@
-/* Items of a shard's log that are no pushes: how they are written, read and applied. */
+/* Applies commands: the items of a shard's Raft log that are not pushes. */
 #include "shard_private.h"
 
 #include "tide/base/log.h"
-
-void tide__item_write(uint8_t kind, const void *message, struct tide_buf *out)
-{
-    tide_buf_byte(out, kind);
-    tide_proto_write(message, out);
-}
 
 /* ---- Rules ---- */
 
 static void rules_done(void *context, const struct tide_push_result *result)
 {
-    struct shard *shard = context;
+    struct tide_shard *shard = context;
 
     if (result->err == TIDE_OK)
         return;
@@ -21,7 +15,7 @@ static void rules_done(void *context, const struct tide_push_result *result)
     tide__shard_changed(shard);
 }
 
-void tide__shard_settings_propose(struct shard *shard)
+void tide__shard_settings_propose(struct tide_shard *shard)
 {
     struct tide_buf item = {0};
 
@@ -36,7 +30,7 @@ void tide__shard_settings_propose(struct shard *shard)
     tide_buf_deinit(&item);
 }
 
-bool tide__shard_settings_differ(const struct shard *shard)
+bool tide__shard_settings_differ(const struct tide_shard *shard)
 {
     struct tide_buf wanted = {0}, here = {0};
     bool differ;
@@ -50,7 +44,7 @@ bool tide__shard_settings_differ(const struct shard *shard)
     return differ;
 }
 
-static enum tide_err apply_rules(struct shard *shard, const Store__Settings *message)
+static enum tide_err apply_rules(struct tide_shard *shard, const Store__Settings *message)
 {
     struct shard_rules rules;
     enum tide_err err = tide__shard_settings_from_message(message, &rules);
@@ -64,12 +58,32 @@ static enum tide_err apply_rules(struct shard *shard, const Store__Settings *mes
 
 void tide__published_begin(struct shard_state *state)
 {
-    if (state->tenant_count > 0 &&
-        atomic_load_explicit(&state->published_ms, memory_order_relaxed) == INT64_MIN)
-        atomic_store_explicit(&state->published_ms, state->time.now_ms, memory_order_relaxed);
+    for (size_t i = 0; i < TIDE_SIGNALS; i++)
+        if (state->tenant_counts[i] > 0 &&
+            atomic_load_explicit(&state->published_ms[i], memory_order_relaxed) == INT64_MIN)
+            atomic_store_explicit(&state->published_ms[i], state->time.now_ms,
+                                  memory_order_relaxed);
 }
 
-static enum tide_err apply_clock(struct shard *shard, const Store__Clock *clock)
+static enum tide_err expire_heads(struct shard_state *state)
+{
+    bool removed = false;
+
+    TIDE__EACH_HEAD (head, state) {
+        const enum tide_err err =
+            head->signal->expire == NULL
+                ? TIDE_OK
+                : head->signal->expire(head->data, state->time.now_ms, &removed);
+
+        if (err != TIDE_OK)
+            return err;
+    }
+    if (removed)
+        tide__state_prune(state);
+    return TIDE_OK;
+}
+
+static enum tide_err apply_clock(struct tide_shard *shard, const Store__Clock *clock)
 {
     struct shard_state *state = shard->state;
     enum tide_err err;
@@ -79,13 +93,13 @@ static enum tide_err apply_clock(struct shard *shard, const Store__Clock *clock)
     tide__published_begin(state);
     tide__grace_advance(shard);
     tide__selector_retention_advance(shard);
-    err = tide__idle_expire(state);
+    err = expire_heads(state);
     return err == TIDE_OK ? tide__retention_apply(shard) : err;
 }
 
 /* ---- All of them ---- */
 
-static enum tide_err apply_digest(struct shard *shard, uint64_t index)
+static enum tide_err apply_digest(struct tide_shard *shard, uint64_t index)
 {
     struct tide_hash128 digest;
     enum tide_err err = tide__digest(shard->state, &digest);
@@ -102,39 +116,7 @@ static enum tide_err apply_digest(struct shard *shard, uint64_t index)
     return TIDE_OK;
 }
 
-/* Returns the type of the message that an item of this kind has; NULL: there is no such kind. */
-static const ProtobufCMessageDescriptor *type_of(uint8_t kind)
-{
-    switch (kind) {
-    case TIDE__ITEM_SETTINGS:
-    case TIDE__ITEM_TENANT_SETTINGS:
-        return &store__settings__descriptor;
-    case TIDE__ITEM_QUOTAS:
-        return &store__quotas__descriptor;
-    case TIDE__ITEM_DIGEST:
-        return &store__digest__descriptor;
-    case TIDE__ITEM_SEAL:
-        return &store__seal__descriptor;
-    case TIDE__ITEM_PUBLISH:
-        return &store__publish__descriptor;
-    case TIDE__ITEM_REPLACE:
-        return &store__replace__descriptor;
-    case TIDE__ITEM_CLOCK:
-    case TIDE__ITEM_NEXT:
-        return &store__clock__descriptor;
-    case TIDE__ITEM_DELETE:
-    case TIDE__ITEM_DELETE_PART:
-    case TIDE__ITEM_DELETE_EXEMPLARS:
-    case TIDE__ITEM_DELETE_BLOCKS:
-        return &store__deletion__descriptor;
-    case TIDE__ITEM_PUT:
-        return &store__put__descriptor;
-    default:
-        return NULL;
-    }
-}
-
-static enum tide_err apply_message(struct shard *shard, uint64_t index, uint8_t kind,
+static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uint8_t kind,
                                    const void *message, enum tide_err *outcome)
 {
     switch (kind) {
@@ -161,26 +143,10 @@ static enum tide_err apply_message(struct shard *shard, uint64_t index, uint8_t 
     }
 }
 
-enum tide_err tide__item_check(struct tide_slice item)
-{
-    const ProtobufCMessageDescriptor *type = item.len == 0 ? NULL : type_of(item.ptr[0]);
-    struct tide_arena *arena;
-    enum tide_err err;
-
-    if (type == NULL)
-        return TIDE_OK;
-    if (tide_proto_read_new(type, (struct tide_slice){item.ptr + 1, item.len - 1}, &arena, &err) ==
-            NULL &&
-        err == TIDE_ERR_CORRUPT)
-        err = TIDE_ERR_INVALID;
-    tide_arena_free(arena);
-    return err;
-}
-
-enum tide_err tide__item_apply(struct shard *shard, uint64_t index, struct tide_slice item,
+enum tide_err tide__item_apply(struct tide_shard *shard, uint64_t index, struct tide_slice item,
                                enum tide_err *outcome)
 {
-    const ProtobufCMessageDescriptor *type = type_of(item.ptr[0]);
+    const ProtobufCMessageDescriptor *type = tide__item_type(item.ptr[0]);
     struct tide_arena *arena = tide_arena_new(0);
     const void *message = NULL;
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_ERR_CORRUPT;

@@ -18,7 +18,7 @@ static uint32_t next_number(struct changes *changes)
 
 void tide__shard_quiescent(void *context, bool rests)
 {
-    struct shard *shard = context;
+    struct tide_shard *shard = context;
     struct changes *changes = &shard->ingester->changes;
 
     /* Release: a worker that sees the number also sees everything that was applied before. */
@@ -26,7 +26,7 @@ void tide__shard_quiescent(void *context, bool rests)
                           memory_order_release);
 }
 
-void tide__shard_changed(struct shard *shard)
+void tide__shard_changed(struct tide_shard *shard)
 {
     struct changes *changes = &shard->ingester->changes;
     uint32_t before = atomic_load_explicit(&changes->numbers[shard->id], memory_order_relaxed);
@@ -63,7 +63,7 @@ bool tide__dirty_check(struct looks *looks, struct tide_ingester *ingester, uint
     return tide__shard_has_changed(ingester, id, &looks->seen[id]) || looks->all;
 }
 
-struct shard *tide__dirty_use(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
+struct tide_shard *tide__dirty_use(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
 {
     return tide__dirty_check(looks, ingester, id) ? tide__shard_use(ingester, id) : NULL;
 }

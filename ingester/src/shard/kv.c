@@ -109,7 +109,7 @@ static enum tide_err replace(struct documents *documents, size_t at, bool there,
     return err;
 }
 
-enum tide_err tide__apply_put(struct shard *shard, uint64_t index, const Store__Put *put,
+enum tide_err tide__apply_put(struct tide_shard *shard, uint64_t index, const Store__Put *put,
                               enum tide_err *outcome)
 {
     struct shard_state *state = shard->state;
@@ -129,9 +129,9 @@ enum tide_err tide__apply_put(struct shard *shard, uint64_t index, const Store__
         *outcome = TIDE_ERR_LIMIT;
         return TIDE_OK;
     }
-    pthread_rwlock_wrlock(&state->tenants_lock);
+    pthread_rwlock_wrlock(&state->lock);
     err = replace(documents, at, there, index, put);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     return err;
 }
 
@@ -189,7 +189,7 @@ enum tide_err tide__kv_restore(struct documents *documents, Store__KvEntry *cons
 enum tide_err tide_ingester_kv_put(struct tide_ingester *ingester, uint32_t id,
                                    const Store__Put *put, uint64_t *version, struct tide_diag *diag)
 {
-    struct shard *shard;
+    struct tide_shard *shard;
     struct tide_buf item = {0};
     enum tide_err err = TIDE_ERR_NOT_LEADER;
 
@@ -216,7 +216,7 @@ enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
                                     struct tide_slice prefix, struct tide_slice after,
                                     struct tide_arena *arena, Store__KvEntry ***out, size_t *count)
 {
-    struct shard *shard = tide__shard_use(ingester, id);
+    struct tide_shard *shard = tide__shard_use(ingester, id);
     struct shard_state *state;
     Store__KvEntry *messages;
     size_t at, end;
@@ -230,7 +230,7 @@ enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
         return TIDE_ERR_NOT_LEADER;
     }
     state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->tenants_lock);
+    pthread_rwlock_rdlock(&state->lock);
     at = find(&state->documents, after.len > 0 ? after : prefix);
     if (after.len > 0 && at < state->documents.count &&
         tide_slice_eq(state->documents.list[at]->key, after))
@@ -254,7 +254,7 @@ enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
         to_message(&copy, &messages[i]);
         (*out)[i] = &messages[i];
     }
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     tide__shard_release(shard);
     return messages == NULL || *out == NULL ? TIDE_ERR_NO_MEMORY : err;

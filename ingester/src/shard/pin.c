@@ -1,6 +1,7 @@
 /* Finds the shards that a query reads, and proves that this node may answer for them. */
 #include "shard_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
@@ -13,24 +14,23 @@
  * replica is asked. */
 #define TOKEN_WAIT_MS 200
 
-void tide__cover_release(struct cover *cover)
+void tide_pinned_release(struct tide_pinned *cover)
 {
-    for (size_t i = 0; cover->tenants != NULL && i < cover->count; i++) {
-        tide__tenant_unref(cover->tenants[i]);
-        tide__state_unref(cover->states[i]);
+    for (size_t i = 0; i < cover->count; i++) {
+        tide__state_head_unref(cover->pins[i].head);
+        tide__state_unref(cover->pins[i].state);
     }
-    tide_mem_free(cover->tenants);
-    tide_mem_free(cover->states);
-    if (cover->readers != NULL)
-        tide__readers_end(cover->readers, cover->epoch);
-    *cover = (struct cover){.count = 0};
+    tide_mem_free(cover->pins);
+    if (cover->holds_blocks)
+        tide__readers_end(&cover->ingester->readers, cover->epoch);
+    *cover = (struct tide_pinned){.count = 0};
 }
 
 /* The proof of one shard. */
 struct asked {
     struct asking *asking;
     uint32_t id;
-    struct shard *shard; /* NULL: not here. */
+    struct tide_shard *shard; /* NULL: not here. */
     enum tide_err err;
 };
 
@@ -105,7 +105,7 @@ static enum tide_err not_answered(const struct asked *asked, const struct tide_q
 /* Takes the states of the proven shards. They have all samples that were acknowledged before the
  * proofs began. */
 static enum tide_err take(struct asking *asking, const struct tide_query_limits *limits,
-                          struct cover *out, struct tide_diag *diag)
+                          struct tide_pinned *out, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
@@ -113,7 +113,7 @@ static enum tide_err take(struct asking *asking, const struct tide_query_limits 
         struct asked *asked = &asking->list[i];
 
         if (err == TIDE_OK && asked->err == TIDE_OK)
-            out->states[out->count++] = tide__shard_state(asked->shard);
+            out->pins[out->count++].state = tide__shard_state(asked->shard);
         else if (err == TIDE_OK)
             err = not_answered(asked, limits, diag);
         if (asked->shard != NULL)
@@ -132,14 +132,15 @@ static enum tide_err time_left(const struct tide_query_limits *limits, int64_t *
     return *out > 0 ? TIDE_OK : TIDE_ERR_TIMEOUT;
 }
 
-static uint32_t shard_of(const struct tide_select *select, size_t i)
+static uint32_t shard_of(const struct tide_pin_request *select, size_t i)
 {
     return select->shards == NULL ? (uint32_t)i : select->shards[i];
 }
 
-static enum tide_err cover_proven(struct tide_ingester *ingester, const struct tide_select *select,
-                                  size_t count, const struct tide_query_limits *limits,
-                                  struct cover *out, struct tide_diag *diag)
+static enum tide_err cover_proven(struct tide_ingester *ingester,
+                                  const struct tide_pin_request *select, size_t count,
+                                  const struct tide_query_limits *limits, struct tide_pinned *out,
+                                  struct tide_diag *diag)
 {
     struct asking asking = {.list = tide_mem_array(count, sizeof(*asking.list)), .count = count};
     int64_t timeout_ms;
@@ -159,14 +160,15 @@ static enum tide_err cover_proven(struct tide_ingester *ingester, const struct t
 
 /* Does the same without a proof: the caller has one, or there is no cluster, so that nobody else
  * can lead. All samples acknowledged here have been applied. */
-static enum tide_err cover_here(struct tide_ingester *ingester, const struct tide_select *select,
-                                size_t count, const struct tide_query_limits *limits,
-                                struct cover *out, struct tide_diag *diag)
+static enum tide_err cover_here(struct tide_ingester *ingester,
+                                const struct tide_pin_request *select, size_t count,
+                                const struct tide_query_limits *limits, struct tide_pinned *out,
+                                struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        struct shard *shard = tide__shard_use(ingester, shard_of(select, i));
+        struct tide_shard *shard = tide__shard_use(ingester, shard_of(select, i));
 
         if (shard == NULL) {
             err = missing(shard_of(select, i), TIDE_ERR_NOT_LEADER, "not here", limits, diag);
@@ -174,7 +176,7 @@ static enum tide_err cover_here(struct tide_ingester *ingester, const struct tid
         }
         /* In a cluster another replica may go on, else it is read up to there. */
         if (ingester->replicas != NULL || !tide__shard_has_stopped(shard))
-            out->states[out->count++] = tide__shard_state(shard);
+            out->pins[out->count++].state = tide__shard_state(shard);
         else
             err = missing(shard->id, TIDE_ERR_NEWER, /* Asking again does not help. */
                           "a newer version of Tidemark has written to it", limits, diag);
@@ -186,7 +188,7 @@ static enum tide_err cover_here(struct tide_ingester *ingester, const struct tid
 /* Waits until this replica has the write of the token, until until_ms at most: the entry may be on
  * its way, since followers learn some milliseconds later what is committed. Errors:
  * TIDE_ERR_CANCELED, TIDE_ERR_TIMEOUT. */
-static enum tide_err await_token(struct shard *shard, const struct tide_query_limits *limits,
+static enum tide_err await_token(struct tide_shard *shard, const struct tide_query_limits *limits,
                                  int64_t until_ms, struct tide_raft_group_stats *out)
 {
     const uint64_t index = tide_read_consistency_index(limits->read_consistency, shard->id);
@@ -221,17 +223,17 @@ static const char *not_fresh(uint32_t shard, const struct tide_read_consistency 
 
 /* Takes the states of the replicas that are fresh enough. *led gets the shards that this node has
  * to be proven to lead: a leader that was paused does not know that there is a newer one. */
-static enum tide_err take_fresh(struct tide_ingester *ingester, const struct tide_select *select,
-                                size_t count, const struct tide_query_limits *limits,
-                                struct cover *out, uint32_t *led, size_t *led_count,
-                                struct tide_diag *diag)
+static enum tide_err take_fresh(struct tide_ingester *ingester,
+                                const struct tide_pin_request *select, size_t count,
+                                const struct tide_query_limits *limits, struct tide_pinned *out,
+                                uint32_t *led, size_t *led_count, struct tide_diag *diag)
 {
     const int64_t until_ms = tide_clock_mono_ms() + TOKEN_WAIT_MS;
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         const uint32_t id = shard_of(select, i);
-        struct shard *shard = tide__shard_use(ingester, id);
+        struct tide_shard *shard = tide__shard_use(ingester, id);
         struct tide_raft_group_stats stats = {0};
         const char *why = "not here";
 
@@ -245,19 +247,20 @@ static enum tide_err take_fresh(struct tide_ingester *ingester, const struct tid
                  limits->read_consistency->consistency == TIDE_CONSISTENCY_BOUNDED)
             led[(*led_count)++] = id;
         else if (err == TIDE_OK)
-            out->states[out->count++] = tide__shard_state(shard);
+            out->pins[out->count++].state = tide__shard_state(shard);
         if (shard != NULL)
             tide__shard_release(shard);
     }
     return err;
 }
 
-static enum tide_err cover_fresh(struct tide_ingester *ingester, const struct tide_select *select,
-                                 size_t count, const struct tide_query_limits *limits,
-                                 struct cover *out, struct tide_diag *diag)
+static enum tide_err cover_fresh(struct tide_ingester *ingester,
+                                 const struct tide_pin_request *select, size_t count,
+                                 const struct tide_query_limits *limits, struct tide_pinned *out,
+                                 struct tide_diag *diag)
 {
     uint32_t *led = tide_mem_array(count, sizeof(*led));
-    const struct tide_select rest = {.shards = led};
+    const struct tide_pin_request rest = {.shards = led};
     size_t led_count = 0;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
@@ -269,20 +272,21 @@ static enum tide_err cover_fresh(struct tide_ingester *ingester, const struct ti
     return err;
 }
 
-enum tide_err tide__cover(struct tide_ingester *ingester, const struct tide_select *select,
-                          const struct tide_query_limits *limits, struct cover *out,
-                          struct tide_diag *diag)
+enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
+                                const struct tide_pin_request *select,
+                                const struct tide_query_limits *limits, struct tide_pinned *out,
+                                struct tide_diag *diag)
 {
     const size_t count =
         select->shards == NULL ? atomic_load(&ingester->shard_count) : select->shard_count;
     enum tide_err err;
 
-    *out = (struct cover){.count = 0};
+    *out = (struct tide_pinned){
+        .ingester = ingester, .signal = select->signal, .tenant = select->tenant};
     if (ingester->replicas != NULL && atomic_load(&ingester->shard_count) == 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
-    out->states = tide_mem_array(count, sizeof(struct shard_state *));
-    out->tenants = tide_mem_array(count, sizeof(struct tenant *));
-    if (out->states == NULL || out->tenants == NULL)
+    out->pins = tide_mem_array(count, sizeof(*out->pins));
+    if (out->pins == NULL)
         err = TIDE_ERR_NO_MEMORY;
     else if (ingester->replicas == NULL || (limits != NULL && limits->proven))
         err = cover_here(ingester, select, count, limits, out, diag);
@@ -292,18 +296,79 @@ enum tide_err tide__cover(struct tide_ingester *ingester, const struct tide_sele
     else
         err = cover_proven(ingester, select, count, limits, out, diag);
     if (err != TIDE_OK)
-        tide__cover_release(out);
+        tide_pinned_release(out);
     for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++)
-        out->tenants[i] = tide__state_tenant_use(out->states[i], select->tenant);
+        out->pins[i].head =
+            tide__state_head_use(out->pins[i].state, select->signal, select->tenant);
     return err;
 }
+
+/* ---- Reading pinned shards ---- */
+
+void *tide_pinned_head(const struct tide_pinned *pinned, size_t i)
+{
+    TIDE_ASSERT(i < pinned->count);
+    return pinned->pins[i].head == NULL ? NULL : pinned->pins[i].head->data;
+}
+
+bool tide_pinned_changed(const struct tide_pinned *pinned, size_t i, uint64_t since)
+{
+    TIDE_ASSERT(i < pinned->count);
+    return atomic_load_explicit(&pinned->pins[i].state->moment, memory_order_relaxed) > since;
+}
+
+void tide_pinned_hold_blocks(struct tide_pinned *pinned)
+{
+    TIDE_ASSERT(!pinned->holds_blocks);
+    pinned->holds_blocks = true;
+    pinned->epoch = tide__readers_begin(&pinned->ingester->readers);
+}
+
+void tide_pinned_blocks_begin(struct tide_pinned *pinned, int64_t min_ms, int64_t max_ms,
+                              const struct tide_catalog_sink *sink)
+{
+    const struct catalog_filter filter = {pinned->signal, pinned->tenant, min_ms, max_ms};
+
+    for (size_t i = 0; i < pinned->count; i++) {
+        struct tide_pin *pin = &pinned->pins[i];
+
+        pthread_rwlock_rdlock(&pin->state->lock);
+        tide__catalog_read_begin(&pin->state->blocks, &filter, sink, &pin->look);
+        pthread_rwlock_unlock(&pin->state->lock);
+        if (pinned->tenant.len > 0) { /* The tenant may have got its first head meanwhile. */
+            tide__state_head_unref(pin->head);
+            pin->head = tide__state_head_use(pin->state, pinned->signal, pinned->tenant);
+        }
+    }
+}
+
+enum tide_err tide_pinned_blocks_end(const struct tide_pinned *pinned,
+                                     const struct tide_selector_tombstones *selectors,
+                                     int64_t min_ms, int64_t max_ms,
+                                     const struct tide_catalog_sink *sink)
+{
+    const struct catalog_filter filter = {pinned->signal, pinned->tenant, min_ms, max_ms};
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < pinned->count; i++) {
+        const struct tide_pin *pin = &pinned->pins[i];
+
+        pthread_rwlock_rdlock(&pin->state->lock);
+        err = tide__catalog_read_end(&pin->state->blocks, &filter, sink, &pin->look);
+        tide__selector_retention_list(selectors->selectors, pin->state, &filter, sink);
+        pthread_rwlock_unlock(&pin->state->lock);
+    }
+    return err;
+}
+
+/* ---- Votes ---- */
 
 void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_read_vote_sink sink)
 {
     const uint32_t count = atomic_load(&ingester->shard_count);
 
     for (uint32_t i = 0; i < count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
         struct tide_raft_read_vote vote;
 
         if (shard == NULL)

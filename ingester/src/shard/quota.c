@@ -60,13 +60,6 @@ struct quota_key tide__quota_key_copy(const struct quota_key *key, uint8_t *byte
     return copied;
 }
 
-static struct quota_key metric_key(struct tide_slice tenant, struct tide_labels labels)
-{
-    const struct tide_slice name = TIDE_SLICE(TIDE_LABEL_METRIC);
-
-    return (struct quota_key){tenant, name, tide_labels_get(labels, name)};
-}
-
 /* ---- The list ---- */
 
 /* Returns the index of the first quota whose key is not below this one. */
@@ -189,7 +182,7 @@ static uint32_t limit_of(const struct shard_rules *rules, const struct quota_key
 
 /* Returns the quota of a shard that is not in the list: an equal part, or none for tenants that
  * came after a change of limits. */
-static uint32_t part_of(const struct shard *shard, const struct quota_key *key, uint32_t limit)
+static uint32_t part_of(const struct tide_shard *shard, const struct quota_key *key, uint32_t limit)
 {
     const uint32_t shards = shard->ingester->shard_count;
 
@@ -198,63 +191,34 @@ static uint32_t part_of(const struct shard *shard, const struct quota_key *key, 
                : limit / shards + (shard->id < limit % shards);
 }
 
-static uint32_t quota_max(const struct shard *shard, const struct quota_key *key, uint32_t limit)
+static uint32_t quota_max(const struct tide_shard *shard, const struct quota_key *key,
+                          uint32_t limit)
 {
     const struct quota *quota = quota_of(&shard->state->quotas, key);
 
     return quota != NULL ? quota->series : part_of(shard, key, limit);
 }
 
-static uint32_t count_series(const struct tenant *tenant, const struct quota_key *key)
+static uint32_t count_series(const struct shard_state *state, const struct quota_key *key)
 {
-    if (tenant == NULL)
-        return 0;
-    return key->name.len == 0 ? tide_head_series_count(tenant->head)
-                              : tide_head_pair_count(tenant->head, key->name, key->value);
+    return tide__state_series(state, key->tenant, (struct tide_label){key->name, key->value});
 }
 
-uint32_t tide__quota_series_max(const struct shard *shard, struct tide_slice tenant)
+const struct tide_tenant_limits *tide_shard_limits(const struct tide_shard *shard,
+                                                   struct tide_slice tenant)
+{
+    return tide_limits_find(&shard->state->rules.series, tenant);
+}
+
+uint32_t tide_shard_quota(const struct tide_shard *shard, struct tide_slice tenant,
+                          struct tide_label label)
 {
     const struct shard_rules *rules = &shard->state->rules;
-    const struct quota_key key = {.tenant = tenant};
+    const struct quota_key key = {tenant, label.name, label.value};
     const uint32_t limit = limit_of(rules, &key);
-    uint32_t max;
+    const uint32_t max = limit == 0 ? UINT32_MAX : quota_max(shard, &key, limit);
 
-    if (limit == 0)
-        return rules->series_max;
-    max = quota_max(shard, &key, limit);
-    return max < rules->series_max ? max : rules->series_max;
-}
-
-bool tide__quota_metric_fits(const struct shard *shard, const struct tenant *tenant,
-                             struct tide_labels labels)
-{
-    const uint32_t limit =
-        tide_limits_find(&shard->state->rules.series, tenant->name)->series_per_metric_max;
-    struct quota_key key;
-
-    if (limit == 0)
-        return true;
-    key = metric_key(tenant->name, labels);
-    return count_series(tenant, &key) < quota_max(shard, &key, limit);
-}
-
-enum tide_err tide__quota_refuse(struct shard *shard, struct tide_slice tenant)
-{
-    const struct quota_key key = {.tenant = tenant};
-
-    if (limit_of(&shard->state->rules, &key) == 0 || shard->answering == 0)
-        return TIDE_ERR_LIMIT;
-    return tide__quota_demand_add(shard, &key) ? TIDE_ERR_SERIES_SCARCE : TIDE_ERR_SERIES_LIMIT;
-}
-
-enum tide_err tide__quota_refuse_metric(struct shard *shard, struct tide_slice tenant,
-                                        struct tide_labels labels)
-{
-    const struct quota_key key = metric_key(tenant, labels);
-
-    return shard->answering != 0 && tide__quota_demand_add(shard, &key) ? TIDE_ERR_SERIES_SCARCE
-                                                                        : TIDE_ERR_METRIC_LIMIT;
+    return label.name.len > 0 || max < rules->series_max ? max : rules->series_max;
 }
 
 uint32_t tide__quota_limit_desired(struct tide_ingester *ingester, const struct quota_key *key)
@@ -270,25 +234,25 @@ uint32_t tide__quota_limit_desired(struct tide_ingester *ingester, const struct 
 /* ---- In the log ---- */
 
 /* Sets the quota of a shard. */
-static enum tide_err set(struct shard *shard, const struct quota_key *key, uint32_t series)
+static enum tide_err set(struct tide_shard *shard, const struct quota_key *key, uint32_t series)
 {
     struct shard_state *state = shard->state;
     struct quota *quota = quota_of(&state->quotas, key);
     const bool is_part = series == part_of(shard, key, limit_of(&state->rules, key));
     enum tide_err err = TIDE_OK;
 
-    pthread_rwlock_wrlock(&state->tenants_lock);
+    pthread_rwlock_wrlock(&state->lock);
     if (quota != NULL && is_part)
         take_out(&state->quotas, find(&state->quotas, key));
     else if (quota != NULL)
         quota->series = series;
     else if (!is_part && (key->name.len == 0 || state->quotas.count < METRICS_MAX))
         err = insert(&state->quotas, key, series);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     return err;
 }
 
-enum tide_err tide__apply_quotas(struct shard *shard, const Store__Quotas *quotas)
+enum tide_err tide__apply_quotas(struct tide_shard *shard, const Store__Quotas *quotas)
 {
     struct shard_state *state = shard->state;
     const bool gives = quotas->step == STORE__QUOTAS__STEP__GIVE;
@@ -302,7 +266,7 @@ enum tide_err tide__apply_quotas(struct shard *shard, const Store__Quotas *quota
         const uint32_t limit = limit_of(&state->rules, &key);
         const uint32_t series = quotas->quotas[i]->series;
         const uint32_t max = quota_max(shard, &key, limit);
-        const uint32_t used = count_series(tide__state_tenant(state, key.tenant), &key);
+        const uint32_t used = count_series(state, &key);
 
         if (limit == 0 || limit != quotas->quotas[i]->series_max)
             continue; /* Other rules are in force here than where the limit is divided. */
@@ -314,7 +278,7 @@ enum tide_err tide__apply_quotas(struct shard *shard, const Store__Quotas *quota
     return err;
 }
 
-Store__Quotas *tide__quotas_report(const struct shard *shard, const Store__Quotas *request,
+Store__Quotas *tide__quotas_report(const struct tide_shard *shard, const Store__Quotas *request,
                                    struct tide_arena *arena)
 {
     const struct shard_state *state = shard->state;
@@ -336,7 +300,7 @@ Store__Quotas *tide__quotas_report(const struct shard *shard, const Store__Quota
         tide__quota_message(&key, &quotas[i]);
         quotas[i].series_max = limit_of(&state->rules, &key);
         quotas[i].series = quota_max(shard, &key, quotas[i].series_max);
-        quotas[i].used = count_series(tide__state_tenant(shard->state, key.tenant), &key);
+        quotas[i].used = count_series(shard->state, &key);
         list[i] = &quotas[i];
     }
     return out;
@@ -345,7 +309,7 @@ Store__Quotas *tide__quotas_report(const struct shard *shard, const Store__Quota
 /* ---- Other rules ---- */
 
 /* Gives the quotas in the list that a change concerns no more than they use. */
-static void settle_listed(struct shard *shard, const struct shard_rules *before)
+static void settle_listed(struct tide_shard *shard, const struct shard_rules *before)
 {
     struct shard_state *state = shard->state;
 
@@ -354,7 +318,7 @@ static void settle_listed(struct shard *shard, const struct shard_rules *before)
         const uint32_t limit = limit_of(&state->rules, &quota->key);
 
         if (limit != limit_of(before, &quota->key))
-            quota->series = count_series(tide__state_tenant(state, quota->key.tenant), &quota->key);
+            quota->series = count_series(state, &quota->key);
         if (limit == 0)
             take_out(&state->quotas, i);
         else
@@ -363,18 +327,18 @@ static void settle_listed(struct shard *shard, const struct shard_rules *before)
 }
 
 /* Does the same for a tenant that is not in the list yet. */
-static enum tide_err settle_tenant(struct shard *shard, const struct tenant *tenant,
+static enum tide_err settle_tenant(struct tide_shard *shard, struct tide_slice tenant,
                                    const struct shard_rules *before)
 {
     struct shard_state *state = shard->state;
-    const struct quota_key key = {.tenant = tenant->name};
+    const struct quota_key key = {.tenant = tenant};
     const uint32_t limit = limit_of(&state->rules, &key);
 
     if (limit == 0 || quota_of(&state->quotas, &key) != NULL)
         return TIDE_OK;
     return insert(&state->quotas, &key,
                   limit == limit_of(before, &key) ? part_of(shard, &key, limit)
-                                                  : count_series(tenant, &key));
+                                                  : count_series(state, &key));
 }
 
 static bool same_limits(const struct tide_limits_table *a, const struct tide_limits_table *b)
@@ -390,7 +354,8 @@ static bool same_limits(const struct tide_limits_table *a, const struct tide_lim
     return same;
 }
 
-enum tide_err tide__quotas_settings_changed(struct shard *shard, const struct shard_rules *before)
+enum tide_err tide__quotas_settings_changed(struct tide_shard *shard,
+                                            const struct shard_rules *before)
 {
     struct shard_state *state = shard->state;
     enum tide_err err = TIDE_OK;
@@ -398,14 +363,14 @@ enum tide_err tide__quotas_settings_changed(struct shard *shard, const struct sh
     if (before->tenants_max == TIDE__TENANTS_MAX_NONE ||
         same_limits(&before->series, &state->rules.series))
         return TIDE_OK;
-    pthread_rwlock_wrlock(&state->tenants_lock);
+    pthread_rwlock_wrlock(&state->lock);
     settle_listed(shard, before);
-    for (size_t i = 0; i < TENANT_BUCKETS; i++)
-        for (const struct tenant *tenant = state->tenants[i]; tenant != NULL && err == TIDE_OK;
-             tenant = tenant->next)
-            err = settle_tenant(shard, tenant, before);
+    TIDE__EACH_HEAD (head, state)
+        if (err == TIDE_OK && head->signal->count_series != NULL)
+            err = settle_tenant(shard, head->tenant, before);
     state->quotas.listed = true;
-    pthread_rwlock_unlock(&state->tenants_lock);
-    tide__quota_demand_reset(shard->ingester, shard->id);
+    pthread_rwlock_unlock(&state->lock);
+    if (shard->ingester->limits_changed != NULL)
+        shard->ingester->limits_changed(shard->ingester, shard->id);
     return err;
 }

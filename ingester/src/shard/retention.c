@@ -2,6 +2,7 @@
  * blocks of tenants that have more bytes than they may. Logs each deletion. */
 #include "shard_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
@@ -14,7 +15,7 @@
 TIDE_COUNTER(deleted, "tide_ingester_retention_deleted_samples_total", "",
              "Samples deleted by time or size retention. Each replica counts its own.");
 
-static void count_deleted(const struct shard *shard, uint64_t samples)
+static void count_deleted(const struct tide_shard *shard, uint64_t samples)
 {
     tide_metric_add(&deleted, (int64_t)samples);
     if (tide__shard_proposes(shard))
@@ -66,35 +67,32 @@ int64_t tide__retention_oldest(const struct shard_state *state, struct tide_slic
 
 /* ---- Samples in memory ---- */
 
-static enum tide_err drop_samples(const struct shard *shard, struct tenant *tenant)
+static enum tide_err truncate_head(const struct tide_shard *shard, const struct head *head)
 {
     const struct shard_state *state = shard->state;
     const int64_t oldest_ms =
-        earliest(state, tenant->name, state->time.now_ms, tide__retention_head_cut);
-    const uint64_t samples = tide_head_sample_count(tenant->head);
-    const uint32_t series = tide_head_series_count(tenant->head);
+        earliest(state, head->tenant, state->time.now_ms, tide__retention_head_cut);
     const int64_t retention_ms =
-        tide__shard_settings_retention(&state->rules, tenant->name).time_ms;
+        tide__shard_settings_retention(&state->rules, head->tenant).time_ms;
+    struct tide_head_usage before, after;
     char time[TIME_TEXT_BYTES], retention[65];
     enum tide_err err;
 
     if (oldest_ms == INT64_MIN)
         return TIDE_OK;
-    err = tide__tenant_truncate(tenant, oldest_ms);
-    if (err == TIDE_OK)
-        err = tide_head_repack(tenant->head);
-    if (err == TIDE_OK)
-        err = tide_exemplars_delete(atomic_load(&tenant->exemplars), NULL, 0, INT64_MIN,
-                                    oldest_ms - 1);
-    if (err != TIDE_OK || tide_head_sample_count(tenant->head) == samples)
+    TIDE_ASSERT(oldest_ms < state->time.now_ms); /* Retention never deletes current data. */
+    before = tide__state_head_usage(head);
+    err = head->signal->truncate(head->data, oldest_ms);
+    after = tide__state_head_usage(head);
+    if (err != TIDE_OK || after.items == before.items)
         return err;
-    count_deleted(shard, samples - tide_head_sample_count(tenant->head));
+    count_deleted(shard, before.items - after.items);
     retention[tide_duration_format(retention_ms, retention)] = '\0';
     tide_log(TIDE_LOG_INFO, "ingester", "deleted samples older than the retention",
              "tenant=%.*s shard=%u samples=%llu series=%u before=%s retention=%s",
-             TIDE_SLICE_ARGS(tenant->name), shard->id,
-             (unsigned long long)(samples - tide_head_sample_count(tenant->head)),
-             series - tide_head_series_count(tenant->head), time_text(oldest_ms, time), retention);
+             TIDE_SLICE_ARGS(head->tenant), shard->id,
+             (unsigned long long)(before.items - after.items), before.series - after.series,
+             time_text(oldest_ms, time), retention);
     return TIDE_OK;
 }
 
@@ -104,7 +102,7 @@ static enum tide_err drop_samples(const struct shard *shard, struct tenant *tena
 static void tell_gone(void *context, struct tide_slice tenant, const struct gone_blocks *gone,
                       bool by_size)
 {
-    struct shard *shard = context;
+    struct tide_shard *shard = context;
     char time[TIME_TEXT_BYTES];
 
     tide__catalog_note_change(shard);
@@ -118,7 +116,7 @@ static void tell_gone(void *context, struct tide_slice tenant, const struct gone
              time_text(gone->newest_ms, time));
 }
 
-void tide__retention_blocks(struct shard *shard)
+void tide__retention_blocks(struct tide_shard *shard)
 {
     struct shard_state *state = shard->state;
     const struct expiry expiry = {.now_ms = state->time.now_ms,
@@ -127,9 +125,9 @@ void tide__retention_blocks(struct shard *shard)
                                   .gone = tell_gone,
                                   .context = shard};
 
-    pthread_rwlock_wrlock(&state->tenants_lock);
+    pthread_rwlock_wrlock(&state->lock);
     tide__catalog_expire(&state->blocks, &state->rules, &expiry);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
 }
 
 /* ---- Both ---- */
@@ -140,7 +138,7 @@ int64_t tide__retention_step(int64_t now_ms)
                                : now_ms / TIDE__RETENTION_STEP_MS * TIDE__RETENTION_STEP_MS;
 }
 
-enum tide_err tide__retention_apply(struct shard *shard)
+enum tide_err tide__retention_apply(struct tide_shard *shard)
 {
     struct shard_state *state = shard->state;
     const int64_t now_ms = state->time.now_ms;
@@ -154,13 +152,11 @@ enum tide_err tide__retention_apply(struct shard *shard)
         return TIDE_OK;
     }
     state->truncated_ms = step_ms;
-    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
-        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next) {
-            const enum tide_err err = drop_samples(shard, tenant);
+    TIDE__EACH_HEAD (head, state) {
+        const enum tide_err err = truncate_head(shard, head);
 
-            if (err != TIDE_OK)
-                return err;
-        }
+        if (err != TIDE_OK)
+            return err;
     }
     tide__retention_blocks(shard);
     tide__state_prune(state);

@@ -10,7 +10,7 @@
 /* ---- What would be deleted ---- */
 
 struct risk {
-    const struct shard *shard;
+    const struct tide_shard *shard;
     bool logs;
     uint64_t samples;
 };
@@ -34,42 +34,26 @@ static void risk_add(void *context, struct tide_slice tenant, const struct gone_
                  (long long)((risk->shard->state->time.pause_ms + 59999) / 60000));
 }
 
-/* Returns the number of samples of the series that begin before cut_ms. The head's own statistics
- * would be faster, but they differ between replicas. */
-static uint64_t samples_from_before(struct tide_head *head, int64_t cut_ms)
-{
-    uint64_t samples = 0, estimate;
-
-    if (!tide_head_has_before(head, cut_ms, &estimate))
-        return 0;
-    for (uint32_t ref = 0, end = tide_head_ref_count(head); ref < end; ref++) {
-        struct tide_head_extent extent;
-
-        tide_head_extent(head, ref, &extent);
-        samples += extent.samples > 0 && extent.first_ms < cut_ms ? extent.samples : 0;
-    }
-    return samples;
-}
-
-static void head_find_at_risk(const struct tenant *tenant, const struct shard_rules *rules,
+static void head_find_at_risk(const struct head *head, const struct shard_rules *rules,
                               const struct expiry *expiry)
 {
     const int64_t selected_ms = tide__time_before(
         expiry->now_ms,
-        tide__shard_settings_new_selector_time(expiry->previous, rules, tenant->name));
-    int64_t cut_ms = tide__retention_head_cut(rules, tenant->name, expiry->now_ms);
+        tide__shard_settings_new_selector_time(expiry->previous, rules, head->tenant));
+    int64_t cut_ms = tide__retention_head_cut(rules, head->tenant, expiry->now_ms);
     struct gone_blocks gone = {0};
 
-    if (cut_ms <= tide__retention_head_cut(expiry->previous, tenant->name, expiry->now_ms))
+    if (cut_ms <= tide__retention_head_cut(expiry->previous, head->tenant, expiry->now_ms))
         cut_ms = INT64_MIN;
-    gone.samples = samples_from_before(tenant->head, selected_ms > cut_ms ? selected_ms : cut_ms);
+    (void)head->signal->count_before(head->data, selected_ms > cut_ms ? selected_ms : cut_ms, true,
+                                     &gone.samples);
     if (gone.samples > 0)
-        expiry->gone(expiry->context, tenant->name, &gone, false);
+        expiry->gone(expiry->context, head->tenant, &gone, false);
 }
 
 /* Returns at most how many samples the rules would delete within an hour that the previous ones
  * keep. */
-static uint64_t find_at_risk(const struct shard *shard, const struct shard_rules *previous,
+static uint64_t find_at_risk(const struct tide_shard *shard, const struct shard_rules *previous,
                              const struct shard_rules *rules, bool logs)
 {
     const struct shard_state *state = shard->state;
@@ -82,9 +66,8 @@ static uint64_t find_at_risk(const struct shard *shard, const struct shard_rules
 
     if (state->time.now_ms == INT64_MIN) /* Without a time, any sample may be too old. */
         expiry.now_ms = INT64_MAX;
-    for (size_t i = 0; i < TENANT_BUCKETS; i++)
-        for (const struct tenant *t = state->tenants[i]; t != NULL; t = t->next)
-            head_find_at_risk(t, rules, &expiry);
+    TIDE__EACH_HEAD (head, state)
+        head_find_at_risk(head, rules, &expiry);
     tide__catalog_find_at_risk(&state->blocks, rules, &expiry);
     return risk.samples;
 }
@@ -94,10 +77,9 @@ static uint64_t find_at_risk(const struct shard *shard, const struct shard_rules
 static bool lowers_a_size(const struct shard_state *state, const struct shard_rules *previous,
                           const struct shard_rules *rules)
 {
-    for (size_t i = 0; i < TENANT_BUCKETS; i++)
-        for (const struct tenant *t = state->tenants[i]; t != NULL; t = t->next)
-            if (tide__shard_settings_keep_fewer_bytes(previous, rules, t->name))
-                return true;
+    TIDE__EACH_HEAD (head, state)
+        if (tide__shard_settings_keep_fewer_bytes(previous, rules, head->tenant))
+            return true;
     for (size_t i = 0; i < state->blocks.count; i++) /* Restored tenants have no head. */
         if (tide__shard_settings_keep_fewer_bytes(previous, rules,
                                                   tide__catalog_at(&state->blocks, i)->tenant))
@@ -106,7 +88,7 @@ static bool lowers_a_size(const struct shard_state *state, const struct shard_ru
 }
 
 /* Updates the metrics, and logs what will be deleted unless this process has done so. */
-static void report(struct shard *shard)
+static void report(struct tide_shard *shard)
 {
     struct shard_state *state = shard->state;
     struct grace *grace = &state->grace;
@@ -123,7 +105,7 @@ static void report(struct shard *shard)
 
 /* ---- Changes ---- */
 
-/* Ends the grace period. The caller holds tenants_lock for writing. */
+/* Ends the grace period. The caller holds lock for writing. */
 static void end_locked(struct shard_state *state)
 {
     if (state->rules.selectors.count > 0) /* They may hide more now. */
@@ -143,14 +125,14 @@ static enum tide_err previous_extend(struct shard_state *state)
 
     if (err != TIDE_OK)
         return err;
-    pthread_rwlock_wrlock(&state->tenants_lock);
+    pthread_rwlock_wrlock(&state->lock);
     state->grace.previous = both;
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     tide__shard_settings_deinit(&old);
     return TIDE_OK;
 }
 
-static enum tide_err rules_replace(struct shard *shard, const struct shard_rules *rules)
+static enum tide_err rules_replace(struct tide_shard *shard, const struct shard_rules *rules)
 {
     struct shard_state *state = shard->state;
     struct grace *grace = &state->grace;
@@ -169,7 +151,7 @@ static enum tide_err rules_replace(struct shard *shard, const struct shard_rules
     if (deletes && tide__shard_settings_keep_less(&before, rules))
         tide__time_pause(&state->time);
     grace->reported = false;
-    pthread_rwlock_wrlock(&state->tenants_lock);
+    pthread_rwlock_wrlock(&state->lock);
     state->rules = *rules;
     if (tide__selectors_hash(&before.selectors) != tide__selectors_hash(&rules->selectors))
         atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
@@ -179,7 +161,7 @@ static enum tide_err rules_replace(struct shard *shard, const struct shard_rules
     } else if (ends) {
         end_locked(state);
     }
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     if (ends)
         tide_log(TIDE_LOG_INFO, "ingester",
                  "the retention no longer deletes existing data: the grace period has ended",
@@ -192,7 +174,7 @@ static enum tide_err rules_replace(struct shard *shard, const struct shard_rules
     return err;
 }
 
-enum tide_err tide__grace_settings_set(struct shard *shard, struct shard_rules *rules)
+enum tide_err tide__grace_settings_set(struct tide_shard *shard, struct shard_rules *rules)
 {
     const enum tide_err err = shard->state->grace.active ? previous_extend(shard->state) : TIDE_OK;
 
@@ -202,16 +184,16 @@ enum tide_err tide__grace_settings_set(struct shard *shard, struct shard_rules *
     return err;
 }
 
-void tide__grace_advance(struct shard *shard)
+void tide__grace_advance(struct tide_shard *shard)
 {
     struct shard_state *state = shard->state;
 
     if (!state->grace.active)
         return;
     if (state->time.pause_ms == 0) {
-        pthread_rwlock_wrlock(&state->tenants_lock);
+        pthread_rwlock_wrlock(&state->lock);
         end_locked(state);
-        pthread_rwlock_unlock(&state->tenants_lock);
+        pthread_rwlock_unlock(&state->lock);
         tide_log(TIDE_LOG_INFO, "ingester", "the grace period is over: the new retention applies",
                  "shard=%u", shard->id);
     }
@@ -226,7 +208,7 @@ void tide__grace_print(struct tide_ingester *ingester, struct tide_buf *out)
     int64_t longest_ms = 0;
 
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
         struct shard_state *state;
         int64_t left_ms;
 

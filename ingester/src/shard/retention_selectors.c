@@ -9,13 +9,12 @@
 #include "shard_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/source/merge.h"
 
 /* Rows have times up to this long after their samples, and are hidden as a whole. */
 #define ROW_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
 /* Immutable. Reference-counted, since readers use it while others are set. */
-struct standing {
+struct tide_selector_set {
     atomic_uint_fast32_t refs;
     struct tide_arena *arena;
     struct selector_table table;
@@ -23,7 +22,7 @@ struct standing {
 
 /* ---- Life ---- */
 
-void tide__selector_retention_unref(struct standing *standing)
+void tide__selector_retention_unref(struct tide_selector_set *standing)
 {
     /* acq_rel: the thread that drops the last reference sees what all others wrote. */
     if (standing == NULL || atomic_fetch_sub_explicit(&standing->refs, 1, memory_order_acq_rel) > 1)
@@ -36,9 +35,9 @@ void tide__selector_retention_unref(struct standing *standing)
     tide_mem_free(standing);
 }
 
-struct standing *tide__selector_retention_use(struct tide_ingester *ingester)
+struct tide_selector_set *tide__selector_retention_use(struct tide_ingester *ingester)
 {
-    struct standing *standing;
+    struct tide_selector_set *standing;
 
     pthread_mutex_lock(&ingester->rules_lock);
     standing = ingester->standing;
@@ -48,7 +47,7 @@ struct standing *tide__selector_retention_use(struct tide_ingester *ingester)
     return standing;
 }
 
-struct selector_table tide__selector_retention_table(const struct standing *standing)
+struct selector_table tide__selector_retention_table(const struct tide_selector_set *standing)
 {
     return standing == NULL ? (struct selector_table){NULL, 0} : standing->table;
 }
@@ -106,7 +105,7 @@ static enum tide_err entry_copy(struct tide_arena *arena,
     return err;
 }
 
-static enum tide_err owner_add(struct standing *standing, struct tide_slice tenant,
+static enum tide_err owner_add(struct tide_selector_set *standing, struct tide_slice tenant,
                                const struct tide_selectors *selectors)
 {
     struct tenant_selectors *owner = &standing->table.list[standing->table.count++];
@@ -124,10 +123,10 @@ static enum tide_err owner_add(struct standing *standing, struct tide_slice tena
 }
 
 enum tide_err tide__selector_retention_new(const struct tide_ingester_options *options,
-                                           struct standing **out)
+                                           struct tide_selector_set **out)
 {
     size_t selectors = options->selectors.count;
-    struct standing *standing;
+    struct tide_selector_set *standing;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     *out = NULL;
@@ -159,7 +158,7 @@ enum tide_err tide__selector_retention_new(const struct tide_ingester_options *o
 
 /* Returns the time for which a shard keeps the series of a selector: the longest of those in the
  * options, in its log, and in the rules before a grace period. 0: one of them lacks the selector.
- * Under state->tenants_lock. */
+ * Under state->lock. */
 static int64_t time_in_force(const struct selector_rule *rule, const struct shard_state *state,
                              struct tide_slice tenant)
 {
@@ -185,7 +184,7 @@ static int64_t hidden_until(int64_t time_ms, int64_t now_ms)
     return oldest_ms == INT64_MIN ? INT64_MIN : oldest_ms - 1;
 }
 
-/* Under state->tenants_lock. */
+/* Under state->lock. */
 static struct tide_tombstone tombstone_of(const struct selector_rule *rule,
                                           const struct shard_state *state, struct tide_slice tenant)
 {
@@ -202,7 +201,7 @@ static struct tide_tombstone tombstone_of(const struct selector_rule *rule,
 
 /* ---- In blocks ---- */
 
-static void tell_tenant(const struct standing *standing, const struct shard_state *state,
+static void tell_tenant(const struct tide_selector_set *standing, const struct shard_state *state,
                         const struct tide_block_entry *block, int64_t min_ms,
                         const struct tide_catalog_sink *sink)
 {
@@ -212,188 +211,135 @@ static void tell_tenant(const struct standing *standing, const struct shard_stat
         struct tide_tombstone t = tombstone_of(&owner->list[i], state, block->tenant);
 
         t.shard = block->shard;
+        t.signal = block->signal;
         if (t.max_ms >= min_ms && t.max_ms != INT64_MIN)
             sink->tombstone(sink->context, &t);
     }
 }
 
-void tide__selector_retention_list(const struct standing *standing, const struct shard_state *state,
-                                   struct tide_slice tenant, int64_t min_ms,
+void tide__selector_retention_list(const struct tide_selector_set *standing,
+                                   const struct shard_state *state,
+                                   const struct catalog_filter *filter,
                                    const struct tide_catalog_sink *sink)
 {
-    const struct blocks *blocks = &state->blocks;
-    struct tide_slice last = {NULL, 0};
+    struct tide_slice tenant = {NULL, 0};
+    unsigned listed = 0; /* A bit for each signal of this tenant. */
 
-    /* Names begin with the tenant, so the blocks of one stand together. */
-    for (size_t i = 0; standing != NULL && i < blocks->count; i++) {
-        const struct tide_block_entry *block = tide__catalog_at(blocks, i);
+    /* Names begin with the tenant, so the blocks of one follow each other. */
+    for (size_t i = 0; standing != NULL && i < state->blocks.count; i++) {
+        const struct tide_block_entry *block = tide__catalog_at(&state->blocks, i);
 
-        if (tide_slice_eq(block->tenant, last) ||
-            (tenant.len > 0 && !tide_slice_eq(block->tenant, tenant)))
+        if (!tide__catalog_filter_has(filter, block->signal, block->tenant))
             continue;
-        last = block->tenant;
-        tell_tenant(standing, state, block, min_ms, sink);
+        if (!tide_slice_eq(block->tenant, tenant))
+            listed = 0;
+        if ((listed & 1u << block->signal) == 0)
+            tell_tenant(standing, state, block, filter->min_ms, sink);
+        tenant = block->tenant;
+        listed |= 1u << block->signal;
     }
 }
 
 /* ---- The time ---- */
 
 /* Notes which samples of the tenant are hidden now, or visible again after a clock was set back. */
-static void note_changes(const struct standing *standing, const struct shard_state *state,
-                         struct tenant *tenant, int64_t before_ms)
+static void note_changes(const struct tide_selector_set *standing, const struct shard_state *state,
+                         const struct head *head, int64_t before_ms)
 {
-    const struct tenant_selectors *owner = tide__selectors_of(&standing->table, tenant->name);
+    const struct tenant_selectors *owner = tide__selectors_of(&standing->table, head->tenant);
 
     for (size_t i = 0; i < owner->count; i++) {
-        const int64_t time_ms = time_in_force(&owner->list[i], state, tenant->name);
+        const int64_t time_ms = time_in_force(&owner->list[i], state, head->tenant);
         const int64_t a_ms = hidden_until(time_ms, before_ms),
                       b_ms = hidden_until(time_ms, state->standing_ms);
         const int64_t min_ms = a_ms < b_ms ? a_ms : b_ms, max_ms = a_ms < b_ms ? b_ms : a_ms;
 
-        tide_head_mark_changed(tenant->head,
-                               min_ms < INT64_MIN + ROW_MS_MAX ? INT64_MIN : min_ms - ROW_MS_MAX,
-                               max_ms > INT64_MAX - ROW_MS_MAX ? INT64_MAX : max_ms + ROW_MS_MAX);
+        tide__state_head_invalidate(
+            head, min_ms < INT64_MIN + ROW_MS_MAX ? INT64_MIN : min_ms - ROW_MS_MAX,
+            max_ms > INT64_MAX - ROW_MS_MAX ? INT64_MAX : max_ms + ROW_MS_MAX);
     }
 }
 
 /* Returns whether the selectors hide samples of a tenant that has only blocks, from a backup. */
-static bool concerns_headless(const struct standing *standing, struct shard_state *state)
+static bool concerns_headless(const struct tide_selector_set *standing,
+                              const struct shard_state *state)
 {
-    struct tide_slice last = {NULL, 0};
-    bool concerns = false;
+    const struct tide_block_entry *last = NULL;
 
-    for (size_t i = 0; !concerns && i < state->blocks.count; i++) {
-        const struct tide_slice tenant = tide__catalog_at(&state->blocks, i)->tenant;
+    for (size_t i = 0; i < state->blocks.count; i++) {
+        const struct tide_block_entry *block = tide__catalog_at(&state->blocks, i);
 
-        concerns = !tide_slice_eq(tenant, last) && tide__state_tenant(state, tenant) == NULL &&
-                   tide__selectors_of(&standing->table, tenant)->count > 0;
-        last = tenant;
+        if ((last == NULL || last->signal != block->signal ||
+             !tide_slice_eq(last->tenant, block->tenant)) &&
+            tide__state_head_find(state, block->signal, block->tenant) == NULL &&
+            tide__selectors_of(&standing->table, block->tenant)->count > 0)
+            return true;
+        last = block;
     }
-    return concerns;
+    return false;
 }
 
-void tide__selector_retention_advance(struct shard *shard)
+void tide__selector_retention_advance(struct tide_shard *shard)
 {
     struct shard_state *state = shard->state;
     const int64_t before_ms = state->standing_ms, now_ms = tide__retention_step(state->time.now_ms);
-    struct standing *standing;
+    struct tide_selector_set *standing;
 
     if (now_ms == before_ms)
         return;
     standing = tide__selector_retention_use(shard->ingester);
-    pthread_rwlock_wrlock(&state->tenants_lock);
+    pthread_rwlock_wrlock(&state->lock);
     state->standing_ms = now_ms;
-    for (size_t i = 0; standing != NULL && i < TENANT_BUCKETS; i++)
-        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
-            note_changes(standing, state, tenant, before_ms);
+    if (standing != NULL)
+        TIDE__EACH_HEAD (head, state)
+            note_changes(standing, state, head, before_ms);
     if (standing != NULL && concerns_headless(standing, state))
         atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     tide__selector_retention_unref(standing);
 }
 
 /* ---- In heads ---- */
 
-enum tide_err tide__filter_begin(struct tide_ingester *ingester, const struct tide_select *select,
-                                 const struct cover *cover, struct hiding *out)
+enum tide_err tide_pinned_selectors(const struct tide_pinned *pinned,
+                                    struct tide_selector_tombstones *out)
 {
     const struct tenant_selectors *owner;
 
-    *out = (struct hiding){.standing = tide__selector_retention_use(ingester),
-                           .identity_seed = ingester->identity_seed};
-    if (out->standing == NULL)
+    *out = (struct tide_selector_tombstones){.selectors =
+                                                 tide__selector_retention_use(pinned->ingester)};
+    if (out->selectors == NULL)
         return TIDE_OK;
-    owner = tide__selectors_of(&out->standing->table, select->tenant);
-    out->tombstones = tide_mem_array(owner->count, sizeof(*out->tombstones));
-    if (out->tombstones == NULL)
+    owner = tide__selectors_of(&out->selectors->table, pinned->tenant);
+    out->list = tide_mem_array(owner->count, sizeof(*out->list));
+    if (out->list == NULL)
         return TIDE_ERR_NO_MEMORY;
-    /* The logs of shards differ by a minute, or by a grace period. The earliest one counts. */
-    for (size_t i = 0; i < cover->count; i++) {
-        if (cover->tenants[i] == NULL)
-            continue;
-        /* The lock orders this reading and the changes that tide__selector_retention_advance()
-         * notes. */
-        pthread_rwlock_rdlock(&cover->states[i]->tenants_lock);
-        for (size_t k = 0; k < owner->count; k++) {
-            const struct tide_tombstone t =
-                tombstone_of(&owner->list[k], cover->states[i], select->tenant);
 
-            if (out->count == 0 || t.max_ms < out->tombstones[k].max_ms)
-                out->tombstones[k] = t;
+    /* The times of shards differ by a minute, or by a grace period. The earliest one counts. */
+    for (size_t i = 0; i < pinned->count; i++) {
+        struct shard_state *state = pinned->pins[i].state;
+
+        if (pinned->pins[i].head == NULL)
+            continue;
+        /* The lock orders this read and the changes that tide__selector_retention_advance() notes.
+         */
+        pthread_rwlock_rdlock(&state->lock);
+        for (size_t k = 0; k < owner->count; k++) {
+            struct tide_tombstone t = tombstone_of(&owner->list[k], state, pinned->tenant);
+
+            t.signal = pinned->signal;
+            if (out->count == 0 || t.max_ms < out->list[k].max_ms)
+                out->list[k] = t;
         }
-        pthread_rwlock_unlock(&cover->states[i]->tenants_lock);
+        pthread_rwlock_unlock(&state->lock);
         out->count = owner->count;
     }
-    for (size_t k = 0; k < out->count; k++) {
-        const int64_t until_ms = out->tombstones[k].max_ms;
-        uint64_t samples;
-
-        for (size_t i = 0; i < cover->count; i++)
-            if (until_ms >= select->mint_ms && until_ms != INT64_MIN && cover->tenants[i] != NULL)
-                out->in_heads |=
-                    tide_head_has_before(cover->tenants[i]->head, until_ms + 1, &samples);
-    }
     return TIDE_OK;
 }
 
-void tide__filter_end(struct hiding *hiding)
+void tide_selector_tombstones_release(struct tide_selector_tombstones *tombstones)
 {
-    tide_mem_free(hiding->tombstones);
-    tide__selector_retention_unref(hiding->standing);
-    *hiding = (struct hiding){.standing = NULL};
-}
-
-struct tide_select tide__filter_select(const struct hiding *hiding,
-                                       const struct tide_select *select)
-{
-    struct tide_select own = *select;
-
-    if (hiding->in_heads) { /* Which series are left, and are present, shows afterwards. */
-        own.present = false;
-        own.limit = 0;
-    }
-    return own;
-}
-
-enum tide_err tide__filter_apply(const struct hiding *hiding, const struct tide_select *select,
-                                 struct tide_query_limits *limits, struct tide_series_set *set,
-                                 struct tide_series_set **out)
-{
-    const struct tide_merge_options options = {.tenant = select->tenant,
-                                               .identity_seed = hiding->identity_seed,
-                                               .order = select->any_order && select->limit == 0
-                                                            ? TIDE_MERGE_ANY_ORDER
-                                                            : TIDE_MERGE_BY_IDENTITY,
-                                               .tombstones = hiding->tombstones,
-                                               .tombstone_count = hiding->count,
-                                               .limits = limits,
-                                               .present = select->present,
-                                               .mint_ms = select->mint_ms,
-                                               .maxt_ms = select->maxt_ms};
-    const struct tide_merge_input part = {.set = set};
-    struct tide_series_set *merged;
-    enum tide_err err;
-
-    if (!hiding->in_heads) {
-        *out = set;
-        return TIDE_OK;
-    }
-    err = tide_merge_sets(&options, &part, 1, &merged); /* Frees the set after a failure. */
-    if (err != TIDE_OK)
-        return err;
-    if (select->limit > 0 && merged->count > select->limit)
-        merged->count = select->limit;
-    *out = merged;
-    return TIDE_OK;
-}
-
-bool tide__filter_hides(const struct hiding *hiding, struct tide_labels series, int64_t ts_ms)
-{
-    for (size_t i = 0; i < hiding->count; i++) {
-        const struct tide_tombstone *t = &hiding->tombstones[i];
-
-        if (ts_ms <= t->max_ms && tide_matchers_match(t->matchers, t->matcher_count, series))
-            return true;
-    }
-    return false;
+    tide_mem_free(tombstones->list);
+    tide__selector_retention_unref(tombstones->selectors);
+    *tombstones = (struct tide_selector_tombstones){.list = NULL};
 }

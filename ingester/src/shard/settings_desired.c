@@ -32,7 +32,7 @@ enum tide_err tide__desired_settings_set(struct tide_ingester *ingester,
     struct tide_arena *memory = tide_arena_new(0), *before;
     struct tide_tenant_retention *tenants = NULL;
     struct tide_limits_override *limits = NULL;
-    struct standing *standing = NULL, *standing_before;
+    struct tide_selector_set *standing = NULL, *standing_before;
 
     if (memory != NULL) {
         tenants = tide_arena_new_array(memory, options->tenant_count + 1, sizeof(*tenants));
@@ -68,14 +68,14 @@ static uint32_t series_max_before(const struct tide_ingester_options *options, u
 {
     const uint64_t part = options->limits.others.series_max / shards;
 
-    return options->limits.others.series_max == 0 ? tide_head_options_default.series_max
+    return options->limits.others.series_max == 0 ? TIDE__SERIES_MAX
                                                   : (uint32_t)(part + part / 8 + 1);
 }
 
 void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_buf *out)
 {
     const struct tide_ingester_options *options = &ingester->options;
-    struct shard_rules rules = {.series_max = tide_head_options_default.series_max};
+    struct shard_rules rules = {.series_max = TIDE__SERIES_MAX};
 
     pthread_mutex_lock(&ingester->rules_lock);
     rules.retention = options->retention;
@@ -94,13 +94,13 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
 }
 
 /* Makes all results that were computed from the shard count as old. */
-static void note_all_changed(struct shard *shard)
+static void note_all_changed(struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
 
-    pthread_rwlock_wrlock(&state->tenants_lock);
+    pthread_rwlock_wrlock(&state->lock);
     atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
-    pthread_rwlock_unlock(&state->tenants_lock);
+    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
 }
 
@@ -114,7 +114,7 @@ enum tide_err tide_ingester_settings_set(struct tide_ingester *ingester,
     /* The background thread writes the rules into the logs of shards that this node leads. A new
      * leader compares them with those in its log. */
     for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++) {
-        struct shard *shard = tide__shard_use(ingester, i);
+        struct tide_shard *shard = tide__shard_use(ingester, i);
 
         if (shard == NULL)
             continue;

@@ -1,3 +1,4 @@
+/* The state of a shard, and the table of its heads. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
@@ -6,14 +7,15 @@
 /* ---- Life ---- */
 
 /* Implements blocks.changed. A tenant has no head before its first push, but it may have blocks
- * from a backup. Then the results of all tenants count as old. */
-static void blocks_changed(void *context, struct tide_slice tenant, int64_t min_ms, int64_t max_ms)
+ * from a backup. Then the cached results of all tenants are invalidated. */
+static void blocks_changed(void *context, enum tide_signal_id signal, struct tide_slice tenant,
+                           int64_t min_ms, int64_t max_ms)
 {
     struct shard_state *state = context;
-    const struct tenant *here = tide__state_tenant(state, tenant);
+    const struct head *head = tide__state_head_find(state, signal, tenant);
 
-    if (here != NULL)
-        tide_head_mark_changed(here->head, min_ms, max_ms);
+    if (head != NULL)
+        tide__state_head_invalidate(head, min_ms, max_ms);
     else
         atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
 }
@@ -25,11 +27,10 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
     if (state == NULL)
         return TIDE_ERR_NO_MEMORY;
     atomic_init(&state->refs, 1);
-    state->exemplars_max = ingester->options.exemplars_max / ingester->shard_count + 1;
-    state->chunk_file = ingester->chunk_file;
+    state->ingester = ingester;
     /* These rules apply until the log has others. */
-    state->rules = (struct shard_rules){.tenants_max = TIDE__TENANTS_MAX_NONE,
-                                        .series_max = tide_head_options_default.series_max};
+    state->rules =
+        (struct shard_rules){.tenants_max = TIDE__TENANTS_MAX_NONE, .series_max = TIDE__SERIES_MAX};
     state->time = TIDE__TIME_NONE;
     atomic_init(&state->now_ms, INT64_MIN);
     atomic_init(&state->moment, tide_epoch_current());
@@ -37,32 +38,13 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
     state->blocks.changed_context = state;
     state->standing_ms = INT64_MIN;
     state->truncated_ms = INT64_MIN;
-    atomic_init(&state->published_ms, INT64_MIN);
-    atomic_init(&state->full_before_ms, INT64_MIN);
-    pthread_rwlock_init(&state->tenants_lock, NULL);
+    for (size_t i = 0; i < TIDE_SIGNALS; i++) {
+        atomic_init(&state->published_ms[i], INT64_MIN);
+        atomic_init(&state->full_before_ms[i], INT64_MIN);
+    }
+    pthread_rwlock_init(&state->lock, NULL);
     *out = state;
     return TIDE_OK;
-}
-
-struct tenant *tide__tenant_ref(struct tenant *tenant)
-{
-    /* Relaxed: the caller has a reference already, or holds the lock of the list. */
-    atomic_fetch_add_explicit(&tenant->refs, 1, memory_order_relaxed);
-    return tenant;
-}
-
-void tide__tenant_unref(struct tenant *tenant)
-{
-    /* acq_rel: the thread that drops the last reference sees what all others wrote. */
-    if (tenant == NULL || atomic_fetch_sub_explicit(&tenant->refs, 1, memory_order_acq_rel) > 1)
-        return;
-    tide_head_free(tenant->head);
-    tide_exemplars_free(atomic_load(&tenant->exemplars));
-    tide_metadata_table_free(atomic_load(&tenant->metadata));
-    tide__deferred_unref(tenant->deferred);
-    for (size_t i = 0; i < TENANT_TABLES; i++)
-        tide__series_table_deinit(&tenant->tables[i]);
-    tide_mem_free(tenant);
 }
 
 struct shard_state *tide__state_ref(struct shard_state *state)
@@ -83,182 +65,209 @@ void tide__state_unref(struct shard_state *state)
     TIDE_ASSERT(before > 0);
     if (before > 1)
         return;
-    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
-        while (state->tenants[i] != NULL) {
-            struct tenant *tenant = state->tenants[i];
-
-            state->tenants[i] = tenant->next;
-            tide__tenant_unref(tenant);
-        }
+    for (struct head *head = tide__state_head_next(state, NULL), *next; head != NULL; head = next) {
+        next = tide__state_head_next(state, head);
+        tide__state_head_unref(head);
     }
     tide__catalog_deinit(&state->blocks);
     tide__kv_deinit(&state->documents);
     tide__quotas_deinit(&state->quotas);
     tide__shard_settings_deinit(&state->rules);
     tide__shard_settings_deinit(&state->grace.previous);
-    pthread_rwlock_destroy(&state->tenants_lock);
+    pthread_rwlock_destroy(&state->lock);
     tide_mem_free(state);
 }
 
-/* ---- Tenants ---- */
+/* ---- Heads ---- */
 
-struct tide_head_options tide__state_head_options(const struct shard_state *state)
+struct head *tide__state_head_ref(struct head *head)
 {
-    struct tide_head_options options = tide_head_options_default;
-
-    options.series_max = state->rules.series_max;
-    options.chunk_file = state->chunk_file;
-    return options;
+    /* Relaxed: the caller has a reference already, or holds the lock of the state. */
+    atomic_fetch_add_explicit(&head->refs, 1, memory_order_relaxed);
+    return head;
 }
 
-static size_t bucket_of(struct tide_slice name)
+void tide__state_head_unref(struct head *head)
 {
-    return tide_hash64(name, 0) % TENANT_BUCKETS;
+    /* acq_rel: the thread that drops the last reference sees what all others wrote. */
+    if (head == NULL || atomic_fetch_sub_explicit(&head->refs, 1, memory_order_acq_rel) > 1)
+        return;
+    head->signal->head_free(head->data);
+    tide_mem_free(head);
 }
 
-struct tenant *tide__state_tenant(struct shard_state *state, struct tide_slice name)
+static uint32_t bucket_of(struct tide_slice tenant)
 {
-    struct tenant *tenant = state->tenants[bucket_of(name)];
-
-    while (tenant != NULL && !tide_slice_eq(tenant->name, name))
-        tenant = tenant->next;
-    return tenant;
+    return (uint32_t)(tide_hash64(tenant, 0) % TIDE__HEAD_BUCKETS);
 }
 
-struct tenant *tide__state_tenant_use(struct shard_state *state, struct tide_slice name)
+struct head *tide__state_head_next(const struct shard_state *state, const struct head *head)
 {
-    struct tenant *tenant;
-
-    pthread_rwlock_rdlock(&state->tenants_lock);
-    tenant = tide__state_tenant(state, name);
-    if (tenant != NULL)
-        tide__tenant_ref(tenant);
-    pthread_rwlock_unlock(&state->tenants_lock);
-    return tenant;
+    if (head != NULL && head->next != NULL)
+        return head->next;
+    for (uint32_t i = head == NULL ? 0 : head->bucket + 1; i < TIDE__HEAD_BUCKETS; i++)
+        if (state->heads[i] != NULL)
+            return state->heads[i];
+    return NULL;
 }
 
-enum tide_err tide__state_tenant_add(struct shard_state *state, struct tide_slice name,
-                                     struct tide_head *head, struct tenant **out)
+struct head *tide__state_head_find(const struct shard_state *state, enum tide_signal_id signal,
+                                   struct tide_slice tenant)
 {
-    const struct tide_head_options head_options = tide__state_head_options(state);
-    const size_t bucket = bucket_of(name);
-    struct tenant *tenant;
-    enum tide_err err = TIDE_OK;
+    struct head *head = state->heads[bucket_of(tenant)];
 
-    tenant = tide_mem_new(sizeof(*tenant) + name.len);
-    if (tenant == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    atomic_init(&tenant->refs, 1);
-    tenant->tables[TABLE_MERGED].type = &tide__ha_series_type;
-    tenant->tables[TABLE_DELTAS].type = &tide__deltas_type;
-    tenant->tables[TABLE_IDLE].type = &tide__idle_type;
-    tenant->ref_base = state->ref_bases[bucket];
-    memcpy(tenant + 1, name.ptr, name.len);
-    tenant->name = (struct tide_slice){(const uint8_t *)(tenant + 1), name.len};
+    while (head != NULL && (head->signal->id != signal || !tide_slice_eq(head->tenant, tenant)))
+        head = head->next;
+    return head;
+}
+
+struct head *tide__state_head_use(struct shard_state *state, enum tide_signal_id signal,
+                                  struct tide_slice tenant)
+{
+    struct head *head;
+
+    pthread_rwlock_rdlock(&state->lock);
+    head = tide__state_head_find(state, signal, tenant);
+    if (head != NULL)
+        tide__state_head_ref(head);
+    pthread_rwlock_unlock(&state->lock);
+    return head;
+}
+
+/* Creates a head and adds it to the state. It is empty if checkpoint is NULL. */
+static enum tide_err head_add(struct shard_state *state, const struct tide_signal *signal,
+                              struct tide_slice tenant, uint32_t ref_base,
+                              struct tide_reader *checkpoint, struct head **out,
+                              struct tide_diag *diag)
+{
+    struct head *head = tide_mem_new(sizeof(*head) + tenant.len);
+    struct tide_head_owner owner = {.context = state->ingester->contexts[signal->id],
+                                    .ref_base = ref_base};
+    enum tide_err err;
+
+    TIDE_ASSERT(tenant.len > 0);
+    TIDE_ASSERT(ref_base <= TIDE__REF_BASE_MAX);
+    TIDE_ASSERT(tide__state_head_find(state, signal->id, tenant) == NULL);
     if (head == NULL)
-        err = tide_head_new(&head_options, &tenant->head);
+        return TIDE_ERR_NO_MEMORY;
+    memcpy(head + 1, tenant.ptr, tenant.len);
+    head->tenant = owner.tenant = (struct tide_slice){(const uint8_t *)(head + 1), tenant.len};
+    err = checkpoint == NULL ? signal->head_new(&owner, &head->data)
+                             : signal->checkpoint_read(&owner, checkpoint, &head->data, diag);
     if (err != TIDE_OK) {
-        tide__tenant_unref(tenant);
+        tide_mem_free(head);
         return err;
     }
-    if (head != NULL)
-        tenant->head = head;
-    pthread_rwlock_wrlock(&state->tenants_lock);
-    tenant->next = state->tenants[bucket];
-    state->tenants[bucket] = tenant;
-    state->tenant_count++;
-    pthread_rwlock_unlock(&state->tenants_lock);
-    *out = tenant;
+    atomic_init(&head->refs, 1);
+    head->signal = signal;
+    head->ref_base = ref_base;
+    head->bucket = bucket_of(tenant);
+
+    pthread_rwlock_wrlock(&state->lock);
+    head->next = state->heads[head->bucket];
+    state->heads[head->bucket] = head;
+    state->head_count++;
+    state->tenant_counts[signal->id]++;
+    pthread_rwlock_unlock(&state->lock);
+    *out = head;
     return TIDE_OK;
 }
 
-enum tide_err tide__tenant_exemplars(const struct shard_state *state, struct tenant *tenant,
-                                     struct tide_exemplars **out)
+enum tide_err tide__state_head_new(struct shard_state *state, const struct tide_signal *signal,
+                                   struct tide_slice tenant, struct head **out)
 {
-    enum tide_err err = TIDE_OK;
-
-    *out = atomic_load(&tenant->exemplars);
-    if (*out == NULL)
-        err = tide_exemplars_new(state->exemplars_max, out);
-    if (err == TIDE_OK)
-        atomic_store(&tenant->exemplars, *out);
-    return err;
+    return head_add(state, signal, tenant, state->ref_bases[bucket_of(tenant)], NULL, out, NULL);
 }
 
-enum tide_err tide__tenant_metadata(struct tenant *tenant, struct tide_metadata_table **out)
+enum tide_err tide__state_head_restore(struct shard_state *state, const struct tide_signal *signal,
+                                       struct tide_slice tenant, uint32_t ref_base,
+                                       struct tide_reader *checkpoint, struct tide_diag *diag)
 {
-    enum tide_err err = TIDE_OK;
+    struct head *head;
 
-    *out = atomic_load(&tenant->metadata);
-    if (*out == NULL)
-        err = tide_metadata_table_new(out);
-    if (err == TIDE_OK)
-        atomic_store(&tenant->metadata, *out);
-    return err;
+    return head_add(state, signal, tenant, ref_base, checkpoint, &head, diag);
 }
 
-/* ---- Tenants that have nothing left ---- */
-
-static void see_tombstone(void *context, const struct tide_tombstone *tombstone)
+struct tide_head_usage tide__state_head_usage(const struct head *head)
 {
-    (void)context;
-    (void)tombstone;
+    struct tide_head_usage usage = {0};
+
+    head->signal->usage(head->data, &usage);
+    return usage;
 }
 
-struct in_blocks {
-    struct shard_state *state;
-    struct tenant *last; /* Blocks of a tenant follow each other. */
-};
-
-static void mark_in_blocks(void *context, const struct tide_block_entry *block)
+void tide__state_head_invalidate(const struct head *head, int64_t min_ms, int64_t max_ms)
 {
-    struct in_blocks *in = context;
-
-    if (in->last == NULL || !tide_slice_eq(in->last->name, block->tenant))
-        in->last = tide__state_tenant(in->state, block->tenant);
-    if (in->last != NULL)
-        in->last->in_blocks = true;
+    if (head->signal->invalidate != NULL)
+        head->signal->invalidate(head->data, min_ms, max_ms);
 }
 
-/* The metadata of a metric is kept by one shard, whose samples of the tenant may all be elsewhere.
- * So it stays, unless places are short. */
-static bool is_gone(const struct tenant *tenant, bool short_of_places)
+uint32_t tide__state_series(const struct shard_state *state, struct tide_slice tenant,
+                            struct tide_label label)
 {
-    return !tenant->in_blocks && tenant->deferred == NULL &&
-           tide_head_series_count(tenant->head) == 0 &&
-           tide_exemplars_count(atomic_load(&tenant->exemplars)) == 0 &&
-           (short_of_places || tide_metadata_table_count(atomic_load(&tenant->metadata)) == 0) &&
-           tide_head_ref_count(tenant->head) <= TIDE__REF_BASE_MAX - tenant->ref_base;
+    uint32_t count = 0;
+
+    for (const struct head *head = state->heads[bucket_of(tenant)]; head != NULL; head = head->next)
+        if (head->signal->count_series != NULL && tide_slice_eq(head->tenant, tenant))
+            count += head->signal->count_series(head->data, label);
+    return count;
+}
+
+/* ---- Heads that have nothing left ---- */
+
+static void mark_heads_with_blocks(struct shard_state *state)
+{
+    struct head *last = NULL; /* The blocks of a tenant follow each other. */
+
+    TIDE__EACH_HEAD (head, state)
+        head->has_blocks = false;
+    for (size_t i = 0; i < state->blocks.count; i++) {
+        const struct tide_block_entry *block = tide__catalog_at(&state->blocks, i);
+
+        if (last == NULL || last->signal->id != block->signal ||
+            !tide_slice_eq(last->tenant, block->tenant))
+            last = tide__state_head_find(state, block->signal, block->tenant);
+        if (last != NULL)
+            last->has_blocks = true;
+    }
+}
+
+static void head_remove(struct shard_state *state, struct head *head, uint32_t refs)
+{
+    struct head **link = &state->heads[head->bucket];
+
+    TIDE_ASSERT(state->tenant_counts[head->signal->id] > 0);
+    while (*link != head)
+        link = &(*link)->next;
+    if (head->ref_base + refs > state->ref_bases[head->bucket])
+        state->ref_bases[head->bucket] = head->ref_base + refs;
+    pthread_rwlock_wrlock(&state->lock);
+    *link = head->next;
+    state->head_count--;
+    state->tenant_counts[head->signal->id]--;
+    atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_head_unref(head);
 }
 
 void tide__state_prune(struct shard_state *state)
 {
-    struct in_blocks in = {.state = state};
-    const struct tide_catalog_sink sink = {&in, mark_in_blocks, see_tombstone};
-    const bool short_of_places = state->tenant_count > state->rules.tenants_max / 2;
+    bool keeps_metadata[TIDE_SIGNALS];
 
-    for (size_t i = 0; i < TENANT_BUCKETS; i++)
-        for (struct tenant *tenant = state->tenants[i]; tenant != NULL; tenant = tenant->next)
-            tenant->in_blocks = false;
-    tide__catalog_list(&state->blocks, (struct tide_slice){NULL, 0}, INT64_MIN, INT64_MAX, &sink);
-    for (size_t i = 0; i < TENANT_BUCKETS; i++) {
-        for (struct tenant **link = &state->tenants[i]; *link != NULL;) {
-            struct tenant *tenant = *link;
-            uint32_t used;
+    /* One shard stores the metadata of a metric, although all its samples may be in others. So
+     * metadata keeps a head alive, unless the shard is running out of room for tenants. */
+    for (size_t i = 0; i < TIDE_SIGNALS; i++)
+        keeps_metadata[i] = state->tenant_counts[i] <= state->rules.tenants_max / 2;
+    mark_heads_with_blocks(state);
+    for (struct head *head = tide__state_head_next(state, NULL), *next; head != NULL; head = next) {
+        uint32_t refs;
 
-            if (!is_gone(tenant, short_of_places)) {
-                link = &tenant->next;
-                continue;
-            }
-            used = tenant->ref_base + tide_head_ref_count(tenant->head);
-            if (used > state->ref_bases[i])
-                state->ref_bases[i] = used;
-            pthread_rwlock_wrlock(&state->tenants_lock);
-            *link = tenant->next;
-            state->tenant_count--;
-            atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
-            pthread_rwlock_unlock(&state->tenants_lock);
-            tide__tenant_unref(tenant);
-        }
+        next = tide__state_head_next(state, head);
+        if (head->has_blocks ||
+            !head->signal->is_empty(head->data, keeps_metadata[head->signal->id]))
+            continue;
+        refs = tide__state_head_usage(head).refs;
+        if (refs <= TIDE__REF_BASE_MAX - head->ref_base)
+            head_remove(state, head, refs);
     }
 }

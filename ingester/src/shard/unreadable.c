@@ -11,36 +11,45 @@
 
 #define ASIDE_FILES_MAX 100u
 
-/* Returns whether this program can read an item by its first byte, which is the version of a push
- * or the kind of another item. */
-static bool is_known(uint8_t kind)
+/* Returns the newest first byte of a push that this process reads, for the signal that `kind` is
+ * of; -1 if it does not store that signal. */
+static int push_kind_max(const struct tide_ingester *ingester, uint8_t kind)
+{
+    const struct tide_signal *signal = tide__signal(ingester, kind / TIDE_PUSH_VERSIONS);
+
+    return signal == NULL ? -1 : (int)(signal->id * TIDE_PUSH_VERSIONS + signal->push_version());
+}
+
+/* Returns whether this process can read an item with this first byte. */
+static bool is_known(const struct tide_ingester *ingester, uint8_t kind)
 {
     if (kind < TIDE__ITEM_SETTINGS)
-        return kind <= TIDE_PUSH_VERSION_LAST || kind <= tide_push_version_known();
+        return kind <= push_kind_max(ingester, kind);
     return kind <= TIDE__ITEM_LAST ||
            (kind == TIDE__ITEM_NEXT && tide_format_supported() > TIDE_FORMAT_LAST);
 }
 
 bool tide__item_readable(void *context, struct tide_slice item)
 {
-    struct shard *shard = context;
+    struct tide_shard *shard = context;
     uint8_t kind = item.len == 0 ? 0 : item.ptr[0];
 
     if (kind == TIDE__ITEM_NO_NEW_SERIES)
         kind = item.len == 1 ? 0 : item.ptr[1]; /* The version of the push in it. */
-    if (is_known(kind))
+    if (is_known(shard->ingester, kind))
         return true;
     atomic_store_explicit(&shard->needs, kind, memory_order_relaxed);
     tide_log(TIDE_LOG_ERROR, "ingester",
              "stopped applying a shard's log, which a newer version of Tidemark has written: "
              "upgrade this process",
-             "shard=%u needs=%s-%u reads=push-%u,item-%u", shard->id,
-             kind < TIDE__ITEM_SETTINGS ? "push" : "item", kind, tide_push_version_known(),
+             "shard=%u needs=%s-%u reads=push-%d,item-%u", shard->id,
+             kind < TIDE__ITEM_SETTINGS ? "push" : "item", kind,
+             push_kind_max(shard->ingester, kind < TIDE__ITEM_SETTINGS ? kind : 0),
              TIDE__ITEM_LAST);
     return false;
 }
 
-bool tide__shard_has_stopped(const struct shard *shard)
+bool tide__shard_has_stopped(const struct tide_shard *shard)
 {
     struct tide_raft_group_stats stats;
 
@@ -65,7 +74,7 @@ static size_t files_in(const char *path)
 
 void tide__entry_skipped(void *context, uint64_t index, struct tide_slice bytes)
 {
-    const struct shard *shard = context;
+    const struct tide_shard *shard = context;
     struct tide_diag diag = {{0}};
     char folder[4096], path[4200];
     enum tide_err err;

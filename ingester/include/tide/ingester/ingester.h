@@ -3,10 +3,10 @@
 #ifndef TIDE_INGESTER_INGESTER_H
 #define TIDE_INGESTER_INGESTER_H
 
-#include "tide/model/push.h"
-#include "tide/model/source.h"
 #include "tide/object/object.h"
 #include "tide/raft/read_vote.h"
+#include "tide/signal/query_limits.h"
+#include "tide/signal/signal.h"
 #include "tide/tenant/limits.h"
 
 struct tide_ingester;
@@ -100,6 +100,7 @@ struct tide_ingester_cluster {
 };
 
 struct tide_ingester_options {
+    struct tide_signals signals; /* What it stores. The same on all nodes of a cluster. */
     const struct tide_ingester_cluster *cluster; /* NULL: no cluster. */
     const char *data_dir;                        /* Must exist. log/ and shards/ are made in it. */
     uint32_t shard_count;  /* Fixed when the directory is first used: another number is refused
@@ -164,11 +165,9 @@ uint64_t tide_ingester_identity_seed(const struct tide_ingester *ingester);
  * used none. Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_IO. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_store_mark(const struct tide_ingester *ingester,
                                                          uint64_t *mark, struct tide_diag *diag);
-/* Return the interfaces for writing samples and for reading series. Both live as long as the
- * ingester. In a cluster they answer TIDE_ERR_NOT_LEADER for a shard that another node leads.
- * Before the source reads a shard, it proves that no other node leads it. Threads: any. */
+/* Returns the sink for the pushes of all signals, which lives as long as the ingester. In a cluster
+ * it fails with TIDE_ERR_NOT_LEADER for a shard that another node leads. Threads: any. */
 const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *ingester);
-const struct tide_source *tide_ingester_source(const struct tide_ingester *ingester);
 /* Passes the votes of all replicas on this node to sink, with the number of the shard as group. */
 void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_read_vote_sink sink);
 /* Returns TIDE_OK if writes are accepted, else the reason why they are refused. Cheap. */

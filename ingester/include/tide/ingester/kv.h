@@ -4,13 +4,14 @@
 
 #include "tide/ingester/ingester.h"
 
-#include "store.pb-c.h"
+struct Store__KvEntry; /* proto/store.proto */
+struct Store__Put;
 
 /* Writes or removes a document, and waits for it. *version is set to its new version. Errors with
  * diag: those of tide_kv.put; TIDE_ERR_NOT_LEADER. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_kv_put(struct tide_ingester *ingester, uint32_t shard,
-                                                     const Store__Put *put, uint64_t *version,
-                                                     struct tide_diag *diag);
+                                                     const struct Store__Put *put,
+                                                     uint64_t *version, struct tide_diag *diag);
 /* Gets the documents whose keys begin with `prefix`, by rising key, into memory of arena. Those up
  * to the key `after` are left out. If there are many, it gets only some: call it again with the
  * last key, until there are no more. Errors: TIDE_ERR_NOT_LEADER, TIDE_ERR_NO_MEMORY. */
@@ -18,6 +19,6 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_kv_list(struct tide_ingester *inge
                                                       uint32_t shard, struct tide_slice prefix,
                                                       struct tide_slice after,
                                                       struct tide_arena *arena,
-                                                      Store__KvEntry ***out, size_t *count);
+                                                      struct Store__KvEntry ***out, size_t *count);
 
 #endif

@@ -5,12 +5,12 @@
 
 #include "tide/base/slice.h"
 
-#include "store.pb-c.h"
-
+struct Store__Quotas; /* proto/store.proto */
+struct tide_arena;
 struct tide_ingester;
 
 struct tide_quotas {
-    Store__Quotas **list; /* One for each shard. */
+    struct Store__Quotas **list; /* One for each shard. */
     size_t count;
 };
 

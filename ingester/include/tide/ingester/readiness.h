@@ -9,8 +9,7 @@
 struct tide_ingester_readiness {
     _Atomic(struct tide_ingester *) ingester; /* NULL: the gate is closed. */
     enum tide_err (*admit)(struct tide_diag *diag);
-    struct tide_push_sink sink; /* Both pass calls on to the ingester. */
-    struct tide_source source;
+    struct tide_push_sink sink; /* Passes pushes on to the ingester. */
 };
 
 /* Makes a closed gate. admit is asked before each push; any other answer than TIDE_OK refuses it

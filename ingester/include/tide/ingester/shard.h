@@ -1,0 +1,123 @@
+/* What a signal (tide/signal/signal.h) may ask of the ingester: the replicated state that decides
+ * about a push, and the heads and blocks that a query reads. */
+#ifndef TIDE_INGESTER_SHARD_H
+#define TIDE_INGESTER_SHARD_H
+
+#include "tide/ingester/ingester.h"
+
+/* ---- The ingester. Threads: any. ---- */
+
+/* Returns the number of shards; in a cluster 0 until the first map. */
+uint32_t tide_ingester_shard_count(const struct tide_ingester *ingester);
+/* Returns what tide_signal.open has created. The ingester must have this signal. */
+void *tide_ingester_context(const struct tide_ingester *ingester, enum tide_signal_id signal);
+/* Calls visit for each head of the signal on this node. It must not call the ingester. */
+void tide_ingester_each_head(struct tide_ingester *ingester, enum tide_signal_id signal,
+                             void (*visit)(void *context, void *head), void *context);
+
+/* ---- One replica of a shard. Only in tide_signal.decode and .apply. ---- */
+
+/* The times that decide about the items of a push. All replicas get the same. */
+struct tide_push_bounds {
+    int64_t oldest_ms, newest_ms; /* Items outside are rejected as too old or too new. */
+    /* The clock is behind the time of the Raft log, so items after newest_ms are not the sender's
+     * fault. Reject the whole push with TIDE_ERR_CLOCK, and it will be retried. */
+    bool clock_is_behind;
+    int64_t backfill_ms; /* A push is a backfill if all its items are before this time. */
+    /* Items before this time are being flushed; INT64_MIN: none are. Those that arrive now are
+     * deferred: they must survive tide_signal.flush_commit. */
+    int64_t sealed_ms;
+    bool defer_is_full; /* Reject a push with such items with TIDE_ERR_BUSY. */
+};
+
+/* Returns the bounds for a push whose sender's clock showed clock_ms. */
+struct tide_push_bounds tide_shard_bounds(const struct tide_shard *shard,
+                                          enum tide_signal_id signal, struct tide_slice tenant,
+                                          int64_t clock_ms);
+/* Counts deferred items towards the limit of the shard. */
+void tide_shard_deferred_add(struct tide_shard *shard, uint64_t items);
+/* Returns the time from which on no item of the tenant is in a block or being flushed. */
+int64_t tide_shard_unflushed_since(const struct tide_shard *shard, enum tide_signal_id signal,
+                                   struct tide_slice tenant);
+
+/* Returns whether a push may add a tombstone. Half of the room is reserved for deletions. */
+bool tide_shard_tombstone_fits(const struct tide_shard *shard, struct tide_slice tenant);
+/* Adds a copy of a tombstone, if a block may have items that it hides. Only the op, name and value
+ * of its matchers are used. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide_shard_tombstone_add(struct tide_shard *shard,
+                                                         const struct tide_tombstone *tombstone);
+
+/* Returns the tenant's limits on series in all shards together. Its other limits are not set. */
+const struct tide_tenant_limits *tide_shard_limits(const struct tide_shard *shard,
+                                                   struct tide_slice tenant);
+/* Returns how many series with this label the tenant may have in the shard. A label without a name
+ * stands for all series. */
+uint32_t tide_shard_quota(const struct tide_shard *shard, struct tide_slice tenant,
+                          struct tide_label label);
+/* Reports that this quota has kept a series from being created, so that the shard asks for a larger
+ * one. Returns the error for the series' items, which may differ between replicas. */
+enum tide_err tide_shard_quota_exceeded(struct tide_shard *shard, struct tide_slice tenant,
+                                        struct tide_label label);
+
+/* ---- Queries. Threads: any, one at a time for each struct tide_pinned. ---- */
+
+struct tide_pin_request {
+    enum tide_signal_id signal;
+    struct tide_slice tenant; /* Empty: no heads are pinned. */
+    const uint32_t *shards;   /* NULL: all. */
+    size_t shard_count;
+};
+
+/* The states of some shards, which stay in memory until they are released. It may be moved by
+ * assignment, and all zeros is an empty one. Callers read only `count`. */
+struct tide_pinned {
+    size_t count;
+    struct tide_pin *pins;
+    struct tide_ingester *ingester;
+    enum tide_signal_id signal;
+    struct tide_slice tenant; /* Borrowed from the request; not needed for releasing. */
+    bool holds_blocks;
+    uint64_t epoch;
+};
+
+/* Pins the requested shards. In a cluster each must first confirm that its state is as recent as
+ * the limits ask for: by default, that it has all writes acknowledged before the call. Shards that
+ * cannot are left out if limits->missing is set. limits may be NULL. Errors with diag:
+ * TIDE_ERR_NOT_LEADER, TIDE_ERR_UNAVAILABLE, TIDE_ERR_TIMEOUT, TIDE_ERR_NEWER. */
+TIDE_CHECK_RESULT enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
+                                                  const struct tide_pin_request *request,
+                                                  const struct tide_query_limits *limits,
+                                                  struct tide_pinned *out, struct tide_diag *diag);
+void tide_pinned_release(struct tide_pinned *pinned);
+/* Returns the tenant's head in the i-th shard, or NULL if it has none. */
+void *tide_pinned_head(const struct tide_pinned *pinned, size_t i);
+/* Returns whether anything in the i-th shard may have changed after this epoch
+ * (tide/signal/changes.h) in a way that its head was not told of. */
+bool tide_pinned_changed(const struct tide_pinned *pinned, size_t i, uint64_t since);
+/* Delays the removal of blocks that compactions replace, until the shards are released. */
+void tide_pinned_hold_blocks(struct tide_pinned *pinned);
+
+/* What retention by selector hides of a tenant. The signal must apply it to its heads. */
+struct tide_selector_tombstones {
+    struct tide_tombstone *list;
+    size_t count;
+    struct tide_selector_set *selectors; /* Owns the matchers. */
+};
+
+/* Release *out also after an error. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_pinned_selectors(const struct tide_pinned *pinned,
+                                                      struct tide_selector_tombstones *out);
+void tide_selector_tombstones_release(struct tide_selector_tombstones *tombstones);
+
+/* Pass the tenant's blocks and tombstones from min_ms to max_ms to sink. Call the first before
+ * reading the heads, and the second after it. Then items that are flushed or overwritten meanwhile
+ * may be found twice, but are never missed. The first may change what tide_pinned_head() returns.
+ * Errors: TIDE_ERR_UNAVAILABLE, the query must start again. */
+void tide_pinned_blocks_begin(struct tide_pinned *pinned, int64_t min_ms, int64_t max_ms,
+                              const struct tide_catalog_sink *sink);
+TIDE_CHECK_RESULT enum tide_err
+tide_pinned_blocks_end(const struct tide_pinned *pinned,
+                       const struct tide_selector_tombstones *selectors, int64_t min_ms,
+                       int64_t max_ms, const struct tide_catalog_sink *sink);
+
+#endif

@@ -1,0 +1,134 @@
+/* Has a signal write the sealed items of a shard into blocks, and uploads these to the object
+ * store. */
+#include "blocks_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/thread.h"
+
+#include <stdio.h>
+#include <unistd.h>
+
+TIDE_COUNTER(built, "tide_ingester_flushed_blocks_total", "", "Blocks created by flushing heads.");
+
+TIDE_COUNTER(built_samples, "tide_ingester_flushed_samples_total", "",
+             "Samples flushed from heads to blocks.");
+
+TIDE_COUNTER(built_bytes, "tide_ingester_flushed_bytes_total", "",
+             "Bytes of blocks created by flushing heads.");
+
+/* Storing a small block takes much longer than building it, because the disk or the store must
+ * confirm it. So several threads share the tenants of a shard. */
+struct work {
+    struct tide__making *making;
+    struct head **heads;
+    size_t count;
+    atomic_size_t next; /* Relaxed: it only divides the tenants. */
+
+    /* Held while the blocks of a large tenant are made, so that these take the memory and the
+     * processor time of one thread. */
+    pthread_mutex_t large;
+
+    pthread_mutex_t lock; /* Guards the fields below, and the result in making. */
+    enum tide_err err;    /* The first failure; the others stop then. */
+    struct tide_diag diag;
+};
+
+/* Implements tide_flush.upload. */
+static enum tide_err upload(const struct tide_flush *flush, const struct tide_block_entry *written,
+                            struct tide_diag *diag)
+{
+    struct work *work = flush->context;
+    struct tide__making *m = work->making;
+    struct tide_block_entry entry = *written;
+    struct tide_block_name name;
+    Store__BlockEntry message, *messages = &message;
+    Store__Publish publish = STORE__PUBLISH__INIT;
+    enum tide_err err;
+
+    TIDE_ASSERT(entry.samples > 0 && entry.min_ms <= entry.max_ms);
+    TIDE_ASSERT(entry.max_ms < m->cut_ms); /* Later items stay in the head. */
+    TIDE_ASSERT(entry.level == 0);
+    entry.signal = m->signal->id;
+    entry.shard = m->shard->id;
+    entry.index = 0;
+    err = tide_block_name_new(&entry, &name, diag);
+    if (err == TIDE_OK)
+        err = tide_objects_put(m->shard->ingester->options.objects, name.text, flush->path, diag);
+    (void)unlink(flush->path);
+    if (err != TIDE_OK)
+        return err;
+
+    entry.name = tide_slice_str(name.text);
+    tide_block_entry_to_message(&entry, &message);
+    publish.n_blocks = 1;
+    publish.blocks = &messages;
+    pthread_mutex_lock(&work->lock);
+    tide_proto_write(&publish, &m->blocks);
+    m->count++;
+    pthread_mutex_unlock(&work->lock);
+    tide_metric_add(&built, 1);
+    tide_metric_add(&built_samples, (int64_t)entry.samples);
+    tide_metric_add(&built_bytes, (int64_t)entry.bytes);
+    return TIDE_OK;
+}
+
+/* Flushes one head after another, until none is left or a thread has failed. */
+static void flush_heads(void *context, unsigned thread)
+{
+    struct work *work = context;
+    const struct tide__making *m = work->making;
+    struct tide_diag diag = {{0}};
+    char path[4200];
+    const struct tide_flush flush = {.shard = m->shard->id,
+                                     .cut_ms = m->cut_ms,
+                                     .path = path,
+                                     .stop = m->stop,
+                                     .large = &work->large,
+                                     .upload = upload,
+                                     .context = work};
+    enum tide_err err = TIDE_OK;
+    size_t i;
+
+    snprintf(path, sizeof(path), "%s/shard-%u-%u", m->dir, m->shard->id, thread);
+    while (err == TIDE_OK &&
+           (i = atomic_fetch_add_explicit(&work->next, 1, memory_order_relaxed)) < work->count) {
+        err = m->signal->flush(work->heads[i]->data, &flush, &diag);
+        pthread_mutex_lock(&work->lock);
+        if (err != TIDE_OK && work->err == TIDE_OK) {
+            work->err = err;
+            work->diag = diag;
+        }
+        err = work->err;
+        pthread_mutex_unlock(&work->lock);
+    }
+    (void)unlink(path); /* A signal that fails may leave it behind. */
+}
+
+enum tide_err tide__make_blocks(struct tide__making *making, struct tide_diag *diag)
+{
+    struct shard_state *state = making->state;
+    struct work work = {.making = making, .err = TIDE_OK};
+
+    pthread_rwlock_rdlock(&state->lock);
+    work.heads = tide_mem_array(state->tenant_counts[making->signal->id], sizeof(struct head *));
+    TIDE__EACH_HEAD (head, state)
+        if (work.heads != NULL && head->signal == making->signal)
+            work.heads[work.count++] = tide__state_head_ref(head);
+    pthread_rwlock_unlock(&state->lock);
+    if (work.heads == NULL)
+        return TIDE_ERR_NO_MEMORY;
+
+    pthread_mutex_init(&work.large, NULL);
+    pthread_mutex_init(&work.lock, NULL);
+    tide_thread_parallel_for(work.count < TIDE_THREAD_PARALLEL_MAX ? (unsigned)work.count
+                                                                   : TIDE_THREAD_PARALLEL_MAX,
+                             flush_heads, &work);
+    pthread_mutex_destroy(&work.large);
+    pthread_mutex_destroy(&work.lock);
+    for (size_t i = 0; i < work.count; i++)
+        tide__state_head_unref(work.heads[i]);
+    tide_mem_free(work.heads);
+    return work.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, work.err, "%s", work.diag.text);
+}

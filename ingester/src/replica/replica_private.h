@@ -1,0 +1,150 @@
+/* The replicas on this node. They are opened and destroyed as the cluster map says, and their
+ * leaders change the members of the Raft groups. */
+#ifndef TIDE_INGESTER_REPLICA_PRIVATE_H
+#define TIDE_INGESTER_REPLICA_PRIVATE_H
+
+#include "shard/shard_private.h"
+
+/* The replicas of one shard on this node, and those that the map wants here. */
+struct place {
+    uint64_t wanted[2]; /* Replicas on this node in the map: first the one that joins, then the one
+                           that leaves. */
+    enum tide_replica_state states[2]; /* Their states. */
+    uint32_t wanted_count;
+    uint32_t initial_count; /* The first voters of the group. */
+    uint64_t initial[TIDE_CLUSTER_REPLICAS_MAX];
+    bool checked;          /* held is valid. */
+    uint64_t held;         /* The replica that the log has; 0: none. */
+    uint32_t next_replica; /* The map knows only replicas with lower numbers. */
+    uint64_t unknown;      /* A replica here that a map did not know; 0: there was none. */
+    uint64_t lost;         /* See tide__slot_lost(). */
+    bool open;
+    bool busy;                /* A worker is opening or destroying a replica. */
+    struct tide_shard *dying; /* No longer used, but not destroyed yet; or NULL. */
+    int64_t retry_ms;         /* No new try before this time, by tide_clock_mono_ms(). */
+};
+
+/* Call it when the map or `held` has changed. If most nodes were restored from older copies, their
+ * map does not know replicas that were made later. One of these may have samples that no other
+ * replica has, so its files must be kept. */
+void tide__slot_note_unknown(struct place *place);
+/* Returns the voter that the map has on this node although the log does not know it; 0: there is
+ * none. The data directory was restored from a copy that is older than this replica, or has lost
+ * its log. */
+uint64_t tide__slot_lost(const struct place *place);
+
+/* Transfers of the leadership of one shard. */
+struct handing {
+    int64_t led_ms;   /* Since when this node is known to lead it; 0: it does not. */
+    int64_t start_ms; /* Time of the last try; 0: none since this node leads. */
+    int64_t after_ms; /* No new try before this time. */
+    uint32_t tries;   /* In a row. */
+};
+
+#define TIDE__WORKERS_MAX 16u
+#define TIDE__FETCHERS 2u
+
+/* The part of an ingester that only members of a cluster have. */
+struct replicas {
+    struct tide_ingester_cluster cluster;
+
+    pthread_mutex_t lock; /* Level 0 in docs/LOCKS.md. Guards the fields up to the blank line. */
+    bool stale;           /* The map is older than another one that this node has followed. */
+    struct tide_cluster_map *newest; /* The next map to follow; or NULL. */
+    uint64_t map_version;            /* Version of the map that is followed; 0: none. */
+    struct place *places;            /* One for each shard; NULL before the first map. */
+    struct tide_cluster_map *map;    /* The map that is followed. Only the leading worker changes
+                                        it, and reads it without the lock. */
+
+    /* For the leading worker alone. */
+    uint64_t seen_version;    /* The highest version ever followed; also in DATA/map-seen. */
+    struct handing *handings; /* One for each shard. */
+    struct looks looks;
+    /* The clocks of the map's nodes minus tide_clock_mono_ms(); 0: not known. */
+    int64_t clock_offsets_ms[TIDE_CLUSTER_NODES_MAX];
+
+    /* For reports with a number. */
+    struct looks report_looks;
+    uint64_t reported; /* Hash of shards_version and the lost replicas at the last one. */
+
+    pthread_mutex_t fetch_lock; /* Level 0; never with the lock above. Guards fetches of shards. */
+    bool fetch_stopping;
+    uint32_t fetches_wanted; /* Shards whose request was not taken yet. */
+
+    struct tide_worker *leading;  /* Takes new maps, and hands leadership on. */
+    struct tide_worker *openers;  /* Open and destroy replicas. */
+    struct tide_worker *fetchers; /* Bring checkpoints of other replicas. */
+};
+
+/* ---- standalone.c ---- */
+
+#define TIDE__SHARDS_MAX_STANDALONE 1024u
+/* Opens all shards of a process without a cluster in parallel, and waits until they can be used. */
+TIDE_CHECK_RESULT enum tide_err tide__shards_open(struct tide_ingester *ingester,
+                                                  struct tide_diag *diag);
+
+/* ---- lifecycle.c ---- */
+
+/* Prepares the part for a cluster; the Raft node is not open yet. After a failure, too, the caller
+ * calls tide__replicas_free(). Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__replicas_new(struct tide_ingester *ingester,
+                                                   const struct tide_ingester_cluster *cluster,
+                                                   struct tide_diag *diag);
+/* Starts the threads; nothing is open before the first map. */
+TIDE_CHECK_RESULT enum tide_err tide__replicas_start(struct tide_ingester *ingester);
+/* Ends the threads: nothing is opened, destroyed, changed or fetched after it. NULL replicas are
+ * allowed. */
+void tide__replicas_stop(struct tide_ingester *ingester);
+void tide__replicas_free(struct tide_ingester *ingester);
+
+/* ---- membership.c ---- */
+
+/* The next change of its members that a group needs. */
+struct members_step {
+    bool some;          /* A change is due. */
+    bool wait;          /* No change is due now, but one will be. */
+    bool by_preference; /* Leadership only moves to the preferred node. */
+    enum tide_raft_change change;
+    uint64_t replica;
+    uint32_t voters_min;
+};
+/* Decides by the map what the leader own, whose log ends at last_index, does next about shard. */
+struct members_step tide__membership_step(const struct tide_cluster_map *map, uint32_t shard,
+                                          const struct tide_raft_members *members, uint64_t own,
+                                          uint64_t last_index);
+
+/* ---- reconcile.c ---- */
+
+/* Returns a copy of the map that this node follows, which the caller frees. Returns NULL if it is
+ * not newer than the given one (NULL: none), or if this node has followed a newer one before. */
+struct tide_cluster_map *tide__map_newer(struct tide_ingester *ingester,
+                                         const struct tide_cluster_map *than);
+/* The turn of the thread that follows the map. */
+int64_t tide__reconcile_turn(void *context);
+/* Implements tide_raft_app.leadership; context is the shard. */
+void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t leader);
+
+/* ---- clocks.c ---- */
+
+/* Learns the time from the clocks of the members, for a shard that this node leads in a cluster. */
+void tide__clock_learn(struct tide_shard *shard, const struct tide_raft_members *members);
+/* Returns whether the clock of a node has been set, or is known or unknown since the last call. For
+ * the leading worker. */
+bool tide__clocks_were_set(struct replicas *replicas);
+
+/* ---- checkpoint_fetch.c ---- */
+
+/* Implements tide_raft_app.fetch; context is the shard. */
+void tide__shard_fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
+                       struct tide_slice manifest);
+/* Cancels the fetch for a shard, because it is no longer needed. */
+void tide__shard_fetch_cancel(struct tide_shard *shard);
+/* Returns TIDE_ERR_DISK_FULL if a file of this size would use space that is kept free for the log.
+ * what names it in diag. */
+TIDE_CHECK_RESULT enum tide_err tide__disk_space_check(const struct tide_ingester *ingester,
+                                                       uint64_t bytes, const char *what,
+                                                       struct tide_diag *diag);
+int64_t tide__fetch_turn(void *context);
+
+#endif

@@ -1,0 +1,83 @@
+/* What the ingester offers to others: it admits pushes, and reports on this node. */
+#ifndef TIDE_INGESTER_SERVICE_PRIVATE_H
+#define TIDE_INGESTER_SERVICE_PRIVATE_H
+
+#include "quota/quota_private.h"
+#include "repair/repair_private.h"
+
+/* ---- write.c ---- */
+
+/* A push on its way into the Raft log. */
+struct write {
+    const struct tide_signal *signal; /* NULL: this process does not store it, or it is no push. */
+    uint32_t shard;
+    struct tide_buf bytes;
+    tide_push_done done;
+    void *done_context;
+    bool is_checked; /* The summary is valid, except for its tenant once the bytes have changed. */
+    struct tide_push_summary summary;
+};
+
+/* Checks that every replica will be able to apply a push, and fills its summary. A valid push is
+ * decoded only by the first call. Errors with diag: TIDE_ERR_CORRUPT; TIDE_ERR_NEWER;
+ * TIDE_ERR_INVALID: only the leader itself may write such an item. TIDE_ERR_NO_MEMORY, without
+ * diag. */
+TIDE_CHECK_RESULT enum tide_err tide__write_check(const struct tide_ingester *ingester,
+                                                  struct write *write, struct tide_diag *diag);
+/* Proposes or rejects a push, and takes over its bytes. Threads: any. */
+void tide__write_submit(struct tide_ingester *ingester, struct write *write);
+
+/* ---- admission.c ---- */
+
+/* Returns TIDE_OK if a push may be proposed. While memory is short, it may mark the push so that it
+ * brings no new series. Errors: TIDE_ERR_UNAVAILABLE: try later; TIDE_ERR_NO_MEMORY. Threads: any.
+ */
+TIDE_CHECK_RESULT enum tide_err
+tide__admit(struct tide_shard *shard, const struct tide_signal *signal, struct tide_buf *push);
+
+/* ---- throttle.c ---- */
+
+/* Starts the thread that releases pushes. Comes before the shards are opened. */
+TIDE_CHECK_RESULT enum tide_err tide__throttle_start(struct tide_ingester *ingester);
+/* Releases all pushes. No further ones may come. */
+void tide__throttle_stop(struct tide_ingester *ingester);
+/* Comes after the Raft node was closed, which answers all pushes. */
+void tide__throttle_free(struct tide_ingester *ingester);
+/* Takes over a backfill if it has to wait for queries. Returns false if it need not. Threads: any.
+ */
+bool tide__throttle_hold(struct tide_ingester *ingester, struct write *write);
+
+/* ---- series_counts.c ---- */
+
+/* Appends a metric with the series of each tenant that has a limit. */
+void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *out);
+
+/* ---- memory_forecast.c ---- */
+
+/* Estimates when memory will be full, if there is no store of blocks. For the background worker. */
+void tide__memory_forecast_update(struct tide_ingester *ingester);
+
+/* ---- disk_forecast.c ---- */
+
+/* The growth of some blocks. */
+struct blocks_growth {
+    uint64_t bytes;   /* Their size, also of those that are not on the disk yet. */
+    uint64_t lacking; /* The part of it that this node has yet to copy from others. */
+    double bytes_per_ms;
+    double ending_per_ms; /* The part of it that ends, because retention deletes as much … */
+    double ending_bytes;  /* … after this many more bytes. */
+};
+
+/* Adds the blocks of one shard. The sizes in rules are for all shards together. */
+void tide__blocks_growth_add(const struct blocks *blocks, const struct shard_rules *rules,
+                             uint32_t shards, struct blocks_growth *sum);
+/* Returns how long it takes until room_bytes more are in use; INT64_MAX: that is not in sight. */
+int64_t tide__disk_full_in_ms(const struct tide_forecast *others,
+                              const struct blocks_growth *blocks, uint64_t room_bytes);
+/* Returns whether this node keeps blocks in its data directory. */
+bool tide__disk_has_blocks(const struct tide_ingester *ingester);
+/* Notes how much of the disk is free, and estimates once a minute when it will be full. For the
+ * background worker. */
+void tide__disk_forecast_update(struct tide_ingester *ingester);
+
+#endif

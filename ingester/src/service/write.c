@@ -1,0 +1,114 @@
+/* The way of a push into the Raft log of its shard. */
+#include "service_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+#include "tide/tenant/tenant.h"
+
+TIDE_COUNTER(refused_pushes, "tide_ingester_pushes_refused_total", "",
+             "Pushes from other processes rejected as malformed or unsupported.");
+
+/* Log at most one refused push in this time, so that a broken sender does not fill the log. */
+#define COMPLAIN_MS 60000
+
+enum tide_err tide__write_check(const struct tide_ingester *ingester, struct write *write,
+                                struct tide_diag *diag)
+{
+    const struct tide_slice push = tide_buf_view(&write->bytes);
+    const struct tide_key_range *keys = &write->summary.keys;
+    enum tide_err err;
+
+    if (write->is_checked)
+        return TIDE_OK;
+    if (push.len > 0 && push.ptr[0] >= TIDE__ITEM_SETTINGS)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "only the leader itself writes items of kind 0x%02x", push.ptr[0]);
+    if (write->signal == NULL)
+        return tide_diag_err(diag, TIDE_ERR_NEWER,
+                             "the push is of a signal that this process does not store");
+    err = write->signal->check(ingester->contexts[write->signal->id], push, &write->summary, diag);
+    if (err != TIDE_OK)
+        return err;
+    if (tide_tenant_check("push", write->summary.tenant, diag) != TIDE_OK)
+        return TIDE_ERR_CORRUPT;
+    if (keys->first <= keys->last &&
+        (tide_key_shard(keys->first, ingester->shard_count) != write->shard ||
+         tide_key_shard(keys->last, ingester->shard_count) != write->shard))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the push has a series of another shard");
+    write->is_checked = true;
+    return TIDE_OK;
+}
+
+/* Checks a push that may come from another process. Without a cluster it comes from the distributor
+ * in this process, which has just encoded it. */
+static enum tide_err check_remote(struct tide_ingester *ingester, struct write *write)
+{
+    struct tide_diag diag;
+    enum tide_err err;
+    int64_t now_ms;
+
+    if (ingester->replicas == NULL && write->signal != NULL)
+        return TIDE_OK;
+    diag.text[0] = '\0';
+    err = tide__write_check(ingester, write, &diag);
+    if (err == TIDE_OK || err == TIDE_ERR_NO_MEMORY)
+        return err;
+    tide_metric_add(&refused_pushes, 1);
+    now_ms = tide_clock_mono_ms();
+    if (now_ms >= atomic_load_explicit(&ingester->complain_ms, memory_order_relaxed)) {
+        atomic_store_explicit(&ingester->complain_ms, now_ms + COMPLAIN_MS, memory_order_relaxed);
+        tide_log(TIDE_LOG_WARN, "ingester", "refused a push from another process",
+                 "shard=%u bytes=%zu error=%s", write->shard, write->bytes.len, diag.text);
+    }
+    return err;
+}
+
+/* Returns TIDE_ERR_BUSY for a push that the state machine would reject until a flush has ended, so
+ * that its retries do not fill the Raft log. */
+static enum tide_err check_deferred(struct tide_shard *shard, struct write *write)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    const int64_t cut_ms =
+        atomic_load_explicit(&state->full_before_ms[write->signal->id], memory_order_relaxed);
+    enum tide_err err;
+
+    tide__state_unref(state);
+    if (cut_ms == INT64_MIN || !tide__shard_proposes(shard))
+        return TIDE_OK;
+    err = tide__write_check(shard->ingester, write, NULL);
+    return err == TIDE_OK && write->summary.min_ms < cut_ms ? TIDE_ERR_BUSY : err;
+}
+
+/* In a cluster, replaces the sender's clock in a push by the time of a quorum of the replicas. */
+static void set_clock(const struct tide_shard *shard, struct write *write)
+{
+    const int64_t now_ms = shard->ingester->replicas == NULL ? INT64_MIN : tide__clock_now(shard);
+
+    if (now_ms != INT64_MIN && write->signal->set_clock(&write->bytes, now_ms) != TIDE_OK)
+        tide_log(TIDE_LOG_DEBUG, "ingester", "failed to replace the sender's clock in a push",
+                 "shard=%u", shard->id);
+}
+
+void tide__write_submit(struct tide_ingester *ingester, struct write *write)
+{
+    struct tide_shard *shard = tide__shard_use(ingester, write->shard);
+    enum tide_err err = shard == NULL ? TIDE_ERR_NOT_LEADER : check_remote(ingester, write);
+    struct tide_buf bytes;
+
+    if (err == TIDE_OK)
+        err = check_deferred(shard, write);
+    if (err == TIDE_OK) {
+        set_clock(shard, write);
+        err = tide__admit(shard, write->signal, &write->bytes);
+    }
+    bytes = write->bytes; /* The callback may free the write. */
+    if (err == TIDE_OK) {
+        tide__shard_propose_more(shard, &bytes, write->done, write->done_context);
+    } else {
+        write->done(write->done_context, &(struct tide_push_result){.err = err, .rest = &bytes});
+        tide_buf_deinit(&bytes);
+    }
+    if (shard != NULL)
+        tide__shard_release(shard);
+}

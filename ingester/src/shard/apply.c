@@ -1,0 +1,145 @@
+/* The Raft state machine of a shard. It passes pushes to their signals, and commands to commands.c.
+ */
+#include "shard_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/metrics.h"
+
+TIDE_COUNTER(applied_pushes, "tide_ingester_pushes_applied_total", "",
+             "Pushes applied from the Raft log.");
+
+/* ---- What decides about a push ---- */
+
+/* Returns the time after which samples are refused, given what the clock shows. */
+static int64_t newest_accepted(const struct shard_state *state, int64_t clock_ms)
+{
+    const int64_t ahead_max_ms = state->rules.ahead_max_ms;
+
+    return ahead_max_ms == 0 || clock_ms > INT64_MAX - ahead_max_ms ? INT64_MAX
+                                                                    : clock_ms + ahead_max_ms;
+}
+
+int64_t tide__backfill_before(const struct tide_ingester *ingester,
+                              const struct tide_signal *signal, int64_t clock_ms)
+{
+    const int64_t age_ms = ingester->options.flush_delay_ms + signal->partition_ms;
+
+    return clock_ms < INT64_MIN + age_ms ? INT64_MIN : clock_ms - age_ms;
+}
+
+struct tide_push_bounds tide_shard_bounds(const struct tide_shard *shard,
+                                          enum tide_signal_id signal, struct tide_slice tenant,
+                                          int64_t clock_ms)
+{
+    const struct shard_state *state = shard->state;
+
+    return (struct tide_push_bounds){
+        .oldest_ms = tide__retention_oldest(state, tenant, clock_ms),
+        .newest_ms = newest_accepted(state, clock_ms),
+        .clock_is_behind = tide__time_is_behind(&state->time, clock_ms),
+        .backfill_ms =
+            tide__backfill_before(shard->ingester, tide__signal(shard->ingester, signal), clock_ms),
+        .sealed_ms = tide__sealed_before(state, signal),
+        .defer_is_full = tide__defer_is_full(state)};
+}
+
+/* ---- Pushes ---- */
+
+/* Gets the head for a decoded push, and creates it if necessary. Rejects the push if it may not. */
+static enum tide_err head_for(struct shard_state *state, const struct tide_signal *signal,
+                              struct tide_apply *apply, struct head **out)
+{
+    enum tide_err err = TIDE_OK;
+
+    *out = tide__state_head_find(state, signal->id, apply->tenant);
+    if (*out != NULL)
+        return TIDE_OK;
+    if (apply->no_new_series) {
+        apply->result.err = TIDE_ERR_UNAVAILABLE;
+    } else if (state->tenant_counts[signal->id] >= state->rules.tenants_max) {
+        apply->result.err = TIDE_ERR_LIMIT;
+    } else {
+        err = tide__state_head_new(state, signal, apply->tenant, out);
+        apply->is_new_head = true;
+        tide__published_begin(state);
+    }
+    return err;
+}
+
+static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, struct tide_apply *apply)
+{
+    const struct tide_signal *signal = tide__push_signal(shard->ingester, apply->push);
+    struct head *head = NULL;
+    enum tide_err err =
+        signal == NULL ? TIDE_ERR_CORRUPT : signal->decode(shard->appliers[signal->id], apply);
+
+    if (err != TIDE_OK)
+        return err;
+    if (apply->tenant.len == 0)
+        apply->result.err = TIDE_ERR_INVALID;
+    if (apply->result.err == TIDE_ERR_BUSY)
+        tide__defer_rejected(shard->state);
+    if (apply->result.err == TIDE_OK)
+        err = head_for(shard->state, signal, apply, &head);
+    if (err != TIDE_OK || head == NULL)
+        return err;
+
+    if (apply->is_backfill)
+        atomic_store_explicit(&shard->ingester->old_ms, tide_clock_mono_ms(), memory_order_relaxed);
+    shard->answering = apply->has_client ? index : 0;
+    err = signal->apply(shard->appliers[signal->id], head->data, apply);
+    if (err != TIDE_OK)
+        return err;
+    TIDE_ASSERT(apply->result.err == TIDE_OK); /* Only `decode` may reject a whole push. */
+    apply->result.index = index;
+    tide_metric_add(&applied_pushes, 1);
+    return TIDE_OK;
+}
+
+/* ---- Callbacks of the Raft group ---- */
+
+/* Implements tide_raft_app.apply. */
+static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slice item, void *token)
+{
+    struct tide_shard *shard = context;
+    const uint8_t kind = item.len == 0 ? 0 : item.ptr[0];
+    struct tide_apply apply = {.push = item,
+                               .no_new_series = kind == TIDE__ITEM_NO_NEW_SERIES,
+                               .has_client = token != NULL};
+    enum tide_err err;
+
+    TIDE_ASSERT(index >= shard->state->next_index); /* Else it is applied twice. */
+    shard->state->next_index = index;
+    if (apply.no_new_series)
+        apply.push = (struct tide_slice){item.ptr + 1, item.len - 1};
+
+    if (shard->doomed)
+        err = TIDE_OK;
+    else if (apply.no_new_series || kind < TIDE__ITEM_SETTINGS)
+        err = apply_push(shard, index, &apply);
+    else
+        err = tide__item_apply(shard, index, item, &apply.result.err);
+    if (err == TIDE_OK)
+        tide__proposal_done(token, index, &apply.result);
+    return err;
+}
+
+/* Implements tide_raft_app.failed. */
+static void shard_failed(void *context, void *token, enum tide_err err)
+{
+    (void)context;
+    TIDE_ASSERT(err != TIDE_OK); /* Else a write would be acknowledged that is not stored. */
+    tide__proposal_done(token, 0, &(struct tide_push_result){.err = err});
+}
+
+struct tide_raft_app tide__shard_app(struct tide_shard *shard)
+{
+    return (struct tide_raft_app){.context = shard,
+                                  .apply = shard_apply,
+                                  .readable = tide__item_readable,
+                                  .skipped = tide__entry_skipped,
+                                  .restore = tide__checkpoint_restore,
+                                  .failed = shard_failed,
+                                  .quiescent = tide__shard_quiescent};
+}

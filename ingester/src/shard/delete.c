@@ -1,0 +1,224 @@
+/* Deletions. An item of the log deletes the samples that exist at its index: those in memory leave
+ * the heads, and a tombstone hides those in blocks until a merge erases them. Samples that come
+ * later stay.
+ *
+ * The loop thread of a shard works for all tenants. So the leader cuts a deletion with much work in
+ * memory into parts, each an item of its own, and items of others come between them. */
+#include "shard_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+
+/* Limit for the size of the regular expressions of one deletion: some milliseconds to compile. */
+#define INSTRUCTIONS_MAX 50000u
+
+/* Tombstones of pushes get this fraction of the room for tombstones; the rest is for deletions. */
+#define PUSH_PART 2u
+
+/* ---- Tombstones ---- */
+
+static enum tide_err tombstone_add(struct tide_shard *shard, const Store__Tombstone *message)
+{
+    struct shard_state *state = shard->state;
+    enum tide_err err;
+
+    pthread_rwlock_wrlock(&state->lock);
+    err = tide__tombstones_add(&state->blocks, message, shard->id,
+                               tide__catalog_next_index(&state->blocks));
+    pthread_rwlock_unlock(&state->lock);
+    return err;
+}
+
+/* Returns whether a block may have items that a new tombstone hides. */
+static bool is_needed(const struct blocks *blocks, const struct tide_tombstone *tombstone)
+{
+    struct tide_tombstone newest = *tombstone;
+
+    newest.index = UINT64_MAX;
+    return tide__tombstone_needed(blocks, &newest);
+}
+
+bool tide_shard_tombstone_fits(const struct tide_shard *shard, struct tide_slice tenant)
+{
+    return tide__tombstones_accept(&shard->state->blocks, tenant, PUSH_PART);
+}
+
+enum tide_err tide_shard_tombstone_add(struct tide_shard *shard,
+                                       const struct tide_tombstone *tombstone)
+{
+    const Store__Tombstone *message;
+    struct tide_arena *arena;
+    enum tide_err err;
+
+    if (!is_needed(&shard->state->blocks, tombstone))
+        return TIDE_OK;
+    arena = tide_arena_new(0);
+    message = arena == NULL ? NULL : tide_tombstone_to_message(tombstone, arena);
+    err = message == NULL ? TIDE_ERR_NO_MEMORY : tombstone_add(shard, message);
+    tide_arena_free(arena);
+    return err;
+}
+
+/* ---- Applying a deletion ---- */
+
+static enum tide_err delete_in_head(struct shard_state *state, const struct tide_deletion *deletion)
+{
+    const struct head *head =
+        tide__state_head_find(state, deletion->tombstone->signal, deletion->tombstone->tenant);
+    enum tide_err err;
+
+    if (head == NULL)
+        return TIDE_OK;
+    err = head->signal->delete_step(head->data, deletion);
+    if (err == TIDE_OK && deletion->items && tide__state_head_usage(head).series == 0)
+        tide__state_prune(state);
+    return err;
+}
+
+static enum tide_err delete_in_blocks(struct tide_shard *shard, const Store__Tombstone *message,
+                                      const struct tide_tombstone *t, enum tide_err *outcome)
+{
+    if (!is_needed(&shard->state->blocks, t))
+        return TIDE_OK;
+    if (tide__tombstones_accept(&shard->state->blocks, t->tenant, 1))
+        return tombstone_add(shard, message);
+    *outcome = TIDE_ERR_LIMIT;
+    return TIDE_OK;
+}
+
+enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
+                                   const Store__Deletion *message, enum tide_err *outcome)
+{
+    const bool all = kind == TIDE__ITEM_DELETE;
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_tombstone t;
+    const struct tide_deletion deletion = {
+        .tombstone = &t,
+        .items = all || kind == TIDE__ITEM_DELETE_PART,
+        .keys =
+            all ? TIDE_KEYS_ALL : (struct tide_key_range){message->first_key, message->last_key},
+        .attachments = all || kind == TIDE__ITEM_DELETE_ATTACHMENTS};
+    enum tide_err err = TIDE_ERR_CORRUPT;
+
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (message->tombstone != NULL)
+        err = tide_tombstone_from_message(message->tombstone, arena, &t);
+    if (err == TIDE_OK) {
+        /* The tombstone comes first, so that no reader finds deleted items in a block. */
+        if (all || kind == TIDE__ITEM_DELETE_BLOCKS)
+            err = delete_in_blocks(shard, message->tombstone, &t, outcome);
+        if (err == TIDE_OK && *outcome == TIDE_OK && kind != TIDE__ITEM_DELETE_BLOCKS)
+            err = delete_in_head(shard->state, &deletion);
+        tide_tombstone_release(&t);
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+/* ---- Requests ---- */
+
+void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t first_key,
+                          uint32_t last_key, struct tide_buf *item)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    Store__Deletion deletion = STORE__DELETION__INIT;
+
+    deletion.tombstone = arena == NULL ? NULL : tide_tombstone_to_message(t, arena);
+    deletion.first_key = first_key;
+    deletion.last_key = last_key;
+    item->failed = item->failed || deletion.tombstone == NULL;
+    tide__item_write(kind, &deletion, item);
+    tide_arena_free(arena);
+}
+
+/* Implements tide_deletion_sink.step. */
+static enum tide_err propose_step(void *shard, const struct tide_deletion *step)
+{
+    struct tide_buf item = {0};
+
+    TIDE_ASSERT(step->items != step->attachments);
+    tide__deletion_write(step->items ? TIDE__ITEM_DELETE_PART : TIDE__ITEM_DELETE_ATTACHMENTS,
+                         step->tombstone, step->keys.first, step->keys.last, &item);
+    return tide__shard_propose_wait(shard, &item, NULL);
+}
+
+/* Returns whether the catalog has room for the tombstone. If not, nothing should be deleted in
+ * memory either. */
+static bool has_room(struct shard_state *state, const struct tide_tombstone *t)
+{
+    bool has;
+
+    pthread_rwlock_rdlock(&state->lock);
+    has = !is_needed(&state->blocks, t) || tide__tombstones_accept(&state->blocks, t->tenant, 1);
+    pthread_rwlock_unlock(&state->lock);
+    return has;
+}
+
+static enum tide_err delete_from(struct tide_shard *shard, const struct tide_tombstone *t)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    struct head *head = tide__state_head_use(state, t->signal, t->tenant);
+    struct tide_buf item = {0};
+    enum tide_err err = has_room(state, t) ? TIDE_OK : TIDE_ERR_LIMIT;
+
+    if (err == TIDE_OK && head != NULL)
+        err = head->signal->delete_plan(head->data, t,
+                                        &(struct tide_deletion_sink){shard, propose_step});
+    tide__state_head_unref(head);
+    tide__state_unref(state);
+    if (err != TIDE_OK)
+        return err;
+    tide__deletion_write(tide_tombstone_has_regex(t) ? TIDE__ITEM_DELETE_BLOCKS : TIDE__ITEM_DELETE,
+                         t, 0, 0, &item);
+    return tide__shard_propose_wait(shard, &item, NULL);
+}
+
+/* Returns whether a matcher names no label. No series matches it, and a list of many would take
+ * more memory than readers of a catalog allow (tide_proto_read()). */
+static bool has_nameless(const struct tide_tombstone *t)
+{
+    for (size_t i = 0; i < t->matcher_count; i++)
+        if (t->matchers[i].name.len == 0)
+            return true;
+    return false;
+}
+
+/* Returns whether compiling the regular expressions takes too long: each replica does it, and each
+ * reader of the blocks. */
+static bool is_too_complex(const struct tide_tombstone *t)
+{
+    size_t instructions = 0;
+
+    for (size_t i = 0; i < t->matcher_count; i++)
+        if (t->matchers[i].kind == TIDE_MATCH_REGEX)
+            instructions += tide_regex_instructions(t->matchers[i].regex);
+    return instructions > INSTRUCTIONS_MAX;
+}
+
+enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
+                                   const struct tide_tombstone *tombstone, struct tide_diag *diag)
+{
+    struct tide_shard *shard;
+    enum tide_err err = TIDE_ERR_NOT_LEADER;
+
+    if (is_too_complex(tombstone))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "the regular expressions are too large for a deletion: split them");
+    if (has_nameless(tombstone))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "a matcher of a deletion names no label");
+    shard = tide__shard_use(ingester, id);
+    if (shard != NULL && tide__shard_proposes(shard))
+        err = delete_from(shard, tombstone);
+    if (shard != NULL)
+        tide__shard_release(shard);
+    if (err == TIDE_ERR_NOT_LEADER)
+        return tide_diag_err(diag, err, "this node does not lead shard %u", id);
+    if (err == TIDE_ERR_LIMIT)
+        return tide_diag_err(diag, err,
+                             "shard %u: too many deletions wait for a merge of its blocks: call "
+                             "clean_tombstones first",
+                             id);
+    return err == TIDE_OK ? TIDE_OK
+                          : tide_diag_err(diag, err, "shard %u: %s", id, tide_err_text(err));
+}

@@ -1,0 +1,182 @@
+/* Moves samples from a shard's heads into blocks, with two items of its log:
+ *
+ *   SEAL     has a time. Samples before it that come from now on are stored in the head, and copied
+ *            to a separate head as well. So blocks can be built from the head without a copy of it,
+ *            however long that takes.
+ *   PUBLISH  has the new blocks. They join the list of blocks, the head drops all samples before
+ *            that time, and the copied ones are put back. A sample that is in a block too counts
+ *            once.
+ *
+ * A SEAL replaces the one before, and a PUBLISH is valid only for the last SEAL. So a new leader
+ * can begin again, whatever the old one has done. The SEAL reserves an index for the blocks. So
+ * deletions that come while the blocks are being built apply to them, too. For changes by merges
+ * see catalog_replace.c, for deletions delete.c. */
+#include "shard_private.h"
+
+#include "tide/base/assert.h"
+
+/* Limit for one shard. Beyond it, pushes with such samples get TIDE_ERR_BUSY until the blocks are
+ * published, and distributors send them again for a while. Putting this many samples back takes a
+ * quarter of a second, in which the loop thread does nothing else; with more, other nodes could
+ * take it for dead. */
+#define DEFERRED_SAMPLES_MAX 2000000u
+
+/* ---- While a shard is sealed ---- */
+
+int64_t tide__sealed_before(const struct shard_state *state, enum tide_signal_id signal)
+{
+    return state->seal.index != 0 && state->seal.signal == signal ? state->seal.cut_ms : INT64_MIN;
+}
+
+int64_t tide_shard_unflushed_since(const struct tide_shard *shard, enum tide_signal_id signal,
+                                   struct tide_slice tenant)
+{
+    const struct shard_state *state = shard->state;
+    int64_t since_ms = tide__sealed_before(state, signal);
+
+    for (size_t i = 0; i < state->blocks.count; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
+
+        if (entry->max_ms >= since_ms && entry->signal == signal &&
+            tide_slice_eq(entry->tenant, tenant))
+            since_ms = entry->max_ms + 1;
+    }
+    return since_ms;
+}
+
+void tide_shard_deferred_add(struct tide_shard *shard, uint64_t items)
+{
+    TIDE_ASSERT(shard->state->seal.index != 0);
+    shard->state->seal.deferred_samples += items;
+}
+
+bool tide__defer_is_full(const struct shard_state *state)
+{
+    return state->seal.deferred_samples >= DEFERRED_SAMPLES_MAX;
+}
+
+void tide__defer_rejected(struct shard_state *state)
+{
+    if (state->seal.index != 0 && tide__defer_is_full(state))
+        atomic_store_explicit(&state->full_before_ms[state->seal.signal], state->seal.cut_ms,
+                              memory_order_relaxed);
+}
+
+static void unseal(struct shard_state *state)
+{
+    TIDE__EACH_HEAD (head, state)
+        head->signal->unseal(head->data);
+    atomic_store_explicit(&state->full_before_ms[state->seal.signal], INT64_MIN,
+                          memory_order_relaxed);
+    state->seal.index = 0;
+    state->seal.deferred_samples = 0;
+}
+
+/* ---- Commands ---- */
+
+enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const Store__Seal *seal)
+{
+    struct shard_state *state = shard->state;
+    const bool ends = seal->cut_ms == INT64_MIN;
+
+    if (seal->signal >= TIDE_SIGNALS)
+        return TIDE_ERR_CORRUPT;
+    TIDE_ASSERT(index > 0);
+    unseal(state); /* The heads still have all deferred items. */
+    state->seal.signal = (enum tide_signal_id)seal->signal;
+    state->seal.index = ends ? 0 : index;
+    state->seal.cut_ms = seal->cut_ms;
+    pthread_rwlock_wrlock(&state->lock);
+    state->blocks.coming = 0;
+    if (ends)
+        tide__tombstones_expire(&state->blocks);
+    else
+        state->blocks.coming = tide__catalog_next_index(&state->blocks);
+    TIDE_ASSERT((state->seal.index == 0) == (state->blocks.coming == 0));
+    pthread_rwlock_unlock(&state->lock);
+    return TIDE_OK;
+}
+
+/* Returns TIDE_ERR_CORRUPT if one of the entries is invalid. Then nothing of the item is applied.
+ */
+static enum tide_err check_blocks(Store__BlockEntry *const *blocks, size_t count)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        struct tide_block_entry entry;
+
+        err = tide_block_entry_from_message(blocks[i], &entry);
+    }
+    return err;
+}
+
+static enum tide_err commit_heads(struct shard_state *state, const Store__Publish *publish)
+{
+    TIDE__EACH_HEAD (head, state) {
+        const struct tide_flush_commit commit = {
+            .cut_ms = state->seal.cut_ms,
+            .now_ms = state->time.now_ms,
+            .keeps_idle = publish->keeps_idle,
+            .evicts = publish->evicts,
+            .limits = tide_limits_find(&state->rules.series, head->tenant)};
+        const enum tide_err err = head->signal->id == state->seal.signal
+                                      ? head->signal->flush_commit(head->data, &commit)
+                                      : TIDE_OK;
+
+        if (err != TIDE_OK)
+            return err;
+    }
+    return TIDE_OK;
+}
+
+enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish *publish,
+                                  enum tide_err *outcome)
+{
+    struct shard_state *state = shard->state;
+    enum tide_err err = check_blocks(publish->blocks, publish->n_blocks);
+
+    if (err != TIDE_OK)
+        return err;
+    if (publish->seal == 0 || publish->seal != state->seal.index ||
+        publish->n_blocks > TIDE__BLOCKS_MAX - state->blocks.count) {
+        *outcome = TIDE_ERR_BUSY;
+        return TIDE_OK;
+    }
+    TIDE_ASSERT(state->blocks.coming != 0); /* The seal has reserved this index. */
+    /* The blocks come before the heads drop the samples, since readers look at the heads first. */
+    pthread_rwlock_wrlock(&state->lock);
+    err = tide__catalog_add_all(&state->blocks, shard->id, state->blocks.coming, publish->blocks,
+                                publish->n_blocks);
+    state->blocks.coming = 0;
+    pthread_rwlock_unlock(&state->lock);
+    tide__catalog_note_change(shard);
+    if (err == TIDE_OK)
+        err = commit_heads(state, publish);
+    unseal(state);
+    atomic_store_explicit(&state->published_ms[state->seal.signal], state->time.now_ms,
+                          memory_order_relaxed);
+    tide__retention_blocks(shard);
+    if (err == TIDE_OK)
+        tide__state_prune(state);
+    return err;
+}
+
+enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace *change,
+                                  enum tide_err *outcome)
+{
+    struct shard_state *state = shard->state;
+    enum tide_err err = check_blocks(change->with, change->n_with);
+
+    if (err != TIDE_OK)
+        return err;
+    pthread_rwlock_wrlock(&state->lock);
+    err = tide__catalog_change(&state->blocks, shard->id, change);
+    pthread_rwlock_unlock(&state->lock);
+    tide__catalog_note_change(shard);
+    if (err == TIDE_OK && change->n_with == 0)
+        tide__state_prune(state); /* Merging may have left nothing of a tenant. */
+    if (err == TIDE_ERR_BUSY || err == TIDE_ERR_LIMIT)
+        *outcome = err;
+    return err == TIDE_ERR_NO_MEMORY || err == TIDE_ERR_CORRUPT ? err : TIDE_OK;
+}

@@ -1,0 +1,323 @@
+/* Applies a push to the head of its tenant. */
+#include "ingest_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+TIDE_COUNTER(applied_samples, "tide_ingester_samples_applied_total", "",
+             "Samples applied from the Raft log, including duplicate and rejected ones.");
+
+TIDE_COUNTER(applied_rejects, "tide_ingester_samples_refused_total", "",
+             "Samples rejected when applied: duplicate timestamp with another value, too old, or "
+             "over a limit.");
+
+TIDE_COUNTER(dropped_metadata, "tide_ingester_metadata_dropped_total", "",
+             "Metadata records that were dropped: too many metrics, or a name that is too long.");
+
+/* 2100-01-01. Later timestamps have a wrong unit, whatever the clock shows. */
+#define SENSIBLE_MS_MAX INT64_C(4102444800000)
+
+/* ---- Appliers ---- */
+
+enum tide_err tide__applier_new(void *context, struct tide_shard *shard, void **out)
+{
+    struct applier *applier = tide_mem_new(sizeof(*applier));
+
+    if (applier != NULL)
+        applier->arena = tide_arena_new(TIDE__APPLY_BYTES_MAX);
+    if (applier == NULL || applier->arena == NULL) {
+        tide_mem_free(applier);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    applier->ingest = context;
+    applier->shard = shard;
+    *out = applier;
+    return TIDE_OK;
+}
+
+void tide__applier_free(void *context)
+{
+    struct applier *applier = context;
+
+    tide_arena_free(applier->arena);
+    tide_buf_deinit(&applier->ref_column);
+    tide_buf_deinit(&applier->new_refs);
+    tide_buf_deinit(&applier->new_whys);
+    tide_mem_free(applier->rejects.items);
+    tide_mem_free(applier);
+}
+
+/* ---- Decoding ---- */
+
+static bool any_between(const int64_t *times_ms, size_t count, int64_t after_ms, int64_t to_ms)
+{
+    for (size_t i = 0; i < count; i++)
+        if (times_ms[i] > after_ms && times_ms[i] <= to_ms)
+            return true;
+    return false;
+}
+
+/* Returns whether the push has a sample or histogram after after_ms and up to to_ms. */
+static bool has_between(const struct tide_push *push, int64_t after_ms, int64_t to_ms)
+{
+    return any_between(push->times_ms, push->sample_count, after_ms, to_ms) ||
+           any_between(push->histogram_times_ms, push->histogram_count, after_ms, to_ms);
+}
+
+static bool is_backfill(const struct tide_push *push, int64_t backfill_ms)
+{
+    return push->sample_count + push->histogram_count > 0 && backfill_ms != INT64_MIN &&
+           !has_between(push, backfill_ms - 1, INT64_MAX);
+}
+
+enum tide_err tide__decode(void *context, struct tide_apply *apply)
+{
+    struct applier *applier = context;
+    const struct tide_push *push = &applier->push;
+    const struct tide_push_bounds *bounds = &applier->bounds;
+    enum tide_err err;
+
+    tide_arena_reset(applier->arena);
+    err = tide_push_decode(apply->push, applier->arena, &applier->push);
+    if (err != TIDE_OK)
+        return err;
+    applier->bounds =
+        tide_shard_bounds(applier->shard, TIDE_SIGNAL_METRICS, push->tenant, push->now_ms);
+    applier->has_client = apply->has_client;
+    apply->tenant = push->tenant;
+    apply->is_backfill = is_backfill(push, bounds->backfill_ms);
+
+    if (bounds->clock_is_behind && has_between(push, bounds->newest_ms, SENSIBLE_MS_MAX))
+        apply->result.err = TIDE_ERR_CLOCK;
+    else if (bounds->defer_is_full && tide__has_sealed(applier, push))
+        apply->result.err = TIDE_ERR_BUSY;
+    else
+        apply->result.err = tide__overwrite_check(applier, push);
+    return TIDE_OK;
+}
+
+/* ---- Applying ---- */
+
+/* Gets the labels of the series of an exemplar, in arena or borrowed from the push. Errors:
+ * TIDE_ERR_NOT_FOUND, TIDE_ERR_NO_MEMORY. */
+static enum tide_err exemplar_series(struct tenant *tenant, const struct tide_push *push,
+                                     uint32_t ref, struct tide_arena *arena,
+                                     struct tide_labels *out)
+{
+    if ((ref & TIDE_PUSH_NEW) == 0)
+        return tide_head_labels(tenant->head, ref - tenant->ref_base, arena, out);
+    *out = push->series[ref & ~TIDE_PUSH_NEW].labels;
+    return TIDE_OK;
+}
+
+static enum tide_err apply_exemplars(struct tenant *tenant, const struct tide_push *push,
+                                     struct tide_head_time_range span, uint32_t *rejected)
+{
+    struct tide_labels series = {NULL, 0};
+    struct tide_exemplars *store = NULL;
+    struct tide_arena *arena;
+    enum tide_err known; /* TIDE_OK if the series of the last exemplar was found. */
+
+    if (push->exemplar_count == 0)
+        return TIDE_OK;
+    known = tide__tenant_exemplars(tenant, &store);
+    arena = tide_arena_new(0);
+    if (arena == NULL)
+        known = TIDE_ERR_NO_MEMORY;
+    for (uint32_t i = 0; known != TIDE_ERR_NO_MEMORY && i < push->exemplar_count; i++) {
+        const struct tide_exemplar *exemplar = &push->exemplars[i].exemplar;
+        enum tide_err err;
+
+        if (i == 0 || push->exemplars[i].ref != push->exemplars[i - 1].ref) {
+            tide_arena_reset(arena);
+            known = exemplar_series(tenant, push, push->exemplars[i].ref, arena, &series);
+        }
+        err = tide_head_time_range_check(&span, exemplar->ts_ms);
+        if (err == TIDE_OK)
+            err = known;
+        if (err == TIDE_OK)
+            err = tide_exemplars_add(store, series, exemplar);
+        if (err == TIDE_ERR_NO_MEMORY)
+            known = err;
+        else if (err != TIDE_OK)
+            (*rejected)++;
+    }
+    tide_arena_free(arena);
+    return known == TIDE_ERR_NO_MEMORY ? known : TIDE_OK;
+}
+
+/* Stores metadata. What does not fit is dropped, since it only helps people. */
+static enum tide_err apply_metadata(struct tenant *tenant, const struct tide_push *push)
+{
+    struct tide_metadata_table *store = NULL;
+    enum tide_err err = TIDE_OK;
+
+    if (push->metadata_count > 0)
+        err = tide__tenant_metadata(tenant, &store);
+    for (uint32_t i = 0; err != TIDE_ERR_NO_MEMORY && i < push->metadata_count; i++) {
+        err = tide_metadata_table_set(store, &push->metadata[i]);
+        if (err != TIDE_OK)
+            tide_metric_add(&dropped_metadata, 1);
+    }
+    return err == TIDE_ERR_NO_MEMORY ? err : TIDE_OK;
+}
+
+/* Takes back rejects of zeros if the stored sample is a zero with the other sign. Prometheus sends
+ * -0 as 0, but its blocks have -0, so imports would else be refused. This changes only the answer,
+ * and comes after all that depends on the rejects. */
+static enum tide_err accept_zeros(struct applier *applier, struct tenant *tenant,
+                                  const struct tide_push *push, const uint32_t *refs)
+{
+    struct tide_head_rejects again = {0};
+    size_t kept = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < applier->rejects.count && err == TIDE_OK; i++) {
+        const struct tide_push_reject reject = applier->rejects.items[i];
+        const uint32_t at = reject.index;
+
+        again.count = 0;
+        if (reject.why == TIDE_ERR_DUPLICATE_TIMESTAMP && at < push->sample_count &&
+            tide_value(push->bits[at]) == 0) {
+            const uint64_t other = tide_value_bits(-tide_value(push->bits[at]));
+
+            err = tide_head_append(tenant->head, &refs[at], &push->times_ms[at], &other, NULL, 1,
+                                   NULL, &again);
+            if (again.count == 0)
+                continue;
+        }
+        applier->rejects.items[kept++] = reject;
+    }
+    applier->rejects.count = kept;
+    tide_mem_free(again.items);
+    return err;
+}
+
+enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
+                           const struct tide_push *push, const struct tide__resolved *refs,
+                           const struct tide_head_time_range *span)
+{
+    enum tide_err err;
+
+    applier->rejects.count = 0;
+    err = tide_head_append(tenant->head, refs->samples, push->times_ms, push->bits, push->starts_ms,
+                           push->sample_count, span, &applier->rejects);
+    if (err == TIDE_OK)
+        err = tide_head_append_histograms(tenant->head, refs->histograms, push->histogram_times_ms,
+                                          push->histograms, push->histogram_starts_ms,
+                                          push->histogram_count, push->sample_count, span,
+                                          &applier->rejects);
+    if (err == TIDE_OK)
+        err = tide__defer(applier, tenant, push, refs->samples, refs->histograms);
+    return err == TIDE_OK && !push->replaces ? accept_zeros(applier, tenant, push, refs->samples)
+                                             : err;
+}
+
+/* Appends the samples and exemplars of a push that names no senders. */
+static enum tide_err append_all(struct applier *applier, struct tenant *tenant,
+                                const struct tide_push *push, const struct tide__resolved *refs,
+                                const struct tide_head_time_range *span,
+                                struct tide_push_result *result)
+{
+    enum tide_err err = push->deltas ? tide__deltas_append(applier, tenant, push, refs, span)
+                                     : tide__append(applier, tenant, push, refs, span);
+
+    if (err == TIDE_OK && push->replaces)
+        err = tide__overwrite(applier, tenant, push, refs->samples, refs->histograms);
+    if (err == TIDE_OK)
+        err = apply_exemplars(tenant, push, *span, &result->exemplar_reject_count);
+    return err;
+}
+
+/* Appends what is taken of a push that names its senders. */
+static enum tide_err append_merged(struct applier *applier, struct tenant *tenant,
+                                   const struct tide_push *push, const struct tide__resolved *refs,
+                                   const struct tide_head_time_range *span,
+                                   struct tide_push_result *result)
+{
+    const struct tide__ha_push merging = {.table = &tenant->tables[TABLE_MERGED],
+                                          .head = tenant->head,
+                                          .push = push,
+                                          .refs = refs->samples,
+                                          .histogram_refs = refs->histograms,
+                                          .new_refs =
+                                              (const uint32_t *)(const void *)applier->new_refs.ptr,
+                                          .ref_base = tenant->ref_base,
+                                          .span = span,
+                                          .arena = tide_arena_new(0)};
+    struct tide__ha_accepted taken;
+    enum tide_err err =
+        merging.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__ha_dedup(&merging, &taken);
+
+    if (err == TIDE_OK) {
+        tide__ha_counters_add(&applier->ingest->sender_counts, push, &taken);
+        err = tide__append(applier, tenant, &taken.push,
+                           &(struct tide__resolved){taken.refs, taken.histogram_refs}, span);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < applier->rejects.count; i++)
+        applier->rejects.items[i].index = taken.places[applier->rejects.items[i].index];
+    if (err == TIDE_OK)
+        err = apply_exemplars(tenant, &taken.push, *span, &result->exemplar_reject_count);
+    tide_arena_free(merging.arena);
+    return err;
+}
+
+/* Rules that read results of this age may have been evaluated without them. */
+#define OLD_RESULTS_MS 15000
+
+/* Tells the head what rulers need to know of how a push has arrived. */
+static void note_arrival(const struct applier *applier, struct tide_head *head,
+                         const struct tide_push *push)
+{
+    if (push->results) {
+        const int64_t *times_ms =
+            push->sample_count > 0 ? push->times_ms : push->histogram_times_ms;
+        const bool is_old = push->sample_count + push->histogram_count > 0 && push->now_ms > 0 &&
+                            times_ms[0] < push->now_ms - OLD_RESULTS_MS;
+
+        tide_head_origin(head, push->replaces || is_old ? TIDE_HEAD_LATE_RULE_RESULTS
+                                                        : TIDE_HEAD_RULE_RESULTS);
+        return;
+    }
+    tide_head_origin(head, TIDE_HEAD_CLIENTS);
+    tide_head_observe_delays(head, push->now_ms, push->times_ms, push->sample_count);
+    if (applier->has_client) {
+        tide_head_observe_received(head, push->times_ms, push->sample_count);
+        tide_head_observe_received(head, push->histogram_times_ms, push->histogram_count);
+    }
+}
+
+enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
+{
+    struct applier *applier = context;
+    struct tenant *tenant = head;
+    const struct tide_push *push = &applier->push;
+    const struct tide_head_time_range span = {.oldest_ms = applier->bounds.oldest_ms,
+                                              .newest_ms = applier->bounds.newest_ms};
+    struct tide_push_result *result = &apply->result;
+    struct tide__resolved refs;
+    enum tide_err err;
+
+    if (apply->is_new_head && apply->has_client)
+        tide__watch_new_head(applier, tenant);
+    note_arrival(applier, tenant->head, push);
+    err = tide__resolve(applier, tenant, push, span, apply->no_new_series, &refs);
+    if (err == TIDE_OK)
+        err = push->ha_replica_count > 0
+                  ? append_merged(applier, tenant, push, &refs, &span, result)
+                  : append_all(applier, tenant, push, &refs, &span, result);
+    if (err == TIDE_OK)
+        err = apply_metadata(tenant, push);
+    if (err != TIDE_OK)
+        return err;
+    tide_head_hibernate(tenant->head);
+    tide__resolved_answer(applier, tenant, push, span, &refs);
+    result->new_refs = (const uint32_t *)(const void *)applier->new_refs.ptr;
+    result->new_ref_count = push->series_count;
+    result->rejects = applier->rejects.items;
+    result->reject_count = (uint32_t)applier->rejects.count;
+    tide_metric_add(&applied_samples, (int64_t)push->sample_count + push->histogram_count);
+    tide_metric_add(&applied_rejects, (int64_t)applier->rejects.count);
+
+    return TIDE_OK;
+}

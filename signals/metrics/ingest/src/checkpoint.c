@@ -1,0 +1,188 @@
+/* Writes and reads the section of a head in a checkpoint: docs/format/checkpoint.md. */
+#include "ingest_private.h"
+
+#include "tide/base/mem.h"
+
+/* Bits that say which parts follow the samples. */
+#define PART_DEFERRED 1u
+#define PART_LEGACY_HA 2u /* Only read. */
+#define PART_TABLE(table) (4u << (table))
+
+/* ---- Writing ---- */
+
+struct frozen {
+    struct tide_head_frozen *head;
+    struct deferred *deferred; /* Kept while it is frozen; NULL: none. */
+    struct tide_head_frozen *deferred_head;
+    struct tide_buf exemplars;
+    struct tide_buf metadata;
+    struct tide_buf tables[TENANT_TABLES];
+};
+
+void tide__frozen_free(void *context)
+{
+    struct frozen *frozen = context;
+
+    tide_head_frozen_free(frozen->head);
+    tide_head_frozen_free(frozen->deferred_head);
+    tide__deferred_unref(frozen->deferred);
+    tide_buf_deinit(&frozen->exemplars);
+    tide_buf_deinit(&frozen->metadata);
+    for (size_t i = 0; i < TENANT_TABLES; i++)
+        tide_buf_deinit(&frozen->tables[i]);
+    tide_mem_free(frozen);
+}
+
+enum tide_err tide__freeze(void *head, void **out)
+{
+    struct frozen *frozen = tide_mem_new(sizeof(*frozen));
+    struct tenant *tenant = head;
+    enum tide_err err;
+
+    if (frozen == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide_exemplars_write(atomic_load(&tenant->exemplars), &frozen->exemplars);
+    tide_metadata_table_write(atomic_load(&tenant->metadata), &frozen->metadata);
+    err = tide_buf_ok(&frozen->exemplars);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&frozen->metadata);
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++) {
+        tide__series_table_write(&tenant->tables[i], &frozen->tables[i]);
+        err = tide_buf_ok(&frozen->tables[i]);
+    }
+    if (err == TIDE_OK)
+        err = tide_head_freeze(tenant->head, &frozen->head);
+    if (err == TIDE_OK && tenant->deferred != NULL) {
+        frozen->deferred = tide__deferred_ref(tenant->deferred);
+        err = tide_head_freeze(frozen->deferred->head, &frozen->deferred_head);
+    }
+    if (err == TIDE_OK)
+        *out = frozen;
+    else
+        tide__frozen_free(frozen);
+    return err;
+}
+
+static enum tide_err write_section(struct tide_file_writer *writer, const struct tide_buf *section,
+                                   struct tide_diag *diag)
+{
+    struct tide_buf length = {0};
+    enum tide_err err;
+
+    tide_buf_uvarint(&length, section->len);
+    err = tide_buf_ok(&length);
+    if (err == TIDE_OK)
+        err = tide_file_writer_add(writer, tide_buf_view(&length), diag);
+    tide_buf_deinit(&length);
+    if (err == TIDE_OK)
+        err = tide_file_writer_add(writer, tide_buf_view(section), diag);
+    return err;
+}
+
+enum tide_err tide__frozen_write(const void *context, struct tide_file_writer *writer,
+                                 struct tide_diag *diag)
+{
+    const struct frozen *frozen = context;
+    uint8_t parts = frozen->deferred != NULL ? PART_DEFERRED : 0u;
+    enum tide_err err = write_section(writer, &frozen->exemplars, diag);
+
+    for (size_t i = 0; i < TENANT_TABLES; i++)
+        if (frozen->tables[i].len > 0)
+            parts |= (uint8_t)PART_TABLE(i);
+    if (err == TIDE_OK)
+        err = write_section(writer, &frozen->metadata, diag);
+    if (err == TIDE_OK)
+        err = tide_head_frozen_write(frozen->head, writer, diag);
+    if (err == TIDE_OK)
+        err = tide_file_writer_add(writer, (struct tide_slice){&parts, 1}, diag);
+    if (err == TIDE_OK && frozen->deferred != NULL)
+        err = tide_head_frozen_write(frozen->deferred_head, writer, diag);
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
+        if (frozen->tables[i].len > 0)
+            err = write_section(writer, &frozen->tables[i], diag);
+    return err;
+}
+
+/* ---- Reading ---- */
+
+static enum tide_err restore_deferred(struct tenant *tenant, struct tide_reader *r,
+                                      struct tide_diag *diag)
+{
+    const struct tide_head_options options = tide__ingest_head_options(tenant->ingest);
+    struct tide_head *head;
+    enum tide_err err = tide_head_restore(&options, r, &head, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide__deferred_new(tenant->ingest, head, &tenant->deferred);
+    if (err != TIDE_OK)
+        tide_head_free(head);
+    return err;
+}
+
+static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
+                                   struct tide_diag *diag)
+{
+    const uint8_t parts = tide_get_kind(r, PART_TABLE(TENANT_TABLES) - 1);
+    const uint32_t refs = tide_head_ref_count(tenant->head);
+    enum tide_err err = tide_get_ok(r);
+
+    if (err == TIDE_OK && (parts & PART_DEFERRED) != 0)
+        err = restore_deferred(tenant, r, diag);
+    if (err == TIDE_OK && (parts & PART_LEGACY_HA) != 0)
+        err = (parts & PART_TABLE(TABLE_MERGED)) != 0
+                  ? TIDE_ERR_CORRUPT
+                  : tide__ha_series_restore_legacy(&tenant->tables[TABLE_MERGED], tide_get_bytes(r),
+                                                   refs);
+    for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
+        if ((parts & PART_TABLE(i)) != 0)
+            err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r), refs);
+    return err;
+}
+
+/* Most tenants have no exemplars or metadata in most shards. Then the sections have only counts of
+ * 0, and the tenant needs no stores. */
+static enum tide_err restore_stores(struct tenant *tenant, struct tide_slice exemplars,
+                                    struct tide_slice metadata)
+{
+    enum tide_err err = TIDE_OK;
+
+    if (!tide_slice_eq(exemplars, TIDE_SLICE("\0\0"))) {
+        struct tide_exemplars *store;
+
+        err = tide__tenant_exemplars(tenant, &store);
+        if (err == TIDE_OK)
+            err = tide_exemplars_restore(store, exemplars);
+    }
+    if (err == TIDE_OK && !tide_slice_eq(metadata, TIDE_SLICE("\0"))) {
+        struct tide_metadata_table *store;
+
+        err = tide__tenant_metadata(tenant, &store);
+        if (err == TIDE_OK)
+            err = tide_metadata_table_restore(store, metadata);
+    }
+    return err;
+}
+
+enum tide_err tide__tenant_restore(const struct tide_head_owner *owner, struct tide_reader *r,
+                                   void **out, struct tide_diag *diag)
+{
+    const struct tide_head_options options = tide__ingest_head_options(owner->context);
+    const struct tide_slice exemplars = tide_get_bytes(r), metadata = tide_get_bytes(r);
+    struct tenant *tenant = tide__tenant_alloc(owner);
+    enum tide_err err = tide_get_ok(r);
+
+    if (tenant == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK)
+        err = tide_head_restore(&options, r, &tenant->head, diag);
+    if (err == TIDE_OK)
+        err = restore_parts(tenant, r, diag);
+    if (err == TIDE_OK)
+        err = restore_stores(tenant, exemplars, metadata);
+    if (err == TIDE_OK)
+        *out = tenant;
+    else
+        tide__tenant_free(tenant);
+    return err;
+}

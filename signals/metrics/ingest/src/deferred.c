@@ -1,0 +1,324 @@
+/* Ends flushes. Blocks are built from the live head, so they may miss samples before the cut that
+ * arrive meanwhile. These deferred samples are copied to a second head as well. When the blocks are
+ * published, the head drops all samples before the cut, and gets the deferred ones back. */
+#include "ingest_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+
+/* ---- What is noted apart ---- */
+
+struct deferred *tide__deferred_ref(struct deferred *deferred)
+{
+    /* Relaxed: the caller has a reference already. */
+    atomic_fetch_add_explicit(&deferred->refs, 1, memory_order_relaxed);
+    return deferred;
+}
+
+void tide__deferred_unref(struct deferred *deferred)
+{
+    /* acq_rel: the thread that drops the last reference sees what all others wrote. */
+    if (deferred == NULL || atomic_fetch_sub_explicit(&deferred->refs, 1, memory_order_acq_rel) > 1)
+        return;
+    tide_head_free(deferred->head);
+    tide_mem_free(deferred);
+}
+
+enum tide_err tide__deferred_new(const struct ingest *ingest, struct tide_head *head,
+                                 struct deferred **out)
+{
+    const struct tide_head_options options = tide__ingest_head_options(ingest);
+    struct deferred *deferred = tide_mem_new(sizeof(*deferred));
+    enum tide_err err = deferred == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    if (err == TIDE_OK && head == NULL)
+        err = tide_head_new(&options, &head);
+    if (err != TIDE_OK) {
+        tide_mem_free(deferred);
+        return err;
+    }
+    atomic_init(&deferred->refs, 1);
+    deferred->head = head;
+    *out = deferred;
+    return TIDE_OK;
+}
+
+static bool any_before(const int64_t *times_ms, size_t count, int64_t cut_ms)
+{
+    for (size_t i = 0; i < count; i++)
+        if (times_ms[i] < cut_ms)
+            return true;
+    return false;
+}
+
+bool tide__has_sealed(const struct applier *applier, const struct tide_push *push)
+{
+    const int64_t cut_ms = applier->bounds.sealed_ms;
+
+    return cut_ms != INT64_MIN &&
+           (any_before(push->times_ms, push->sample_count, cut_ms) ||
+            any_before(push->histogram_times_ms, push->histogram_count, cut_ms));
+}
+
+/* Samples for a head, as columns. */
+struct columns {
+    struct tide_buf refs;   /* uint32_t */
+    struct tide_buf times;  /* int64_t */
+    struct tide_buf values; /* uint64_t; or struct tide_slice of histograms */
+    struct tide_buf starts; /* int64_t */
+    size_t count;
+};
+
+static void columns_deinit(struct columns *c)
+{
+    tide_buf_deinit(&c->refs);
+    tide_buf_deinit(&c->times);
+    tide_buf_deinit(&c->values);
+    tide_buf_deinit(&c->starts);
+}
+
+static void columns_add(struct columns *c, uint32_t ref, int64_t time_ms, const void *value,
+                        size_t value_bytes, int64_t start_ms)
+{
+    tide_buf_add(&c->refs, &ref, sizeof(ref));
+    tide_buf_add(&c->times, &time_ms, sizeof(time_ms));
+    tide_buf_add(&c->values, value, value_bytes);
+    tide_buf_add(&c->starts, &start_ms, sizeof(start_ms));
+    c->count++;
+}
+
+/* Appends the columns to a head. No sample is refused for its age, which was checked when it came.
+ */
+static enum tide_err columns_append(const struct columns *c, struct tide_head *head,
+                                    bool histograms)
+{
+    const uint32_t *refs = (const uint32_t *)(const void *)c->refs.ptr;
+    const int64_t *times_ms = (const int64_t *)(const void *)c->times.ptr;
+    const int64_t *starts_ms = (const int64_t *)(const void *)c->starts.ptr;
+    struct tide_head_rejects rejects = {0};
+    enum tide_err err = tide_buf_ok(&c->refs);
+
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&c->times);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&c->values);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&c->starts);
+    if (err == TIDE_OK && c->count > 0)
+        err = histograms ? tide_head_append_histograms(
+                               head, refs, times_ms,
+                               (const struct tide_slice *)(const void *)c->values.ptr, starts_ms,
+                               c->count, 0, NULL, &rejects)
+                         : tide_head_append(head, refs, times_ms,
+                                            (const uint64_t *)(const void *)c->values.ptr,
+                                            starts_ms, c->count, NULL, &rejects);
+    tide_mem_free(rejects.items);
+    return err;
+}
+
+/* Finds series of one head in another. */
+struct references {
+    struct tide_head *from, *to;
+    struct tide_slice tenant;
+    uint64_t identity_seed;
+    struct tide_arena *arena;
+    uint32_t last_from, last_to; /* Samples of a series often follow each other. */
+    bool some;
+};
+
+static enum tide_err reference(struct references *r, uint32_t from, uint32_t *to)
+{
+    struct tide_labels labels;
+    enum tide_err err = TIDE_OK;
+
+    if (!r->some || r->last_from != from) {
+        tide_arena_reset(r->arena);
+        err = tide_head_labels(r->from, from, r->arena, &labels);
+        if (err == TIDE_OK)
+            err = tide_head_series(r->to, tide_labels_identity(r->tenant, labels, r->identity_seed),
+                                   labels, &r->last_to);
+        if (err != TIDE_OK)
+            return err;
+        r->last_from = from;
+        r->some = true;
+    }
+    *to = r->last_to;
+    return TIDE_OK;
+}
+
+/* Returns whether the sample at index was refused. at moves along the rejects. */
+static bool is_refused(const struct tide_head_rejects *rejects, size_t index, size_t *at)
+{
+    while (*at < rejects->count && rejects->items[*at].index < index)
+        (*at)++;
+    return *at < rejects->count && rejects->items[*at].index == index;
+}
+
+static enum tide_err defer(struct applier *applier, struct references *r,
+                           const struct tide_push *push, const uint32_t *refs,
+                           const uint32_t *histogram_refs)
+{
+    const int64_t cut_ms = applier->bounds.sealed_ms;
+    struct columns floats = {.count = 0}, histograms = {.count = 0};
+    enum tide_err err = TIDE_OK;
+    size_t at = 0;
+    uint32_t ref = 0;
+
+    for (size_t i = 0; err == TIDE_OK && i < push->sample_count; i++) {
+        if (push->times_ms[i] >= cut_ms || is_refused(&applier->rejects, i, &at))
+            continue;
+        err = reference(r, refs[i], &ref);
+        columns_add(&floats, ref, push->times_ms[i], &push->bits[i], sizeof(push->bits[i]),
+                    push->starts_ms == NULL ? 0 : push->starts_ms[i]);
+    }
+    for (size_t i = 0; err == TIDE_OK && i < push->histogram_count; i++) {
+        if (push->histogram_times_ms[i] >= cut_ms ||
+            is_refused(&applier->rejects, push->sample_count + i, &at))
+            continue;
+        err = reference(r, histogram_refs[i], &ref);
+        columns_add(&histograms, ref, push->histogram_times_ms[i], &push->histograms[i],
+                    sizeof(push->histograms[i]),
+                    push->histogram_starts_ms == NULL ? 0 : push->histogram_starts_ms[i]);
+    }
+    if (err == TIDE_OK)
+        err = columns_append(&floats, r->to, false);
+    if (err == TIDE_OK)
+        err = columns_append(&histograms, r->to, true);
+    tide_shard_deferred_add(applier->shard, floats.count + histograms.count);
+    columns_deinit(&floats);
+    columns_deinit(&histograms);
+    return err;
+}
+
+enum tide_err tide__defer(struct applier *applier, struct tenant *tenant,
+                          const struct tide_push *push, const uint32_t *refs,
+                          const uint32_t *histogram_refs)
+{
+    struct references r = {.from = tenant->head,
+                           .tenant = tenant->name,
+                           .identity_seed = applier->ingest->identity_seed};
+    enum tide_err err = TIDE_OK;
+
+    if (!tide__has_sealed(applier, push))
+        return TIDE_OK;
+    if (tenant->deferred == NULL)
+        err = tide__deferred_new(applier->ingest, NULL, &tenant->deferred);
+    if (err != TIDE_OK)
+        return err;
+    r.to = tenant->deferred->head;
+    r.arena = tide_arena_new(0);
+    err = r.arena == NULL ? TIDE_ERR_NO_MEMORY : defer(applier, &r, push, refs, histogram_refs);
+    tide_arena_free(r.arena);
+    return err;
+}
+
+/* ---- Putting back ---- */
+
+enum tide_err tide__append_series(struct tide_head *head, uint32_t ref,
+                                  const struct tide_series_samples *s)
+{
+    struct columns floats = {.count = 0}, histograms = {.count = 0};
+    struct tide_buf encoded = {0};
+    struct tide_buf ends = {0}; /* size_t: where each histogram ends. */
+    enum tide_err err;
+
+    for (size_t i = 0; i < s->count; i++) {
+        const int64_t start_ms = s->starts_ms == NULL ? 0 : s->starts_ms[i];
+
+        if (s->histograms != NULL && s->histograms[i] != NULL) {
+            const struct tide_slice later = {NULL, 0};
+
+            tide_histogram_encode(s->histograms[i], &encoded);
+            tide_buf_add(&ends, &encoded.len, sizeof(encoded.len));
+            columns_add(&histograms, ref, s->times_ms[i], &later, sizeof(later), start_ms);
+        } else {
+            const uint64_t bits = tide_value_bits(s->values[i]);
+
+            columns_add(&floats, ref, s->times_ms[i], &bits, sizeof(bits), start_ms);
+        }
+    }
+    err = tide_buf_ok(&encoded);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&ends);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&histograms.values);
+    for (size_t i = 0, from = 0; err == TIDE_OK && i < histograms.count; i++) {
+        const size_t end = ((const size_t *)(const void *)ends.ptr)[i];
+
+        ((struct tide_slice *)(void *)histograms.values.ptr)[i] =
+            (struct tide_slice){encoded.ptr + from, end - from};
+        from = end;
+    }
+    if (err == TIDE_OK)
+        err = columns_append(&floats, head, false);
+    if (err == TIDE_OK)
+        err = columns_append(&histograms, head, true);
+    tide_buf_deinit(&encoded);
+    tide_buf_deinit(&ends);
+    columns_deinit(&floats);
+    columns_deinit(&histograms);
+    return err;
+}
+
+/* Puts the samples that were kept apart back, in the order of identity, which is the same on every
+ * replica. */
+static enum tide_err put_back(struct tenant *tenant)
+{
+    const struct tide_select all = {
+        .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_series_set *set = NULL;
+    enum tide_err err = batch.arena == NULL || arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = tide_head_select(tenant->deferred->head, &all, NULL, &set);
+    tide_head_series_max_set(tenant->head, UINT32_MAX); /* The limit was checked before. */
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        struct tide_labels labels;
+        uint32_t ref;
+
+        tide_arena_reset(arena);
+        err = set->ops->labels(set, i, arena, &labels);
+        if (err == TIDE_OK)
+            err = tide_head_series(
+                tenant->head,
+                tide_labels_identity(tenant->name, labels, tenant->ingest->identity_seed), labels,
+                &ref);
+        if (err == TIDE_OK)
+            err = set->ops->read(set, i, 1, INT64_MIN, INT64_MAX, &batch);
+        if (err == TIDE_OK)
+            err = tide__append_series(tenant->head, ref, &batch.series[0]);
+    }
+
+    if (set != NULL)
+        set->ops->free(set);
+    tide_arena_free(arena);
+    tide_arena_free(batch.arena);
+    return err;
+}
+
+enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *commit)
+{
+    struct tenant *tenant = head;
+    enum tide_err err;
+
+    tide_head_flush_begin(tenant->head, commit->cut_ms);
+    err = commit->keeps_idle ? tide__tenant_flush(tenant, commit)
+                             : tide__tenant_truncate(tenant, commit->cut_ms);
+    if (err == TIDE_OK && tenant->deferred != NULL) {
+        err = put_back(tenant);
+        TIDE_ASSERT(err != TIDE_OK || tide_head_sample_count(tenant->head) >=
+                                          tide_head_sample_count(tenant->deferred->head));
+    }
+    tide_head_flush_end(tenant->head);
+    return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
+}
+
+void tide__unseal(void *head)
+{
+    struct tenant *tenant = head;
+
+    tide__deferred_unref(tenant->deferred);
+    tenant->deferred = NULL;
+}

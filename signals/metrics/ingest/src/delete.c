@@ -1,0 +1,212 @@
+/* Deletes samples and exemplars in a head. The applier of a shard works for all tenants, so the
+ * leader cuts a long deletion into steps, between which other items of the Raft log are applied. */
+#include "ingest_private.h"
+
+#include "tide/base/mem.h"
+
+/* Removing a whole series costs about as much as writing this many samples again. */
+#define SERIES_SAMPLES 50u
+/* Series that are removed in one go, under the lock of the head. */
+#define SLICE_SERIES 512u
+
+/* ---- In a head ---- */
+
+enum tide_err tide__delete_select(struct tide_head *head, const struct tide_tombstone *t,
+                                  struct tide_query_limits *limits, struct tide_series_set **out)
+{
+    const struct tide_select select = {.tenant = t->tenant,
+                                       .matchers = t->matchers,
+                                       .matcher_count = t->matcher_count,
+                                       .mint_ms = t->min_ms,
+                                       .maxt_ms = t->max_ms};
+
+    return tide_head_select_with_empty(head, &select, limits, out);
+}
+
+static bool is_touched(const struct tide_head_extent *extent, const struct tide_tombstone *t)
+{
+    return extent->samples > 0 && extent->first_ms <= t->max_ms && extent->last_ms >= t->min_ms;
+}
+
+static bool is_covered(const struct tide_head_extent *extent, const struct tide_tombstone *t)
+{
+    return extent->first_ms >= t->min_ms && extent->last_ms <= t->max_ms;
+}
+
+uint64_t tide__delete_cost(struct tide_head *head, uint32_t ref, const struct tide_tombstone *t)
+{
+    struct tide_head_extent extent;
+
+    tide_head_extent(head, ref, &extent);
+    if (!is_touched(&extent, t))
+        return extent.samples == 0 ? SERIES_SAMPLES : 1;
+    return SERIES_SAMPLES + (is_covered(&extent, t) ? 0 : extent.samples);
+}
+
+/* Returns the samples from low to high - 1 of a series. */
+static struct tide_series_samples run_of(const struct tide_series_samples *s, size_t low,
+                                         size_t high)
+{
+    struct tide_series_samples run = *s;
+
+    run.count = high - low;
+    run.times_ms += low;
+    run.values += low;
+    run.histograms = s->histograms == NULL ? NULL : s->histograms + low;
+    run.starts_ms = s->starts_ms == NULL ? NULL : s->starts_ms + low;
+    return run;
+}
+
+/* Deletes a part of a series by writing the rest of it again. */
+static enum tide_err cut_series(struct tide_head *head, uint32_t ref,
+                                const struct tide_tombstone *t, struct tide_batch *batch)
+{
+    const struct tide_series_samples *s;
+    struct tide_series_samples before, after;
+    size_t low = 0, high;
+    enum tide_err err = tide_head_read(head, ref, batch);
+
+    if (err != TIDE_OK)
+        return err;
+    s = &batch->series[0];
+    while (low < s->count && s->times_ms[low] < t->min_ms)
+        low++;
+    for (high = low; high < s->count && s->times_ms[high] <= t->max_ms;)
+        high++;
+    if (low == high)
+        return TIDE_OK;
+    before = run_of(s, 0, low);
+    after = run_of(s, high, s->count);
+    tide_head_flush_begin(head, INT64_MAX);
+    err = tide_head_clear(head, ref);
+    if (err == TIDE_OK)
+        err = tide__append_series(head, ref, &before);
+    if (err == TIDE_OK)
+        err = tide__append_series(head, ref, &after);
+    tide_head_flush_end(head);
+    return err;
+}
+
+/* A deletion in one head. */
+struct deleting {
+    struct tide_head *head;
+    struct tenant *tenant; /* NULL: the head has the samples that are kept apart. */
+    const struct tide_tombstone *t;
+    struct tide_batch batch;
+    uint32_t removed[SLICE_SERIES]; /* Series of which nothing stays. */
+    size_t removed_count;
+};
+
+static enum tide_err remove_series(struct deleting *d)
+{
+    const size_t count = d->removed_count;
+
+    d->removed_count = 0;
+    return d->tenant == NULL ? tide_head_remove(d->head, d->removed, count)
+                             : tide__tenant_remove(d->tenant, d->removed, count);
+}
+
+static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
+{
+    const struct tide_tombstone *t = d->t;
+    struct tide_head_extent extent;
+    enum tide_err err = TIDE_OK;
+
+    tide_head_extent(d->head, ref, &extent);
+    if ((is_touched(&extent, t) && is_covered(&extent, t)) ||
+        (d->tenant != NULL && tide__idle_ends_within(d->tenant, ref, t->min_ms, t->max_ms))) {
+        d->removed[d->removed_count++] = ref;
+        return d->removed_count == SLICE_SERIES ? remove_series(d) : TIDE_OK;
+    }
+    if (d->tenant != NULL)
+        err = tide__ha_series_delete(&d->tenant->tables[TABLE_MERGED], ref, t->min_ms, t->max_ms);
+    return err == TIDE_OK && is_touched(&extent, t) ? cut_series(d->head, ref, t, &d->batch) : err;
+}
+
+static enum tide_err delete_in_head(struct tide_head *head, struct tenant *tenant,
+                                    const struct tide_tombstone *t, struct tide_key_range keys)
+{
+    struct deleting d = {.head = head, .tenant = tenant, .t = t, .batch.arena = tide_arena_new(0)};
+    struct tide_series_set *set = NULL;
+    enum tide_err err = d.batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = tide__delete_select(head, t, NULL, &set);
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        const uint32_t key = set->ops->order_key(set, i);
+
+        if (key >= keys.first && key <= keys.last)
+            err = delete_in_series(&d, tide_head_set_ref(set, i));
+    }
+    if (err == TIDE_OK)
+        err = remove_series(&d);
+    if (set != NULL)
+        set->ops->free(set);
+    tide_arena_free(d.batch.arena);
+    return err == TIDE_OK ? tide_head_repack(head) : err;
+}
+
+enum tide_err tide__delete_step(void *head, const struct tide_deletion *deletion)
+{
+    const struct tide_tombstone *t = deletion->tombstone;
+    struct tenant *tenant = head;
+    enum tide_err err = TIDE_OK;
+
+    if (deletion->attachments)
+        err = tide_exemplars_delete(atomic_load(&tenant->exemplars), t->matchers, t->matcher_count,
+                                    t->min_ms, t->max_ms);
+    if (err == TIDE_OK && deletion->items)
+        err = delete_in_head(tenant->head, tenant, t, deletion->keys);
+    if (err == TIDE_OK && deletion->items && tenant->deferred != NULL)
+        err = delete_in_head(tenant->deferred->head, NULL, t, deletion->keys);
+    return err;
+}
+
+/* ---- Planning the steps ---- */
+
+/* Cuts a deletion in memory into parts: adds the last key of each part but the last to ends
+ * (uint32_t). */
+static enum tide_err plan_parts(struct tide_head *head, const struct tide_tombstone *t,
+                                struct tide_buf *ends)
+{
+    struct tide_series_set *set;
+    uint64_t cost = 0;
+    enum tide_err err = tide__delete_select(head, t, NULL, &set);
+
+    if (err != TIDE_OK)
+        return err;
+    for (size_t i = 0; i < set->count; i++) {
+        const uint32_t key = set->ops->order_key(set, i);
+
+        cost += tide__delete_cost(head, tide_head_set_ref(set, i), t);
+        if (cost < TIDE__DELETE_PART_COST || i + 1 == set->count ||
+            set->ops->order_key(set, i + 1) == key)
+            continue;
+        tide_buf_add(ends, &key, sizeof(key));
+        cost = 0;
+    }
+    set->ops->free(set);
+    return tide_buf_ok(ends);
+}
+
+enum tide_err tide__delete_plan(void *head, const struct tide_tombstone *t,
+                                const struct tide_deletion_sink *sink)
+{
+    struct tenant *tenant = head;
+    struct tide_deletion step = {.tombstone = t, .items = true};
+    struct tide_buf ends = {0};
+    enum tide_err err;
+
+    if (tide_tombstone_has_regex(t))
+        return tide__delete_matched(tenant, t, sink);
+    err = plan_parts(tenant->head, t, &ends);
+    if (err == TIDE_ERR_UNAVAILABLE) /* A flush is ending, after which few samples are left. */
+        err = TIDE_OK;
+    for (size_t at = 0; err == TIDE_OK && at < ends.len; at += sizeof(step.keys.last)) {
+        memcpy(&step.keys.last, ends.ptr + at, sizeof(step.keys.last));
+        err = sink->step(sink->context, &step);
+        step.keys.first = step.keys.last + 1;
+    }
+    tide_buf_deinit(&ends);
+    return err;
+}

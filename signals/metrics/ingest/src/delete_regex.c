@@ -1,0 +1,201 @@
+/* Deletions with regular expressions. Some expressions need microseconds for each letter of a
+ * value, and the thread that applies a shard's log works for all tenants. So the leader evaluates
+ * the expressions first, and writes the values that they match into the log. Only the tombstone for
+ * blocks keeps the expressions. They are evaluated when the tenant's blocks are read. */
+#include "ingest_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+#include "tide/base/sort.h"
+
+#include <sched.h>
+#include <stdlib.h>
+
+/* Most series in a part, and most bytes of their values. Up to these limits a pattern of literals
+ * is recognised as a set. */
+#define PART_SERIES 2000u
+#define PART_BYTES 200000u
+/* Limit for the time in which the expressions of one deletion are evaluated and its parts are
+ * written into the log. */
+#define MATCH_MS_MAX 60000
+
+/* A part of a deletion: the values of some series that match. */
+struct part {
+    const struct tide_deletion_sink *sink;
+    const struct tide_tombstone *all;
+    bool of_exemplars;
+    uint32_t first, last;      /* Order keys. */
+    struct tide_slice *values; /* PART_SERIES for each matcher. */
+    size_t series, bytes;
+};
+
+/* Appends the values as an alternation of literals, each once. */
+static void write_pattern(struct tide_slice *values, size_t count, struct tide_buf *out)
+{
+    qsort(values, count, sizeof(*values), tide_slices_compare);
+    for (size_t i = 0; i < count; i++) {
+        if (i > 0 && tide_slice_eq(values[i], values[i - 1]))
+            continue;
+        if (i > 0)
+            tide_buf_byte(out, '|');
+        for (size_t k = 0; k < values[i].len; k++) {
+            const uint8_t c = values[i].ptr[k];
+
+            if (c != 0 && strchr("\\|().*+?[]{}^$", c) != NULL)
+                tide_buf_byte(out, '\\');
+            tide_buf_byte(out, c);
+        }
+    }
+}
+
+/* Passes the step to the sink, with values in the place of expressions. */
+static enum tide_err send_part(const struct part *part)
+{
+    struct tide_tombstone t = *part->all;
+    struct tide_matcher *matchers = tide_mem_array(t.matcher_count, sizeof(*matchers));
+    struct tide_buf *patterns = tide_mem_array(t.matcher_count, sizeof(*patterns));
+    enum tide_err err = matchers == NULL || patterns == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < t.matcher_count; i++) {
+        matchers[i] = t.matchers[i];
+        if (matchers[i].kind != TIDE_MATCH_REGEX)
+            continue;
+        write_pattern(&part->values[i * PART_SERIES], part->series, &patterns[i]);
+        err = tide_buf_ok(&patterns[i]);
+        matchers[i].op = TIDE_MATCH_RE;
+        matchers[i].value = tide_buf_view(&patterns[i]);
+    }
+    t.matchers = matchers;
+    if (err == TIDE_OK)
+        err = part->sink->step(part->sink->context,
+                               &(struct tide_deletion){.tombstone = &t,
+                                                       .items = !part->of_exemplars,
+                                                       .keys = {part->first, part->last},
+                                                       .attachments = part->of_exemplars});
+    for (size_t i = 0; patterns != NULL && i < t.matcher_count; i++)
+        tide_buf_deinit(&patterns[i]);
+    tide_mem_free(patterns);
+    tide_mem_free(matchers);
+    return err;
+}
+
+static enum tide_err part_end(struct part *part)
+{
+
+    enum tide_err err;
+
+    if (part->series == 0)
+        return TIDE_OK;
+    err = send_part(part);
+    part->series = part->bytes = 0;
+    return err;
+}
+
+static bool is_full(const struct part *part)
+{
+    return part->series == PART_SERIES || part->bytes >= PART_BYTES;
+}
+
+static void add_value(struct part *part, size_t matcher, struct tide_slice value)
+{
+    if (part->all->matchers[matcher].kind != TIDE_MATCH_REGEX)
+        return;
+    part->values[matcher * PART_SERIES + part->series] = value;
+    part->bytes += value.len;
+}
+
+/* ---- Samples in memory ---- */
+
+/* Deletes the samples of the selected series, in parts. All series with the same order key are in
+ * one part. */
+static enum tide_err delete_series(struct part *part, struct tide_head *head,
+                                   struct tide_series_set *set)
+{
+    uint64_t cost = 0;
+    enum tide_err err = TIDE_OK;
+
+    part->of_exemplars = false;
+    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
+        const uint64_t own = tide__delete_cost(head, tide_head_set_ref(set, i), part->all);
+        const uint32_t key = set->ops->order_key(set, i);
+
+        if (part->series > 0 && key != part->last &&
+            (is_full(part) || cost + own > TIDE__DELETE_PART_COST)) {
+            err = part_end(part);
+            cost = 0;
+        }
+        if (part->series == PART_SERIES) /* Real labels never give so many series the same key. */
+            return TIDE_ERR_LIMIT;
+        if (part->series == 0)
+            part->first = key;
+        part->last = key;
+        for (size_t m = 0; m < part->all->matcher_count; m++)
+            add_value(part, m, set->ops->label(set, i, part->all->matchers[m].name));
+        part->series++;
+        cost += own;
+    }
+    return err == TIDE_OK ? part_end(part) : err;
+}
+
+static enum tide_err delete_samples(struct part *part, struct tenant *tenant,
+                                    struct tide_query_limits *limits)
+{
+    struct tide_series_set *set;
+    enum tide_err err;
+
+    do /* TIDE_ERR_UNAVAILABLE: samples are being moved, which takes some milliseconds. */
+        err = tide__delete_select(tenant->head, part->all, limits, &set);
+    while (err == TIDE_ERR_UNAVAILABLE && sched_yield() == 0 &&
+           tide_query_check(limits) == TIDE_OK);
+    if (err != TIDE_OK)
+        return err;
+    err = delete_series(part, tenant->head, set);
+    set->ops->free(set);
+    return err;
+}
+
+/* ---- Exemplars ---- */
+
+static enum tide_err delete_exemplars(struct part *part, struct tenant *tenant,
+                                      const struct tide_query_limits *limits)
+{
+    const struct tide_tombstone *t = part->all;
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_series_exemplars *found = NULL;
+    size_t count = 0;
+    enum tide_err err =
+        arena == NULL
+            ? TIDE_ERR_NO_MEMORY
+            : tide_exemplars_collect(atomic_load(&tenant->exemplars), t->matchers, t->matcher_count,
+                                     t->min_ms, t->max_ms, limits, arena, &found, &count);
+
+    part->of_exemplars = true;
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        for (size_t m = 0; m < t->matcher_count; m++)
+            add_value(part, m, tide_labels_get(found[i].series, t->matchers[m].name));
+        part->series++;
+        if (is_full(part))
+            err = part_end(part);
+    }
+    if (err == TIDE_OK)
+        err = part_end(part);
+    tide_arena_free(arena);
+    return err;
+}
+
+enum tide_err tide__delete_matched(struct tenant *tenant, const struct tide_tombstone *t,
+                                   const struct tide_deletion_sink *sink)
+{
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + MATCH_MS_MAX};
+    struct part part = {.sink = sink, .all = t};
+    enum tide_err err;
+
+    part.values = tide_mem_array(t->matcher_count * PART_SERIES, sizeof(*part.values));
+    if (part.values == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = delete_exemplars(&part, tenant, &limits);
+    if (err == TIDE_OK)
+        err = delete_samples(&part, tenant, &limits);
+    tide_mem_free(part.values);
+    return err;
+}

@@ -1,0 +1,433 @@
+/* Running sums of increments: data points of OpenTelemetry with delta temporality. The newest
+ * sample of a series is its sum so far, of which a copy stays when that sample is flushed. So the
+ * sum is on all replicas and in checkpoints.
+ *
+ * Only an increment that is newer than the sum is added. An older one is either a retry, which must
+ * count once, or out of order, which its sender must hear of. Samples cannot tell these apart, and
+ * may be in blocks. So each series remembers its last increments. */
+#include "ingest_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+#include <stdlib.h>
+
+TIDE_COUNTER(repeated_increments, "tide_ingester_delta_points_deduplicated_total", "",
+             "OTLP delta points dropped as duplicates.");
+
+/* A series remembers this many increments more than any one push had for it, up to the limit. */
+#define REMEMBERED_MIN 32u
+#define REMEMBERED_MAX 1024u
+
+/* A sum with more exponential buckets begins anew, unless the increment alone has as many. So
+ * increments that each bring a new bucket cannot make a sum that costs more and more to store. SDKs
+ * send at most 160 positive and 160 negative ones. */
+#define SUM_BUCKETS_MAX 640u
+
+/* Identifies an increment that was added. */
+struct fingerprint {
+    uint32_t time; /* The low bits of its timestamp. */
+    uint32_t hash; /* Of its value and its start timestamp. */
+};
+
+/* The newest sample of a series when its samples were flushed. */
+struct saved_sum {
+    int64_t ts_ms, start_ms;
+    uint64_t bits; /* Of a float, or of a stale marker; 0 for a histogram. */
+    size_t histogram_bytes;
+    uint8_t histogram[]; /* Encoded. */
+};
+
+struct deltas {
+    uint32_t count;
+    struct fingerprint *added; /* From old to new. */
+    struct saved_sum *saved;   /* NULL: the head has the sum. */
+};
+
+/* ---- Adding ---- */
+
+/* The sum of an increment and what came before. */
+struct sum {
+    struct tide_arena *arena; /* For temporary memory. */
+    struct tide_push push;    /* Holds just the sum. It borrows the fields below. */
+    int64_t ts_ms, start_ms;
+    uint64_t bits;
+    struct tide_slice histogram;
+    struct tide_buf encoded;
+};
+
+/* Adds a float to the newest one. */
+static void add_float(const struct tide_head_newest *last, bool goes_on, struct sum *out)
+{
+    if (out->bits != TIDE_STALE_BITS && goes_on)
+        out->bits = tide_value_bits(tide_value(last->bits) + tide_value(out->bits));
+    out->push.sample_count = 1;
+    out->push.times_ms = &out->ts_ms;
+    out->push.bits = &out->bits;
+    out->push.starts_ms = &out->start_ms;
+}
+
+/* Returns whether the sum of histograms has too many buckets to go on with it. */
+static bool is_overgrown(const struct tide_histogram *sum, const struct tide_histogram *increment)
+{
+    const size_t count = sum->positive_count + (size_t)sum->negative_count;
+
+    return sum->schema != TIDE_HISTOGRAM_SCHEMA_CUSTOM && count > SUM_BUCKETS_MAX &&
+           count > increment->positive_count + (size_t)increment->negative_count;
+}
+
+/* Adds a histogram to the newest one. If they cannot be added, a new sum begins, since start_ms. */
+static enum tide_err add_histogram(const struct tide_head_newest *last, bool goes_on,
+                                   int64_t start_ms, struct sum *out)
+{
+    struct tide_reader reader = tide_reader(out->histogram);
+    struct tide_histogram h, sum;
+    enum tide_err err = tide_histogram_decode(&reader, out->arena, &h);
+
+    if (err != TIDE_OK)
+        return err;
+    if (goes_on && !tide_histogram_is_stale(&h)) {
+        if (!tide_histogram_add(last->histogram, &h, out->arena, &sum) || is_overgrown(&sum, &h)) {
+            out->start_ms = start_ms;
+        } else {
+            if (sum.positive == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            tide_buf_reset(&out->encoded);
+            tide_histogram_encode(&sum, &out->encoded);
+            out->histogram = tide_buf_view(&out->encoded);
+        }
+    }
+    out->push.histogram_count = 1;
+    out->push.histogram_times_ms = &out->ts_ms;
+    out->push.histograms = &out->histogram;
+    out->push.histogram_starts_ms = &out->start_ms;
+    return tide_buf_ok(&out->encoded);
+}
+
+/* One sample of a push of increments. */
+struct increment {
+    uint32_t ref;   /* Its series in the head. */
+    uint32_t index; /* In the push. Histograms follow the floats. */
+    int64_t ts_ms, start_ms;
+    uint64_t bits;
+    struct tide_slice histogram; /* Empty: it is a float. */
+};
+
+static enum tide_err make_sum(const struct tide_head_newest *last,
+                              const struct increment *increment, struct sum *out)
+{
+    const bool is_float = increment->histogram.len == 0;
+    const bool goes_on = last->has_value && is_float == (last->histogram == NULL);
+
+    out->ts_ms = increment->ts_ms;
+    out->start_ms = goes_on ? last->start_ms : increment->start_ms;
+    out->bits = increment->bits;
+    out->histogram = increment->histogram;
+    out->push.sample_count = out->push.histogram_count = 0;
+    if (!is_float)
+        return add_histogram(last, goes_on, increment->start_ms, out);
+    add_float(last, goes_on, out);
+    return TIDE_OK;
+}
+
+/* ---- The sum so far ---- */
+
+/* Gets the newest sample of a series, also if it has been flushed. deltas may be NULL. */
+static enum tide_err last_sum(struct tide_head *head, uint32_t ref, const struct deltas *deltas,
+                              struct tide_arena *arena, struct tide_head_newest *out)
+{
+    const struct saved_sum *saved = deltas == NULL ? NULL : deltas->saved;
+    struct tide_reader reader;
+    struct tide_histogram *h;
+    const enum tide_err err = tide_head_newest(head, ref, arena, out);
+
+    if (err != TIDE_OK || saved == NULL || (out->is_there && out->ts_ms >= saved->ts_ms))
+        return err;
+    *out = (struct tide_head_newest){.is_there = true,
+                                     .ts_ms = saved->ts_ms,
+                                     .has_value = saved->bits != TIDE_STALE_BITS,
+                                     .bits = saved->bits,
+                                     .start_ms = saved->start_ms};
+    if (saved->histogram_bytes == 0)
+        return TIDE_OK;
+    reader = tide_reader((struct tide_slice){saved->histogram, saved->histogram_bytes});
+    out->histogram = h = tide_arena_alloc(arena, sizeof(*h));
+    return h == NULL ? TIDE_ERR_NO_MEMORY : tide_histogram_decode(&reader, arena, h);
+}
+
+static enum tide_err save(struct deltas *deltas, int64_t ts_ms, int64_t start_ms, uint64_t bits,
+                          struct tide_slice histogram)
+{
+    struct saved_sum *saved = tide_mem_alloc(sizeof(*saved) + histogram.len);
+
+    if (saved == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    saved->ts_ms = ts_ms;
+    saved->start_ms = start_ms;
+    saved->bits = bits;
+    saved->histogram_bytes = histogram.len;
+    if (histogram.len > 0)
+        memcpy(saved->histogram, histogram.ptr, histogram.len);
+    tide_mem_free(deltas->saved);
+    deltas->saved = saved;
+    return TIDE_OK;
+}
+
+enum tide_err tide__deltas_save_sum(struct tenant *tenant, uint32_t ref)
+{
+    struct deltas *deltas = tide__series_table_find(&tenant->tables[TABLE_DELTAS], ref);
+    struct tide_buf histogram = {0};
+    struct tide_head_newest last;
+    struct tide_arena *arena;
+    enum tide_err err;
+
+    if (deltas == NULL)
+        return TIDE_OK;
+    arena = tide_arena_new(0);
+    err = arena == NULL ? TIDE_ERR_NO_MEMORY : last_sum(tenant->head, ref, deltas, arena, &last);
+    if (err == TIDE_OK && last.histogram != NULL) {
+        tide_histogram_encode(last.histogram, &histogram);
+        err = tide_buf_ok(&histogram);
+    }
+    if (err == TIDE_OK)
+        err = save(deltas, last.ts_ms, last.start_ms, last.has_value ? last.bits : TIDE_STALE_BITS,
+                   tide_buf_view(&histogram));
+    tide_buf_deinit(&histogram);
+    tide_arena_free(arena);
+    return err;
+}
+
+/* ---- Retries ---- */
+
+static struct fingerprint fingerprint_of(const struct increment *increment)
+{
+    uint8_t bits[sizeof(increment->bits)];
+
+    for (size_t i = 0; i < sizeof(bits); i++)
+        bits[i] = (uint8_t)(increment->bits >> 8 * i);
+    return (struct fingerprint){(uint32_t)increment->ts_ms,
+                                (uint32_t)tide_hash64(increment->histogram.len > 0
+                                                          ? increment->histogram
+                                                          : (struct tide_slice){bits, sizeof(bits)},
+                                                      (uint64_t)increment->start_ms)};
+}
+
+/* Returns why an increment that is not newer than the sum is refused; TIDE_OK: it is a retry.
+ * deltas may be NULL. */
+static enum tide_err check_old(const struct deltas *deltas, const struct increment *increment)
+{
+    const struct fingerprint own = fingerprint_of(increment);
+
+    for (size_t i = deltas == NULL ? 0 : deltas->count; i-- > 0;)
+        if (deltas->added[i].time == own.time)
+            return deltas->added[i].hash == own.hash ? TIDE_OK : TIDE_ERR_DUPLICATE_TIMESTAMP;
+    return TIDE_ERR_OUT_OF_ORDER;
+}
+
+/* Notes that an increment was added. earlier: how many of its series came before it in the push. */
+static enum tide_err remember(struct series_table *table, const struct increment *increment,
+                              size_t earlier)
+{
+    struct deltas *deltas;
+    void *item;
+    const enum tide_err err = tide__series_table_add(table, increment->ref, &item);
+
+    if (err != TIDE_OK)
+        return err;
+    deltas = item;
+    if (deltas->count <= REMEMBERED_MIN + earlier && deltas->count < REMEMBERED_MAX) {
+        struct fingerprint *added = tide_mem_alloc((deltas->count + 1) * sizeof(*added));
+
+        if (added == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        if (deltas->count > 0)
+            memcpy(added, deltas->added, deltas->count * sizeof(*added));
+        tide_mem_free(deltas->added);
+        deltas->added = added;
+        deltas->count++;
+    } else {
+        memmove(deltas->added, deltas->added + 1, (deltas->count - 1) * sizeof(*deltas->added));
+    }
+    deltas->added[deltas->count - 1] = fingerprint_of(increment);
+    tide_mem_free(deltas->saved);
+    deltas->saved = NULL;
+    return TIDE_OK;
+}
+
+/* ---- Pushes ---- */
+
+static int by_series_and_time(const void *a, const void *b)
+{
+    const struct increment *x = a, *y = b;
+
+    if (x->ref != y->ref)
+        return x->ref < y->ref ? -1 : 1;
+    if (x->ts_ms != y->ts_ms)
+        return x->ts_ms < y->ts_ms ? -1 : 1;
+    return (x->index > y->index) - (x->index < y->index);
+}
+
+static int by_index(const void *a, const void *b)
+{
+    const struct tide_push_reject *x = a, *y = b;
+
+    return (x->index > y->index) - (x->index < y->index);
+}
+
+/* Returns the increments of a push, sorted, or NULL if there is no memory. The caller frees them.
+ */
+static struct increment *sorted_increments(const struct tide_push *push,
+                                           const struct tide__resolved *refs)
+{
+    const size_t count = (size_t)push->sample_count + push->histogram_count;
+    struct increment *list = tide_mem_array(count, sizeof(*list));
+
+    if (list == NULL)
+        return NULL;
+    for (uint32_t i = 0; i < push->sample_count; i++)
+        list[i] = (struct increment){.ref = refs->samples[i],
+                                     .index = i,
+                                     .ts_ms = push->times_ms[i],
+                                     .start_ms = push->starts_ms == NULL ? 0 : push->starts_ms[i],
+                                     .bits = push->bits[i]};
+    for (uint32_t i = 0; i < push->histogram_count; i++)
+        list[push->sample_count + i] = (struct increment){
+            .ref = refs->histograms[i],
+            .index = push->sample_count + i,
+            .ts_ms = push->histogram_times_ms[i],
+            .start_ms = push->histogram_starts_ms == NULL ? 0 : push->histogram_starts_ms[i],
+            .histogram = push->histograms[i]};
+    qsort(list, count, sizeof(*list), by_series_and_time);
+    return list;
+}
+
+struct adding {
+    struct applier *applier;
+    struct tenant *tenant;
+    const struct tide_head_time_range *span;
+    struct sum sum;
+    size_t earlier; /* Increments of the same series that came before in this push. */
+};
+
+/* Adds one increment. *why: the reason to refuse it, or TIDE_OK. */
+static enum tide_err add(struct adding *a, const struct increment *increment, enum tide_err *why)
+{
+    struct series_table *table = &a->tenant->tables[TABLE_DELTAS];
+    const struct deltas *deltas = tide__series_table_find(table, increment->ref);
+    const struct tide__resolved refs = {&increment->ref, &increment->ref};
+    struct tide_head_newest last;
+    enum tide_err err;
+
+    tide_arena_reset(a->sum.arena);
+    err = last_sum(a->tenant->head, increment->ref, deltas, a->sum.arena, &last);
+    if (err != TIDE_OK)
+        return err;
+    if (last.is_there && increment->ts_ms <= last.ts_ms) {
+        *why = check_old(deltas, increment);
+        tide_metric_add(&repeated_increments, *why == TIDE_OK);
+        return TIDE_OK;
+    }
+    err = make_sum(&last, increment, &a->sum);
+    if (err == TIDE_OK)
+        err = tide__append(a->applier, a->tenant, &a->sum.push, &refs, a->span);
+    if (err != TIDE_OK)
+        return err;
+    *why = a->applier->rejects.count > 0 ? a->applier->rejects.items[0].why : TIDE_OK;
+    return *why == TIDE_OK ? remember(table, increment, a->earlier) : TIDE_OK;
+}
+
+enum tide_err tide__deltas_append(struct applier *applier, struct tenant *tenant,
+                                  const struct tide_push *push, const struct tide__resolved *refs,
+                                  const struct tide_head_time_range *span)
+{
+    const size_t count = (size_t)push->sample_count + push->histogram_count;
+    struct increment *list = sorted_increments(push, refs);
+    struct adding a = {.applier = applier,
+                       .tenant = tenant,
+                       .span = span,
+                       .sum = {.arena = tide_arena_new(0),
+                               .push = {.tenant = push->tenant, .now_ms = push->now_ms}}};
+    struct tide_head_rejects rejects = {0};
+    enum tide_err err = list == NULL || a.sum.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        enum tide_err why = TIDE_OK;
+
+        a.earlier = i > 0 && list[i - 1].ref == list[i].ref ? a.earlier + 1 : 0;
+        err = add(&a, &list[i], &why);
+        if (err != TIDE_OK || why == TIDE_OK)
+            continue;
+        err = tide_mem_grow((void **)&rejects.items, &rejects.capacity, rejects.count + 1,
+                            sizeof(*rejects.items));
+        if (err == TIDE_OK)
+            rejects.items[rejects.count++] = (struct tide_push_reject){list[i].index, why};
+    }
+    if (rejects.count > 0)
+        qsort(rejects.items, rejects.count, sizeof(*rejects.items), by_index);
+    tide_mem_free(applier->rejects.items);
+    applier->rejects = rejects;
+    tide_buf_deinit(&a.sum.encoded);
+    tide_arena_free(a.sum.arena);
+    tide_mem_free(list);
+    return err;
+}
+
+/* ---- Checkpoints ---- */
+
+static void deinit_deltas(void *item)
+{
+    struct deltas *deltas = item;
+
+    tide_mem_free(deltas->added);
+    tide_mem_free(deltas->saved);
+}
+
+static void write_deltas(const void *item, struct tide_buf *out)
+{
+    const struct deltas *deltas = item;
+    const struct saved_sum *saved = deltas->saved;
+
+    tide_buf_uvarint(out, deltas->count);
+    for (size_t i = 0; i < deltas->count; i++) {
+        tide_buf_u32(out, deltas->added[i].time);
+        tide_buf_u32(out, deltas->added[i].hash);
+    }
+    tide_buf_byte(out, saved != NULL);
+    if (saved == NULL)
+        return;
+    tide_buf_varint(out, saved->ts_ms);
+    tide_buf_varint(out, saved->start_ms);
+    tide_buf_u64(out, saved->bits);
+    tide_buf_bytes(out, (struct tide_slice){saved->histogram, saved->histogram_bytes});
+}
+
+static enum tide_err read_saved(struct tide_reader *r, struct deltas *deltas)
+{
+    const int64_t ts_ms = tide_get_varint(r), start_ms = tide_get_varint(r);
+    const uint64_t bits = tide_get_u64(r);
+    const struct tide_slice histogram = tide_get_bytes(r);
+    struct tide_reader encoded = tide_reader(histogram);
+    struct tide_histogram h;
+
+    if (histogram.len > 0 && tide_histogram_decode(&encoded, NULL, &h) != TIDE_OK)
+        return TIDE_ERR_CORRUPT;
+    return save(deltas, ts_ms, start_ms, bits, histogram);
+}
+
+static enum tide_err read_deltas(struct tide_reader *r, void *item)
+{
+    struct deltas *deltas = item;
+
+    deltas->count = (uint32_t)tide_get_uvarint_max(r, REMEMBERED_MAX);
+    deltas->added = tide_mem_array(deltas->count, sizeof(*deltas->added));
+    if (deltas->added == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < deltas->count; i++) {
+        deltas->added[i].time = tide_get_u32(r);
+        deltas->added[i].hash = tide_get_u32(r);
+    }
+    return tide_get_kind(r, 1) == 1 ? read_saved(r, deltas) : TIDE_OK;
+}
+
+const struct series_table_type tide__deltas_type = {sizeof(struct deltas), deinit_deltas,
+                                                    write_deltas, read_deltas};

@@ -1,0 +1,186 @@
+/* Makes blocks of the samples that the heads of a shard hold before a seal: one for each tenant, or
+ * more if the samples lie far apart. */
+#include "ingest_private.h"
+
+#include "tide/block/block.h"
+#include "tide/block/name.h"
+
+#define SLICES_PER_SAMPLE 4u
+/* Blocks are divided at the end of a fortnight if both parts have at least this many samples. */
+#define CUT_SAMPLES 100000u
+/* Number of series whose last samples stand for those of all series. */
+#define PROBES 256u
+/* A year. Merges cut blocks into fortnights, and each of them reads all slices that it touches. */
+#define SLICE_MS_MAX (INT64_C(365) * 24 * 3600 * 1000)
+
+/* The flush of one head. */
+struct writer {
+    const struct tide_flush *flush;
+    struct tide_diag *diag;
+};
+
+/* Returns the length of the slices of a block: that of the partitions of the head, or longer where
+ * samples are far apart. Readers look at each slice in their range, so there should be only a few
+ * times as many slices as a series has samples. */
+static int64_t slice_choose(const struct tide_head_extent *all, size_t series)
+{
+    const int64_t shortest_ms = tide_head_options_default.partition_ms;
+    const uint64_t most = all->samples * SLICES_PER_SAMPLE / series + 1;
+    const uint64_t length_ms = ((uint64_t)all->last_ms - (uint64_t)all->first_ms) / most;
+
+    if (all->samples <= most || length_ms <= (uint64_t)shortest_ms)
+        return shortest_ms;
+    return length_ms < SLICE_MS_MAX ? (int64_t)length_ms : SLICE_MS_MAX;
+}
+
+/* What the series of a set have. */
+struct census {
+    struct tide_head_extent all;
+    /* The head does not know the times of the samples in open chunks. With much churn these are
+     * nearly all. They are the last ones of their series, so some series show where they lie. */
+    uint64_t open_samples;
+    int64_t last_ms[PROBES];
+    size_t probes;
+};
+
+static void census_take(struct tide_head *head, struct tide_series_set *set, struct census *out)
+{
+    struct tide_head_extent *all = &out->all;
+    int64_t ignored_ms;
+    const uint64_t full = tide_head_count_full(head, INT64_MIN, INT64_MAX, &ignored_ms);
+
+    *all = (struct tide_head_extent){.first_ms = INT64_MAX, .last_ms = INT64_MIN};
+    out->probes = 0;
+    for (size_t i = 0; i < set->count; i++) {
+        struct tide_head_extent extent;
+
+        tide_head_extent(head, tide_head_set_ref(set, i), &extent);
+        if (extent.samples == 0)
+            continue;
+        all->samples += extent.samples;
+        all->first_ms = extent.first_ms < all->first_ms ? extent.first_ms : all->first_ms;
+        all->last_ms = extent.last_ms > all->last_ms ? extent.last_ms : all->last_ms;
+        if (i * PROBES >= out->probes * set->count)
+            out->last_ms[out->probes++] = extent.last_ms;
+    }
+    out->open_samples = all->samples > full ? all->samples - full : 0;
+}
+
+/* Returns about how many samples there are from from_ms on and before before_ms. */
+static uint64_t samples_between(struct tide_head *head, const struct census *census,
+                                int64_t from_ms, int64_t before_ms)
+{
+    uint64_t probes = 0;
+    int64_t ignored_ms;
+
+    for (size_t i = 0; i < census->probes; i++)
+        probes += census->last_ms[i] >= from_ms && census->last_ms[i] < before_ms;
+    return tide_head_count_full(head, from_ms, before_ms, &ignored_ms) +
+           census->open_samples * probes / census->probes;
+}
+
+/* Writes a block with the samples of a set from min_ms to max_ms into the writer's file. Returns
+ * TIDE_END if there are none. */
+static enum tide_err write_block(struct writer *w, const struct tenant *tenant,
+                                 struct tide_series_set *set, int64_t slice_ms, int64_t min_ms,
+                                 int64_t max_ms, struct tide_block_info *info)
+{
+
+    const struct tide_block_set_options set_options = {.tenant = tenant->name,
+                                                       .in_memory = true,
+                                                       .identity_seed =
+                                                           tenant->ingest->identity_seed,
+                                                       .min_ms = min_ms,
+                                                       .max_ms = max_ms,
+                                                       .stop = w->flush->stop};
+    const struct tide_block_builder_options options = {
+        .tenant = tenant->name, .shard = w->flush->shard, .slice_ms = slice_ms};
+    struct tide_block_builder *builder;
+    enum tide_err err = tide_block_builder_new(&options, w->flush->path, &builder, w->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide_block_builder_add_set(builder, set, &set_options, w->diag);
+    if (err == TIDE_OK)
+        return tide_block_builder_finish(builder, info, w->diag);
+    tide_block_builder_abort(builder);
+    return err;
+}
+
+static enum tide_err make_block(struct writer *w, const struct tenant *tenant,
+                                struct tide_series_set *set, int64_t slice_ms, int64_t min_ms,
+                                int64_t max_ms)
+{
+    struct tide_block_info info;
+    struct tide_block_entry entry;
+    const enum tide_err err = write_block(w, tenant, set, slice_ms, min_ms, max_ms, &info);
+
+    if (err != TIDE_OK)
+        return err == TIDE_END ? TIDE_OK : err;
+    entry = tide_block_entry_of(&info, NULL);
+    return w->flush->upload(w->flush, &entry, w->diag);
+}
+
+/* Returns the first end of a fortnight up to which there are CUT_SAMPLES from min_ms on, or a time
+ * after all samples. Bisects, because one sample may be millions of years older than the others. */
+static int64_t fortnight_end(struct tide_head *head, const struct census *census, int64_t min_ms)
+{
+    int64_t low = -TIDE_HEAD_TIME_MS_MAX / TIDE_BLOCK_RANGE_MS, high = -low + 1;
+
+    while (low < high) {
+        const int64_t mid = low + (high - low) / 2;
+
+        if (samples_between(head, census, min_ms, mid * TIDE_BLOCK_RANGE_MS) >= CUT_SAMPLES)
+            high = mid;
+        else
+            low = mid + 1;
+    }
+    return low * TIDE_BLOCK_RANGE_MS;
+}
+
+/* Makes the blocks of a large tenant. A block ends with a fortnight where both sides have enough
+ * samples, so that it need not be cut later. */
+static enum tide_err make_several(struct writer *w, const struct tenant *tenant,
+                                  struct tide_series_set *set, const struct census *census)
+{
+    const int64_t cut_ms = w->flush->cut_ms, slice_ms = slice_choose(&census->all, set->count);
+    int64_t min_ms = INT64_MIN, end_ms;
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK) {
+        end_ms = fortnight_end(tenant->head, census, min_ms);
+        if (samples_between(tenant->head, census, end_ms, cut_ms) < CUT_SAMPLES)
+            break;
+        err = make_block(w, tenant, set, slice_ms, min_ms, end_ms - 1);
+        min_ms = end_ms;
+    }
+    return err == TIDE_OK ? make_block(w, tenant, set, slice_ms, min_ms, cut_ms - 1) : err;
+}
+
+enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tide_diag *diag)
+{
+    const struct tenant *tenant = head;
+    struct writer writer = {flush, diag}, *w = &writer;
+    const int64_t cut_ms = w->flush->cut_ms;
+    const struct tide_select select = {
+        .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = cut_ms - 1, .any_order = true};
+    struct census census;
+    struct tide_series_set *set;
+    enum tide_err err = tide_head_select(tenant->head, &select, NULL, &set);
+
+    if (err != TIDE_OK)
+        return err;
+    census_take(tenant->head, set, &census);
+    if (census.all.samples >= CUT_SAMPLES) {
+        pthread_mutex_lock(flush->large);
+        err = make_several(w, tenant, set, &census);
+        pthread_mutex_unlock(flush->large);
+    } else if (census.all.samples > 0) {
+        err = make_block(w, tenant, set, slice_choose(&census.all, set->count), INT64_MIN,
+                         cut_ms - 1);
+    }
+    set->ops->free(set);
+    if (err == TIDE_OK && census.all.samples > 0)
+        tide_head_verify(tenant->head); /* Before the blocks are published. */
+    return err;
+}

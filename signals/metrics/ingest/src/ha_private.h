@@ -1,0 +1,113 @@
+/* Merges the series that several senders write. Two or more Prometheus servers scrape the same
+ * targets, so that no gap arises when one of them stops. Each has a replica label, which the
+ * distributor removes: so their samples meet in one series.
+ *
+ * A series takes the samples of one sender at a time. Another one takes over when its sample is
+ * nearly a scrape interval newer than the last one taken. So neighbouring samples are less than two
+ * intervals apart while any sender lives. A scrape may take at most one interval, so the counter
+ * was read again after the last sample taken, and cannot seem to go back.
+ *
+ * Older samples may be in blocks, so each series remembers the time ranges that its samples cover.
+ * An out-of-order sample is taken if it is outside of these ranges and an interval away from
+ * samples of other senders, or within a range that only its own sender has written.
+ *
+ * Decisions depend on the log alone, and what they need is in checkpoints. */
+#ifndef TIDE_INGEST_HA_PRIVATE_H
+#define TIDE_INGEST_HA_PRIVATE_H
+
+#include "series_table_private.h"
+
+#include <pthread.h>
+
+/* ---- One series ---- */
+
+/* Most recent distances between two samples of one sender; the median is the scrape interval. */
+#define TIDE__HA_SERIES_STEPS 3u
+
+/* Samples farther from 1970 are not merged, so that differences of times do not overflow. */
+#define TIDE__HA_SERIES_TIME_MS_MAX (TIDE_HEAD_TIME_MS_MAX / 2)
+
+/* Most gaps that a series remembers. Beyond that, the shortest one counts as covered. */
+#define TIDE__HA_SERIES_GAPS_MAX 255u
+
+/* Samples that were taken, without a gap that another one would fit into. */
+struct tide__ha_series_range {
+    int64_t from_ms, to_ms; /* Both inclusive. */
+    uint32_t first, last;   /* The senders of these two samples. */
+    bool mixed;             /* The samples are of several senders. */
+};
+
+/* A series that several senders write. Senders are known by a hash of their names. */
+struct tide__ha_series {
+    uint32_t sender;  /* Its samples are taken. 0: this record is unused. */
+    uint32_t other;   /* A sender whose samples are not taken; 0: none is known. */
+    int64_t other_ms; /* The newest sample of the other one; INT64_MIN: it says that the series has
+                         ended. */
+    struct tide__ha_series_range newest; /* Its senders are 0 until a sample is taken. */
+    struct tide__ha_series_range *older; /* By rising time. */
+    uint32_t older_count;
+    uint32_t steps_ms[TIDE__HA_SERIES_STEPS]; /* 0: not known yet. */
+    bool ended;                               /* For its sender the series has ended. */
+    bool marked;                              /* The newest sample taken is a stale marker. */
+};
+
+/* Begins a series for the first sample of a named sender. */
+void tide__ha_series_begin(struct tide__ha_series *m, uint32_t sender);
+void tide__ha_series_deinit(struct tide__ha_series *m);
+/* Decides whether a sample is stored. stale: it is a stale marker. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t sender,
+                                                     int64_t ts_ms, bool stale, bool *taken);
+
+/* ---- The series of a tenant ---- */
+
+/* For a table of struct tide__ha_series. */
+extern const struct series_table_type tide__ha_series_type;
+/* Like tide__series_table_restore(), for the layout of programs that knew only the last gap. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_series_restore_legacy(struct series_table *table,
+                                                               struct tide_slice bytes,
+                                                               uint32_t ref_count);
+/* Makes a gap of a time range whose samples are deleted, if the table has the series. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref,
+                                                       int64_t min_ms, int64_t max_ms);
+
+/* ---- Pushes ---- */
+
+/* The part of a push that is stored. */
+struct tide__ha_accepted {
+    struct tide_push push;
+    const uint32_t *refs, *histogram_refs; /* References of the head. */
+    const uint32_t *places; /* Where its samples, then its histograms, are in the whole push. */
+};
+
+/* The push that is merged, with what is known of it. */
+struct tide__ha_push {
+    struct series_table *table;
+    struct tide_head *head;
+    const struct tide_push *push;
+    const uint32_t *refs, *histogram_refs; /* References of the head. */
+    const uint32_t *new_refs;              /* The same for the push's new series. */
+    uint32_t ref_base;
+    const struct tide_head_time_range *span;
+    struct tide_arena *arena;
+};
+/* Leaves out what another sender has written already. The result is in the arena. Errors:
+ * TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_dedup(const struct tide__ha_push *m,
+                                               struct tide__ha_accepted *out);
+
+/* ---- Metrics ---- */
+
+/* Counts what was taken from whom. */
+struct tide__ha_counters {
+    pthread_mutex_t lock;           /* Guards the others. No other lock is taken under it. */
+    struct tide__ha_counter *items; /* By rising key. */
+    size_t count, capacity;
+};
+void tide__ha_counters_init(struct tide__ha_counters *counts);
+void tide__ha_counters_deinit(struct tide__ha_counters *counts);
+void tide__ha_counters_add(struct tide__ha_counters *counts, const struct tide_push *push,
+                           const struct tide__ha_accepted *taken);
+void tide__ha_counters_print(struct tide__ha_counters *counts, struct tide_buf *out);
+
+#endif

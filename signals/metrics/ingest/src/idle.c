@@ -1,0 +1,250 @@
+/* Idle series: those whose samples have all been flushed to blocks, but which stay in their head.
+ *
+ * What a write does must not depend on when the last flush was. So a series stays if later writes
+ * depend on it: it counts towards a limit, has a sum of deltas, or has the state of HA
+ * deduplication. It expires some hours after its last sample, by the time of the log.
+ *
+ * Labels take most of the memory of series with few samples. So a shard that lacks memory makes
+ * evicting flushes, some seconds apart. Each keeps all series that were written since the one
+ * before, because they could not come back while new series are refused, and evicts the others. */
+#include "ingest_private.h"
+
+/* A series expires this long after the end of the partition of its newest sample, which is an hour
+ * after the usual flush. Old samples may have just arrived, so it also stays for some time after
+ * any flush. */
+#define AFTER_PARTITION_MS (INT64_C(2) * 3600 * 1000)
+#define AFTER_FLUSH_MS (INT64_C(3600) * 1000)
+/* Evicting fewer series of a tenant frees little memory. If writes depend on them, they are evicted
+ * only after SPARED_MAX evicting flushes, which take five minutes or more. */
+#define EVICTED_MIN 1000u
+#define SPARED_MAX 15u
+/* Series that are removed in one go, under the lock of the head. */
+#define SLICE_SERIES 512u
+
+/* The series was idle after a flush. It may have got samples since. */
+struct idle {
+    uint32_t used;     /* Always 1. */
+    uint32_t spared;   /* Evicting flushes that have left it idle, at most SPARED_MAX. */
+    int64_t newest_ms; /* Its newest sample in blocks. */
+    int64_t expires_ms;
+};
+
+static void write_idle(const void *item, struct tide_buf *out)
+{
+    const struct idle *idle = item;
+
+    tide_buf_uvarint(out, idle->spared);
+    tide_buf_varint(out, idle->newest_ms);
+    tide_buf_varint(out, idle->expires_ms);
+}
+
+static enum tide_err read_idle(struct tide_reader *r, void *item)
+{
+    struct idle *idle = item;
+
+    idle->used = 1;
+    idle->spared = (uint32_t)tide_get_uvarint_max(r, SPARED_MAX);
+    idle->newest_ms = tide_get_varint(r);
+    idle->expires_ms = tide_get_varint(r);
+    return tide_get_ok(r);
+}
+
+const struct series_table_type tide__idle_type = {sizeof(struct idle), NULL, write_idle, read_idle};
+
+static struct idle *idle_of(const struct tenant *tenant, uint32_t ref)
+{
+    return tide__series_table_find(&tenant->tables[TABLE_IDLE], ref);
+}
+
+static bool has_samples(const struct tenant *tenant, uint32_t ref)
+{
+    int64_t newest_ms;
+
+    return tide_head_newest_ms(tenant->head, ref, &newest_ms);
+}
+
+/* ---- Removing series ---- */
+
+static bool is_idle(void *tenant, uint32_t ref)
+{
+    return idle_of(tenant, ref) != NULL;
+}
+
+static void prune(struct tenant *tenant)
+{
+    for (size_t i = 0; i < TENANT_TABLES; i++)
+        tide__series_table_prune(&tenant->tables[i], tenant->head);
+}
+
+static enum tide_err truncate_head(struct tenant *tenant, int64_t before_ms)
+{
+    const enum tide_err err = tide_head_truncate_keeping(tenant->head, before_ms, is_idle, tenant);
+
+    prune(tenant);
+    return err;
+}
+
+enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms)
+{
+    struct series_table *table = &tenant->tables[TABLE_IDLE];
+    const struct idle *idle;
+
+    for (uint32_t ref = 0; (idle = tide__series_table_next(table, &ref)) != NULL; ref++)
+        if (idle->newest_ms < before_ms)
+            tide__series_table_remove(table, ref);
+    return truncate_head(tenant, before_ms);
+}
+
+enum tide_err tide__tenant_remove(struct tenant *tenant, const uint32_t *refs, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        for (size_t k = 0; k < TENANT_TABLES; k++)
+            tide__series_table_remove(&tenant->tables[k], refs[i]);
+    return tide_head_remove(tenant->head, refs, count);
+}
+
+bool tide__idle_ends_within(const struct tenant *tenant, uint32_t ref, int64_t min_ms,
+                            int64_t max_ms)
+{
+    const struct idle *idle = idle_of(tenant, ref);
+
+    return idle != NULL && idle->newest_ms >= min_ms && idle->newest_ms <= max_ms &&
+           !has_samples(tenant, ref);
+}
+
+/* ---- Flushes ---- */
+
+struct flush {
+    struct tenant *tenant;
+    int64_t cut_ms;
+    int64_t now_ms; /* INT64_MIN: not known. */
+    bool evicts;
+    bool is_limited;  /* All series of the tenant count towards a limit. */
+    bool evicts_many; /* At least EVICTED_MIN series have been idle since the last such flush. */
+};
+
+static bool writes_depend_on(const struct flush *flush, uint32_t ref)
+{
+    return flush->is_limited ||
+           tide__series_table_find(&flush->tenant->tables[TABLE_MERGED], ref) != NULL ||
+           tide__series_table_find(&flush->tenant->tables[TABLE_DELTAS], ref) != NULL;
+}
+
+static uint32_t count_spared(const struct tenant *tenant)
+{
+    const struct series_table *table = &tenant->tables[TABLE_IDLE];
+    const struct idle *idle;
+    uint32_t count = 0;
+
+    for (uint32_t ref = 0; (idle = tide__series_table_next(table, &ref)) != NULL; ref++)
+        count += idle->spared > 0 && !has_samples(tenant, ref);
+    return count;
+}
+
+static int64_t expiry_of(int64_t newest_ms, int64_t now_ms)
+{
+    const int64_t partition_ms = tide_head_options_default.partition_ms;
+    const int64_t by_sample_ms = (newest_ms / partition_ms + 1) * partition_ms + AFTER_PARTITION_MS;
+
+    return now_ms > by_sample_ms - AFTER_FLUSH_MS && now_ms < INT64_MAX - AFTER_FLUSH_MS
+               ? now_ms + AFTER_FLUSH_MS
+               : by_sample_ms;
+}
+
+/* Keeps a series whose last samples are about to leave the head. */
+static enum tide_err keep(const struct flush *flush, uint32_t ref, int64_t newest_ms)
+{
+    const struct idle *before = idle_of(flush->tenant, ref);
+    void *item;
+    enum tide_err err;
+
+    if (before != NULL && before->newest_ms > newest_ms)
+        newest_ms = before->newest_ms;
+    err = tide__series_table_add(&flush->tenant->tables[TABLE_IDLE], ref, &item);
+    if (err != TIDE_OK)
+        return err;
+    *(struct idle *)item = (struct idle){.used = 1,
+                                         .spared = flush->evicts,
+                                         .newest_ms = newest_ms,
+                                         .expires_ms = expiry_of(newest_ms, flush->now_ms)};
+    return tide__deltas_save_sum(flush->tenant, ref);
+}
+
+/* Returns whether an evicting flush removes a series that is idle already, or else counts the
+ * flush. */
+static bool is_evicted(const struct flush *flush, uint32_t ref, struct idle *idle)
+{
+    if (idle->spared == SPARED_MAX ||
+        (idle->spared > 0 && (flush->evicts_many || !writes_depend_on(flush, ref))))
+        return true;
+    idle->spared++;
+    return false;
+}
+
+static enum tide_err flush_series(const struct flush *flush, uint32_t ref)
+{
+    struct idle *idle = idle_of(flush->tenant, ref);
+    int64_t newest_ms;
+    const bool is_written = tide_head_newest_ms(flush->tenant->head, ref, &newest_ms);
+
+    if (is_written && newest_ms < flush->cut_ms && (flush->evicts || writes_depend_on(flush, ref)))
+        return keep(flush, ref, newest_ms);
+    if (idle != NULL && (is_written || (flush->evicts && is_evicted(flush, ref, idle))))
+        tide__series_table_remove(&flush->tenant->tables[TABLE_IDLE], ref);
+    return TIDE_OK;
+}
+
+enum tide_err tide__tenant_flush(struct tenant *tenant, const struct tide_flush_commit *commit)
+{
+    const struct tide_tenant_limits *limits = commit->limits;
+    const bool evicts = commit->evicts;
+    const struct flush flush = {.tenant = tenant,
+                                .cut_ms = commit->cut_ms,
+                                .now_ms = commit->now_ms,
+                                .evicts = evicts,
+                                .is_limited =
+                                    limits->series_max != 0 || limits->series_per_metric_max != 0,
+                                .evicts_many = evicts && count_spared(tenant) >= EVICTED_MIN};
+    const uint32_t ref_count = tide_head_ref_count(tenant->head);
+    bool keeps_some = evicts || flush.is_limited;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < TENANT_TABLES; i++)
+        keeps_some = keeps_some || tenant->tables[i].page_count > 0;
+    for (uint32_t ref = 0; keeps_some && err == TIDE_OK && ref < ref_count; ref++)
+        err = flush_series(&flush, ref);
+    return err == TIDE_OK ? truncate_head(tenant, flush.cut_ms) : err;
+}
+
+/* ---- Expiry ---- */
+
+enum tide_err tide__idle_expire(void *head, int64_t now_ms, bool *some)
+{
+    struct tenant *tenant = head;
+    struct series_table *table = &tenant->tables[TABLE_IDLE];
+    const uint32_t before = tide_head_series_count(tenant->head);
+    uint32_t expired[SLICE_SERIES];
+    const struct idle *idle;
+    size_t count = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t ref = 0; err == TIDE_OK && (idle = tide__series_table_next(table, &ref)) != NULL;
+         ref++) {
+        if (idle->expires_ms > now_ms)
+            continue;
+        tide__series_table_remove(table, ref);
+        if (!has_samples(tenant, ref))
+            expired[count++] = ref;
+        if (count == SLICE_SERIES) {
+            err = tide__tenant_remove(tenant, expired, count);
+            count = 0;
+        }
+    }
+    if (err == TIDE_OK && count > 0)
+        err = tide__tenant_remove(tenant, expired, count);
+    if (err != TIDE_OK || tide_head_series_count(tenant->head) == before)
+        return err;
+    *some = true;
+    prune(tenant);
+    return tide_head_repack(tenant->head);
+}

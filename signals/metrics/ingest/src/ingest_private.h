@@ -1,0 +1,265 @@
+/* The metrics signal in the ingester. Functions without a comment implement the operation of struct
+ * tide_signal that is named beside them. After TIDE_ERR_NO_MEMORY from a function that changes a
+ * tenant, the state of its shard is not used any more. */
+#ifndef TIDE_INGEST_PRIVATE_H
+#define TIDE_INGEST_PRIVATE_H
+
+#include "ha_private.h"
+
+#include "tide/head/chunk_file.h"
+#include "tide/head/exemplars.h"
+#include "tide/head/head.h"
+#include "tide/head/metadata.h"
+#include "tide/ingest/ingest.h"
+#include "tide/ingester/shard.h"
+#include "tide/model/push.h"
+
+#include <stdatomic.h>
+
+/* Limit for the memory to decode one push: enough for any push that a distributor can make. */
+#define TIDE__APPLY_BYTES_MAX (2 * TIDE_PUSH_DECODED_BYTES_MAX)
+
+/* The signal's state for one ingester. */
+struct ingest {
+    struct tide_ingester *ingester;
+    uint64_t identity_seed;
+    uint32_t exemplars_max;             /* Of one tenant in all shards. */
+    struct tide_chunk_file *chunk_file; /* For all heads. NULL: their chunks stay on the heap. */
+    struct tide_source source;
+    struct tide__ha_counters sender_counts;
+    /* Up to when rules have read the samples of the tenants with a hash; 0: none have. */
+    _Atomic int64_t watched_ms[256];
+};
+
+/* The signal's state for one replica of a shard: the push that is being applied. */
+struct applier {
+    struct ingest *ingest;
+    struct tide_shard *shard;
+    struct tide_arena *arena; /* Holds the push. */
+    struct tide_push push;
+    struct tide_push_bounds bounds;
+    bool has_client;            /* See struct tide_apply. */
+    bool limits_metrics;        /* The tenant has a limit on the series of each metric. */
+    struct tide_buf ref_column; /* uint32_t */
+    struct tide_buf new_refs;   /* uint32_t */
+    struct tide_buf new_whys;   /* enum tide_err: why a new series has no reference. */
+    struct tide_head_rejects rejects;
+};
+
+/* Copies of the samples before the cut of a flush that have arrived during it; see deferred.c.
+ * Reference-counted, since a checkpoint may still read them. */
+struct deferred {
+    atomic_uint_fast32_t refs;
+    struct tide_head *head;
+};
+
+/* The state of single series beside their samples. Checkpoints have this order. */
+enum tenant_table {
+    TABLE_MERGED, /* HA deduplication: ha_tracker.c. */
+    TABLE_DELTAS, /* Sums of deltas: deltas.c. */
+    TABLE_IDLE,   /* Series that stay without samples: idle.c. */
+    TENANT_TABLES
+};
+
+/* The data of one tenant in one shard, which the ingester knows as a head. */
+struct tenant {
+    struct ingest *ingest;
+    struct tide_slice name;
+    uint32_t ref_base; /* References in pushes are those of the head plus this. */
+    struct tide_head *head;
+    /* NULL, which is an empty store, until the first exemplar or metadata is applied. Any thread
+     * may read the pointers. */
+    _Atomic(struct tide_exemplars *) exemplars;
+    _Atomic(struct tide_metadata_table *) metadata;
+    struct deferred *deferred;                 /* For the applier alone; NULL: there are none. */
+    struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
+};
+
+/* ---- tenant.c, digest.c, collect.c ---- */
+
+struct tide_head_options tide__ingest_head_options(const struct ingest *ingest);
+/* Returns a tenant whose `head` the caller must set, or NULL if there is no memory. */
+struct tenant *tide__tenant_alloc(const struct tide_head_owner *owner);
+/* Get a store of a tenant, and create it if necessary. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__tenant_exemplars(struct tenant *tenant,
+                                                       struct tide_exemplars **out);
+TIDE_CHECK_RESULT enum tide_err tide__tenant_metadata(struct tenant *tenant,
+                                                      struct tide_metadata_table **out);
+
+enum tide_err tide__tenant_new(const struct tide_head_owner *owner, void **out); /* head_new */
+void tide__tenant_free(void *head);                                              /* head_free */
+enum tide_err tide__tenant_split(void *head, uint32_t key, bool upper);          /* split */
+enum tide_err tide__tenant_digest(void *head, struct tide_hash128 *out);         /* digest */
+void tide__ingest_collect(void *context, struct tide_buf *out);                  /* collect */
+
+/* ---- push_check.c ---- */
+
+enum tide_err tide__push_check(void *context, struct tide_slice bytes,
+                               struct tide_push_summary *out, struct tide_diag *diag); /* check */
+
+/* ---- new_series.c ---- */
+
+/* The two columns of a push with references of the head. */
+struct tide__resolved {
+    const uint32_t *samples;
+    const uint32_t *histograms;
+};
+/* Gets the references of all new series, and converts the columns of a push to references of the
+ * head. known: creates no series. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
+                                              const struct tide_push *push,
+                                              struct tide_head_time_range span, bool known,
+                                              struct tide__resolved *out);
+/* Prepares the answer: gives samples whose series was refused the reason for that, and converts
+ * applier->new_refs to references of the log, which distributors use. */
+void tide__resolved_answer(struct applier *applier, const struct tenant *tenant,
+                           const struct tide_push *push, struct tide_head_time_range span,
+                           const struct tide__resolved *refs);
+
+/* ---- apply.c ---- */
+
+enum tide_err tide__applier_new(void *context, struct tide_shard *shard, void **out);
+void tide__applier_free(void *context);
+enum tide_err tide__decode(void *context, struct tide_apply *apply);
+enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply);
+/* Appends the samples of a push, and sets applier->rejects. Errors: those of tide_head_append(). */
+TIDE_CHECK_RESULT enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
+                                             const struct tide_push *push,
+                                             const struct tide__resolved *refs,
+                                             const struct tide_head_time_range *span);
+
+/* ---- deltas.c ---- */
+
+extern const struct series_table_type tide__deltas_type;
+/* Appends the sums that a push of increments makes. Sets applier->rejects. Errors:
+ * TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide__deltas_append(struct applier *applier, struct tenant *tenant,
+                                                    const struct tide_push *push,
+                                                    const struct tide__resolved *refs,
+                                                    const struct tide_head_time_range *span);
+/* Copies the sum of a series, if it has one, before its samples leave the head. Errors: the same.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__deltas_save_sum(struct tenant *tenant, uint32_t ref);
+
+/* ---- overwrite.c ---- */
+
+/* Returns TIDE_ERR_LIMIT if a push that replaces a range of rule results cannot be applied now:
+ * that range is being flushed, or there are too many tombstones. Both can take long. After
+ * TIDE_ERR_UNAVAILABLE clients would retry at once, and each attempt is in the Raft log. */
+TIDE_CHECK_RESULT enum tide_err tide__overwrite_check(const struct applier *applier,
+                                                      const struct tide_push *push);
+/* Gives those samples their new value that the head has just refused because another one is there,
+ * and removes those that are to go. refs has the references of all samples. Hides the old results
+ * that blocks have in the push's span. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
+                                                const struct tide_push *push, const uint32_t *refs,
+                                                const uint32_t *histogram_refs);
+/* Makes a new head note late samples from its first push on, if rules read its tenant. */
+void tide__watch_new_head(struct applier *applier, struct tenant *tenant);
+/* Returns the element of ingest.watched_ms for a tenant. */
+_Atomic int64_t *tide__watched_ms(struct ingest *ingest, struct tide_slice tenant);
+
+/* ---- idle.c ---- */
+
+extern const struct series_table_type tide__idle_type;
+/* Drops the samples before the cut, which are in blocks now. Keeps the series that later writes
+ * depend on. */
+TIDE_CHECK_RESULT enum tide_err tide__tenant_flush(struct tenant *tenant,
+                                                   const struct tide_flush_commit *commit);
+/* Drops what tide_head_truncate() drops, and the idle series that have no later sample. */
+TIDE_CHECK_RESULT enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms);
+/* Removes series like tide_head_remove(), and all that the tenant has for them. */
+TIDE_CHECK_RESULT enum tide_err tide__tenant_remove(struct tenant *tenant, const uint32_t *refs,
+                                                    size_t count);
+/* Returns whether a series is idle, and its newest sample is between these times. */
+bool tide__idle_ends_within(const struct tenant *tenant, uint32_t ref, int64_t min_ms,
+                            int64_t max_ms);
+enum tide_err tide__idle_expire(void *head, int64_t now_ms, bool *some); /* expire */
+
+/* ---- flush.c, backfill.c, deferred.c ---- */
+
+enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tide_diag *diag);
+enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *commit);
+void tide__unseal(void *head);
+uint64_t tide__count_full(void *head, int64_t before_ms, int64_t *last_ms);
+int64_t tide__ended_before(void *context, int64_t old_ms, uint64_t bytes_min);
+
+/* Takes over head on TIDE_OK; NULL makes a new one. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__deferred_new(const struct ingest *ingest,
+                                                   struct tide_head *head, struct deferred **out);
+struct deferred *tide__deferred_ref(struct deferred *deferred);
+void tide__deferred_unref(struct deferred *deferred); /* NULL is allowed. */
+/* Keeps a copy of those samples of a push that are older than the seal. The push has just been
+ * applied. */
+TIDE_CHECK_RESULT enum tide_err tide__defer(struct applier *applier, struct tenant *tenant,
+                                            const struct tide_push *push, const uint32_t *refs,
+                                            const uint32_t *histogram_refs);
+/* Appends samples to the series with this reference, whatever their age. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__append_series(struct tide_head *head, uint32_t ref,
+                                                    const struct tide_series_samples *s);
+/* Returns whether a push has samples before the cut of a running flush. */
+bool tide__has_sealed(const struct applier *applier, const struct tide_push *push);
+
+/* ---- checkpoint.c ---- */
+
+enum tide_err tide__freeze(void *head, void **out);
+void tide__frozen_free(void *context);
+enum tide_err tide__frozen_write(const void *context, struct tide_file_writer *writer,
+                                 struct tide_diag *diag); /* checkpoint_write */
+enum tide_err tide__tenant_restore(const struct tide_head_owner *owner, struct tide_reader *r,
+                                   void **out, struct tide_diag *diag); /* checkpoint_read */
+
+/* ---- delete.c, delete_regex.c ---- */
+
+/* Limit for the cost of one part of a deletion, in samples that are read and written again: some
+ * milliseconds. */
+#define TIDE__DELETE_PART_COST 100000u
+/* Returns the cost of the deletion for one series, which is at least 1. */
+uint64_t tide__delete_cost(struct tide_head *head, uint32_t ref, const struct tide_tombstone *t);
+/* Selects the series that the tombstone is for, also idle ones. Errors: as tide_head_select(). */
+TIDE_CHECK_RESULT enum tide_err tide__delete_select(struct tide_head *head,
+                                                    const struct tide_tombstone *t,
+                                                    struct tide_query_limits *limits,
+                                                    struct tide_series_set **out);
+/* Does the work of tide__delete_plan() for a tombstone with regular expressions. */
+TIDE_CHECK_RESULT enum tide_err tide__delete_matched(struct tenant *tenant,
+                                                     const struct tide_tombstone *t,
+                                                     const struct tide_deletion_sink *sink);
+enum tide_err tide__delete_step(void *head, const struct tide_deletion *deletion);
+enum tide_err tide__delete_plan(void *head, const struct tide_tombstone *t,
+                                const struct tide_deletion_sink *sink);
+
+/* ---- filter.c, series_set.c, source.c ---- */
+
+/* The samples of a tenant that retention by selector hides in the heads of pinned shards. */
+struct hiding {
+    struct tide_selector_tombstones tombstones;
+    bool in_heads; /* A head may have samples that are hidden. */
+    uint64_t identity_seed;
+};
+
+/* The caller releases out->tombstones, also after an error. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__filter_begin(const struct ingest *ingest,
+                                                   const struct tide_select *select,
+                                                   const struct tide_pinned *cover,
+                                                   struct hiding *out);
+/* Returns how to select from heads what tide__filter_apply() gets. */
+struct tide_select tide__filter_select(const struct hiding *hiding,
+                                       const struct tide_select *select);
+/* Takes over a set of series from heads, and returns one without the hidden samples. Errors: those
+ * of tide_merge_sets(). */
+TIDE_CHECK_RESULT enum tide_err tide__filter_apply(const struct hiding *hiding,
+                                                   const struct tide_select *select,
+                                                   struct tide_query_limits *limits,
+                                                   struct tide_series_set *set,
+                                                   struct tide_series_set **out);
+/* Returns whether a sample or exemplar of the series at this time is hidden. */
+bool tide__filter_hides(const struct hiding *hiding, struct tide_labels series, int64_t ts_ms);
+/* Joins the sets of all shards into one. Takes over the parts and their cover, even if it fails. */
+TIDE_CHECK_RESULT enum tide_err tide__series_set_join(struct tide_series_set **parts,
+                                                      size_t part_count, struct tide_pinned *cover,
+                                                      struct tide_series_set **out);
+struct tide_source tide__source(struct ingest *ingest);
+
+#endif

@@ -1,0 +1,158 @@
+/* Finds the series of a push in the head of its tenant, and creates those that are new. */
+#include "ingest_private.h"
+
+#include "tide/base/metrics.h"
+
+TIDE_COUNTER(labelled_series, "tide_ingester_series_with_labels_total", "",
+             "Series received with labels instead of a reference, whether new or existing.");
+
+#define ALL_SERIES ((struct tide_label){{NULL, 0}, {NULL, 0}})
+
+/* Converts a column of references to those of the head. References that an earlier life of the
+ * tenant had become ones that the head does not know. */
+static void resolve_column(const struct tenant *tenant, const uint32_t *refs, uint32_t count,
+                           const uint32_t *new_refs, uint32_t *out)
+{
+    for (uint32_t i = 0; i < count; i++)
+        out[i] = (refs[i] & TIDE_PUSH_NEW) != 0 ? new_refs[refs[i] & ~TIDE_PUSH_NEW]
+                                                : refs[i] - tenant->ref_base;
+}
+
+/* Marks the new series that have a sample to keep: sets their references to 0. */
+static void mark_needed(const uint32_t *refs, const int64_t *times_ms, uint32_t count,
+                        struct tide_head_time_range span, uint32_t *new_refs)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if ((refs[i] & TIDE_PUSH_NEW) != 0 &&
+            tide_head_time_range_check(&span, times_ms[i]) == TIDE_OK)
+            new_refs[refs[i] & ~TIDE_PUSH_NEW] = 0;
+}
+
+/* Finds a series, or creates it if the limits allow it. Errors: those that refuse samples;
+ * TIDE_ERR_NO_MEMORY. */
+static enum tide_err add_series(struct applier *applier, struct tenant *tenant,
+                                const struct tide_push_series *series, uint32_t *ref)
+{
+    enum tide_err err;
+
+    if (applier->limits_metrics) {
+        const struct tide_slice name = TIDE_SLICE(TIDE_LABEL_METRIC);
+        const struct tide_label metric = {name, tide_labels_get(series->labels, name)};
+
+        if (tide_head_pair_count(tenant->head, name, metric.value) >=
+            tide_shard_quota(applier->shard, tenant->name, metric))
+            return tide_head_find(tenant->head, series->identity, series->labels, ref) == TIDE_OK
+                       ? TIDE_OK
+                       : tide_shard_quota_exceeded(applier->shard, tenant->name, metric);
+    }
+    err = tide_head_series(tenant->head, series->identity, series->labels, ref);
+    return err == TIDE_ERR_LIMIT
+               ? tide_shard_quota_exceeded(applier->shard, tenant->name, ALL_SERIES)
+               : err;
+}
+
+/* Finds each new series in the head, or creates it if it has a sample to keep. Others keep the
+ * reference TIDE_PUSH_NEW: an exemplar alone creates no series. whys gets the reasons. */
+static enum tide_err resolve_new(struct applier *applier, struct tenant *tenant,
+                                 const struct tide_push *push, struct tide_head_time_range span,
+                                 bool known, uint32_t *new_refs, enum tide_err *whys)
+{
+    for (uint32_t i = 0; i < push->series_count; i++)
+        new_refs[i] = TIDE_PUSH_NEW;
+    mark_needed(push->refs, push->times_ms, push->sample_count, span, new_refs);
+    mark_needed(push->histogram_refs, push->histogram_times_ms, push->histogram_count, span,
+                new_refs);
+    for (uint32_t i = 0; i < push->series_count; i++) {
+        const struct tide_push_series *series = &push->series[i];
+        const bool creates = new_refs[i] == 0 && !known;
+
+        whys[i] =
+            creates ? add_series(applier, tenant, series, &new_refs[i])
+                    : tide_head_find(tenant->head, series->identity, series->labels, &new_refs[i]);
+        if (whys[i] == TIDE_ERR_NO_MEMORY)
+            return whys[i];
+        if (whys[i] == TIDE_OK && new_refs[i] >= TIDE_PUSH_NEW - tenant->ref_base)
+            whys[i] = TIDE_ERR_LIMIT;
+        if (whys[i] != TIDE_OK)
+            new_refs[i] = TIDE_PUSH_NEW;
+        if (whys[i] == TIDE_ERR_NOT_FOUND && known)
+            whys[i] = TIDE_ERR_MEMORY_SHORT;
+    }
+    return TIDE_OK;
+}
+
+enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
+                            const struct tide_push *push, struct tide_head_time_range span,
+                            bool known, struct tide__resolved *out)
+{
+    uint32_t *new_refs, *column;
+    enum tide_err *whys;
+    enum tide_err err;
+
+    applier->new_refs.len = 0;
+    *out = (struct tide__resolved){push->refs, push->histogram_refs};
+    if (push->series_count == 0 && tenant->ref_base == 0)
+        return TIDE_OK;
+    applier->ref_column.len = 0;
+    applier->new_whys.len = 0;
+    new_refs = (uint32_t *)(void *)tide_buf_reserve(&applier->new_refs,
+                                                    push->series_count * sizeof(uint32_t));
+    whys = (enum tide_err *)(void *)tide_buf_reserve(&applier->new_whys,
+                                                     push->series_count * sizeof(*whys));
+    column = (uint32_t *)(void *)tide_buf_reserve(
+        &applier->ref_column,
+        ((size_t)push->sample_count + push->histogram_count) * sizeof(uint32_t) + 1);
+    if (new_refs == NULL || whys == NULL || column == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (push->series_count > 0) {
+        tide_head_series_max_set(tenant->head,
+                                 tide_shard_quota(applier->shard, tenant->name, ALL_SERIES));
+        applier->limits_metrics =
+            tide_shard_limits(applier->shard, tenant->name)->series_per_metric_max != 0;
+    }
+    err = resolve_new(applier, tenant, push, span, known, new_refs, whys);
+    if (err != TIDE_OK)
+        return err;
+    applier->new_refs.len = push->series_count * sizeof(uint32_t);
+    tide_metric_add(&labelled_series, push->series_count);
+    resolve_column(tenant, push->refs, push->sample_count, new_refs, column);
+    resolve_column(tenant, push->histogram_refs, push->histogram_count, new_refs,
+                   column + push->sample_count);
+    *out = (struct tide__resolved){column, column + push->sample_count};
+    return TIDE_OK;
+}
+
+/* Corrects the reason of rejected samples without a series: the head says NOT_FOUND, but they are
+ * too old or too new, or their series was not created for a reason of its own. */
+static void correct_rejects(struct applier *applier, const struct tide_push *push,
+                            struct tide_head_time_range span, const struct tide__resolved *refs)
+{
+    const enum tide_err *whys = (const enum tide_err *)(const void *)applier->new_whys.ptr;
+
+    for (size_t i = 0; i < applier->rejects.count; i++) {
+        struct tide_push_reject *reject = &applier->rejects.items[i];
+        const bool is_float = reject->index < push->sample_count;
+        const uint32_t at = is_float ? reject->index : reject->index - push->sample_count;
+        const uint32_t sent = is_float ? push->refs[at] : push->histogram_refs[at];
+
+        if ((is_float ? refs->samples[at] : refs->histograms[at]) != TIDE_PUSH_NEW)
+            continue;
+        reject->why = tide_head_time_range_check(&span, is_float ? push->times_ms[at]
+                                                                 : push->histogram_times_ms[at]);
+        if (reject->why == TIDE_OK)
+            reject->why =
+                (sent & TIDE_PUSH_NEW) != 0 ? whys[sent & ~TIDE_PUSH_NEW] : TIDE_ERR_NOT_FOUND;
+    }
+}
+
+void tide__resolved_answer(struct applier *applier, const struct tenant *tenant,
+                           const struct tide_push *push, struct tide_head_time_range span,
+                           const struct tide__resolved *refs)
+{
+    uint32_t *new_refs = (uint32_t *)(void *)applier->new_refs.ptr;
+
+    correct_rejects(applier, push, span, refs);
+    for (uint32_t i = 0; tenant->ref_base > 0 && i < push->series_count; i++)
+        if (new_refs[i] != TIDE_PUSH_NEW)
+            new_refs[i] += tenant->ref_base;
+}

@@ -1,0 +1,279 @@
+/* Pushes whose samples replace others. Only samples in the head can be changed. Blocks cannot, but
+ * if a push has all results of a rule for a range of time, a tombstone hides the results in blocks.
+ */
+#include "ingest_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+#include <stdlib.h>
+
+TIDE_COUNTER(replaced_samples, "tide_ingester_samples_replaced_total", "",
+             "Samples overwritten by a re-evaluated recording rule or by an InfluxDB write.");
+
+/* A sample whose place has another value. */
+struct change {
+    uint32_t ref;
+    uint32_t index; /* In the push, like struct tide_push_reject. */
+    int64_t ts_ms;
+};
+
+static int compare_changes(const void *a, const void *b)
+{
+    const struct change *x = a, *y = b;
+
+    if (x->ref != y->ref)
+        return x->ref < y->ref ? -1 : 1;
+    if (x->ts_ms != y->ts_ms)
+        return x->ts_ms < y->ts_ms ? -1 : 1;
+    return (x->index > y->index) - (x->index < y->index);
+}
+
+/* The samples of one series, in arrays that may be changed. */
+struct samples {
+    struct tide_arena *arena;
+    int64_t *times_ms;
+    double *values;
+    const struct tide_histogram **histograms;
+    int64_t *starts_ms; /* NULL: there are none. */
+    size_t count;
+};
+
+static enum tide_err copy_samples(const struct tide_series_samples *from, struct samples *out)
+{
+    const size_t count = from->count;
+
+    out->count = count;
+    out->times_ms = tide_arena_new_array(out->arena, count + 1, sizeof(*out->times_ms));
+    out->values = tide_arena_new_array(out->arena, count + 1, sizeof(*out->values));
+    out->histograms =
+        tide_arena_new_array(out->arena, count + 1, sizeof(const struct tide_histogram *));
+    out->starts_ms = from->starts_ms == NULL
+                         ? NULL
+                         : tide_arena_new_array(out->arena, count + 1, sizeof(*out->starts_ms));
+    if (out->times_ms == NULL || out->values == NULL || out->histograms == NULL ||
+        (from->starts_ms != NULL && out->starts_ms == NULL))
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count; i++) {
+        out->times_ms[i] = from->times_ms[i];
+        out->values[i] = from->values[i];
+        out->histograms[i] = from->histograms == NULL ? NULL : from->histograms[i];
+        if (out->starts_ms != NULL)
+            out->starts_ms[i] = from->starts_ms[i];
+    }
+    return TIDE_OK;
+}
+
+/* Sets the value of one sample to that of the push. */
+static enum tide_err change_sample(struct samples *s, const struct tide_push *push,
+                                   const struct change *change)
+{
+    struct tide_histogram *h;
+    struct tide_reader reader;
+    size_t at = 0;
+
+    while (at < s->count && s->times_ms[at] < change->ts_ms)
+        at++;
+    if (at == s->count || s->times_ms[at] != change->ts_ms)
+        return TIDE_OK;
+    if (s->starts_ms != NULL)
+        s->starts_ms[at] = 0;
+    if (change->index < push->sample_count) {
+        s->values[at] = tide_value(push->bits[change->index]);
+        s->histograms[at] = NULL;
+        return TIDE_OK;
+    }
+    h = tide_arena_new_array(s->arena, 1, sizeof(*h));
+    if (h == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    reader = tide_reader(push->histograms[change->index - push->sample_count]);
+    s->values[at] = 0;
+    s->histograms[at] = h;
+    return tide_histogram_decode(&reader, s->arena, h);
+}
+
+/* Writes one series again, with `count` changes that are sorted by time. */
+static enum tide_err change_series(struct tide_head *head, const struct tide_push *push,
+                                   const struct change *changes, size_t count)
+{
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct samples samples = {.arena = tide_arena_new(0)};
+    enum tide_err err = batch.arena == NULL || samples.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = tide_head_read(head, changes[0].ref, &batch);
+    if (err == TIDE_OK)
+        err = copy_samples(&batch.series[0], &samples);
+    for (size_t i = 0; i < count && err == TIDE_OK; i++)
+        err = change_sample(&samples, push, &changes[i]);
+    if (err == TIDE_OK) {
+        const struct tide_series_samples with = {.times_ms = samples.times_ms,
+                                                 .values = samples.values,
+                                                 .histograms = samples.histograms,
+                                                 .count = samples.count,
+                                                 .starts_ms = samples.starts_ms};
+
+        err = tide_head_replace(head, changes[0].ref, &with, changes[0].ts_ms,
+                                changes[count - 1].ts_ms);
+    }
+    tide_arena_free(batch.arena);
+    tide_arena_free(samples.arena);
+    return err;
+}
+
+static int64_t time_of(const struct tide_push *push, uint32_t index)
+{
+    return index < push->sample_count ? push->times_ms[index]
+                                      : push->histogram_times_ms[index - push->sample_count];
+}
+
+/* Moves the rejects of samples from begin_ms on to `out`, because these samples can be replaced. */
+static size_t take_changes(struct applier *applier, const struct tide_push *push,
+                           const uint32_t *refs, const uint32_t *histogram_refs, int64_t begin_ms,
+                           struct change *out)
+{
+    size_t kept = 0, count = 0;
+
+    for (size_t i = 0; i < applier->rejects.count; i++) {
+        const struct tide_push_reject reject = applier->rejects.items[i];
+        const bool is_float = reject.index < push->sample_count;
+        const int64_t ts_ms = time_of(push, reject.index);
+        const uint32_t ref =
+            is_float ? refs[reject.index] : histogram_refs[reject.index - push->sample_count];
+
+        if (reject.why == TIDE_ERR_DUPLICATE_TIMESTAMP && ts_ms >= begin_ms)
+            out[count++] = (struct change){ref, reject.index, ts_ms};
+        else
+            applier->rejects.items[kept++] = reject;
+    }
+    applier->rejects.count = kept;
+    return count;
+}
+
+/* Replaces samples in the head, from begin_ms on. */
+static enum tide_err replace_in_head(struct applier *applier, const struct tenant *tenant,
+                                     const struct tide_push *push, const uint32_t *refs,
+                                     const uint32_t *histogram_refs, int64_t begin_ms)
+{
+    struct change *changes;
+    size_t count;
+    enum tide_err err = TIDE_OK;
+
+    if (applier->rejects.count == 0)
+        return TIDE_OK;
+    changes = tide_mem_array(applier->rejects.count, sizeof(*changes));
+    if (changes == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    count = take_changes(applier, push, refs, histogram_refs, begin_ms, changes);
+    qsort(changes, count, sizeof(*changes), compare_changes);
+    for (size_t i = 0, end; i < count && err == TIDE_OK; i = end) {
+        for (end = i + 1; end < count && changes[end].ref == changes[i].ref;)
+            end++;
+        err = change_series(tenant->head, push, changes + i, end - i);
+    }
+    tide_mem_free(changes);
+    tide_metric_add(&replaced_samples, (int64_t)count);
+    return err == TIDE_OK && count > 0 ? tide_head_repack(tenant->head) : err;
+}
+
+/* ---- Samples in blocks ---- */
+
+/* Also rejects the samples before begin_ms, although they are stored, so that the sender knows that
+ * blocks may have other values. */
+static enum tide_err refuse_old(struct applier *applier, const struct tide_push *push,
+                                int64_t begin_ms)
+{
+    const uint32_t count = push->sample_count + push->histogram_count;
+    struct tide_head_rejects all = {0};
+    size_t next = 0;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t i = 0; i < count && err == TIDE_OK; i++) {
+        struct tide_push_reject reject = {i, TIDE_ERR_EXISTS};
+
+        if (next < applier->rejects.count && applier->rejects.items[next].index == i)
+            reject = applier->rejects.items[next++];
+        else if (time_of(push, i) >= begin_ms)
+            continue;
+        err = tide_mem_grow((void **)&all.items, &all.capacity, all.count + 1, sizeof(*all.items));
+        if (err == TIDE_OK)
+            all.items[all.count++] = reject;
+    }
+    tide_mem_free(applier->rejects.items);
+    applier->rejects = all;
+    return err;
+}
+
+/* Adds a tombstone that hides the results of the span in blocks. */
+static enum tide_err hide_span(struct applier *applier, const struct tide_push *push)
+{
+    const struct tide_push_rule_range *range = push->rule_range;
+    struct tide_matcher *matchers =
+        tide_arena_new_array(applier->arena, range->labels.count + 1, sizeof(*matchers));
+    const struct tide_tombstone tombstone = {.signal = TIDE_SIGNAL_METRICS,
+                                             .tenant = push->tenant,
+                                             .min_ms = range->min_ms,
+                                             .max_ms = range->max_ms,
+                                             .step_ms = range->step_ms,
+                                             .matchers = matchers,
+                                             .matcher_count = range->labels.count};
+
+    if (matchers == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < range->labels.count; i++)
+        matchers[i] = (struct tide_matcher){.op = TIDE_MATCH_EQ,
+                                            .name = range->labels.pairs[i].name,
+                                            .value = range->labels.pairs[i].value};
+    return tide_shard_tombstone_add(applier->shard, &tombstone);
+}
+
+enum tide_err tide__overwrite_check(const struct applier *applier, const struct tide_push *push)
+{
+    if (push->rule_range == NULL)
+        return TIDE_OK;
+    /* New samples of this time are set aside until the blocks are published, and the old ones may
+     * be in these blocks. */
+    if (push->rule_range->min_ms < applier->bounds.sealed_ms)
+        return TIDE_ERR_LIMIT;
+    return tide_shard_tombstone_fits(applier->shard, push->tenant) ? TIDE_OK : TIDE_ERR_LIMIT;
+}
+
+/* ---- Late samples ---- */
+
+_Atomic int64_t *tide__watched_ms(struct ingest *ingest, struct tide_slice tenant)
+{
+    const size_t count = sizeof(ingest->watched_ms) / sizeof(ingest->watched_ms[0]);
+
+    return &ingest->watched_ms[tide_hash64(tenant, 0) % count];
+}
+
+void tide__watch_new_head(struct applier *applier, struct tenant *tenant)
+{
+    const int64_t watched_ms = atomic_load(tide__watched_ms(applier->ingest, tenant->name));
+    struct tide_arrivals none;
+
+    /* If this fails, the ruler still learns the times of the samples, but not their metrics. */
+    if (watched_ms != 0)
+        (void)!tide_head_arrivals(tenant->head, watched_ms, (struct tide_slice){0}, applier->arena,
+                                  &none);
+}
+
+/* ---- All of them ---- */
+
+enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
+                              const struct tide_push *push, const uint32_t *refs,
+                              const uint32_t *histogram_refs)
+{
+    const int64_t begin_ms =
+        push->rule_range != NULL
+            ? INT64_MIN
+            : tide_shard_unflushed_since(applier->shard, TIDE_SIGNAL_METRICS, tenant->name);
+    enum tide_err err = replace_in_head(applier, tenant, push, refs, histogram_refs, begin_ms);
+
+    if (err != TIDE_OK)
+        return err;
+    if (push->rule_range == NULL)
+        return refuse_old(applier, push, begin_ms);
+    /* Readers see old or new results, but never none: see tide_pinned_blocks_begin(). */
+    return applier->rejects.count == 0 ? hide_span(applier, push) : TIDE_OK;
+}

@@ -1,0 +1,107 @@
+/* Checks pushes from other processes before the leader proposes them. Every replica must be able to
+ * apply what is committed, now and at each start. So the leader decodes the push, and limits what
+ * else could stop a replica or the archive. */
+#include "ingest_private.h"
+
+static enum tide_err broken(struct tide_diag *diag, const char *what)
+{
+    return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the push %s", what);
+}
+
+static enum tide_err check_senders(const struct tide_push *push, struct tide_diag *diag)
+{
+    for (uint32_t i = 0; i < push->ha_replica_count; i++) {
+        const struct tide_label names = {push->ha_replicas[i].cluster,
+                                         push->ha_replicas[i].replica};
+
+        if (!tide_push_labels_are_valid((struct tide_labels){&names, 1}))
+            return broken(diag, "names a sender in a way that no distributor accepts");
+    }
+    return TIDE_OK;
+}
+
+/* Samples outside of the span would be replaced in memory, but not in blocks. */
+static enum tide_err check_span(const struct tide_push *push, struct tide_diag *diag)
+{
+    const struct tide_push_rule_range *span = push->rule_range;
+
+    if (span == NULL)
+        return TIDE_OK;
+    if (!tide_push_labels_are_valid(span->labels))
+        return broken(diag, "has a span with labels that no rule has");
+    for (uint32_t i = 0; i < push->sample_count + push->histogram_count; i++) {
+        const int64_t ts_ms = i < push->sample_count
+                                  ? push->times_ms[i]
+                                  : push->histogram_times_ms[i - push->sample_count];
+
+        if (ts_ms < span->min_ms || ts_ms > span->max_ms ||
+            ((uint64_t)ts_ms - (uint64_t)span->min_ms) % (uint64_t)span->step_ms != 0)
+            return broken(diag, "has samples outside of its span");
+    }
+    return TIDE_OK;
+}
+
+/* A series with a wrong identity would not be found, or replace another one. */
+static enum tide_err check_series(const struct ingest *ingest, const struct tide_push *push,
+                                  struct tide_key_range *keys, struct tide_diag *diag)
+{
+    for (uint32_t i = 0; i < push->series_count; i++) {
+        const struct tide_push_series *series = &push->series[i];
+        const uint32_t key = (uint32_t)(series->identity.hi >> 32);
+
+        if (!tide_push_labels_are_valid(series->labels))
+            return broken(diag, "has labels that no distributor accepts");
+        if (!tide_hash128_eq(series->identity, tide_labels_identity(push->tenant, series->labels,
+                                                                    ingest->identity_seed)))
+            return broken(diag, "has a series whose identity is not that of its labels");
+        keys->first = key < keys->first ? key : keys->first;
+        keys->last = key > keys->last ? key : keys->last;
+    }
+    return TIDE_OK;
+}
+
+static void add_times(const int64_t *times_ms, size_t count, struct tide_push_summary *summary)
+{
+    int64_t min_ms = summary->min_ms, max_ms = summary->max_ms;
+
+    for (size_t i = 0; i < count; i++) {
+        min_ms = times_ms[i] < min_ms ? times_ms[i] : min_ms;
+        max_ms = times_ms[i] > max_ms ? times_ms[i] : max_ms;
+    }
+    summary->min_ms = min_ms;
+    summary->max_ms = max_ms;
+}
+
+enum tide_err tide__push_check(void *context, struct tide_slice bytes,
+                               struct tide_push_summary *out, struct tide_diag *diag)
+{
+    struct tide_arena *arena;
+    struct tide_push push;
+    enum tide_err err;
+
+    arena = tide_arena_new(TIDE__APPLY_BYTES_MAX);
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_push_decode(bytes, arena, &push);
+    if (err == TIDE_ERR_NEWER)
+        err = tide_diag_err(diag, err, "the push has version %u, this program reads up to %u",
+                            bytes.ptr[0], tide_push_version_known());
+    else if (err == TIDE_ERR_CORRUPT)
+        err = broken(diag, "cannot be decoded");
+    if (err == TIDE_OK) {
+        *out = (struct tide_push_summary){.tenant = push.tenant,
+                                          .keys = {UINT32_MAX, 0},
+                                          .min_ms = INT64_MAX,
+                                          .max_ms = INT64_MIN,
+                                          .clock_ms = push.now_ms};
+        add_times(push.times_ms, push.sample_count, out);
+        add_times(push.histogram_times_ms, push.histogram_count, out);
+        err = check_series(context, &push, &out->keys, diag);
+    }
+    if (err == TIDE_OK)
+        err = check_senders(&push, diag);
+    if (err == TIDE_OK)
+        err = check_span(&push, diag);
+    tide_arena_free(arena);
+    return err;
+}

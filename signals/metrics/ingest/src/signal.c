@@ -1,0 +1,176 @@
+/* The table of the metrics signal, and those of its operations that are short. */
+#include "ingest_private.h"
+
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/block/block.h"
+#include "tide/signal/block_ops.h"
+
+/* ---- The state for an ingester ---- */
+
+/* The file leaves twice the usual reserve free, so that it stops growing before writes are
+ * rejected. */
+static enum tide_err open_chunk_file(const struct tide_ingester_options *options,
+                                     struct tide_chunk_file **out)
+{
+    const uint64_t reserve = options->disk_free_bytes_min;
+
+    if (tide_chunk_file_saves_memory(options->data_dir))
+        return tide_chunk_file_open(options->data_dir,
+                                    reserve < UINT64_MAX / 2 ? 2 * reserve : UINT64_MAX, out);
+    tide_log(TIDE_LOG_INFO, "ingester", "sealed chunks stay in memory", "reason=%s",
+             "the data directory is in memory, or the address space has a limit");
+    return TIDE_OK;
+}
+
+static enum tide_err ingest_open(struct tide_ingester *ingester,
+                                 const struct tide_ingester_options *options, void **context)
+{
+    struct ingest *ingest = tide_mem_new(sizeof(*ingest));
+    const enum tide_err err =
+        ingest == NULL ? TIDE_ERR_NO_MEMORY : open_chunk_file(options, &ingest->chunk_file);
+
+    if (err != TIDE_OK) {
+        tide_mem_free(ingest);
+        return err;
+    }
+    ingest->ingester = ingester;
+    ingest->identity_seed = tide_ingester_identity_seed(ingester);
+    ingest->exemplars_max = options->exemplars_max;
+    ingest->source = tide__source(ingest);
+    tide__ha_counters_init(&ingest->sender_counts);
+    *context = ingest;
+    return TIDE_OK;
+}
+
+static void ingest_close(void *context)
+{
+    struct ingest *ingest = context;
+
+    tide_chunk_file_close(ingest->chunk_file);
+    tide__ha_counters_deinit(&ingest->sender_counts);
+    tide_mem_free(ingest);
+}
+
+/* ---- Heads ---- */
+
+static void usage(void *head, struct tide_head_usage *out)
+{
+    const struct tenant *tenant = head;
+
+    *out = (struct tide_head_usage){.items = tide_head_sample_count(tenant->head),
+                                    .series = tide_head_series_count(tenant->head),
+                                    .refs = tide_head_ref_count(tenant->head),
+                                    .bytes = tide_head_bytes(tenant->head),
+                                    .mapped_bytes = tide_head_mapped_bytes(tenant->head)};
+}
+
+static bool is_empty(void *head, bool keeps_metadata)
+{
+    struct tenant *tenant = head;
+
+    return tenant->deferred == NULL && tide_head_series_count(tenant->head) == 0 &&
+           tide_exemplars_count(atomic_load(&tenant->exemplars)) == 0 &&
+           (!keeps_metadata || tide_metadata_table_count(atomic_load(&tenant->metadata)) == 0);
+}
+
+static bool count_before(void *head, int64_t before_ms, bool exact, uint64_t *items)
+{
+    const struct tenant *tenant = head;
+    const bool has = tide_head_has_before(tenant->head, before_ms, items);
+
+    if (!exact)
+        return has;
+    /* The head's estimate depends on its chunks. Count all samples of series that begin earlier. */
+    *items = 0;
+    for (uint32_t ref = 0, end = has ? tide_head_ref_count(tenant->head) : 0; ref < end; ref++) {
+        struct tide_head_extent extent;
+
+        tide_head_extent(tenant->head, ref, &extent);
+        *items += extent.samples > 0 && extent.first_ms < before_ms ? extent.samples : 0;
+    }
+    return *items > 0;
+}
+
+static uint32_t count_series(void *head, struct tide_label label)
+{
+    const struct tenant *tenant = head;
+
+    return label.name.len == 0 ? tide_head_series_count(tenant->head)
+                               : tide_head_pair_count(tenant->head, label.name, label.value);
+}
+
+static void invalidate(void *head, int64_t min_ms, int64_t max_ms)
+{
+    tide_head_mark_changed(((struct tenant *)head)->head, min_ms, max_ms);
+}
+
+static enum tide_err truncate_before(void *head, int64_t before_ms)
+{
+    struct tenant *tenant = head;
+    enum tide_err err = tide__tenant_truncate(tenant, before_ms);
+
+    if (err == TIDE_OK)
+        err = tide_head_repack(tenant->head);
+    if (err == TIDE_OK)
+        err = tide_exemplars_delete(atomic_load(&tenant->exemplars), NULL, 0, INT64_MIN,
+                                    before_ms - 1);
+    return err;
+}
+
+/* ---- Blocks ---- */
+
+static enum tide_err verify(struct tide_blob *file, const struct tide_block_entry *entry,
+                            struct tide_diag *diag)
+{
+    struct tide_block *block;
+    enum tide_err err = tide_block_open_entry(file, entry, NULL, &block, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide_block_verify(block, diag);
+    tide_block_unref(block);
+    return err;
+}
+
+static const struct tide_block_ops block_ops = {.verify = verify};
+
+const struct tide_signal tide_metrics_signal = {
+    .id = TIDE_SIGNAL_METRICS,
+    .name = "metrics",
+    .partition_ms = TIDE_HEAD_PARTITION_MS,
+    .open = ingest_open,
+    .close = ingest_close,
+    .collect = tide__ingest_collect,
+    .applier_new = tide__applier_new,
+    .applier_free = tide__applier_free,
+    .push_version = tide_push_version_known,
+    .peek = tide_push_peek,
+    .check = tide__push_check,
+    .set_clock = tide_push_now_set,
+    .decode = tide__decode,
+    .apply = tide__apply,
+    .head_new = tide__tenant_new,
+    .head_free = tide__tenant_free,
+    .usage = usage,
+    .is_empty = is_empty,
+    .count_before = count_before,
+    .count_series = count_series,
+    .invalidate = invalidate,
+    .digest = tide__tenant_digest,
+    .split = tide__tenant_split,
+    .truncate = truncate_before,
+    .expire = tide__idle_expire,
+    .delete_step = tide__delete_step,
+    .delete_plan = tide__delete_plan,
+    .freeze = tide__freeze,
+    .frozen_free = tide__frozen_free,
+    .checkpoint_write = tide__frozen_write,
+    .checkpoint_read = tide__tenant_restore,
+    .flush = tide__flush,
+    .flush_commit = tide__flush_commit,
+    .unseal = tide__unseal,
+    .count_full = tide__count_full,
+    .ended_before = tide__ended_before,
+    .blocks = &block_ops,
+};

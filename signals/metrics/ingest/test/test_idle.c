@@ -1,0 +1,362 @@
+/* A flush changes nothing about limits of series, sums of deltas and HA deduplication. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "support_flush.h"
+
+#include "tide/base/clock.h"
+
+#include <time.h>
+
+#define SECOND_MS INT64_C(1000)
+
+/* Moves all samples into blocks, and starts again from a checkpoint. */
+static void flush_and_restart(struct archived *a)
+{
+    struct tide_diag diag = {{0}};
+
+    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(tide_ingester_checkpoint(a->store.ingester, &diag), TIDE_OK);
+    store_close(&a->store);
+    store_open(&a->store);
+}
+
+static uint32_t series_in_heads(struct store *store, const char *tenant_name)
+{
+    uint32_t count = 0;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        struct shard_state *state = tide__shard_state(store->ingester->shards[id]);
+        struct head *head =
+            tide__state_head_use(state, TIDE_SIGNAL_METRICS, tide_slice_str(tenant_name));
+
+        count += head == NULL ? 0 : tide__state_head_usage(head).series;
+        tide__state_head_unref(head);
+        tide__state_unref(state);
+    }
+    return count;
+}
+
+static void delete_range(struct store *store, int64_t min_ms, int64_t max_ms)
+{
+    const struct tide_tombstone t = {.tenant = TIDE_SLICE("t"), .min_ms = min_ms, .max_ms = max_ms};
+    struct tide_diag diag = {{0}};
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        assert_int_equal(tide_ingester_delete(store->ingester, id, &t, &diag), TIDE_OK);
+}
+
+/* Sends a request of which one sample at most is refused, and returns why. */
+static enum tide_err send_one(struct request *request)
+{
+    struct outcome out;
+
+    request_send(request, archive_now_ms, &out);
+    request_deinit(request);
+    assert_int_equal(out.err, TIDE_OK);
+    assert_in_range(out.reject_count, 0, 1);
+    return out.reject_count == 0 ? TIDE_OK : out.rejects[0].why;
+}
+
+/* ---- Limits ---- */
+
+/* Writes a sample until the shards have agreed whether its series has a place. */
+static enum tide_err write_limited(struct store *store, int n, int64_t ts_ms)
+{
+    const int64_t deadline_ms = tide_clock_mono_ms() + 60000;
+
+    for (;;) {
+        struct request request;
+        enum tide_err why;
+
+        request_init(&request, store, "t");
+        request_sample(&request, "x", n, ts_ms, 1);
+        why = send_one(&request);
+        if (why != TIDE_ERR_SERIES_SCARCE)
+            return why;
+        assert_true(tide_clock_mono_ms() < deadline_ms);
+        nanosleep(&(struct timespec){0, 10000000}, NULL);
+    }
+}
+
+/* Fills a limit of three series, whose samples then go into blocks. */
+static void fill_and_flush(struct archived *a, struct tide_tenant_limits limits)
+{
+    store_close(&a->store);
+    a->store.options.limits.others = limits;
+    store_open(&a->store);
+    store_clock_set(&a->store, archive_now_ms);
+    for (int n = 0; n < 3; n++)
+        assert_int_equal(write_limited(&a->store, n, archive_now_ms - MINUTE_MS), TIDE_OK);
+    flush_and_restart(a);
+    assert_string_equal(read_all(&a->store, "t", "x"), "");
+}
+
+static void test_idle__series_keep_their_places_in_a_limit(void **state)
+{
+    struct archived *a = *state;
+
+    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
+    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(write_limited(&a->store, 3, archive_now_ms), TIDE_ERR_SERIES_LIMIT);
+    for (int n = 0; n < 3; n++)
+        assert_int_equal(write_limited(&a->store, n, archive_now_ms), TIDE_OK);
+}
+
+static void test_idle__series_keep_their_places_in_the_limit_of_a_metric(void **state)
+{
+    struct archived *a = *state;
+
+    fill_and_flush(a, (struct tide_tenant_limits){.series_per_metric_max = 3});
+    assert_int_equal(write_limited(&a->store, 3, archive_now_ms), TIDE_ERR_METRIC_LIMIT);
+    assert_int_equal(write_limited(&a->store, 2, archive_now_ms), TIDE_OK);
+}
+
+static void test_idle__series_expire_unless_they_are_written(void **state)
+{
+    struct archived *a = *state;
+
+    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
+    store_clock_set(&a->store, archive_now_ms + HOUR_MS + 30 * MINUTE_MS);
+    assert_int_equal(series_in_heads(&a->store, "t"), 3);
+    assert_int_equal(write_limited(&a->store, 1, archive_now_ms + 4 * HOUR_MS), TIDE_OK);
+    store_clock_set(&a->store, archive_now_ms + 4 * HOUR_MS);
+    assert_int_equal(series_in_heads(&a->store, "t"), 1);
+}
+
+static void test_idle__deleted_series_free_their_places(void **state)
+{
+    struct archived *a = *state;
+
+    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
+    delete_range(&a->store, 0, archive_now_ms - HOUR_MS);
+    assert_int_equal(series_in_heads(&a->store, "t"), 3);
+    delete_range(&a->store, 0, archive_now_ms);
+    assert_int_equal(series_in_heads(&a->store, "t"), 0);
+}
+
+static bool count_answer(void *count, const union tide_source_response *answer)
+{
+    (void)answer;
+    (*(size_t *)count)++;
+    return true;
+}
+
+static void test_idle__heads_list_no_labels_of_idle_series(void **state)
+{
+    struct archived *a = *state;
+    const struct tide_source_request question = {
+        .kind = TIDE_REQUEST_LABELS,
+        .name = TIDE_SLICE("n"),
+        .select = {.tenant = TIDE_SLICE("t"), .maxt_ms = INT64_MAX, .present = true}};
+    struct tide_query_limits limits = {.deadline_mono_ms = 0};
+    const struct tide_source *source;
+    size_t count = 0;
+
+    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
+    assert_int_equal(write_limited(&a->store, 1, archive_now_ms), TIDE_OK);
+    source = tide_ingest_source(a->store.ingester);
+    assert_int_equal(source->request(source->context, &question, &limits,
+                                     (struct tide_response_sink){&count, count_answer}, NULL),
+                     TIDE_OK);
+    assert_int_equal(count, 1);
+}
+
+/* ---- Deltas ---- */
+
+static void deltas_init(struct request *request, struct store *store, const char *tenant)
+{
+    request_init(request, store, tenant);
+    for (size_t i = 0; i < STORE_SHARDS; i++)
+        request->builders[i].deltas = true;
+}
+
+static enum tide_err send_delta(struct store *store, int64_t ts_ms, double value)
+{
+    struct request request;
+
+    deltas_init(&request, store, "t");
+    request_sample(&request, "x", 0, ts_ms, value);
+    return send_one(&request);
+}
+
+static enum tide_err send_histogram_delta(struct store *store, int64_t ts_ms, double count)
+{
+    struct request request;
+
+    deltas_init(&request, store, "t");
+    request_histogram(&request, "h", 0, ts_ms, count, 2 * count);
+    return send_one(&request);
+}
+
+static void test_idle__sums_of_deltas_go_on(void **state)
+{
+    struct archived *a = *state;
+    struct store *store = &a->store;
+
+    assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
+    assert_int_equal(send_delta(store, 3000, 7), TIDE_OK);
+    assert_int_equal(send_histogram_delta(store, 1000, 4), TIDE_OK);
+    for (int flushes = 0; flushes < 3; flushes++) {
+        assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
+        assert_int_equal(send_delta(store, 3000, 7), TIDE_OK);
+        assert_int_equal(send_delta(store, 3000, 8), TIDE_ERR_DUPLICATE_TIMESTAMP);
+        assert_int_equal(send_delta(store, 2000, 1), TIDE_ERR_OUT_OF_ORDER);
+        assert_int_equal(send_histogram_delta(store, 1000, 4), TIDE_OK);
+        assert_int_equal(send_histogram_delta(store, 1000, 5), TIDE_ERR_DUPLICATE_TIMESTAMP);
+        flush_and_restart(a);
+    }
+    assert_int_equal(send_delta(store, 4000, -5), TIDE_OK);
+    assert_int_equal(send_histogram_delta(store, 4000, 1), TIDE_OK);
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 4000:52\n");
+    assert_string_equal(read_all(store, "t", "h"), "h{n=\"0\"} 4000:{5,10}\n");
+}
+
+static void test_idle__a_long_push_of_deltas_counts_once_in_any_order(void **state)
+{
+    struct archived *a = *state;
+
+    for (int tries = 0; tries < 2; tries++) {
+        struct request request;
+
+        deltas_init(&request, &a->store, "t");
+        for (int64_t ts_ms = 200; ts_ms > 0; ts_ms--)
+            request_sample(&request, "x", 0, ts_ms, 1);
+        assert_int_equal(send_one(&request), TIDE_OK);
+        flush_and_restart(a);
+    }
+    assert_int_equal(send_delta(&a->store, 201, 1), TIDE_OK);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 201:201\n");
+}
+
+/* ---- HA pairs ---- */
+
+static void send_as(struct store *store, const char *replica, int64_t ts_ms)
+{
+    struct request request;
+
+    request_init(&request, store, "t");
+    for (size_t i = 0; i < STORE_SHARDS; i++)
+        tide_push_ha_replica(&request.builders[i], TIDE_SLICE("eu"), tide_slice_str(replica));
+    request_sample(&request, "x", 0, ts_ms, replica[0] - 'a' + 1);
+    assert_int_equal(send_one(&request), TIDE_OK);
+}
+
+/* The first replica scrapes every ten seconds, with two gaps. Then all is flushed. */
+static void write_with_gaps(struct archived *a)
+{
+    static const int64_t seconds[] = {10, 20, 30, 40, 70, 80, 90, 100, 130, 140};
+
+    for (size_t i = 0; i < sizeof(seconds) / sizeof(seconds[0]); i++)
+        send_as(&a->store, "a", seconds[i] * SECOND_MS);
+    flush_and_restart(a);
+}
+
+static void test_idle__a_replica_fills_only_the_gaps_in_blocks(void **state)
+{
+    struct archived *a = *state;
+
+    write_with_gaps(a);
+    for (int64_t second = 12; second < 150; second += 10)
+        send_as(&a->store, "b", second * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 52000:2 112000:2\n");
+}
+
+static void test_idle__a_replica_fills_what_was_deleted(void **state)
+{
+    struct archived *a = *state;
+
+    write_with_gaps(a);
+    delete_range(&a->store, 0, 35 * SECOND_MS);
+    for (int64_t second = 12; second < 50; second += 10)
+        send_as(&a->store, "b", second * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 12000:2 22000:2\n");
+}
+
+/* ---- Short memory ---- */
+
+/* Flushes all shards with a Publish that has these flags. The samples are discarded. */
+static void flush_with(struct store *store, bool keeps_idle, bool evicts)
+{
+    for (uint32_t id = 0; id < STORE_SHARDS; id++) {
+        Store__Publish publish = STORE__PUBLISH__INIT;
+        struct tide_buf item = {0};
+
+        publish.seal = store_seal(store, id, INT64_MAX);
+        publish.keeps_idle = keeps_idle;
+        publish.evicts = evicts;
+        tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
+        assert_int_equal(tide__shard_propose_wait(store->ingester->shards[id], &item, NULL),
+                         TIDE_OK);
+    }
+}
+
+static void flush_evicting(struct store *store)
+{
+    flush_with(store, true, true);
+}
+
+/* Otherwise the pushes after it in the log would add their samples to other series. */
+static void test_idle__a_flush_of_an_older_program_keeps_no_series(void **state)
+{
+    struct store *store = *state;
+
+    store_open(store);
+    assert_int_equal(send_delta(store, 1000, 1), TIDE_OK);
+    flush_with(store, false, false);
+    assert_int_equal(series_in_heads(store, "t"), 0);
+}
+
+static void test_idle__short_memory_evicts_series_that_are_no_longer_written(void **state)
+{
+    struct store *store = *state;
+    struct request request;
+
+    store_open(store);
+    deltas_init(&request, store, "runaway");
+    for (int n = 0; n < 4000; n++)
+        request_sample(&request, "x", n, 1000, 1);
+    assert_int_equal(send_one(&request), TIDE_OK);
+    assert_int_equal(send_delta(store, 1000, 1), TIDE_OK);
+    write_one(store, "plain", "x", 0, 1000, 1);
+    write_one(store, "plain", "x", 1, 1000, 1);
+    flush_evicting(store);
+    assert_int_equal(series_in_heads(store, "plain"), 2);
+    write_one(store, "plain", "x", 1, 2000, 1);
+    flush_evicting(store);
+    assert_int_equal(series_in_heads(store, "plain"), 1);
+    assert_int_equal(series_in_heads(store, "runaway"), 0);
+    /* A few sums are worth their memory, but not for ever. */
+    assert_int_equal(series_in_heads(store, "t"), 1);
+    for (int i = 0; i < 15; i++)
+        flush_evicting(store);
+    assert_int_equal(series_in_heads(store, "t"), 0);
+}
+
+#define ARCHIVED(test) cmocka_unit_test_setup_teardown(test, archive_setup, archive_teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        ARCHIVED(test_idle__series_keep_their_places_in_a_limit),
+        ARCHIVED(test_idle__series_keep_their_places_in_the_limit_of_a_metric),
+        ARCHIVED(test_idle__series_expire_unless_they_are_written),
+        ARCHIVED(test_idle__deleted_series_free_their_places),
+        ARCHIVED(test_idle__heads_list_no_labels_of_idle_series),
+        ARCHIVED(test_idle__sums_of_deltas_go_on),
+        ARCHIVED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
+        ARCHIVED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
+        ARCHIVED(test_idle__a_replica_fills_what_was_deleted),
+        cmocka_unit_test_setup_teardown(test_idle__a_flush_of_an_older_program_keeps_no_series,
+                                        store_setup, store_teardown),
+        cmocka_unit_test_setup_teardown(
+            test_idle__short_memory_evicts_series_that_are_no_longer_written, store_setup,
+            store_teardown),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
