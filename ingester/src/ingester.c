@@ -37,13 +37,13 @@ static void leftovers_sweep(struct tide_shard *shard)
 static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_only,
                                     struct tide_diag *diag)
 {
-    struct looks *looks = &ingester->checkpoint_looks;
+    struct dirty_tracker *dirty = &ingester->checkpoint_dirty;
     enum tide_err first = TIDE_OK;
 
-    tide__dirty_begin(looks);
+    tide__dirty_begin(dirty);
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
         struct tide_shard *shard =
-            due_only ? tide__dirty_use(looks, ingester, i) : tide__shard_use(ingester, i);
+            due_only ? tide__dirty_use(dirty, ingester, i) : tide__shard_use(ingester, i);
         struct tide_diag cause = {{0}};
         enum tide_err err = TIDE_OK;
 
@@ -53,7 +53,7 @@ static enum tide_err checkpoint_all(struct tide_ingester *ingester, bool due_onl
             !tide__shard_has_stopped(shard))
             err = tide__checkpoint_take(shard, &cause);
         if (err != TIDE_OK)
-            looks->seen[i] = 0;
+            dirty->seen[i] = 0;
         leftovers_sweep(shard);
         tide__shard_release(shard);
         if (err == TIDE_OK)
@@ -76,38 +76,38 @@ enum tide_err tide_ingester_checkpoint(struct tide_ingester *ingester, struct ti
     return err;
 }
 
-/* Writes the time into the logs of the shards that this node leads. Also writes rules that could
- * not be written before, because the disk was full or the leader is new, and all rules when a new
- * format level begins: earlier ones lack some limits. */
-static void tell_shards(struct tide_ingester *ingester)
+/* Writes the time into the logs of the shards that this node leads. Also writes settings that could
+ * not be written before, because the disk was full or the leader is new, and all settings when a
+ * new format level begins: earlier ones lack some limits. */
+static void propose_clocks(struct tide_ingester *ingester)
 {
     const uint32_t level = tide_format();
-    const bool is_new_level = level != ingester->rules_level;
-    struct looks *looks = &ingester->tell_looks;
+    const bool is_new_level = level != ingester->settings_level;
+    struct dirty_tracker *dirty = &ingester->clock_dirty;
 
-    ingester->rules_level = level;
+    ingester->settings_level = level;
     if (is_new_level)
-        looks->all_ms = 0;
-    tide__dirty_begin(looks);
+        dirty->all_ms = 0;
+    tide__dirty_begin(dirty);
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
-        struct tide_shard *shard = tide__dirty_use(looks, ingester, i);
+        struct tide_shard *shard = tide__dirty_use(dirty, ingester, i);
 
         if (shard == NULL)
             continue;
         if (tide__shard_proposes(shard) &&
-            (is_new_level || atomic_load_explicit(&shard->rules_failed, memory_order_relaxed))) {
+            (is_new_level || atomic_load_explicit(&shard->settings_failed, memory_order_relaxed))) {
             /* The time since the last reading must not count towards a grace period. */
             (void)tide__clock_propose_due(shard, true);
             tide__shard_settings_propose(shard);
         }
         if (!tide__clock_propose_due(shard, false))
-            looks->seen[i] = 0;
+            dirty->seen[i] = 0;
         tide__shard_release(shard);
     }
 }
 
-/* The turn of the background worker: the time, rules, and checkpoints that are due. */
-static int64_t look_after_shards(void *context)
+/* The turn of the background worker: the time, settings, and checkpoints that are due. */
+static int64_t maintain_shards(void *context)
 {
     struct tide_ingester *ingester = context;
 
@@ -115,10 +115,10 @@ static int64_t look_after_shards(void *context)
     tide__clock_watch(ingester);
     tide__memory_forecast_update(ingester);
     tide__disk_forecast_update(ingester);
-    tell_shards(ingester);
+    propose_clocks(ingester);
     if (ingester->replicas == NULL)
         tide__format_keep(ingester);
-    /* A failure was logged, and the log is still there: it is tried again at the next turn. */
+    /* A failure was logged, and the log is still there: it is retried at the next turn. */
     if (tide_raft_node_health(ingester->node) == TIDE_OK)
         (void)!checkpoint_all(ingester, true, NULL);
     pthread_mutex_unlock(&ingester->lock);
@@ -232,10 +232,10 @@ static void destroy(struct tide_ingester *ingester)
     pthread_mutex_destroy(&ingester->drained_lock);
     pthread_cond_destroy(&ingester->drained);
     pthread_mutex_destroy(&ingester->lock);
-    pthread_mutex_destroy(&ingester->rules_lock);
+    pthread_mutex_destroy(&ingester->settings_lock);
 
-    tide_arena_free(ingester->rules_memory);
-    tide__selector_retention_unref(ingester->standing);
+    tide_arena_free(ingester->settings_memory);
+    tide__selector_retention_unref(ingester->selector_set);
     tide_mem_free(ingester->data_dir);
     tide_mem_free(ingester);
 }
@@ -279,7 +279,7 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     }
     if (err != TIDE_OK)
         return err;
-    ingester->rules_level = tide_format();
+    ingester->settings_level = tide_format();
     snprintf(log_dir, sizeof(log_dir), "%s/log", ingester->data_dir);
     snprintf(manifest, sizeof(manifest), "%s/segments", ingester->data_dir);
     err = tide__throttle_start(ingester);
@@ -296,7 +296,7 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
     tide_metrics_register("tide_memory_full_");
     tide_metrics_register("tide_disk_");
     tide_metrics_collector_add(collect, ingester);
-    err = tide_worker_new(look_after_shards, ingester, 1, &ingester->background);
+    err = tide_worker_new(maintain_shards, ingester, 1, &ingester->background);
     if (err == TIDE_OK)
         err = tide__flusher_start(ingester, diag);
     if (err == TIDE_OK)
@@ -323,7 +323,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     pthread_rwlock_init(&ingester->publish_lock, NULL);
     pthread_mutex_init(&ingester->drained_lock, NULL);
     pthread_cond_init(&ingester->drained, NULL);
-    pthread_mutex_init(&ingester->rules_lock, NULL);
+    pthread_mutex_init(&ingester->settings_lock, NULL);
 
     ingester->options = *options;
     ingester->data_dir = tide_mem_alloc(strlen(options->data_dir) + 1);

@@ -36,7 +36,7 @@ struct model {
     uint64_t sealed;          /* Samples of these blocks that are not deleted. */
     uint64_t bits[NAMES_MAX]; /* Contents of all blocks ever, by number. */
     unsigned name_count;
-    struct blocks blocks;
+    struct catalog blocks;
     struct merge merges[MERGES];
     unsigned done, refused;
 };
@@ -110,7 +110,7 @@ static uint64_t shown(const struct seen *seen, const struct tide_block_entry *en
     return bits;
 }
 
-static bool has_rows(const struct tide_block_entry *entry)
+static bool is_downsampled_block(const struct tide_block_entry *entry)
 {
     return entry->level == ROWS_LEVEL;
 }
@@ -122,7 +122,7 @@ static void check_rows(const struct seen *seen, const struct tide_block_entry *r
     for (size_t i = 0; i < seen->entry_count; i++) {
         const struct tide_block_entry *entry = &seen->entries[i];
 
-        if (has_rows(entry) || entry->index != rows->index)
+        if (is_downsampled_block(entry) || entry->index != rows->index)
             continue;
         origins++;
         assert_int_equal(seen->m->bits[number_of(rows)], seen->m->bits[number_of(entry)]);
@@ -136,7 +136,7 @@ static void check(const struct model *m)
     uint64_t all = m->head | m->sealed;
 
     for (size_t i = 0; i < seen->entry_count; i++) {
-        if (has_rows(&seen->entries[i]))
+        if (is_downsampled_block(&seen->entries[i]))
             check_rows(seen, &seen->entries[i]);
         else
             all |= shown(seen, &seen->entries[i]);
@@ -171,21 +171,21 @@ static void seal(struct model *m)
     m->head |= m->sealed; /* A seal before that was not finished has no effect. */
     m->building = m->sealed = m->head;
     m->head = 0;
-    m->blocks.coming = tide__catalog_next_index(&m->blocks);
+    m->blocks.reserved_index = tide__catalog_next_index(&m->blocks);
 }
 
 static void publish(struct model *m)
 {
     struct made made;
 
-    if (m->blocks.coming == 0)
+    if (m->blocks.reserved_index == 0)
         return;
     if (m->building != 0) {
         make(m, m->building, 0, &made);
-        made.entry.index = m->blocks.coming;
+        made.entry.index = m->blocks.reserved_index;
         assert_int_equal(tide__catalog_add(&m->blocks, &made.entry), TIDE_OK);
     }
-    m->blocks.coming = m->sealed = m->building = 0;
+    m->blocks.reserved_index = m->sealed = m->building = 0;
 }
 
 static void delete_some(struct model *m)
@@ -218,7 +218,7 @@ static void merge_begin(struct model *m, struct merge *merge)
     for (size_t i = 0; i < seen->entry_count && merge->source_count < SOURCES_MAX; i++) {
         const struct tide_block_entry *entry = &seen->entries[i];
 
-        if (has_rows(entry) || draw(m, 3) == 0)
+        if (is_downsampled_block(entry) || draw(m, 3) == 0)
             continue;
         merge->sources[merge->source_count++] = number_of(entry);
         merge->result |= shown(seen, entry);
@@ -298,7 +298,7 @@ static void merge_end(struct model *m, struct merge *merge)
 /* Another replica goes on from a checkpoint. */
 static void restore(struct model *m)
 {
-    struct blocks blocks = {.coming = m->blocks.coming, .last = m->blocks.last};
+    struct catalog blocks = {.reserved_index = m->blocks.reserved_index, .last = m->blocks.last};
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_buf catalog = {0};
     const struct tide_catalog_sink sink = tide_catalog_encoder(&catalog);
@@ -372,7 +372,7 @@ static void test_catalog__refuse_an_index_of_the_future(void **state)
 {
     const struct tide_block_entry entry = {.tenant = TENANT, .name = TIDE_SLICE("t/0/x")};
     struct tide_arena *arena = tide_arena_new(0);
-    struct blocks blocks = {0};
+    struct catalog blocks = {0};
     Store__Replace change = STORE__REPLACE__INIT;
 
     (void)state;
@@ -399,7 +399,7 @@ static void test_catalog__tombstones_that_hide_nothing_go(void **state)
     (void)state;
     m.random = 7;
     for (int round = 0; round < 300; round++) {
-        struct blocks blocks = {.coming = draw(&m, 4) == 0 ? 50 : 0};
+        struct catalog blocks = {.reserved_index = draw(&m, 4) == 0 ? 50 : 0};
         uint64_t needed[20];
         size_t count = 0;
 

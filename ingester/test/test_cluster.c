@@ -137,7 +137,7 @@ static void note_kept(void *context, uint64_t applied)
     struct kept *kept = context;
 
     (void)applied;
-    kept->time_ms = kept->shard->state->rules.retention.time_ms;
+    kept->time_ms = kept->shard->state->settings.retention.time_ms;
 }
 
 static bool all_have_their_retention(struct cluster *c, void *context)

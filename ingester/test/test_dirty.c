@@ -14,7 +14,7 @@
 struct world {
     struct tide_ingester *ingester;
     struct tide_shard *shards[2];
-    struct looks looks;
+    struct dirty_tracker dirty;
 };
 
 static int setup(void **state)
@@ -49,9 +49,9 @@ static int teardown(void **state)
 /* Takes a turn. Returns whether shard 0 is due. */
 static bool turn(struct world *w)
 {
-    tide__dirty_begin(&w->looks);
-    (void)tide__dirty_check(&w->looks, w->ingester, 1);
-    return tide__dirty_check(&w->looks, w->ingester, 0);
+    tide__dirty_begin(&w->dirty);
+    (void)tide__dirty_check(&w->dirty, w->ingester, 1);
+    return tide__dirty_check(&w->dirty, w->ingester, 0);
 }
 
 static void test_dirty__a_shard_is_due_until_it_rests(void **state)
@@ -104,7 +104,7 @@ static void test_dirty__unfinished_work_makes_a_shard_due_again(void **state)
 
     tide__shard_quiescent(w->shards[0], true);
     (void)turn(w);
-    w->looks.seen[0] = 0;
+    w->dirty.seen[0] = 0;
     assert_true(turn(w));
     assert_false(turn(w));
 }
@@ -116,10 +116,10 @@ static void test_dirty__all_shards_are_due_after_a_while(void **state)
     tide__shard_quiescent(w->shards[0], true);
     (void)turn(w);
     assert_false(turn(w));
-    w->looks.all_ms = 0;
+    w->dirty.all_ms = 0;
     assert_true(turn(w));
     assert_false(turn(w));
-    assert_true(w->looks.all_ms > 0);
+    assert_true(w->dirty.all_ms > 0);
 }
 
 int main(void)

@@ -17,7 +17,7 @@
 
 static const struct tide_forecast nothing_seen = {0};
 
-static void add(struct blocks *blocks, const char *tenant, int64_t from_day, int64_t days,
+static void add(struct catalog *blocks, const char *tenant, int64_t from_day, int64_t days,
                 uint32_t level, uint64_t bytes)
 {
     char name[80];
@@ -34,9 +34,9 @@ static void add(struct blocks *blocks, const char *tenant, int64_t from_day, int
 
 /* A tenant that has written a gigabyte a day. Whole fortnights are merged, and those that are too
  * old are gone. */
-static struct blocks written(int64_t days, int64_t kept_days)
+static struct catalog written(int64_t days, int64_t kept_days)
 {
-    struct blocks blocks = {0};
+    struct catalog blocks = {0};
     const int64_t first_day = 20000, today = first_day + days;
 
     for (int64_t day = first_day; day < today;) {
@@ -49,14 +49,14 @@ static struct blocks written(int64_t days, int64_t kept_days)
     return blocks;
 }
 
-static double full_in_days(const struct blocks *blocks, struct tide_retention retention,
+static double full_in_days(const struct catalog *blocks, struct tide_retention retention,
                            const struct tide_forecast *others, uint64_t room_bytes)
 {
-    const struct shard_rules rules = {.retention = retention};
+    const struct shard_settings settings = {.retention = retention};
     struct blocks_growth growth = {0};
     int64_t in_ms;
 
-    tide__blocks_growth_add(blocks, &rules, SHARDS, &growth);
+    tide__blocks_growth_add(blocks, &settings, SHARDS, &growth);
     in_ms = tide__disk_full_in_ms(others, &growth, room_bytes);
     return in_ms == INT64_MAX ? INFINITY : (double)in_ms / (double)DAY_MS;
 }
@@ -71,7 +71,7 @@ static void test_disk_forecast__fills_as_fast_as_blocks_come(void **state)
 {
     (void)state;
     for (int64_t days = 2; days < 800; days += 13) {
-        struct blocks blocks = written(days, 0);
+        struct catalog blocks = written(days, 0);
 
         assert_days(full_in_days(&blocks, (struct tide_retention){0}, &nothing_seen, 100 * GIB),
                     100);
@@ -82,7 +82,7 @@ static void test_disk_forecast__fills_as_fast_as_blocks_come(void **state)
 static void test_disk_forecast__never_fills_if_retention_comes_first(void **state)
 {
     const struct tide_retention retention = {.time_ms = 90 * DAY_MS};
-    struct blocks young = written(30, 90);
+    struct catalog young = written(30, 90);
 
     (void)state;
     /* It ends up with 104 days, since blocks are deleted when all of a fortnight is too old. */
@@ -90,7 +90,7 @@ static void test_disk_forecast__never_fills_if_retention_comes_first(void **stat
     assert_days(full_in_days(&young, retention, &nothing_seen, 78 * GIB), INFINITY);
     tide__catalog_deinit(&young);
     for (int64_t days = 105; days < 160; days++) {
-        struct blocks blocks = written(days, 90);
+        struct catalog blocks = written(days, 90);
 
         assert_days(full_in_days(&blocks, retention, &nothing_seen, 20 * GIB), INFINITY);
         tide__catalog_deinit(&blocks);
@@ -100,7 +100,7 @@ static void test_disk_forecast__never_fills_if_retention_comes_first(void **stat
 static void test_disk_forecast__never_fills_if_the_size_limit_comes_first(void **state)
 {
     const struct tide_retention retention = {.bytes_max = 50 * GIB * SHARDS};
-    struct blocks blocks = written(30, 0);
+    struct catalog blocks = written(30, 0);
 
     (void)state;
     assert_days(full_in_days(&blocks, retention, &nothing_seen, 19 * GIB), 19);
@@ -113,7 +113,7 @@ static void test_disk_forecast__rows_may_be_kept_for_longer(void **state)
 {
     const struct tide_retention retention = {.time_ms = 90 * DAY_MS,
                                              .rows_ms = {0, TIDE_RETENTION_FOREVER}};
-    struct blocks blocks = written(400, 90);
+    struct catalog blocks = written(400, 90);
 
     (void)state;
     for (int64_t day = 20006; day < 20386; day += 14)
@@ -126,16 +126,16 @@ static void test_disk_forecast__rows_may_be_kept_for_longer(void **state)
 /* The list knows its size, however blocks leave it. */
 static void test_disk_forecast__the_list_adds_up_its_blocks(void **state)
 {
-    const struct shard_rules rules = {.retention = {.time_ms = 10 * DAY_MS}};
+    const struct shard_settings settings = {.retention = {.time_ms = 10 * DAY_MS}};
     const struct expiry expiry = {.now_ms = 20030 * DAY_MS, .newest_ms = 20030 * DAY_MS};
-    struct blocks blocks = written(30, 0);
+    struct catalog blocks = written(30, 0);
 
     (void)state;
     assert_true(blocks.bytes == 30 * GIB);
     add(&blocks, "b", 20029, 1, 0, 7 * GIB);
     tide__catalog_replace(&blocks, TIDE_SLICE("b/0/020029-1-0.block"));
     assert_true(blocks.bytes == 30 * GIB);
-    tide__catalog_expire(&blocks, &rules, &expiry);
+    tide__catalog_expire(&blocks, &settings, &expiry);
     assert_true(blocks.bytes == 10 * GIB);
     tide__catalog_deinit(&blocks);
 }
@@ -143,7 +143,7 @@ static void test_disk_forecast__the_list_adds_up_its_blocks(void **state)
 /* Other programs write a gigabyte a day, too. */
 static void test_disk_forecast__others_fill_it_as_well(void **state)
 {
-    struct blocks blocks = written(30, 0);
+    struct catalog blocks = written(30, 0);
     struct tide_forecast others = {.step_max_ms = DAY_MS};
 
     (void)state;

@@ -18,7 +18,7 @@
 
 /* What blocks hold of a tenant: samples counted by reading them. */
 struct counting {
-    struct archived *a;
+    struct flush_store *a;
     uint64_t blocks, samples, tombstones, pages;
 };
 
@@ -49,7 +49,7 @@ static void count_tombstone(void *context, const struct tide_tombstone *tombston
     c->tombstones++;
 }
 
-static struct counting count_blocks(struct archived *a)
+static struct counting count_blocks(struct flush_store *a)
 {
     const struct tide_catalog *catalog = tide_ingester_catalog(a->store.ingester);
     struct counting c = {.a = a};
@@ -63,7 +63,7 @@ static struct counting count_blocks(struct archived *a)
     return c;
 }
 
-static void fill(struct archived *a, const char *name, int64_t from_ms)
+static void fill(struct flush_store *a, const char *name, int64_t from_ms)
 {
     struct request request;
     struct outcome out;
@@ -74,7 +74,7 @@ static void fill(struct archived *a, const char *name, int64_t from_ms)
             request_sample(&request, name, n, from_ms + i * MINUTE_MS, n + i);
         request_histogram(&request, "h", n, from_ms, n + 1, 2);
     }
-    request_send(&request, archive_now_ms, &out);
+    request_send(&request, flush_now_ms, &out);
     assert_int_equal(out.err, TIDE_OK);
     assert_int_equal(out.reject_count, 0);
     request_deinit(&request);
@@ -82,12 +82,12 @@ static void fill(struct archived *a, const char *name, int64_t from_ms)
 
 static void test_flush__moves_everything_into_blocks(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct counting c;
 
-    fill(a, "x", archive_now_ms - 100 * HOUR_MS);
-    fill(a, "x", archive_now_ms - 3 * HOUR_MS);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    fill(a, "x", flush_now_ms - 100 * HOUR_MS);
+    fill(a, "x", flush_now_ms - 3 * HOUR_MS);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_string_equal(read_all(&a->store, "t", "x"), "");
     c = count_blocks(a);
     assert_int_equal(c.blocks, STORE_SHARDS);
@@ -97,14 +97,14 @@ static void test_flush__moves_everything_into_blocks(void **state)
     store_open(&a->store);
     assert_int_equal(count_blocks(a).samples, 2 * 20 * 101);
     /* And again, with nothing to do. */
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(count_blocks(a).blocks, STORE_SHARDS);
 }
 
 /* Any thread may have made them, and may not get work for this shard again. */
 static void test_flush__blocks_of_a_killed_process_are_removed(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     char path[128];
     FILE *file;
 
@@ -120,18 +120,18 @@ static void test_flush__blocks_of_a_killed_process_are_removed(void **state)
 /* Reading a series looks at each slice: there are not many more than a series has samples. */
 static void test_flush__samples_far_apart_share_slices(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct request request;
     struct outcome out;
 
     request_init(&request, &a->store, "t");
     for (int n = 0; n < 300; n++)
         for (int i = 0; i < 4; i++)
-            request_sample(&request, "x", n, archive_now_ms - (n + 300 * i) * 24 * HOUR_MS, i);
-    request_send(&request, archive_now_ms, &out);
+            request_sample(&request, "x", n, flush_now_ms - (n + 300 * i) * 24 * HOUR_MS, i);
+    request_send(&request, flush_now_ms, &out);
     request_deinit(&request);
     assert_int_equal(out.reject_count, 0);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(count_blocks(a).samples, 1200);
     assert_true(count_blocks(a).pages <= STORE_SHARDS * 20);
 }
@@ -140,8 +140,8 @@ static void test_flush__samples_far_apart_share_slices(void **state)
  * not make the search for fortnights long. */
 static void test_flush__large_blocks_end_with_a_fortnight(void **state)
 {
-    struct archived *a = *state;
-    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_RANGE_MS - 1) * TIDE_BLOCK_RANGE_MS;
+    struct flush_store *a = *state;
+    const int64_t end_ms = (flush_now_ms / TIDE_BLOCK_RANGE_MS - 1) * TIDE_BLOCK_RANGE_MS;
     const int parts = 60, series = 30, samples = 400;
 
     for (int part = 0; part < parts; part++) {
@@ -155,11 +155,11 @@ static void test_flush__large_blocks_end_with_a_fortnight(void **state)
             for (int i = 0; i < samples; i++)
                 request_sample(&request, "x", n, end_ms + ((part - parts / 2) * samples + i) * 1000,
                                i);
-        request_send(&request, archive_now_ms, &out);
+        request_send(&request, flush_now_ms, &out);
         assert_int_equal(out.err, TIDE_OK);
         request_deinit(&request);
     }
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     /* The largest shard has a third of all samples at least. */
     assert_true(count_blocks(a).blocks > STORE_SHARDS);
     assert_int_equal(count_blocks(a).samples, series + parts * series * samples);
@@ -168,8 +168,8 @@ static void test_flush__large_blocks_end_with_a_fortnight(void **state)
 /* Each series has a single chunk, which is still open. */
 static void test_flush__blocks_of_short_series_end_with_a_fortnight(void **state)
 {
-    struct archived *a = *state;
-    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_RANGE_MS - 1) * TIDE_BLOCK_RANGE_MS;
+    struct flush_store *a = *state;
+    const int64_t end_ms = (flush_now_ms / TIDE_BLOCK_RANGE_MS - 1) * TIDE_BLOCK_RANGE_MS;
     const int series = 8000, samples = 100;
 
     for (int first = 0; first < series; first += 100) {
@@ -185,15 +185,15 @@ static void test_flush__blocks_of_short_series_end_with_a_fortnight(void **state
                 tide_push_add_sample(&request.builders[shard], ref,
                                      end_ms + (n < series / 2 ? i - samples : i), 0);
         }
-        request_send(&request, archive_now_ms, &out);
+        request_send(&request, flush_now_ms, &out);
         assert_int_equal(out.err, TIDE_OK);
         request_deinit(&request);
     }
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(count_blocks(a).blocks, STORE_SHARDS + 1); /* Only shard 0 has many. */
 }
 
-static enum tide_err propose(struct archived *a, uint32_t shard_id, struct tide_buf *item,
+static enum tide_err propose(struct flush_store *a, uint32_t shard_id, struct tide_buf *item,
                              uint64_t *index)
 {
     struct tide_shard *shard = tide__shard_use(a->store.ingester, shard_id);
@@ -204,7 +204,7 @@ static enum tide_err propose(struct archived *a, uint32_t shard_id, struct tide_
 }
 
 /* Publishes one block, or none when made is NULL. */
-static enum tide_err publish(struct archived *a, uint32_t shard, uint64_t seal_index,
+static enum tide_err publish(struct flush_store *a, uint32_t shard, uint64_t seal_index,
                              const struct tide_block_entry *made)
 {
     Store__BlockEntry entry, *blocks = &entry;
@@ -236,7 +236,7 @@ static Store__Replace *replacement(struct tide_arena *arena, uint64_t seen, stru
     return change;
 }
 
-static enum tide_err replace(struct archived *a, uint64_t seen, struct tide_slice name,
+static enum tide_err replace(struct flush_store *a, uint64_t seen, struct tide_slice name,
                              const struct tide_block_entry *with, size_t count)
 {
     const struct tide_catalog *catalog = tide_ingester_catalog(a->store.ingester);
@@ -251,15 +251,15 @@ static enum tide_err replace(struct archived *a, uint64_t seen, struct tide_slic
 /* The blocks of this test hold nothing, so what the heads show is what came since the seal. */
 static void test_flush__samples_that_come_meanwhile_stay(void **state)
 {
-    struct archived *a = *state;
-    const int64_t cut_ms = archive_now_ms - archive_now_ms % (2 * HOUR_MS);
+    struct flush_store *a = *state;
+    const int64_t cut_ms = flush_now_ms - flush_now_ms % (2 * HOUR_MS);
     uint64_t seals[STORE_SHARDS];
     struct tide_hash128 before, after;
     uint64_t index;
     struct request request;
     struct outcome out;
 
-    store_clock_set(&a->store, archive_now_ms);
+    store_clock_set(&a->store, flush_now_ms);
     write_one(&a->store, "t", "old", 1, cut_ms - HOUR_MS, 1);
     write_one(&a->store, "t", "both", 1, cut_ms - HOUR_MS, 1);
     write_one(&a->store, "t", "both", 1, cut_ms + 1, 2);
@@ -271,7 +271,7 @@ static void test_flush__samples_that_come_meanwhile_stay(void **state)
     write_one(&a->store, "t", "new", 1, cut_ms - 7, 5);
     request_init(&request, &a->store, "t");
     request_histogram(&request, "old", 1, cut_ms - 3, 6, 7);
-    request_send(&request, archive_now_ms, &out);
+    request_send(&request, flush_now_ms, &out);
     assert_int_equal(out.err, TIDE_OK);
     request_deinit(&request);
     assert_non_null(strstr(read_all(&a->store, "t", "old"), ":1 "));
@@ -306,11 +306,11 @@ static void test_flush__samples_that_come_meanwhile_stay(void **state)
 
 static void test_flush__a_seal_that_ends_changes_nothing(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
-    write_one(&a->store, "t", "x", 1, archive_now_ms - 9 * HOUR_MS, 1);
+    write_one(&a->store, "t", "x", 1, flush_now_ms - 9 * HOUR_MS, 1);
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++) {
-        const uint64_t index = store_seal(&a->store, shard, archive_now_ms);
+        const uint64_t index = store_seal(&a->store, shard, flush_now_ms);
 
         store_seal(&a->store, shard, INT64_MIN);
         assert_int_equal(publish(a, shard, index, NULL), TIDE_ERR_BUSY);
@@ -321,7 +321,7 @@ static void test_flush__a_seal_that_ends_changes_nothing(void **state)
 /* A set that was selected before its samples moved says so, instead of finding none. */
 static void test_flush__sets_notice_that_samples_have_moved(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_source *source = tide_ingest_source(a->store.ingester);
     struct counting c = {.a = a};
     const struct tide_catalog_sink sink = {&c, count_block, count_tombstone};
@@ -332,12 +332,12 @@ static void test_flush__sets_notice_that_samples_have_moved(void **state)
     struct tide_series_set *set;
     struct tide_diag diag = {{0}};
 
-    fill(a, "x", archive_now_ms - 9 * HOUR_MS);
+    fill(a, "x", flush_now_ms - 9 * HOUR_MS);
     assert_int_equal(source->select(source->context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(set->count, 40);
     assert_int_equal(c.blocks, 0);
     assert_int_equal(set->ops->read(set, 0, 1, INT64_MIN, INT64_MAX, &batch), TIDE_OK);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(set->ops->read(set, 0, 1, INT64_MIN, INT64_MAX, &batch), TIDE_ERR_UNAVAILABLE);
     set->ops->free(set);
     assert_int_equal(source->select(source->context, &select, &limits, &set, &diag), TIDE_OK);
@@ -348,7 +348,7 @@ static void test_flush__sets_notice_that_samples_have_moved(void **state)
 }
 
 /* An object that stands for a block. */
-static void put_object(struct archived *a, const char *name)
+static void put_object(struct flush_store *a, const char *name)
 {
     struct tide_file_writer *writer;
     char path[128];
@@ -396,7 +396,7 @@ static void take_tombstone_index(void *context, const struct tide_tombstone *tom
 
 static void test_flush__a_replacement_counts_only_for_what_is_there(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_catalog *catalog = tide_ingester_catalog(a->store.ingester);
     struct names names = {.count = 0};
     const struct tide_catalog_sink sink = {&names, take_name, take_tombstone};
@@ -417,8 +417,8 @@ static void test_flush__a_replacement_counts_only_for_what_is_there(void **state
         .tenant = TIDE_SLICE("t"), .min_ms = INT64_MIN, .max_ms = INT64_MAX};
     uint64_t seen;
 
-    fill(a, "x", archive_now_ms - 9 * HOUR_MS);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    fill(a, "x", flush_now_ms - 9 * HOUR_MS);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(catalog->list(catalog->context, 0, &sink, &seen, &diag), TIDE_OK);
     assert_int_equal(names.count, 1);
     gone = tide_slice_str(names.list[0]);
@@ -449,7 +449,7 @@ static void test_flush__a_replacement_counts_only_for_what_is_there(void **state
     assert_int_equal(replace(a, seen, gone, with, 2), TIDE_ERR_BUSY);
 }
 
-static bool has_object(struct archived *a, const char *name)
+static bool has_object(struct flush_store *a, const char *name)
 {
     struct tide_blob blob;
 
@@ -461,7 +461,7 @@ static bool has_object(struct archived *a, const char *name)
 
 static void test_flush__replaced_blocks_go_when_no_query_reads_them(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_catalog *catalog = tide_ingester_catalog(a->store.ingester);
     const struct tide_source *source = tide_ingest_source(a->store.ingester);
     struct names names = {.count = 0};
@@ -480,8 +480,8 @@ static void test_flush__replaced_blocks_go_when_no_query_reads_them(void **state
     char old[TIDE_BLOCK_NAME_BYTES_MAX + 1];
     uint64_t seen;
 
-    fill(a, "x", archive_now_ms - 9 * HOUR_MS);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    fill(a, "x", flush_now_ms - 9 * HOUR_MS);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(catalog->list(catalog->context, 0, &sink, &seen, NULL), TIDE_OK);
     memcpy(old, names.list[0], sizeof(old));
     put_object(a, "t/0/merged-1.block");
@@ -507,7 +507,7 @@ static void test_flush__replaced_blocks_go_when_no_query_reads_them(void **state
 
 static void test_flush__a_block_without_deleted_samples_ends_the_tombstone(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_catalog *catalog = tide_ingester_catalog(a->store.ingester);
     struct names names = {.count = 0};
     const struct tide_catalog_sink sink = {&names, take_name, take_tombstone};
@@ -518,8 +518,8 @@ static void test_flush__a_block_without_deleted_samples_ends_the_tombstone(void 
     struct tide_buf item = {0};
     uint64_t seen;
 
-    fill(a, "x", archive_now_ms - 9 * HOUR_MS);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    fill(a, "x", flush_now_ms - 9 * HOUR_MS);
+    assert_int_equal(flush_all(a), TIDE_OK);
     tide__deletion_write(TIDE__ITEM_DELETE, &tombstone, 0, 0, &item);
     assert_int_equal(propose(a, 0, &item, NULL), TIDE_OK);
     assert_int_equal(count_blocks(a).tombstones, 1);
@@ -537,11 +537,11 @@ static void test_flush__a_block_without_deleted_samples_ends_the_tombstone(void 
 
 static void test_flush__deleted_samples_are_hidden_by_a_tombstone(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher matcher;
     struct tide_tombstone tombstone = {.tenant = TIDE_SLICE("t"),
-                                       .min_ms = archive_now_ms - 9 * HOUR_MS,
+                                       .min_ms = flush_now_ms - 9 * HOUR_MS,
                                        .max_ms = INT64_MAX,
                                        .matchers = &matcher,
                                        .matcher_count = 1};
@@ -550,10 +550,10 @@ static void test_flush__deleted_samples_are_hidden_by_a_tombstone(void **state)
     assert_int_equal(tide_matcher_init(&matcher, TIDE_MATCH_EQ, TIDE_SLICE("__name__"),
                                        TIDE_SLICE("x"), arena, NULL),
                      TIDE_OK);
-    fill(a, "x", archive_now_ms - 9 * HOUR_MS);
-    fill(a, "y", archive_now_ms - 9 * HOUR_MS);
-    assert_int_equal(archive_all(a), TIDE_OK);
-    fill(a, "x", archive_now_ms - 4 * HOUR_MS);
+    fill(a, "x", flush_now_ms - 9 * HOUR_MS);
+    fill(a, "y", flush_now_ms - 9 * HOUR_MS);
+    assert_int_equal(flush_all(a), TIDE_OK);
+    fill(a, "x", flush_now_ms - 4 * HOUR_MS);
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
         assert_int_equal(tide_ingester_delete(a->store.ingester, shard, &tombstone, &diag),
                          TIDE_OK);
@@ -572,7 +572,7 @@ static void test_flush__deleted_samples_are_hidden_by_a_tombstone(void **state)
 /* A block that is being made has samples that are deleted before it is published. */
 static void test_flush__what_is_deleted_while_blocks_are_made_stays_away(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_catalog *catalog;
     struct order order = {0};
     const struct tide_catalog_sink sink = {&order, take_block_index, take_tombstone_index};
@@ -582,11 +582,11 @@ static void test_flush__what_is_deleted_while_blocks_are_made_stays_away(void **
         .tenant = TIDE_SLICE("t"), .name = TIDE_SLICE("t/0/made.block"), .max_ms = 5, .samples = 7};
     uint64_t sealed, seen;
 
-    fill(a, "x", archive_now_ms - 9 * HOUR_MS);
+    fill(a, "x", flush_now_ms - 9 * HOUR_MS);
     sealed = store_seal(&a->store, 0, INT64_MAX);
     assert_int_equal(tide_ingester_delete(a->store.ingester, 0, &tombstone, NULL), TIDE_OK);
     for (int n = 0; n < 20; n++) /* These are newer. */
-        write_one(&a->store, "t", "y", n, archive_now_ms - 9 * HOUR_MS, 1);
+        write_one(&a->store, "t", "y", n, flush_now_ms - 9 * HOUR_MS, 1);
     store_close(&a->store); /* A checkpoint remembers it. */
     store_open(&a->store);
     catalog = tide_ingester_catalog(a->store.ingester);
@@ -626,7 +626,7 @@ static void propose_both(void *context, uint64_t applied)
 /* What is deleted in the entry that brought a merged block is deleted in that block, too. */
 static void test_flush__items_of_one_entry_have_an_order(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_catalog *catalog = tide_ingester_catalog(a->store.ingester);
     struct names names = {.count = 0};
     const struct tide_catalog_sink sink = {&names, take_name, take_tombstone};
@@ -642,8 +642,8 @@ static void test_flush__items_of_one_entry_have_an_order(void **state)
     struct tide_arena *arena = tide_arena_new(0);
     uint64_t seen;
 
-    fill(a, "x", archive_now_ms - 9 * HOUR_MS);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    fill(a, "x", flush_now_ms - 9 * HOUR_MS);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(catalog->list(catalog->context, 0, &sink, &seen, NULL), TIDE_OK);
     tide__item_write(TIDE__ITEM_REPLACE,
                      replacement(arena, seen, tide_slice_str(names.list[0]), &merged, 1),
@@ -663,7 +663,7 @@ static void test_flush__items_of_one_entry_have_an_order(void **state)
 /* With hardly any room each shard keeps its newest block of a tenant. */
 static void test_flush__the_oldest_blocks_go_when_there_is_no_room(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_tenant_retention own = {.tenant = TIDE_SLICE("u")};
     struct tide_hash128 before, after;
     uint64_t index;
@@ -673,18 +673,18 @@ static void test_flush__the_oldest_blocks_go_when_there_is_no_room(void **state)
     a->store.options.tenants = &own;
     a->store.options.tenant_count = 1;
     store_open(&a->store);
-    store_clock_set(&a->store, archive_now_ms);
+    store_clock_set(&a->store, flush_now_ms);
     for (unsigned i = 0; i < 3; i++) {
         for (int n = 0; n < 60; n++) /* In each shard. */
-            write_one(&a->store, "u", "x", n, archive_now_ms - 100 * HOUR_MS * i, 1);
-        fill(a, "x", archive_now_ms - 100 * HOUR_MS * (3 - i));
-        assert_int_equal(archive_all(a), TIDE_OK);
+            write_one(&a->store, "u", "x", n, flush_now_ms - 100 * HOUR_MS * i, 1);
+        fill(a, "x", flush_now_ms - 100 * HOUR_MS * (3 - i));
+        assert_int_equal(flush_all(a), TIDE_OK);
         assert_int_equal(count_blocks(a).blocks, STORE_SHARDS * (i + 2));
         assert_int_equal(count_blocks(a).samples, 20 * 101 + 60 * (i + 1));
     }
     /* What is older than all there is comes and goes. */
-    fill(a, "x", archive_now_ms - 500 * HOUR_MS);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    fill(a, "x", flush_now_ms - 500 * HOUR_MS);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(count_blocks(a).samples, 20 * 101 + 180);
     assert_int_equal(tide_ingester_digest_request(a->store.ingester, 0, &index), TIDE_OK);
     assert_int_equal(tide_ingester_digest(a->store.ingester, 0, &index, &before), TIDE_OK);
@@ -698,18 +698,18 @@ static void test_flush__the_oldest_blocks_go_when_there_is_no_room(void **state)
 /* Two that were given the same store: the second one leaves it alone. */
 static void test_flush__a_store_has_one_owner(void **state)
 {
-    struct archived *a = *state;
-    struct archived other = {.objects = a->objects};
+    struct flush_store *a = *state;
+    struct flush_store other = {.objects = a->objects};
     struct counting before;
     struct tide_diag diag = {{0}};
 
-    fill(a, "x", archive_now_ms - 9 * HOUR_MS);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    fill(a, "x", flush_now_ms - 9 * HOUR_MS);
+    assert_int_equal(flush_all(a), TIDE_OK);
     before = count_blocks(a);
     store_init(&other.store);
     other.store.options.objects = a->objects;
     store_open(&other.store);
-    fill(&other, "y", archive_now_ms - 9 * HOUR_MS);
+    fill(&other, "y", flush_now_ms - 9 * HOUR_MS);
     assert_int_equal(tide_ingester_flush(other.store.ingester, 0, &diag), TIDE_ERR_EXISTS);
     assert_non_null(strstr(diag.text, a->objects_dir)); /* Which store it is. */
     assert_int_equal(count_blocks(&other).blocks, 0);
@@ -718,13 +718,13 @@ static void test_flush__a_store_has_one_owner(void **state)
     /* Its own again after a restart. */
     store_close(&a->store);
     store_open(&a->store);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     store_close(&other.store);
     store_deinit(&other.store);
 }
 
 /* As stores have it that were begun before there were marks. */
-static void put_old_identity(struct archived *a)
+static void put_old_identity(struct flush_store *a)
 {
     char name[64], path[160];
 
@@ -739,26 +739,26 @@ static void put_old_identity(struct archived *a)
 /* As when the folder is not mounted: an empty one is no new store. */
 static void test_flush__a_store_without_its_mark_is_left_alone(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct counting before;
     char elsewhere[128];
 
     snprintf(elsewhere, sizeof(elsewhere), "%s-elsewhere", a->objects_dir);
     put_old_identity(a);
-    fill(a, "x", archive_now_ms - 9 * HOUR_MS);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    fill(a, "x", flush_now_ms - 9 * HOUR_MS);
+    assert_int_equal(flush_all(a), TIDE_OK);
     before = count_blocks(a);
-    fill(a, "y", archive_now_ms - 9 * HOUR_MS);
+    fill(a, "y", flush_now_ms - 9 * HOUR_MS);
     assert_int_equal(rename(a->objects_dir, elsewhere), 0);
     for (int turn = 0; turn < 2; turn++) {
-        assert_int_equal(archive_all(a), TIDE_ERR_IO);
+        assert_int_equal(flush_all(a), TIDE_ERR_IO);
         assert_int_not_equal(access(a->objects_dir, F_OK), 0);
         assert_int_not_equal(strlen(read_all(&a->store, "t", "y")), 0);
         store_close(&a->store); /* It is remembered. */
         store_open(&a->store);
     }
     assert_int_equal(rename(elsewhere, a->objects_dir), 0);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_true(count_blocks(a).samples > before.samples);
     assert_int_equal(strlen(read_all(&a->store, "t", "y")), 0);
 }
@@ -773,7 +773,7 @@ static uint32_t memory_percent(void)
 /* What is too young to go goes when memory runs out. */
 static void test_flush__short_memory_moves_what_there_is(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     int64_t deadline_ms;
 
     store_close(&a->store);
@@ -786,8 +786,8 @@ static void test_flush__short_memory_moves_what_there_is(void **state)
         request_init(&request, &a->store, "t");
         for (int n = 0; n < 60; n++)
             for (int i = 0; i < 120; i++)
-                request_sample(&request, "x", n, archive_now_ms + (part * 120 + i) * 1000, i);
-        request_send(&request, archive_now_ms, &out);
+                request_sample(&request, "x", n, flush_now_ms + (part * 120 + i) * 1000, i);
+        request_send(&request, flush_now_ms, &out);
         assert_int_equal(out.err, TIDE_OK);
         request_deinit(&request);
     }
@@ -804,7 +804,7 @@ static void test_flush__short_memory_moves_what_there_is(void **state)
 /* Samples are in the heads until the blocks that have them are named in the log. */
 static void test_flush__each_failed_file_call_loses_nothing(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     bool fired = true;
     int failures = 0;
 
@@ -813,15 +813,15 @@ static void test_flush__each_failed_file_call_loses_nothing(void **state)
         struct tide_diag diag = {{0}};
         enum tide_err err;
 
-        write_one(&a->store, "t", "y", 0, archive_now_ms - 9 * HOUR_MS + nth, nth);
+        write_one(&a->store, "t", "y", 0, flush_now_ms - 9 * HOUR_MS + nth, nth);
         tide_test_file_fail_nth(nth);
-        err = archive_all(a);
+        err = flush_all(a);
         fired = tide_test_file_fired();
         failures += err != TIDE_OK;
         assert_true(err == TIDE_OK || fired);
         if (count_blocks(a).samples == before)
             assert_non_null(strstr(read_all(&a->store, "t", "y"), ":"));
-        assert_int_equal(archive_all(a), TIDE_OK);
+        assert_int_equal(flush_all(a), TIDE_OK);
         assert_int_equal(count_blocks(a).samples, before + 1);
         assert_string_equal(read_all(&a->store, "t", "y"), "");
         assert_int_equal(tide_ingester_checkpoint(a->store.ingester, &diag), TIDE_OK);
@@ -834,7 +834,7 @@ static void test_flush__each_failed_file_call_loses_nothing(void **state)
 #define TENANTS 40
 
 /* Returns how many of the tenants' samples are in memory. */
-static int count_in_memory(struct archived *a)
+static int count_in_memory(struct flush_store *a)
 {
     int count = 0;
 
@@ -850,20 +850,20 @@ static int count_in_memory(struct archived *a)
 /* Several threads make the blocks of a shard. If one of them fails, the shard keeps all samples. */
 static void test_flush__many_tenants_move_together(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     for (int i = 0; i < TENANTS; i++) {
         char tenant[16];
 
         snprintf(tenant, sizeof(tenant), "t%d", i);
-        write_one(&a->store, tenant, "x", 0, archive_now_ms - 9 * HOUR_MS, i);
+        write_one(&a->store, tenant, "x", 0, flush_now_ms - 9 * HOUR_MS, i);
     }
     assert_int_equal(count_in_memory(a), TENANTS);
     tide_test_file_fail_nth(20);
-    (void)!archive_all(a);
+    (void)!flush_all(a);
     assert_true(tide_test_file_fired());
     assert_int_equal(count_blocks(a).samples + (uint64_t)count_in_memory(a), TENANTS);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(count_blocks(a).samples, TENANTS);
     assert_int_equal(count_blocks(a).blocks, TENANTS);
     assert_int_equal(count_in_memory(a), 0);
@@ -873,7 +873,7 @@ static void test_flush__many_tenants_move_together(void **state)
 static void test_flush__long_deletions_wait_for_a_merge(void **state)
 {
     const size_t bytes = TIDE__TOMBSTONES_TENANT_BYTES_MAX / 2;
-    struct blocks blocks = {0};
+    struct catalog blocks = {0};
     struct tide_arena *arena = tide_arena_new(0);
     uint8_t *text = tide_arena_alloc(arena, bytes);
     const struct tide_matcher matcher = {
@@ -898,49 +898,49 @@ static void test_flush__long_deletions_wait_for_a_merge(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_flush__moves_everything_into_blocks, archive_setup,
-                                        archive_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__samples_far_apart_share_slices, archive_setup,
-                                        archive_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__large_blocks_end_with_a_fortnight,
-                                        archive_setup, archive_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__moves_everything_into_blocks, flush_setup,
+                                        flush_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__samples_far_apart_share_slices, flush_setup,
+                                        flush_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__large_blocks_end_with_a_fortnight, flush_setup,
+                                        flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__blocks_of_short_series_end_with_a_fortnight,
-                                        archive_setup, archive_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__a_store_has_one_owner, archive_setup,
-                                        archive_teardown),
+                                        flush_setup, flush_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__a_store_has_one_owner, flush_setup,
+                                        flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__a_store_without_its_mark_is_left_alone,
-                                        archive_setup, archive_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__short_memory_moves_what_there_is, archive_setup,
-                                        archive_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__items_of_one_entry_have_an_order, archive_setup,
-                                        archive_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__samples_that_come_meanwhile_stay, archive_setup,
-                                        archive_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__a_seal_that_ends_changes_nothing, archive_setup,
-                                        archive_teardown),
+                                        flush_setup, flush_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__short_memory_moves_what_there_is, flush_setup,
+                                        flush_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__items_of_one_entry_have_an_order, flush_setup,
+                                        flush_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__samples_that_come_meanwhile_stay, flush_setup,
+                                        flush_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__a_seal_that_ends_changes_nothing, flush_setup,
+                                        flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__sets_notice_that_samples_have_moved,
-                                        archive_setup, archive_teardown),
+                                        flush_setup, flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__a_replacement_counts_only_for_what_is_there,
-                                        archive_setup, archive_teardown),
+                                        flush_setup, flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__replaced_blocks_go_when_no_query_reads_them,
-                                        archive_setup, archive_teardown),
+                                        flush_setup, flush_teardown),
         cmocka_unit_test_setup_teardown(
-            test_flush__a_block_without_deleted_samples_ends_the_tombstone, archive_setup,
-            archive_teardown),
+            test_flush__a_block_without_deleted_samples_ends_the_tombstone, flush_setup,
+            flush_teardown),
         cmocka_unit_test_setup_teardown(
-            test_flush__what_is_deleted_while_blocks_are_made_stays_away, archive_setup,
-            archive_teardown),
+            test_flush__what_is_deleted_while_blocks_are_made_stays_away, flush_setup,
+            flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__deleted_samples_are_hidden_by_a_tombstone,
-                                        archive_setup, archive_teardown),
+                                        flush_setup, flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__the_oldest_blocks_go_when_there_is_no_room,
-                                        archive_setup, archive_teardown),
+                                        flush_setup, flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__blocks_of_a_killed_process_are_removed,
-                                        archive_setup, archive_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__many_tenants_move_together, archive_setup,
-                                        archive_teardown),
+                                        flush_setup, flush_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__many_tenants_move_together, flush_setup,
+                                        flush_teardown),
         cmocka_unit_test(test_flush__long_deletions_wait_for_a_merge),
         cmocka_unit_test_setup_teardown(test_flush__each_failed_file_call_loses_nothing,
-                                        archive_setup, archive_teardown),
+                                        flush_setup, flush_teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

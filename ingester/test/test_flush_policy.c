@@ -17,7 +17,7 @@
 
 /* Samples arrive at a steady rate for so many seconds. Returns after how many seconds they no
  * longer wait, or 0. */
-static int waited_s(struct due_wait *wait, uint64_t samples, uint64_t each_s, int seconds)
+static int waited_s(struct flush_wait *wait, uint64_t samples, uint64_t each_s, int seconds)
 {
     for (int i = 1; i <= seconds; i++)
         if (!tide__flush_waits(wait, samples + each_s * (uint64_t)i, START_MS + i * SECOND_MS))
@@ -27,7 +27,7 @@ static int waited_s(struct due_wait *wait, uint64_t samples, uint64_t each_s, in
 
 static void test_flush_policy__samples_wait_while_many_arrive(void **state)
 {
-    struct due_wait wait = {0, 0};
+    struct flush_wait wait = {0, 0};
 
     (void)state;
     assert_int_equal(waited_s(&wait, 2000000, 100000, 60), 0);
@@ -35,7 +35,7 @@ static void test_flush_policy__samples_wait_while_many_arrive(void **state)
 
 static void test_flush_policy__a_trickle_is_not_awaited(void **state)
 {
-    struct due_wait wait = {0, 0};
+    struct flush_wait wait = {0, 0};
     const int waited = waited_s(&wait, 2000000, 100, 60);
 
     (void)state;
@@ -45,7 +45,7 @@ static void test_flush_policy__a_trickle_is_not_awaited(void **state)
 /* A few samples are deleted or replaced all the time. */
 static void test_flush_policy__samples_that_vanish_change_nothing(void **state)
 {
-    struct due_wait wait = {0, 0};
+    struct flush_wait wait = {0, 0};
     int waited = 0;
 
     (void)state;
@@ -57,7 +57,7 @@ static void test_flush_policy__samples_that_vanish_change_nothing(void **state)
 
 static void test_flush_policy__the_next_backfill_is_awaited_again(void **state)
 {
-    struct due_wait wait = {0, 0};
+    struct flush_wait wait = {0, 0};
 
     (void)state;
     assert_in_range(waited_s(&wait, 9000000, 0, 60), 5, 20);
@@ -126,12 +126,12 @@ static int64_t ended_after(struct store *store, int first_series, int64_t at_ms,
         request_sample(&request, "x", n, at_ms, n);
         request_sample(&request, "x", n, at_ms + DAY_MS, n);
     }
-    request_send(&request, archive_now_ms, &out);
+    request_send(&request, flush_now_ms, &out);
     request_deinit(&request);
     assert_int_equal(out.reject_count, 0);
     shard = tide__shard_use(store->ingester, 0);
     state = tide__shard_state(shard);
-    before_ms = tide__flush_backfill_cut(state, &tide_metrics_signal, archive_now_ms, bytes_min);
+    before_ms = tide__flush_backfill_cut(state, &tide_metrics_signal, flush_now_ms, bytes_min);
     tide__state_unref(state);
     tide__shard_release(shard);
     return before_ms;
@@ -139,8 +139,8 @@ static int64_t ended_after(struct store *store, int first_series, int64_t at_ms,
 
 static void test_flush_policy__a_backfill_with_churn_leaves_by_fortnights(void **state)
 {
-    struct store *store = &((struct archived *)*state)->store;
-    const int64_t end_ms = (archive_now_ms / TIDE_BLOCK_RANGE_MS - 2) * TIDE_BLOCK_RANGE_MS;
+    struct store *store = &((struct flush_store *)*state)->store;
+    const int64_t end_ms = (flush_now_ms / TIDE_BLOCK_RANGE_MS - 2) * TIDE_BLOCK_RANGE_MS;
 
     assert_int_equal(ended_after(store, 0, end_ms - 13 * DAY_MS, 1), INT64_MIN);
     assert_int_equal(ended_after(store, 0, end_ms - 6 * DAY_MS, 1), INT64_MIN);
@@ -195,7 +195,7 @@ static uint64_t write_many(struct store *store, int64_t first_ms, uint32_t *id)
     request_series(&request, "x", 0, id);
     for (int i = 0; i < 250000; i++)
         request_sample(&request, "x", 0, first_ms + i, i);
-    request_send(&request, archive_now_ms, &out);
+    request_send(&request, flush_now_ms, &out);
     request_deinit(&request);
     assert_int_equal(out.reject_count, 0);
     shard = tide__shard_use(store->ingester, *id);
@@ -206,16 +206,16 @@ static uint64_t write_many(struct store *store, int64_t first_ms, uint32_t *id)
 
 static void test_flush_policy__old_samples_put_a_checkpoint_off(void **state)
 {
-    struct store *store = &((struct archived *)*state)->store;
+    struct store *store = &((struct flush_store *)*state)->store;
     struct tide_shard *shard;
     uint64_t bytes;
     uint32_t id;
 
-    store_clock_set(store, archive_now_ms);
-    bytes = write_many(store, archive_now_ms - 10 * MINUTE_MS, &id);
+    store_clock_set(store, flush_now_ms);
+    bytes = write_many(store, flush_now_ms - 10 * MINUTE_MS, &id);
     shard = tide__shard_use(store->ingester, id);
     assert_true(tide__checkpoint_is_due(shard, bytes * 3 / 4));
-    bytes = write_many(store, archive_now_ms - DAY_MS, &id);
+    bytes = write_many(store, flush_now_ms - DAY_MS, &id);
     assert_false(tide__checkpoint_is_due(shard, bytes * 3 / 4));
     assert_true(tide__checkpoint_is_due(shard, bytes / 3));
     tide__shard_release(shard);
@@ -315,13 +315,13 @@ int main(void)
         cmocka_unit_test(test_flush_policy__samples_that_vanish_change_nothing),
         cmocka_unit_test(test_flush_policy__the_next_backfill_is_awaited_again),
         cmocka_unit_test_setup_teardown(
-            test_flush_policy__a_backfill_with_churn_leaves_by_fortnights, archive_setup,
-            archive_teardown),
+            test_flush_policy__a_backfill_with_churn_leaves_by_fortnights, flush_setup,
+            flush_teardown),
         cmocka_unit_test(test_flush_policy__short_memory_takes_all_old_samples),
         cmocka_unit_test(test_flush_policy__series_are_evicted_when_new_series_are_refused),
         cmocka_unit_test(test_flush_policy__a_seal_that_is_left_ends),
         cmocka_unit_test_setup_teardown(test_flush_policy__old_samples_put_a_checkpoint_off,
-                                        archive_setup, archive_teardown),
+                                        flush_setup, flush_teardown),
         cmocka_unit_test(test_flush_policy__refused_samples_are_logged_once),
     };
 

@@ -668,7 +668,7 @@ static void write_by_reference(struct store *store, uint32_t ref, int64_t now_ms
 }
 
 /* The child: the retention drops a series, which then comes again and gets another number. */
-static void crash_child_with_rules(const char *dir)
+static void crash_child_with_settings(const char *dir)
 {
     const int64_t start_ms = NOW_MS, later_ms = start_ms + 10 * HOUR_MS;
     struct store store;
@@ -990,6 +990,6 @@ int main(int argc, char **argv)
     if (argc == 2 && strcmp(argv[0], "crash") == 0)
         crash_child(argv[1]);
     if (argc == 2 && strcmp(argv[0], "crash with rules") == 0)
-        crash_child_with_rules(argv[1]);
+        crash_child_with_settings(argv[1]);
     return cmocka_run_group_tests_name("ingester", tests, NULL, NULL);
 }

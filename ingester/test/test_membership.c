@@ -44,7 +44,7 @@ static void member_add(struct scene *s, uint64_t id, enum tide_raft_role role, u
     s->members.list[s->members.count++] = (struct tide_raft_member){id, role, match, true, false};
 }
 
-static struct members_step step(const struct scene *s)
+static struct membership_step step(const struct scene *s)
 {
     return tide__membership_step(&s->map, 0, &s->members, s->own, LAST_INDEX);
 }
@@ -52,7 +52,7 @@ static struct members_step step(const struct scene *s)
 static void expect(const struct scene *s, enum tide_raft_change change, uint64_t replica,
                    uint32_t voters_min)
 {
-    const struct members_step next = step(s);
+    const struct membership_step next = step(s);
 
     assert_true(next.some);
     assert_int_equal(next.change, change);
@@ -62,7 +62,7 @@ static void expect(const struct scene *s, enum tide_raft_change change, uint64_t
 
 static void expect_none(const struct scene *s, bool wait)
 {
-    const struct members_step next = step(s);
+    const struct membership_step next = step(s);
 
     assert_false(next.some);
     assert_int_equal(next.wait, wait);

@@ -126,13 +126,13 @@ static void test_quotas__a_limit_below_the_number_of_shards_is_exact_too(void **
 
 /* Waits until the shards have applied the rules that were to be written: the background thread
  * takes the lock for each turn. */
-static void rules_await(struct store *store)
+static void settings_await(struct store *store)
 {
     for (uint32_t i = 0; i < STORE_SHARDS; i++) {
         struct tide_shard *shard = store->ingester->shards[i];
         uint64_t index;
 
-        while (atomic_load(&shard->rules_failed))
+        while (atomic_load(&shard->settings_failed))
             pause_ms(10);
         pthread_mutex_lock(&store->ingester->lock);
         pthread_mutex_unlock(&store->ingester->lock);
@@ -140,10 +140,10 @@ static void rules_await(struct store *store)
     }
 }
 
-static void rules_set(struct store *store)
+static void settings_set(struct store *store)
 {
     assert_int_equal(tide_ingester_settings_set(store->ingester, &store->options), TIDE_OK);
-    rules_await(store);
+    settings_await(store);
 }
 
 static void test_quotas__a_changed_limit_is_exact_at_once(void **state)
@@ -155,17 +155,17 @@ static void test_quotas__a_changed_limit_is_exact_at_once(void **state)
     assert_int_equal(write_new(store, "a", "x", 0, 10, TIDE_ERR_SERIES_LIMIT), 0);
     store->options.limits =
         (struct tide_limits_table){.others = {.series_max = 5}, .tenants = &own, .count = 1};
-    rules_set(store);
+    settings_set(store);
     assert_int_equal(write_new(store, "a", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 30);
     assert_int_equal(write_new(store, "b", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 45);
     own.limits.series_max = 33;
-    rules_set(store);
+    settings_set(store);
     assert_int_equal(write_new(store, "a", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 17);
     own.limits.series_max = 12; /* Existing series stay. */
-    rules_set(store);
+    settings_set(store);
     assert_int_equal(write_new(store, "a", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 17);
     own.limits.series_max = 0;
-    rules_set(store);
+    settings_set(store);
     assert_int_equal(write_new(store, "a", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 0);
     assert_int_equal(write_new(store, "b", "x", 0, 50, TIDE_ERR_SERIES_LIMIT), 45);
 }
@@ -310,7 +310,7 @@ static void test_quotas__limits_are_exact_as_soon_as_the_format_has_them(void **
     store_open(store);
     while (tide_format() < TIDE_FORMAT_SERIES_LIMITS)
         pause_ms(10);
-    rules_await(store); /* The older format level has rules, too. */
+    settings_await(store); /* The older format level has rules, too. */
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
         while (ask(&(struct divider){.store = store}, shard, STORE__QUOTAS__STEP__LOOK, 0, arena)
                    .series_max != 100) {

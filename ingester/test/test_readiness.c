@@ -23,19 +23,19 @@ static void done(void *context, const struct tide_push_result *result)
 }
 
 /* Pushes bytes that no ingester can read, and returns what the gate says to them. */
-static enum tide_err push(const struct tide_ingester_readiness *gate)
+static enum tide_err push(const struct tide_ingester_readiness *readiness)
 {
     enum tide_err err = TIDE_OK;
     struct tide_buf bytes = {0};
 
     tide_buf_str(&bytes, "no push");
-    gate->sink.push(gate->sink.context, STORE_SHARDS, &bytes, done, &err);
+    readiness->sink.push(readiness->sink.context, STORE_SHARDS, &bytes, done, &err);
     return err;
 }
 
-static enum tide_err read(struct tide_ingester_readiness *gate)
+static enum tide_err read(struct tide_ingester_readiness *readiness)
 {
-    const struct tide_source source = tide_ingest_source_when_ready(gate);
+    const struct tide_source source = tide_ingest_source_when_ready(readiness);
     const struct tide_select select = {.tenant = TIDE_SLICE("team-a"), .maxt_ms = 1000};
     struct tide_query_limits limits = {0};
     struct tide_series_set *set = NULL;
@@ -55,9 +55,9 @@ static void count_change(void *context, int64_t min_ms, int64_t max_ms)
 }
 
 /* Asks which samples have ever changed. */
-static enum tide_err changes(struct tide_ingester_readiness *gate, int *count)
+static enum tide_err changes(struct tide_ingester_readiness *readiness, int *count)
 {
-    const struct tide_source source = tide_ingest_source_when_ready(gate);
+    const struct tide_source source = tide_ingest_source_when_ready(readiness);
     const struct tide_select select = {.tenant = TIDE_SLICE("team-a"), .maxt_ms = 1000};
     struct tide_query_limits limits = {0};
     struct tide_diag diag = {{0}};
@@ -70,27 +70,27 @@ static enum tide_err changes(struct tide_ingester_readiness *gate, int *count)
 static void test_readiness__lets_through_once_it_is_open(void **state)
 {
     struct store *store = *state;
-    struct tide_ingester_readiness gate;
+    struct tide_ingester_readiness readiness;
     int count;
 
     store_open(store);
-    tide_ingester_readiness_init(&gate, admit);
-    assert_null(tide_ingester_readiness_get(&gate));
-    assert_int_equal(push(&gate), TIDE_ERR_NOT_LEADER);
-    assert_int_equal(read(&gate), TIDE_ERR_UNAVAILABLE);
-    assert_int_equal(changes(&gate, &count), TIDE_ERR_UNAVAILABLE);
+    tide_ingester_readiness_init(&readiness, admit);
+    assert_null(tide_ingester_readiness_get(&readiness));
+    assert_int_equal(push(&readiness), TIDE_ERR_NOT_LEADER);
+    assert_int_equal(read(&readiness), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(changes(&readiness, &count), TIDE_ERR_UNAVAILABLE);
 
-    tide_ingester_readiness_set(&gate, store->ingester);
+    tide_ingester_readiness_set(&readiness, store->ingester);
     admits = TIDE_ERR_UNAVAILABLE;
-    assert_int_equal(push(&gate), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(push(&readiness), TIDE_ERR_UNAVAILABLE);
     admits = TIDE_OK;
-    assert_int_equal(push(&gate), TIDE_ERR_NOT_LEADER); /* The ingester has no such shard. */
-    assert_int_equal(read(&gate), TIDE_OK);
-    assert_int_equal(changes(&gate, &count), TIDE_OK);
+    assert_int_equal(push(&readiness), TIDE_ERR_NOT_LEADER); /* The ingester has no such shard. */
+    assert_int_equal(read(&readiness), TIDE_OK);
+    assert_int_equal(changes(&readiness, &count), TIDE_OK);
     assert_true(count > 0);
 
-    tide_ingester_readiness_set(&gate, NULL);
-    assert_int_equal(read(&gate), TIDE_ERR_UNAVAILABLE);
+    tide_ingester_readiness_set(&readiness, NULL);
+    assert_int_equal(read(&readiness), TIDE_ERR_UNAVAILABLE);
 }
 
 int main(void)

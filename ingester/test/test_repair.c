@@ -261,7 +261,7 @@ static void test_repair__a_block_stays_until_its_new_replicas_have_it(void **sta
 static void test_repair__all_are_read_in_a_week(void **state)
 {
     const int64_t day_ms = (int64_t)24 * 3600 * 1000;
-    struct keeper keeper = {.due_ms = 0};
+    struct repair repair = {.due_ms = 0};
     struct files files = {0};
 
     (void)state;
@@ -271,21 +271,21 @@ static void test_repair__all_are_read_in_a_week(void **state)
         snprintf(name, sizeof(name), "a/0/%u-%u-0-%016x.block", i, i, i);
         assert_int_equal(tide__files_add(&files, tide_slice_str(name), 10, 0), TIDE_OK);
     }
-    tide__scrub_plan(&keeper, &files);
-    assert_int_equal(keeper.due.count, 0); /* A start alone makes none due. */
-    keeper.due_ms -= day_ms;
-    tide__scrub_plan(&keeper, &files);
-    assert_in_range(keeper.due.count, 800, 1200);
+    tide__scrub_plan(&repair, &files);
+    assert_int_equal(repair.due.count, 0); /* A start alone makes none due. */
+    repair.due_ms -= day_ms;
+    tide__scrub_plan(&repair, &files);
+    assert_in_range(repair.due.count, 800, 1200);
     /* While some are left, no others are added: a slow disk takes longer. */
-    keeper.due_ms -= 3 * day_ms;
-    keeper.due.count = 1;
-    tide__scrub_plan(&keeper, &files);
-    assert_int_equal(keeper.due.count, 1);
-    keeper.due.count = 0;
-    keeper.due_ms -= 100 * day_ms;
-    tide__scrub_plan(&keeper, &files);
-    assert_int_equal(keeper.due.count, 7000);
-    tide__files_clear(&keeper.due);
+    repair.due_ms -= 3 * day_ms;
+    repair.due.count = 1;
+    tide__scrub_plan(&repair, &files);
+    assert_int_equal(repair.due.count, 1);
+    repair.due.count = 0;
+    repair.due_ms -= 100 * day_ms;
+    tide__scrub_plan(&repair, &files);
+    assert_int_equal(repair.due.count, 7000);
+    tide__files_clear(&repair.due);
     tide__files_clear(&files);
 }
 

@@ -15,17 +15,17 @@
 #define SERIES 20
 
 /* Writes samples of ten days ago into all shards: those of "stored" into blocks. */
-static void fill(struct archived *a)
+static void fill(struct flush_store *a)
 {
-    store_clock_set(&a->store, archive_now_ms);
+    store_clock_set(&a->store, flush_now_ms);
     for (int n = 0; n < SERIES; n++)
-        write_one(&a->store, "stored", "x", n, archive_now_ms - 10 * DAY_MS, 1);
-    assert_int_equal(archive_all(a), TIDE_OK);
+        write_one(&a->store, "stored", "x", n, flush_now_ms - 10 * DAY_MS, 1);
+    assert_int_equal(flush_all(a), TIDE_OK);
     for (int n = 0; n < SERIES; n++)
-        write_one(&a->store, "held", "x", n, archive_now_ms - 10 * DAY_MS, 1);
+        write_one(&a->store, "held", "x", n, flush_now_ms - 10 * DAY_MS, 1);
 }
 
-static int visible_of(struct archived *a, const char *tenant)
+static int visible_of(struct flush_store *a, const char *tenant)
 {
     const struct tide_storage_options options = {.recent = tide_ingest_source(a->store.ingester),
                                                  .objects = a->objects,
@@ -44,12 +44,12 @@ static int visible_of(struct archived *a, const char *tenant)
     return count;
 }
 
-static int visible(struct archived *a)
+static int visible(struct flush_store *a)
 {
     return visible_of(a, "stored") + visible_of(a, "held");
 }
 
-static uint64_t announced(struct archived *a)
+static uint64_t announced(struct flush_store *a)
 {
     uint64_t samples = 0;
 
@@ -58,34 +58,34 @@ static uint64_t announced(struct archived *a)
     return samples;
 }
 
-static void retention_set(struct archived *a, int64_t time_ms)
+static void retention_set(struct flush_store *a, int64_t time_ms)
 {
     a->store.options.retention.time_ms = time_ms;
     store_reload(&a->store);
 }
 
-static void restart(struct archived *a)
+static void restart(struct flush_store *a)
 {
     store_close(&a->store);
     store_open(&a->store);
     store_pass(&a->store, 1);
 }
 
-static enum tide_err write_at(struct archived *a, const char *tenant, int n, int64_t ts_ms)
+static enum tide_err write_at(struct flush_store *a, const char *tenant, int n, int64_t ts_ms)
 {
     struct request request;
     struct outcome out;
 
     request_init(&request, &a->store, tenant);
     request_sample(&request, "other", n, ts_ms, 1);
-    request_send(&request, archive_now_ms, &out);
+    request_send(&request, flush_now_ms, &out);
     request_deinit(&request);
     return out.reject_count > 0 ? out.rejects[0].why : out.err;
 }
 
 static void test_retention_grace__lasts_an_hour_across_restarts(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill(a);
     a->store.options.retention.time_ms = DAY_MS;
@@ -104,7 +104,7 @@ static void test_retention_grace__lasts_an_hour_across_restarts(void **state)
 
 static void test_retention_grace__a_setting_can_be_taken_back(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill(a);
     retention_set(a, DAY_MS);
@@ -117,7 +117,7 @@ static void test_retention_grace__a_setting_can_be_taken_back(void **state)
 
 static void test_retention_grace__begins_again_if_more_would_be_deleted(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill(a);
     retention_set(a, 5 * DAY_MS);
@@ -131,22 +131,22 @@ static void test_retention_grace__begins_again_if_more_would_be_deleted(void **s
 
 static void test_retention_grace__keeps_the_previous_retention_in_force(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill(a);
     retention_set(a, 20 * DAY_MS); /* This deletes nothing, so it applies at once. */
-    assert_int_equal(write_at(a, "held", 1, archive_now_ms - 21 * DAY_MS), TIDE_ERR_TOO_OLD);
+    assert_int_equal(write_at(a, "held", 1, flush_now_ms - 21 * DAY_MS), TIDE_ERR_TOO_OLD);
     retention_set(a, DAY_MS);
     restart(a);
-    assert_int_equal(write_at(a, "held", 1, archive_now_ms - 21 * DAY_MS), TIDE_ERR_TOO_OLD);
-    assert_int_equal(write_at(a, "held", 1, archive_now_ms - 19 * DAY_MS), TIDE_OK);
+    assert_int_equal(write_at(a, "held", 1, flush_now_ms - 21 * DAY_MS), TIDE_ERR_TOO_OLD);
+    assert_int_equal(write_at(a, "held", 1, flush_now_ms - 19 * DAY_MS), TIDE_OK);
 }
 
 static void test_retention_grace__protects_what_any_setting_in_the_period_has_kept(void **state)
 {
     static const struct tide_tenant_retention own = {.tenant = {(const uint8_t *)"stored", 6},
                                                      .retention = {.time_ms = DAY_MS}};
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill(a);
     retention_set(a, 20 * DAY_MS);
@@ -154,7 +154,7 @@ static void test_retention_grace__protects_what_any_setting_in_the_period_has_ke
     a->store.options.tenant_count = 1;
     retention_set(a, 0);
     for (int n = 0; n < SERIES; n++)
-        write_one(&a->store, "older", "x", n, archive_now_ms - 30 * DAY_MS, 1);
+        write_one(&a->store, "older", "x", n, flush_now_ms - 30 * DAY_MS, 1);
     retention_set(a, 20 * DAY_MS);
     restart(a);
     store_pass(&a->store, 50 * MINUTE_MS);
@@ -170,7 +170,7 @@ static void test_retention_grace__applies_to_single_tenants(void **state)
 {
     static const struct tide_tenant_retention own = {.tenant = {(const uint8_t *)"stored", 6},
                                                      .retention = {.time_ms = DAY_MS}};
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill(a);
     a->store.options.tenants = &own;
@@ -185,15 +185,15 @@ static void test_retention_grace__applies_to_single_tenants(void **state)
 
 static void test_retention_grace__applies_to_a_size_that_only_later_blocks_exceed(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill(a);
     a->store.options.retention.bytes_max = 1; /* The newest block always stays. */
     store_reload(&a->store);
     assert_int_equal(announced(a), 0);
     for (int n = 0; n < SERIES; n++)
-        assert_int_equal(write_at(a, "stored", n, archive_now_ms), TIDE_OK);
-    assert_int_equal(archive_all(a), TIDE_OK);
+        assert_int_equal(write_at(a, "stored", n, flush_now_ms), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     store_pass(&a->store, 50 * MINUTE_MS);
     assert_int_equal(announced(a), SERIES);
     assert_int_equal(visible_of(a, "stored"), SERIES);
@@ -203,7 +203,7 @@ static void test_retention_grace__applies_to_a_size_that_only_later_blocks_excee
 
 static void test_retention_grace__applies_to_selectors(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher matcher;
     struct tide_selector_retention selector = {&matcher, 1, 5 * DAY_MS};
@@ -232,7 +232,7 @@ static void test_retention_grace__applies_to_selectors(void **state)
 static void
 test_retention_grace__samples_wait_for_downsampling_until_that_is_turned_off(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill(a);
     a->store.options.downsamples = true;
@@ -250,7 +250,7 @@ test_retention_grace__samples_wait_for_downsampling_until_that_is_turned_off(voi
 }
 
 #define TEST(name)                                                                                 \
-    cmocka_unit_test_setup_teardown(test_retention_grace__##name, archive_setup, archive_teardown)
+    cmocka_unit_test_setup_teardown(test_retention_grace__##name, flush_setup, flush_teardown)
 
 int main(void)
 {

@@ -22,16 +22,16 @@ static const struct tide_tenant_retention tenants[TENANTS] = {
     {.tenant = NAME("a"), .retention = {1000, 0, {0, 0}}},
     {.tenant = NAME("a!"), .retention = {0, 300, {0, 0}}},
     {.tenant = NAME("b"), .retention = {50, 7, {0, 0}}}};
-static const struct shard_rules rules = {.retention = {70, 900, {0, 0}},
-                                         .tenants_max = 5,
-                                         .series_max = 6,
-                                         .ahead_max_ms = 8,
-                                         .tenants = tenants,
-                                         .tenant_count = TENANTS};
+static const struct shard_settings settings = {.retention = {70, 900, {0, 0}},
+                                               .tenants_max = 5,
+                                               .series_max = 6,
+                                               .ahead_max_ms = 8,
+                                               .tenants = tenants,
+                                               .tenant_count = TENANTS};
 
 /* ---- In the log ---- */
 
-static enum tide_err rules_read(const struct tide_buf *bytes, struct shard_rules *out)
+static enum tide_err settings_read(const struct tide_buf *bytes, struct shard_settings *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = TIDE_OK;
@@ -47,11 +47,11 @@ static enum tide_err rules_read(const struct tide_buf *bytes, struct shard_rules
 static void test_settings__come_back_with_the_sizes_of_a_shard(void **state)
 {
     struct tide_buf bytes = {0}, again = {0};
-    struct shard_rules back;
+    struct shard_settings back;
 
     (void)state;
-    tide__shard_settings_write(&rules, 4, &bytes);
-    assert_int_equal(rules_read(&bytes, &back), TIDE_OK);
+    tide__shard_settings_write(&settings, 4, &bytes);
+    assert_int_equal(settings_read(&bytes, &back), TIDE_OK);
     assert_int_equal(back.retention.time_ms, 70);
     assert_int_equal(back.retention.bytes_max, 900 / 4);
     assert_int_equal(back.tenants_max, 5);
@@ -75,27 +75,27 @@ static void test_settings__that_cannot_be_are_refused(void **state)
     static const struct tide_tenant_retention twice[2] = {{.tenant = NAME("a")},
                                                           {.tenant = NAME("a")}};
     static const struct tide_tenant_retention nameless = {.retention = {1, 1, {0, 0}}};
-    const struct shard_rules wrong[] = {{.tenants = twice, .tenant_count = 2},
-                                        {.tenants = &nameless, .tenant_count = 1},
-                                        {.ahead_max_ms = -1},
-                                        {.retention = {-1, 0, {0, 0}}},
-                                        {.retention = {0, 0, {0, -1}}}};
+    const struct shard_settings wrong[] = {{.tenants = twice, .tenant_count = 2},
+                                           {.tenants = &nameless, .tenant_count = 1},
+                                           {.ahead_max_ms = -1},
+                                           {.retention = {-1, 0, {0, 0}}},
+                                           {.retention = {0, 0, {0, -1}}}};
     struct tide_buf bytes = {0};
-    struct shard_rules back;
+    struct shard_settings back;
 
     (void)state;
-    assert_int_equal(rules_read(&bytes, &back), TIDE_ERR_CORRUPT);
+    assert_int_equal(settings_read(&bytes, &back), TIDE_ERR_CORRUPT);
     for (size_t i = 0; i < sizeof(wrong) / sizeof(wrong[0]); i++) {
         bytes.len = 0;
         tide__shard_settings_write(&wrong[i], 1, &bytes);
-        assert_int_equal(rules_read(&bytes, &back), TIDE_ERR_CORRUPT);
+        assert_int_equal(settings_read(&bytes, &back), TIDE_ERR_CORRUPT);
     }
     tide_buf_deinit(&bytes);
 }
 
 /* ---- Blocks ---- */
 
-static void add(struct blocks *blocks, const char *tenant, int n, int64_t max_ms, uint64_t bytes)
+static void add(struct catalog *blocks, const char *tenant, int n, int64_t max_ms, uint64_t bytes)
 {
     struct tide_block_entry entry = {
         .tenant = tide_slice_str(tenant), .min_ms = max_ms - 10, .max_ms = max_ms, .bytes = bytes};
@@ -107,7 +107,7 @@ static void add(struct blocks *blocks, const char *tenant, int n, int64_t max_ms
 }
 
 /* Numbers of the tenant's blocks that are there, under 10. */
-static const char *there(const struct blocks *blocks, const char *tenant)
+static const char *there(const struct catalog *blocks, const char *tenant)
 {
     static char text[11];
     size_t count = 0;
@@ -124,7 +124,7 @@ static const char *there(const struct blocks *blocks, const char *tenant)
 }
 
 /* No block is in the future. */
-static void expire(struct blocks *blocks, const struct shard_rules *with, int64_t now_ms)
+static void expire(struct catalog *blocks, const struct shard_settings *with, int64_t now_ms)
 {
     const struct expiry expiry = {.now_ms = now_ms, .newest_ms = INT64_MAX};
 
@@ -133,7 +133,7 @@ static void expire(struct blocks *blocks, const struct shard_rules *with, int64_
 
 static void test_settings__each_tenant_has_its_own(void **state)
 {
-    struct blocks blocks = {0};
+    struct catalog blocks = {0};
 
     (void)state;
     for (int n = 0; n < 5; n++) {
@@ -142,12 +142,12 @@ static void test_settings__each_tenant_has_its_own(void **state)
         add(&blocks, "b", n, 2400 - n, 100);
         add(&blocks, "c", n, 2430, 1000);
     }
-    expire(&blocks, &rules, 2460);
+    expire(&blocks, &settings, 2460);
     assert_string_equal(there(&blocks, "a"), "01234");
     assert_string_equal(there(&blocks, "a!"), "234");
     assert_string_equal(there(&blocks, "b"), "");      /* All are too old. */
     assert_string_equal(there(&blocks, "c"), "01234"); /* None is older than another. */
-    expire(&blocks, &rules, 3150);
+    expire(&blocks, &settings, 3150);
     assert_string_equal(there(&blocks, "a"), "234");
     assert_string_equal(there(&blocks, "a!"), "234");
     assert_string_equal(there(&blocks, "c"), "");
@@ -162,14 +162,14 @@ static void test_settings__the_oldest_go_until_the_rest_fits(void **state)
     (void)state;
     srand(1);
     for (int round = 0; round < 2000; round++) {
-        struct shard_rules by_size = {.retention = {.bytes_max = (uint64_t)(rand() % 600 + 1)},
-                                      .tenants = none};
+        struct shard_settings by_size = {.retention = {.bytes_max = (uint64_t)(rand() % 600 + 1)},
+                                         .tenants = none};
         const int count = rand() % 9 + 1;
         int64_t times[10];
         uint64_t sizes[10], sum = 0;
         char expected[11];
         size_t length = 0;
-        struct blocks blocks = {0};
+        struct catalog blocks = {0};
         int64_t newest = INT64_MIN;
 
         for (int n = 0; n < count; n++) {
@@ -206,9 +206,9 @@ static void test_settings__the_oldest_go_until_the_rest_fits(void **state)
 /* Block 3 has a sample of the far future. */
 static void test_settings__a_sample_of_the_future_makes_no_block_an_old_one(void **state)
 {
-    const struct shard_rules by_size = {.retention = {.bytes_max = 150}};
+    const struct shard_settings by_size = {.retention = {.bytes_max = 150}};
     const struct expiry expiry = {.now_ms = 100, .newest_ms = 100};
-    struct blocks blocks = {0};
+    struct catalog blocks = {0};
 
     (void)state;
     for (int n = 0; n < 3; n++)
@@ -223,7 +223,7 @@ struct told {
     char text[256];
 };
 
-static void tell(void *context, struct tide_slice tenant, const struct gone_blocks *gone,
+static void tell(void *context, struct tide_slice tenant, const struct expired_blocks *gone,
                  bool by_size)
 {
     struct told *told = context;
@@ -236,10 +236,10 @@ static void tell(void *context, struct tide_slice tenant, const struct gone_bloc
 
 static void test_settings__what_was_removed_is_told_with_the_reason(void **state)
 {
-    const struct shard_rules with = {.retention = {.time_ms = 50, .bytes_max = 250}};
+    const struct shard_settings with = {.retention = {.time_ms = 50, .bytes_max = 250}};
     struct told told = {{0}};
     const struct expiry expiry = {.now_ms = 100, .newest_ms = 100, .gone = tell, .context = &told};
-    struct blocks blocks = {0};
+    struct catalog blocks = {0};
 
     (void)state;
     for (int n = 0; n < 10; n++)
@@ -254,27 +254,27 @@ static void test_settings__what_was_removed_is_told_with_the_reason(void **state
 
 static void test_settings__know_when_they_keep_less(void **state)
 {
-    struct shard_rules more = rules, less = rules;
+    struct shard_settings more = settings, less = settings;
     const struct tide_tenant_retention own = {.tenant = NAME("new"),
                                               .retention = {69, 900, {0, 0}}};
 
     (void)state;
-    assert_false(tide__shard_settings_keep_less(&rules, &rules));
+    assert_false(tide__shard_settings_keep_less(&settings, &settings));
     more.retention.time_ms = 0; /* For ever. */
-    assert_false(tide__shard_settings_keep_less(&rules, &more));
-    assert_true(tide__shard_settings_keep_less(&more, &rules));
+    assert_false(tide__shard_settings_keep_less(&settings, &more));
+    assert_true(tide__shard_settings_keep_less(&more, &settings));
     less.retention.bytes_max = 899;
-    assert_true(tide__shard_settings_keep_less(&rules, &less));
-    less = rules;
+    assert_true(tide__shard_settings_keep_less(&settings, &less));
+    less = settings;
     less.retention.rows_ms[1] = 60;
-    assert_true(tide__shard_settings_keep_less(&rules, &less));
-    less = rules;
+    assert_true(tide__shard_settings_keep_less(&settings, &less));
+    less = settings;
     less.tenants = &own; /* It had what all have; the others have less now, too. */
     less.tenant_count = 1;
-    assert_true(tide__shard_settings_keep_less(&rules, &less));
-    less = rules;
+    assert_true(tide__shard_settings_keep_less(&settings, &less));
+    less = settings;
     less.tenant_count = 0; /* Tenant a had 1000. */
-    assert_true(tide__shard_settings_keep_less(&rules, &less));
+    assert_true(tide__shard_settings_keep_less(&settings, &less));
 }
 
 /* ---- Rows in place of samples ---- */
@@ -283,13 +283,14 @@ static void test_settings__know_how_long_rows_are_kept(void **state)
 {
     const struct tide_tenant_retention own = {.tenant = NAME("a"),
                                               .retention = {0, 5, {0, TIDE_RETENTION_FOREVER}}};
-    struct shard_rules with = {.retention = {70, 900, {80, 0}}, .tenants = &own, .tenant_count = 1};
+    struct shard_settings with = {
+        .retention = {70, 900, {80, 0}}, .tenants = &own, .tenant_count = 1};
     struct tide_buf bytes = {0};
-    struct shard_rules back;
+    struct shard_settings back;
 
     (void)state;
     tide__shard_settings_write(&with, 1, &bytes);
-    assert_int_equal(rules_read(&bytes, &back), TIDE_OK);
+    assert_int_equal(settings_read(&bytes, &back), TIDE_OK);
     assert_memory_equal(&back.retention, &with.retention, sizeof(with.retention));
     assert_memory_equal(&back.tenants[0].retention, &own.retention, sizeof(own.retention));
     tide__shard_settings_deinit(&back);
@@ -297,7 +298,7 @@ static void test_settings__know_how_long_rows_are_kept(void **state)
 }
 
 /* Block 0 has samples, 1 their rows of 5 minutes and 2 of an hour; 3 to 5 the same, later. */
-static void add_with_rows(struct blocks *blocks)
+static void add_with_rows(struct catalog *blocks)
 {
     for (int n = 0; n < 6; n++) {
         char name[] = {'t', '/', '0', '/', (char)('0' + n), '\0'};
@@ -334,8 +335,8 @@ static void test_settings__rows_may_outlive_samples(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        const struct shard_rules with = {.retention = cases[i].retention};
-        struct blocks blocks = {0};
+        const struct shard_settings with = {.retention = cases[i].retention};
+        struct catalog blocks = {0};
 
         add_with_rows(&blocks);
         expire(&blocks, &with, cases[i].now_ms);
@@ -365,8 +366,8 @@ static void test_settings__samples_stay_until_they_are_downsampled(void **state)
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        const struct shard_rules with = {.retention = cases[i].retention, .downsamples = true};
-        struct blocks blocks = {0};
+        const struct shard_settings with = {.retention = cases[i].retention, .downsamples = true};
+        struct catalog blocks = {0};
 
         add_with_rows(&blocks);
         add(&blocks, "t", 6, cases[i].late_max_ms, 100);
@@ -396,9 +397,9 @@ static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(vo
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        const struct shard_rules previous = {.retention = cases[i].previous},
-                                 with = {.retention = cases[i].retention};
-        struct blocks blocks = {0};
+        const struct shard_settings previous = {.retention = cases[i].previous},
+                                    with = {.retention = cases[i].retention};
+        struct catalog blocks = {0};
 
         add_with_rows(&blocks);
         expire(&blocks, &previous, 1000);
@@ -414,8 +415,8 @@ static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(vo
  * one is over, if they are still there. */
 static void test_settings__rows_leave_room_for_new_samples(void **state)
 {
-    const struct shard_rules with = {.retention = {.bytes_max = 500}};
-    struct blocks blocks = {0};
+    const struct shard_settings with = {.retention = {.bytes_max = 500}};
+    struct catalog blocks = {0};
     const int end = 100;
 
     (void)state;
@@ -453,7 +454,7 @@ static void test_settings__rows_leave_room_for_new_samples(void **state)
 
 static void test_settings__rows_go_with_samples_that_are_replaced(void **state)
 {
-    struct blocks blocks = {0};
+    struct catalog blocks = {0};
 
     (void)state;
     add_with_rows(&blocks);

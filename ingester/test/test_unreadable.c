@@ -61,9 +61,9 @@ static enum tide_err read_all_shards(struct store *store)
 {
     const struct tide_pin_request select = {.tenant = TIDE_SLICE("t")};
     struct tide_diag diag = {{0}};
-    struct tide_pinned cover;
+    struct tide_pinned pinned;
 
-    return tide_ingester_pin(store->ingester, &select, NULL, &cover, &diag);
+    return tide_ingester_pin(store->ingester, &select, NULL, &pinned, &diag);
 }
 
 /* The shards that a query does without, as bits. */
@@ -73,10 +73,10 @@ static uint32_t missing(struct store *store)
     struct tide_query_limits limits = {.missing = count_missing, .missing_context = &shards};
     const struct tide_pin_request select = {.tenant = TIDE_SLICE("t")};
     struct tide_diag diag = {{0}};
-    struct tide_pinned cover;
+    struct tide_pinned pinned;
 
-    assert_int_equal(tide_ingester_pin(store->ingester, &select, &limits, &cover, &diag), TIDE_OK);
-    tide_pinned_release(&cover);
+    assert_int_equal(tide_ingester_pin(store->ingester, &select, &limits, &pinned, &diag), TIDE_OK);
+    tide_pinned_release(&pinned);
     return shards;
 }
 

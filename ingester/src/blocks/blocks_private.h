@@ -7,7 +7,7 @@
 
 /* ---- flush.c ---- */
 
-/* Starts moving samples into blocks; does nothing without a store of blocks. The shards must be
+/* Starts moving samples into blocks; does nothing without a object store. The shards must be
  * open. */
 TIDE_CHECK_RESULT enum tide_err tide__flusher_start(struct tide_ingester *ingester,
                                                     struct tide_diag *diag);
@@ -17,12 +17,12 @@ void tide__flusher_stop(struct tide_ingester *ingester);
 
 /* Returns the time before which samples should go into blocks now; INT64_MIN: none should. Sets
  * *soon to whether samples are due, or may become due before the shard changes, and *evicts to
- * whether this flush has to evict idle series (idle.c). The caller holds archive.lock. */
+ * whether this flush has to evict idle series (idle.c). The caller holds flusher.lock. */
 int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *signal, bool *soon,
                         bool *evicts);
 /* Returns whether the shard has a seal of a leader that has died, or that no longer leads it. Until
- * such a seal ends, samples are kept apart, and at some point refused. The caller holds
- * archive.lock, so no blocks are being built. */
+ * such a seal ends, samples are kept apart, and at some point rejected. The caller holds
+ * flusher.lock, so no blocks are being built. */
 bool tide__seal_is_abandoned(struct tide_shard *shard);
 /* Returns whether the Raft log of the shard is long enough for a checkpoint. */
 bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min);
@@ -30,17 +30,17 @@ bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min);
 /* Returns whether the shard has so many old samples that they go into blocks within minutes. May be
  * called for any replica, without a lock. */
 bool tide__flush_is_near(struct tide_shard *shard);
-/* Returns the end of the last whole fortnight of a backfill, if series of a tenant that take at
+/* Returns the end of the last whole block range of a backfill, if series of a tenant that take at
  * least bytes_min, which is above 0, have ended before it. Otherwise returns INT64_MIN. */
 int64_t tide__flush_backfill_cut(struct shard_state *state, const struct tide_signal *signal,
                                  int64_t old_ms, uint64_t bytes_min);
 /* Returns whether more old samples will probably follow, because their number still changes.
  * samples: their present number. */
-bool tide__flush_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms);
+bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_ms);
 
 /* ---- flush_upload.c ---- */
 
-struct tide__making {
+struct flush_job {
     struct tide_shard *shard;
     const struct tide_signal *signal;
     struct shard_state *state; /* The state at the seal, or a later one. */
@@ -53,10 +53,9 @@ struct tide__making {
     uint32_t count;
 };
 
-/* Makes the blocks of a shard, and puts them into the store of blocks. Errors: those of
+/* Makes the blocks of a shard, and puts them into the object store. Errors: those of
  * tide_objects_put() and tide_signal.flush. */
-TIDE_CHECK_RESULT enum tide_err tide__make_blocks(struct tide__making *making,
-                                                  struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag);
 
 /* ---- compaction.c ---- */
 
@@ -105,7 +104,7 @@ void tide__replaced_gc(struct tide_ingester *ingester);
 
 /* ---- ownership.c ---- */
 
-/* Checks that the store of blocks is ours and the one that was used before. A store that was never
+/* Checks that the object store is ours and the one that was used before. A store that was never
  * used becomes ours. Errors with diag: TIDE_ERR_EXISTS: it belongs to another Tidemark;
  * TIDE_ERR_IO: it is another store than before; errors of the store itself. */
 TIDE_CHECK_RESULT enum tide_err tide__ownership_check(const struct tide_ingester *ingester,
@@ -113,14 +112,15 @@ TIDE_CHECK_RESULT enum tide_err tide__ownership_check(const struct tide_ingester
 
 /* ---- migration.c ---- */
 
-/* Starts copying blocks from the former store, whenever there is one. The shards must be open. */
+/* Starts copying blocks from the previous store, whenever there is one. The shards must be open. */
 TIDE_CHECK_RESULT enum tide_err tide__migration_start(struct tide_ingester *ingester);
 void tide__migration_stop(struct tide_ingester *ingester);
 
 /* ---- verify.c ---- */
 
-/* Reads the whole file of a block, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is damaged
- * or is another block; TIDE_ERR_UNSUPPORTED, this process lacks its signal; those of reading. */
+/* Reads the whole file of a block, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is
+ * corrupted or is another block; TIDE_ERR_UNSUPPORTED, this process lacks its signal; those of
+ * reading. */
 TIDE_CHECK_RESULT enum tide_err tide__block_verify(struct tide_ingester *ingester, uint32_t shard,
                                                    const char *name, struct tide_blob *file,
                                                    struct tide_diag *diag);

@@ -19,46 +19,46 @@ static enum tide_err catalog_list(void *context, uint32_t shard_id,
 {
     const struct tide_pin_request select = {.shards = &shard_id, .shard_count = 1};
     struct tide_ingester *ingester = context;
-    struct tide_selector_set *standing;
-    struct tide_pinned cover;
-    enum tide_err err = tide_ingester_pin(ingester, &select, NULL, &cover, diag);
+    struct tide_selector_set *selector_set;
+    struct tide_pinned pinned;
+    enum tide_err err = tide_ingester_pin(ingester, &select, NULL, &pinned, diag);
 
     if (err != TIDE_OK)
         return err;
-    standing = tide__selector_retention_use(ingester);
-    for (size_t i = 0; i < cover.count; i++) {
-        pthread_rwlock_rdlock(&cover.pins[i].state->lock);
-        tide__catalog_list(&cover.pins[i].state->blocks, sink);
+    selector_set = tide__selector_retention_use(ingester);
+    for (size_t i = 0; i < pinned.count; i++) {
+        pthread_rwlock_rdlock(&pinned.pins[i].state->lock);
+        tide__catalog_list(&pinned.pins[i].state->blocks, sink);
         tide__selector_retention_list(
-            standing, cover.pins[i].state,
+            selector_set, pinned.pins[i].state,
             &(struct catalog_filter){.signal = TIDE_SIGNALS, .min_ms = INT64_MIN}, sink);
-        *index = cover.pins[i].state->blocks.last + 1;
-        pthread_rwlock_unlock(&cover.pins[i].state->lock);
+        *index = pinned.pins[i].state->blocks.last + 1;
+        pthread_rwlock_unlock(&pinned.pins[i].state->lock);
     }
-    tide__selector_retention_unref(standing);
-    tide_pinned_release(&cover);
+    tide__selector_retention_unref(selector_set);
+    tide_pinned_release(&pinned);
     return TIDE_OK;
 }
 
 /* Called if a new block is not in the store. Returns TIDE_OK if the shard no longer has all old
- * blocks. Then the change may have been made before, and a later merge has replaced the new block:
- * the log decides. Returns TIDE_ERR_BUSY if the change surely was not made. */
+ * blocks. Then the change may have been made before, and a later compaction has replaced the new
+ * block: the log decides. Returns TIDE_ERR_BUSY if the change surely was not made. */
 static enum tide_err check_made(struct tide_ingester *ingester, uint32_t shard_id,
                                 const Store__Replace *change, struct tide_diag *diag)
 {
     const struct tide_pin_request select = {.shards = &shard_id, .shard_count = 1};
-    struct tide_pinned cover;
-    enum tide_err err = tide_ingester_pin(ingester, &select, NULL, &cover, diag);
+    struct tide_pinned pinned;
+    enum tide_err err = tide_ingester_pin(ingester, &select, NULL, &pinned, diag);
     bool all = true;
 
     if (err != TIDE_OK)
         return err;
-    pthread_rwlock_rdlock(&cover.pins[0].state->lock);
+    pthread_rwlock_rdlock(&pinned.pins[0].state->lock);
     for (size_t i = 0; i < change->n_names; i++)
         all = all &&
-              tide__catalog_has(&cover.pins[0].state->blocks, tide_proto_slice(change->names[i]));
-    pthread_rwlock_unlock(&cover.pins[0].state->lock);
-    tide_pinned_release(&cover);
+              tide__catalog_has(&pinned.pins[0].state->blocks, tide_proto_slice(change->names[i]));
+    pthread_rwlock_unlock(&pinned.pins[0].state->lock);
+    tide_pinned_release(&pinned);
     return all ? TIDE_ERR_BUSY : TIDE_OK;
 }
 
@@ -109,7 +109,7 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
     tide__shard_release(shard);
     tide__replaced_add(context, &replaced);
-    if (err == TIDE_OK) /* Now, so that the next merge has their space. */
+    if (err == TIDE_OK) /* Now, so that the next compaction has their space. */
         tide__replaced_gc(context);
     if (err == TIDE_ERR_NOT_LEADER)
         err = TIDE_ERR_UNAVAILABLE;

@@ -19,7 +19,7 @@
 #define RETRY_MS_MIN 2000
 #define RETRY_MS_MAX 20000
 #define SWEEP_MS 600000
-/* How often the store of blocks is looked at while nothing is due, and while it cannot be used. */
+/* How often the object store is looked at while nothing is due, and while it cannot be used. */
 #define LOOK_MS 60000
 #define LOOK_AGAIN_MS 5000
 /* Most shards that are flushed at a time on request. Each takes a core, and memory for its series.
@@ -34,10 +34,10 @@ TIDE_GAUGE(foreign, "tide_ingester_object_store_foreign", "",
 TIDE_GAUGE(unusable, "tide_ingester_object_store_unavailable", "",
            "1 if the object store is unreachable, has no identity, or belongs to another "
            "installation. Flushing is paused.");
-TIDE_HISTOGRAM_SECONDS(archive_seconds, "tide_ingester_flush_duration_seconds", "",
+TIDE_HISTOGRAM_SECONDS(flush_seconds, "tide_ingester_flush_duration_seconds", "",
                        "Duration of flushing the heads of one shard to blocks.");
 
-struct archive {
+struct flusher {
     struct tide_ingester *ingester;
     struct tide_objects *objects;
     char dir[4096]; /* The folder for blocks that are being written. */
@@ -52,7 +52,7 @@ struct archive {
 
     /* Guarded by the lock. */
     uint32_t next; /* The shard that is looked at next. */
-    struct looks looks;
+    struct dirty_tracker dirty;
     int64_t pause_ms; /* After the last failure; 0: none. */
     int64_t retry_ms; /* tide_clock_mono_ms() before which nothing is due. */
 
@@ -60,10 +60,11 @@ struct archive {
     _Atomic int64_t sweep_ms, look_ms;
 };
 
-/* Logs when archiving pauses and when it continues. */
-static void tell_store(struct archive *archive, enum tide_err err, const struct tide_diag *cause)
+/* Logs when flushing pauses and when it continues. */
+static void report_object_store(struct flusher *flusher, enum tide_err err,
+                                const struct tide_diag *cause)
 {
-    const uint32_t before = atomic_exchange_explicit(&archive->ingester->store_err, (uint32_t)err,
+    const uint32_t before = atomic_exchange_explicit(&flusher->ingester->store_err, (uint32_t)err,
                                                      memory_order_relaxed);
 
     tide_metric_set(&foreign, err == TIDE_ERR_EXISTS);
@@ -78,19 +79,19 @@ static void tell_store(struct archive *archive, enum tide_err err, const struct 
                  tide_err_name((enum tide_err)before));
 }
 
-/* Checks the store of blocks. Called before blocks are made, before they are published, before each
+/* Checks the object store. Called before blocks are made, before they are published, before each
  * sweep, and once a minute, since a folder may be mounted or unmounted at any time. */
-static enum tide_err prove_store(struct archive *archive, struct tide_diag *diag)
+static enum tide_err check_object_store(struct flusher *flusher, struct tide_diag *diag)
 {
     struct tide_diag cause = {{0}};
     enum tide_err err;
 
-    pthread_mutex_lock(&archive->store_lock);
-    err = tide__ownership_check(archive->ingester, &cause);
-    archive->look_ms = tide_clock_mono_ms() + (err == TIDE_OK ? LOOK_MS : LOOK_AGAIN_MS);
+    pthread_mutex_lock(&flusher->store_lock);
+    err = tide__ownership_check(flusher->ingester, &cause);
+    flusher->look_ms = tide_clock_mono_ms() + (err == TIDE_OK ? LOOK_MS : LOOK_AGAIN_MS);
     if (err != TIDE_ERR_CANCELED)
-        tell_store(archive, err, &cause);
-    pthread_mutex_unlock(&archive->store_lock);
+        report_object_store(flusher, err, &cause);
+    pthread_mutex_unlock(&flusher->store_lock);
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
@@ -108,7 +109,7 @@ static enum tide_err propose_seal(struct tide_shard *shard, enum tide_signal_id 
     return tide__shard_propose_wait(shard, &item, index);
 }
 
-static enum tide_err propose_publish(const struct tide__making *m, uint64_t seal, bool evicts,
+static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, bool evicts,
                                      int64_t started_ms, struct tide_diag *diag)
 {
     Store__Publish publish = STORE__PUBLISH__INIT;
@@ -135,18 +136,18 @@ static void end_seal(struct tide_shard *shard)
 
 /* Moves all samples before cut_ms from the heads of a shard into blocks. After a failure, the sweep
  * removes blocks that were put into the store but not published. */
-static enum tide_err archive_shard(struct archive *archive, struct tide_shard *shard,
-                                   const struct tide_signal *signal, int64_t cut_ms, bool evicts,
-                                   struct tide_diag *diag)
+static enum tide_err flush_shard(struct flusher *flusher, struct tide_shard *shard,
+                                 const struct tide_signal *signal, int64_t cut_ms, bool evicts,
+                                 struct tide_diag *diag)
 {
-    struct tide__making m = {.shard = shard,
-                             .signal = signal,
-                             .cut_ms = cut_ms,
-                             .dir = archive->dir,
-                             .stop = &archive->stop};
+    struct flush_job m = {.shard = shard,
+                          .signal = signal,
+                          .cut_ms = cut_ms,
+                          .dir = flusher->dir,
+                          .stop = &flusher->stop};
     const int64_t start_ns = tide_clock_mono_ns();
     uint64_t seal;
-    enum tide_err err = prove_store(archive, diag);
+    enum tide_err err = check_object_store(flusher, diag);
 
     if (err == TIDE_OK)
         err = propose_seal(shard, signal->id, cut_ms, &seal);
@@ -154,9 +155,9 @@ static enum tide_err archive_shard(struct archive *archive, struct tide_shard *s
         return err;
     m.state = tide__shard_state(shard);
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
-    err = tide__make_blocks(&m, diag);
+    err = tide__flush_upload(&m, diag);
     if (err == TIDE_OK && m.count > 0)
-        err = prove_store(archive, diag);
+        err = check_object_store(flusher, diag);
     if (err == TIDE_OK)
         err = propose_publish(&m, seal, evicts, start_ns / 1000000, diag);
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
@@ -166,7 +167,7 @@ static enum tide_err archive_shard(struct archive *archive, struct tide_shard *s
         end_seal(shard);
     tide__state_unref(m.state);
     tide_buf_deinit(&m.blocks);
-    tide_metric_observe(&archive_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
+    tide_metric_observe(&flush_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
     if (err == TIDE_OK)
         tide_log(TIDE_LOG_INFO, "ingester", "moved old samples to blocks",
                  "shard=%u blocks=%u seconds=%.3f", shard->id, m.count,
@@ -178,7 +179,7 @@ static enum tide_err archive_shard(struct archive *archive, struct tide_shard *s
 
 /* Flushes the signals of a shard that are due. Sets *soon if some may be due before the shard
  * changes. */
-static enum tide_err flush_signals(struct archive *archive, struct tide_shard *shard, bool *soon,
+static enum tide_err flush_signals(struct flusher *flusher, struct tide_shard *shard, bool *soon,
                                    struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
@@ -187,43 +188,43 @@ static enum tide_err flush_signals(struct archive *archive, struct tide_shard *s
         end_seal(shard);
     *soon = false;
     for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SIGNALS; id++) {
-        const struct tide_signal *signal = tide__signal(archive->ingester, id);
+        const struct tide_signal *signal = tide__signal(flusher->ingester, id);
         bool own_soon = false, evicts = false;
         const int64_t cut_ms =
             signal == NULL ? INT64_MIN : tide__flush_cut(shard, signal, &own_soon, &evicts);
 
         *soon = *soon || own_soon;
         if (cut_ms != INT64_MIN)
-            err = archive_shard(archive, shard, signal, cut_ms, evicts, diag);
+            err = flush_shard(flusher, shard, signal, cut_ms, evicts, diag);
     }
     return err;
 }
 
-/* Archives the shards that are due. Stops at the first failure, since its cause is mostly the
+/* Flushes the shards that are due. Stops at the first failure, since its cause is mostly the
  * store; the next call begins with another shard. */
-static enum tide_err archive_due(struct archive *archive)
+static enum tide_err flush_due(struct flusher *flusher)
 {
-    struct tide_ingester *ingester = archive->ingester;
-    const uint32_t count = ingester->shard_count, first = archive->next;
+    struct tide_ingester *ingester = flusher->ingester;
+    const uint32_t count = ingester->shard_count, first = flusher->next;
     enum tide_err err = TIDE_OK;
 
-    tide__dirty_begin(&archive->looks);
+    tide__dirty_begin(&flusher->dirty);
     for (uint32_t i = 0; i < count && err == TIDE_OK; i++) {
         const uint32_t id = (first + i) % count;
-        struct tide_shard *shard = tide__dirty_use(&archive->looks, ingester, id);
+        struct tide_shard *shard = tide__dirty_use(&flusher->dirty, ingester, id);
         struct tide_diag cause = {{0}};
         bool soon;
 
         if (shard == NULL)
             continue;
-        archive->next = id + 1;
+        flusher->next = id + 1;
         soon = tide__shard_proposes(shard);
-        if (soon && !atomic_load_explicit(&archive->stop, memory_order_relaxed) &&
+        if (soon && !atomic_load_explicit(&flusher->stop, memory_order_relaxed) &&
             tide_raft_node_health(ingester->node) == TIDE_OK)
-            err = flush_signals(archive, shard, &soon, &cause);
+            err = flush_signals(flusher, shard, &soon, &cause);
         /* Look at this shard again in the next turn, even if it rests. */
         if (soon && !tide__shard_is_empty(shard))
-            archive->looks.seen[id] = 0;
+            flusher->dirty.seen[id] = 0;
         tide__shard_release(shard);
         if (err == TIDE_ERR_CANCELED || err == TIDE_ERR_NOT_LEADER)
             err = TIDE_OK; /* Another replica will do it. */
@@ -239,53 +240,53 @@ static enum tide_err archive_due(struct archive *archive)
 
 /* ---- The thread ---- */
 
-static void sweep(struct archive *archive)
+static void sweep(struct flusher *flusher)
 {
     struct tide_diag diag = {{0}};
-    const enum tide_err err = prove_store(archive, &diag);
+    const enum tide_err err = check_object_store(flusher, &diag);
 
     if (err == TIDE_OK)
-        tide__gc(archive->ingester, &archive->stop);
+        tide__gc(flusher->ingester, &flusher->stop);
     else if (err != TIDE_ERR_EXISTS && err != TIDE_ERR_CANCELED)
         tide_log(TIDE_LOG_WARN, "ingester", "cannot remove unused objects from the store",
                  "error=%s", diag.text);
 }
 
-static void look_locked(struct archive *archive)
+static void run_locked(struct flusher *flusher)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    if (!tide_objects_is_configured(archive->objects))
+    if (!tide_objects_is_configured(flusher->objects))
         return;
-    if (now_ms >= archive->retry_ms) {
-        if (archive_due(archive) == TIDE_OK) {
-            archive->pause_ms = 0;
+    if (now_ms >= flusher->retry_ms) {
+        if (flush_due(flusher) == TIDE_OK) {
+            flusher->pause_ms = 0;
         } else {
-            archive->pause_ms = archive->pause_ms == 0                 ? RETRY_MS_MIN
-                                : archive->pause_ms * 2 < RETRY_MS_MAX ? archive->pause_ms * 2
+            flusher->pause_ms = flusher->pause_ms == 0                 ? RETRY_MS_MIN
+                                : flusher->pause_ms * 2 < RETRY_MS_MAX ? flusher->pause_ms * 2
                                                                        : RETRY_MS_MAX;
-            archive->retry_ms = tide_clock_mono_ms() + archive->pause_ms;
+            flusher->retry_ms = tide_clock_mono_ms() + flusher->pause_ms;
         }
     }
-    tide__replaced_gc(archive->ingester);
-    if (now_ms >= archive->sweep_ms) {
-        archive->sweep_ms = now_ms + SWEEP_MS;
-        sweep(archive);
+    tide__replaced_gc(flusher->ingester);
+    if (now_ms >= flusher->sweep_ms) {
+        flusher->sweep_ms = now_ms + SWEEP_MS;
+        sweep(flusher);
     }
-    if (now_ms >= archive->look_ms)
-        (void)!prove_store(archive, NULL); /* It has logged what is wrong. */
+    if (now_ms >= flusher->look_ms)
+        (void)!check_object_store(flusher, NULL); /* It has logged what is wrong. */
 }
 
 static int64_t turn(void *context)
 {
-    struct archive *archive = context;
+    struct flusher *flusher = context;
 
     /* Writes come first. But with a lower priority than queries, memory could fill up faster than
      * samples leave it. */
     tide_thread_lower_priority();
-    pthread_rwlock_wrlock(&archive->lock);
-    look_locked(archive);
-    pthread_rwlock_unlock(&archive->lock);
+    pthread_rwlock_wrlock(&flusher->lock);
+    run_locked(flusher);
+    pthread_rwlock_unlock(&flusher->lock);
     return POLL_MS;
 }
 
@@ -304,50 +305,50 @@ static void remove_unfinished(const char *path)
 
 enum tide_err tide__flusher_start(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    struct archive *archive;
+    struct flusher *flusher;
     enum tide_err err;
 
     if (ingester->options.objects == NULL)
         return TIDE_OK;
-    archive = tide_mem_new(sizeof(*archive));
-    if (archive == NULL)
+    flusher = tide_mem_new(sizeof(*flusher));
+    if (flusher == NULL)
         return TIDE_ERR_NO_MEMORY;
-    ingester->archive = archive;
-    archive->ingester = ingester;
-    archive->objects = ingester->options.objects;
+    ingester->flusher = flusher;
+    flusher->ingester = ingester;
+    flusher->objects = ingester->options.objects;
     /* The store may be starting too, so the first check comes a little later. */
-    archive->sweep_ms = archive->look_ms = tide_clock_mono_ms() + POLL_MS;
-    pthread_rwlock_init(&archive->lock, NULL);
+    flusher->sweep_ms = flusher->look_ms = tide_clock_mono_ms() + POLL_MS;
+    pthread_rwlock_init(&flusher->lock, NULL);
     for (size_t i = 0; i < REQUESTS_MAX; i++)
-        pthread_mutex_init(&archive->requests[i], NULL);
-    pthread_mutex_init(&archive->store_lock, NULL);
-    snprintf(archive->dir, sizeof(archive->dir), "%s/archive", ingester->data_dir);
+        pthread_mutex_init(&flusher->requests[i], NULL);
+    pthread_mutex_init(&flusher->store_lock, NULL);
+    snprintf(flusher->dir, sizeof(flusher->dir), "%s/archive", ingester->data_dir);
     err = tide__replaced_new(&ingester->replaced);
     if (err == TIDE_OK)
-        err = tide_file_mkdirs(archive->dir, diag);
+        err = tide_file_mkdirs(flusher->dir, diag);
     if (err == TIDE_OK)
-        remove_unfinished(archive->dir);
+        remove_unfinished(flusher->dir);
     if (err == TIDE_OK)
-        err = tide_worker_new(turn, archive, 1, &archive->worker);
+        err = tide_worker_new(turn, flusher, 1, &flusher->worker);
     return err;
 }
 
 void tide__flusher_stop(struct tide_ingester *ingester)
 {
-    struct archive *archive = ingester->archive;
+    struct flusher *flusher = ingester->flusher;
 
-    if (archive == NULL)
+    if (flusher == NULL)
         return;
-    atomic_store_explicit(&archive->stop, true, memory_order_relaxed);
-    tide_worker_free(archive->worker);
+    atomic_store_explicit(&flusher->stop, true, memory_order_relaxed);
+    tide_worker_free(flusher->worker);
     tide__replaced_free(ingester->replaced);
     ingester->replaced = NULL;
-    pthread_rwlock_destroy(&archive->lock);
+    pthread_rwlock_destroy(&flusher->lock);
     for (size_t i = 0; i < REQUESTS_MAX; i++)
-        pthread_mutex_destroy(&archive->requests[i]);
-    pthread_mutex_destroy(&archive->store_lock);
-    tide_mem_free(archive);
-    ingester->archive = NULL;
+        pthread_mutex_destroy(&flusher->requests[i]);
+    pthread_mutex_destroy(&flusher->store_lock);
+    tide_mem_free(flusher);
+    ingester->flusher = NULL;
 }
 
 /* ---- What is asked for ---- */
@@ -357,7 +358,7 @@ static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct
 {
     struct tide_shard *shard;
 
-    if (ingester->archive == NULL || !tide_objects_is_configured(ingester->options.objects)) {
+    if (ingester->flusher == NULL || !tide_objects_is_configured(ingester->options.objects)) {
         tide_diag_set(diag, "there is no store of blocks (blocks.store)");
         return TIDE_ERR_UNSUPPORTED;
     }
@@ -380,15 +381,15 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
 
     if (err != TIDE_OK)
         return err;
-    pthread_rwlock_rdlock(&ingester->archive->lock);
-    pthread_mutex_lock(&ingester->archive->requests[id % REQUESTS_MAX]);
+    pthread_rwlock_rdlock(&ingester->flusher->lock);
+    pthread_mutex_lock(&ingester->flusher->requests[id % REQUESTS_MAX]);
     for (uint32_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
         if (tide__signal(ingester, i) != NULL)
-            err = archive_shard(ingester->archive, shard, tide__signal(ingester, i), INT64_MAX,
-                                false, diag);
-    ingester->archive->sweep_ms = 0; /* The next turn also removes unused objects. */
-    pthread_mutex_unlock(&ingester->archive->requests[id % REQUESTS_MAX]);
-    pthread_rwlock_unlock(&ingester->archive->lock);
+            err = flush_shard(ingester->flusher, shard, tide__signal(ingester, i), INT64_MAX, false,
+                              diag);
+    ingester->flusher->sweep_ms = 0; /* The next turn also removes unused objects. */
+    pthread_mutex_unlock(&ingester->flusher->requests[id % REQUESTS_MAX]);
+    pthread_rwlock_unlock(&ingester->flusher->lock);
     tide__shard_release(shard);
     return err;
 }

@@ -7,12 +7,12 @@
 
 #define DAY_MS (INT64_C(24) * 3600 * 1000)
 
-/* A shard with this many old samples is archived soon, one with a tenth of them after some minutes.
+/* A shard with this many old samples is flushed soon, one with a tenth of them after some minutes.
  * Fewer wait longer, so that late samples do not make many small blocks. */
 #define SAMPLES_DUE 2000000u
 #define SOON_MS 300000
 /* While old samples still arrive, all of them stay in memory. Otherwise their series would be
- * removed and created again, and many small blocks would have to be merged. The wait ends when
+ * removed and created again, and many small blocks would have to be compacted. The wait ends when
  * their number has changed by less than 1/QUIET_PART in QUIET_MS.
  *
  * It ends earlier for most of them when there are enough for large blocks, or when WAIT_PERCENT of
@@ -24,11 +24,11 @@
 #define SERIES_BYTES_DUE 1024u
 #define BYTES_DUE ((uint64_t)128 << 20)
 #define WAIT_PERCENT 50u
-/* With churn, series never get that many samples. Whole fortnights then leave as soon as the series
- * that have ended in them take the shard's part of BYTES_DUE. */
+/* With churn, series never get that many samples. Whole block ranges then leave as soon as the
+ * series that have ended in them take the shard's part of BYTES_DUE. */
 /* From this percentage of memory in use on, samples of any age go into blocks. The limits below say
  * how many samples a shard and a series must have, so that this is worth it: series that are still
- * written come back with their next sample. As soon as new series are refused, it is done in any
+ * written come back with their next sample. As soon as new series are rejected, it is done in any
  * case, and evicts series (idle.c), but only once in EVICT_MS, which is longer than the usual
  * scrape interval.
  */
@@ -84,7 +84,7 @@ static int64_t old_before(const struct tide_shard *shard, const struct tide_sign
     return partition_begin(signal, now_ms - shard->ingester->options.flush_delay_ms);
 }
 
-/* Returns whether old samples should be archived now. since_ms: time since that was done last. */
+/* Returns whether old samples should be flushed now. since_ms: time since that was done last. */
 static bool is_due(const struct tide_signal *signal, const struct held *old, int64_t since_ms)
 {
     return old->some && (old->samples >= SAMPLES_DUE ||
@@ -138,8 +138,8 @@ static uint64_t count_full(struct shard_state *state, const struct tide_signal *
     return samples;
 }
 
-/* Returns the time before which samples are archived while others still arrive. Imports usually
- * send samples in the order of time, so the newest fortnight, day or partition is probably
+/* Returns the time before which samples are flushed while others still arrive. Imports usually
+ * send samples in the order of time, so the newest block range, day or partition is probably
  * incomplete, and stays in memory. Returns old_ms if most samples would stay. */
 static int64_t settled_before(struct shard_state *state, const struct tide_signal *signal,
                               int64_t old_ms)
@@ -157,18 +157,18 @@ static int64_t settled_before(struct shard_state *state, const struct tide_signa
     return old_ms;
 }
 
-bool tide__flush_waits(struct due_wait *wait, uint64_t samples, int64_t mono_ms)
+bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_ms)
 {
     const uint64_t change =
         wait->samples > samples ? wait->samples - samples : samples - wait->samples;
 
     if (change > samples / QUIET_PART)
-        *wait = (struct due_wait){samples, mono_ms};
+        *wait = (struct flush_wait){samples, mono_ms};
     return mono_ms - wait->changed_ms < QUIET_MS;
 }
 
-/* Ages are measured from the time of the log, so a clock that is wrong for a moment does not make
- * samples old. */
+/* Ages are measured from the time of the Raft log, so a clock that is wrong for a moment does not
+ * make samples old. */
 static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
                           const struct tide_signal *signal, bool *soon, bool *evicts)
 {
@@ -187,7 +187,7 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
         return INT64_MIN;
     old_ms = old_before(shard, signal, now_ms);
     held = held_before(state, signal, old_ms);
-    /* If the time was set back since then, the last archiving counts as very long ago. */
+    /* If the time was set back since then, the last flushing counts as very long ago. */
     if (is_due(signal, &held, published_ms <= now_ms ? now_ms - published_ms : INT64_MAX)) {
         *soon = true;
         if (used >= SHORT_PERCENT ||
@@ -218,7 +218,7 @@ bool tide__seal_is_abandoned(struct tide_shard *shard)
     bool sealed;
 
     pthread_rwlock_rdlock(&state->lock);
-    sealed = state->blocks.coming != 0 && now_ms != INT64_MIN;
+    sealed = state->blocks.reserved_index != 0 && now_ms != INT64_MIN;
     pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     if (!sealed || shard->sealed_ms == 0 || now_ms < shard->sealed_ms)

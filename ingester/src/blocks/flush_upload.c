@@ -21,7 +21,7 @@ TIDE_COUNTER(built_bytes, "tide_ingester_flushed_bytes_total", "",
 /* Storing a small block takes much longer than building it, because the disk or the store must
  * confirm it. So several threads share the tenants of a shard. */
 struct work {
-    struct tide__making *making;
+    struct flush_job *job;
     struct head **heads;
     size_t count;
     atomic_size_t next; /* Relaxed: it only divides the tenants. */
@@ -40,7 +40,7 @@ static enum tide_err upload(const struct tide_flush *flush, const struct tide_bl
                             struct tide_diag *diag)
 {
     struct work *work = flush->context;
-    struct tide__making *m = work->making;
+    struct flush_job *m = work->job;
     struct tide_block_entry entry = *written;
     struct tide_block_name name;
     Store__BlockEntry message, *messages = &message;
@@ -78,7 +78,7 @@ static enum tide_err upload(const struct tide_flush *flush, const struct tide_bl
 static void flush_heads(void *context, unsigned thread)
 {
     struct work *work = context;
-    const struct tide__making *m = work->making;
+    const struct flush_job *m = work->job;
     struct tide_diag diag = {{0}};
     char path[4200];
     const struct tide_flush flush = {.shard = m->shard->id,
@@ -106,15 +106,15 @@ static void flush_heads(void *context, unsigned thread)
     (void)unlink(path); /* A signal that fails may leave it behind. */
 }
 
-enum tide_err tide__make_blocks(struct tide__making *making, struct tide_diag *diag)
+enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
 {
-    struct shard_state *state = making->state;
-    struct work work = {.making = making, .err = TIDE_OK};
+    struct shard_state *state = job->state;
+    struct work work = {.job = job, .err = TIDE_OK};
 
     pthread_rwlock_rdlock(&state->lock);
-    work.heads = tide_mem_array(state->tenant_counts[making->signal->id], sizeof(struct head *));
+    work.heads = tide_mem_array(state->tenant_counts[job->signal->id], sizeof(struct head *));
     TIDE__EACH_HEAD (head, state)
-        if (work.heads != NULL && head->signal == making->signal)
+        if (work.heads != NULL && head->signal == job->signal)
             work.heads[work.count++] = tide__state_head_ref(head);
     pthread_rwlock_unlock(&state->lock);
     if (work.heads == NULL)

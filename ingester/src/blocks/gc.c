@@ -1,5 +1,5 @@
-/* Removes objects that no shard names: sources of merges, and blocks that were never published.
- * Also finds blocks that a shard names and the store lacks. */
+/* Removes objects that no shard names: sources of compactions, and blocks that were never
+ * published. Also finds blocks that a shard names and the store lacks. */
 #include "blocks_private.h"
 
 #include "tide/base/clock.h"
@@ -12,7 +12,7 @@
 
 /* Limit for the blocks that are looked up one by one if a listing lacks them: they may be newer
  * than the listing. */
-#define DOUBTS_MAX 100u
+#define SUSPECTS_MAX 100u
 TIDE_COUNTER(swept, "tide_ingester_gc_deleted_objects_total", "",
              "Unreferenced objects deleted by garbage collection.");
 
@@ -45,25 +45,26 @@ static int by_name(const void *a, const void *b)
     return strcmp(((const struct candidate *)a)->name, ((const struct candidate *)b)->name);
 }
 
-struct doubts {
+struct suspects {
     const struct candidates *listed;
     char (*names)[TIDE_BLOCK_NAME_BYTES_MAX + 1];
     size_t count;
 };
 
 /* Implements tide_catalog_sink.block. */
-static void doubt(void *context, const struct tide_block_entry *block)
+static void note_suspect(void *context, const struct tide_block_entry *block)
 {
-    struct doubts *doubts = context;
+    struct suspects *suspects = context;
     struct candidate wanted;
 
     if (block->name.len == 0 || block->name.len > TIDE_BLOCK_NAME_BYTES_MAX ||
-        doubts->count == DOUBTS_MAX)
+        suspects->count == SUSPECTS_MAX)
         return;
     snprintf(wanted.name, sizeof(wanted.name), "%.*s", TIDE_SLICE_ARGS(block->name));
-    if (doubts->listed->count == 0 || bsearch(&wanted, doubts->listed->list, doubts->listed->count,
-                                              sizeof(wanted), by_name) == NULL)
-        memcpy(doubts->names[doubts->count++], wanted.name, sizeof(wanted.name));
+    if (suspects->listed->count == 0 ||
+        bsearch(&wanted, suspects->listed->list, suspects->listed->count, sizeof(wanted),
+                by_name) == NULL)
+        memcpy(suspects->names[suspects->count++], wanted.name, sizeof(wanted.name));
 }
 
 static bool is_named(struct shard_state *state, const char *name)
@@ -80,54 +81,54 @@ static bool is_named(struct shard_state *state, const char *name)
 static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
                               struct shard_state *state, const struct candidates *listed)
 {
-    struct doubts doubts = {.listed = listed,
-                            .names = tide_mem_array(DOUBTS_MAX, sizeof(*doubts.names))};
-    const struct tide_catalog_sink sink = {&doubts, doubt, NULL};
+    struct suspects suspects = {.listed = listed,
+                                .names = tide_mem_array(SUSPECTS_MAX, sizeof(*suspects.names))};
+    const struct tide_catalog_sink sink = {&suspects, note_suspect, NULL};
     const char *first = NULL;
     uint64_t count = 0;
 
-    if (doubts.names == NULL)
+    if (suspects.names == NULL)
         return 0;
     pthread_rwlock_rdlock(&state->lock);
     tide__catalog_list(&state->blocks, &sink);
     pthread_rwlock_unlock(&state->lock);
-    for (size_t i = 0; i < doubts.count; i++) {
+    for (size_t i = 0; i < suspects.count; i++) {
         struct tide_blob blob;
         const enum tide_err err =
-            tide_objects_get(ingester->options.objects, doubts.names[i], &blob, NULL);
+            tide_objects_get(ingester->options.objects, suspects.names[i], &blob, NULL);
 
         if (err == TIDE_OK)
             tide_blob_close(&blob);
-        if (err != TIDE_ERR_NOT_FOUND || !is_named(state, doubts.names[i]))
-            continue; /* A merge may have replaced it just now. */
-        first = first == NULL ? doubts.names[i] : first;
+        if (err != TIDE_ERR_NOT_FOUND || !is_named(state, suspects.names[i]))
+            continue; /* A compaction may have replaced it just now. */
+        first = first == NULL ? suspects.names[i] : first;
         count++;
     }
     if (count > 0)
         tide_log(TIDE_LOG_ERROR, "ingester", "the store lacks blocks: queries that need them fail",
                  "shard=%u blocks=%llu first=%s", shard, (unsigned long long)count, first);
-    tide_mem_free(doubts.names);
+    tide_mem_free(suspects.names);
     return count;
 }
 
 /* ---- What nobody names ---- */
 
 /* After the store was listed, this node proves that it leads the shard. So it knows all blocks that
- * were published by then. Ages also count by the time of the log, so that a clock that is wrong for
- * a moment makes no object old. */
+ * were published by then. Ages also count by the time of the Raft log, so that a clock that is
+ * wrong for a moment makes no object old. */
 uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c)
 {
     const struct tide_pin_request select = {.shards = &shard, .shard_count = 1};
-    struct tide_pinned cover;
+    struct tide_pinned pinned;
     uint64_t lacks = 0;
 
-    if (tide_ingester_pin(ingester, &select, NULL, &cover, NULL) != TIDE_OK)
+    if (tide_ingester_pin(ingester, &select, NULL, &pinned, NULL) != TIDE_OK)
         return 0;
-    if (c->whole && cover.count == 1)
-        lacks = count_missing(ingester, shard, cover.pins[0].state, c);
-    for (size_t i = 0; i < c->count && cover.count == 1; i++) {
+    if (c->whole && pinned.count == 1)
+        lacks = count_missing(ingester, shard, pinned.pins[0].state, c);
+    for (size_t i = 0; i < c->count && pinned.count == 1; i++) {
         const int64_t now_ms =
-            atomic_load_explicit(&cover.pins[0].state->now_ms, memory_order_relaxed);
+            atomic_load_explicit(&pinned.pins[0].state->now_ms, memory_order_relaxed);
         const char *name = c->list[i].name;
         struct tide_diag diag = {{0}};
 
@@ -135,14 +136,14 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
             c->list[i].modified_ms >= c->before_ms ||
             c->list[i].modified_ms >= now_ms - TIDE__ORPHAN_MS)
             continue;
-        if (is_named(cover.pins[0].state, name))
+        if (is_named(pinned.pins[0].state, name))
             continue;
         if (tide_objects_remove(ingester->options.objects, name, &diag) == TIDE_OK)
             tide_metric_add(&swept, !c->again);
         else
             tide_log(TIDE_LOG_WARN, "ingester", "cannot remove an object", "error=%s", diag.text);
     }
-    tide_pinned_release(&cover);
+    tide_pinned_release(&pinned);
     return lacks;
 }
 

@@ -1,4 +1,4 @@
-/* Removes the blocks that merges have replaced, as soon as no query reads them.
+/* Removes the blocks that compactions have replaced, as soon as no query reads them.
  *
  * A query reads the blocks that were valid when it selected its series, and its selection stays
  * open at the leader of the shard until it ends. Each selection belongs to an epoch. The next epoch

@@ -1,4 +1,4 @@
-/* Checks that the store of blocks is ours and the one that was used before (tide/object/owner.h).
+/* Checks that the object store is ours and the one that was used before (tide/object/owner.h).
  * The mark that proves it is remembered in the data directory, or in the map of a cluster. Without
  * it nothing is put into the store or removed there, and samples stay in memory. */
 #include "blocks_private.h"
@@ -12,7 +12,8 @@
 #include <time.h>
 
 /* When the store of a cluster is changed, this node may hear of it only after others have removed
- * the mark of the former store. So a store without the mark is looked at again for this long. */
+ * the ownership marker of the previous store. So a store without the mark is looked at again for
+ * this long. */
 #define FOLLOW_MS 2000
 #define FOLLOW_POLL_MS 50
 

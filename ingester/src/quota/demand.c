@@ -1,4 +1,4 @@
-/* Which shards of this node have refused series because their quota is used up. A thread asks the
+/* Which shards of this node have rejected series because their quota is used up. A thread asks the
  * leader of shard 0 for more places. */
 #include "quota_private.h"
 
@@ -11,11 +11,11 @@
 #define NEEDS_MAX 100000u
 /* A need is asked for again after this time. */
 #define ASK_MS 1000
-/* If no shard has a place left, series are refused for good for this long, */
+/* If no shard has a place left, series are rejected for good for this long, */
 #define FULL_MS 15000
 /* and it is asked again after this long, as series may have ended. */
 #define FULL_ASK_MS 5000
-/* A need is forgotten if nothing was refused for so long. */
+/* A need is forgotten if nothing was rejected for so long. */
 #define FORGET_MS 60000
 /* Most needs in one message. */
 #define ASK_MAX 1000u
@@ -33,15 +33,15 @@ struct need {
     int64_t full_ms;    /* When the answer was that there is none left; 0: it was another one. */
 };
 
-struct quota_needs {
+struct quota_demand {
     pthread_mutex_t lock; /* Guards what follows; taken alone. */
     struct need *buckets[BUCKETS];
     uint32_t count;
 };
 
-enum tide_err tide__quota_demand_new(struct quota_needs **out)
+enum tide_err tide__quota_demand_new(struct quota_demand **out)
 {
-    struct quota_needs *needs = tide_mem_new(sizeof(*needs));
+    struct quota_demand *needs = tide_mem_new(sizeof(*needs));
 
     if (needs == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -50,7 +50,7 @@ enum tide_err tide__quota_demand_new(struct quota_needs **out)
     return TIDE_OK;
 }
 
-void tide__quota_demand_free(struct quota_needs *needs)
+void tide__quota_demand_free(struct quota_demand *needs)
 {
     if (needs == NULL)
         return;
@@ -66,7 +66,7 @@ void tide__quota_demand_free(struct quota_needs *needs)
 }
 
 /* Returns the link to the need of a shard; it leads to NULL if there is none. */
-static struct need **find(struct quota_needs *needs, uint32_t shard, const struct quota_key *key)
+static struct need **find(struct quota_demand *needs, uint32_t shard, const struct quota_key *key)
 {
     const uint64_t hash = tide_hash64(key->value, tide_hash64(key->tenant, shard));
     struct need **link = &needs->buckets[hash % BUCKETS];
@@ -81,7 +81,7 @@ static struct need **find(struct quota_needs *needs, uint32_t shard, const struc
  * larger one soon; if not, the limit is used up in all shards. */
 static bool demand_add(struct tide_shard *shard, const struct quota_key *key)
 {
-    struct quota_needs *needs = shard->ingester->quota_needs;
+    struct quota_demand *needs = shard->ingester->quota_demand;
     const int64_t now_ms = tide_clock_mono_ms();
     struct need **link, *need;
     bool is_scarce = true, asks = false;
@@ -98,9 +98,9 @@ static bool demand_add(struct tide_shard *shard, const struct quota_key *key)
     }
     need = *link;
     if (need != NULL) {
-        if (need->push != shard->answering)
+        if (need->push != shard->client_index)
             need->in_push = 0;
-        need->push = shard->answering;
+        need->push = shard->client_index;
         need->refused_ms = now_ms;
         asks = need->in_push++ == 0 && need->asked_ms == 0;
         if (need->series < need->in_push)
@@ -119,9 +119,10 @@ enum tide_err tide_shard_quota_exceeded(struct tide_shard *shard, struct tide_sl
     const struct quota_key key = {tenant, label.name, label.value};
     const bool of_tenant = label.name.len == 0;
 
-    if (of_tenant && (tide_shard_limits(shard, tenant)->series_max == 0 || shard->answering == 0))
+    if (of_tenant &&
+        (tide_shard_limits(shard, tenant)->series_max == 0 || shard->client_index == 0))
         return TIDE_ERR_LIMIT;
-    if (shard->answering != 0 && demand_add(shard, &key))
+    if (shard->client_index != 0 && demand_add(shard, &key))
         return TIDE_ERR_SERIES_SCARCE;
     return of_tenant ? TIDE_ERR_SERIES_LIMIT : TIDE_ERR_METRIC_LIMIT;
 }
@@ -129,7 +130,7 @@ enum tide_err tide_shard_quota_exceeded(struct tide_shard *shard, struct tide_sl
 void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota)
 {
     const struct quota_key key = tide__quota_key(quota);
-    struct quota_needs *needs = ingester->quota_needs;
+    struct quota_demand *needs = ingester->quota_demand;
     struct need *need;
 
     pthread_mutex_lock(&needs->lock);
@@ -144,7 +145,7 @@ void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const S
 
 void tide__quota_demand_reset(struct tide_ingester *ingester, uint32_t shard)
 {
-    struct quota_needs *needs = ingester->quota_needs;
+    struct quota_demand *needs = ingester->quota_demand;
 
     pthread_mutex_lock(&needs->lock);
     for (size_t i = 0; i < BUCKETS; i++)
@@ -220,7 +221,7 @@ static enum tide_err add(struct request *request, const struct need *need)
 }
 
 /* Forgets old needs, and puts those into the request that are due. */
-static enum tide_err gather(struct quota_needs *needs, struct request *request)
+static enum tide_err gather(struct quota_demand *needs, struct request *request)
 {
     const int64_t now_ms = tide_clock_mono_ms();
     enum tide_err err = TIDE_OK;
@@ -247,7 +248,7 @@ static enum tide_err gather(struct quota_needs *needs, struct request *request)
 }
 
 /* Has the needs of a request asked for again soon. */
-static void forget_asked(struct quota_needs *needs, const struct tide_quotas *asked)
+static void forget_asked(struct quota_demand *needs, const struct tide_quotas *asked)
 {
     pthread_mutex_lock(&needs->lock);
     for (size_t s = 0; s < asked->count; s++)
@@ -273,7 +274,7 @@ static enum tide_err ask(struct tide_ingester *ingester, const struct request *r
 
 int64_t tide__quota_demand_send(struct tide_ingester *ingester)
 {
-    struct quota_needs *needs = ingester->quota_needs;
+    struct quota_demand *needs = ingester->quota_demand;
     struct request request = {.arena = NULL};
     enum tide_err err = TIDE_OK;
     uint32_t count;

@@ -3,7 +3,7 @@
  *
  * A limit is divided among the shards. At first each shard has an equal part, which is its quota.
  * Series are spread evenly, so nothing else happens until a tenant is close to its limit. Then a
- * shard lacks a place. It refuses the series for now, and asks the leader of shard 0, which divides
+ * shard lacks a place. It rejects the series for now, and asks the leader of shard 0, which divides
  * what is left in a round of two steps:
  *
  *   TAKE  Each shard lowers its quota to the series that it has, and tells their number.
@@ -12,7 +12,7 @@
  * Both are items of the shards' logs. A shard accepts only the GIVE of the last round that it has
  * seen, and rounds have rising numbers. So the quotas together never exceed the limit, whoever
  * fails, and even if two nodes divide at the same time: whoever gives has lowered the quotas of all
- * shards before. If no place is left anywhere, the shards are told, and refuse series for good.
+ * shards before. If no place is left anywhere, the shards are told, and reject series for good.
  *
  * quota.c has the quotas of a shard, which its log makes. demand.c knows what the shards of
  * this node lack, rebalance.c divides, and rpc.c connects them.
@@ -24,9 +24,9 @@
 
 /* ---- demand.c ---- */
 
-struct quota_needs;
-TIDE_CHECK_RESULT enum tide_err tide__quota_demand_new(struct quota_needs **out);
-void tide__quota_demand_free(struct quota_needs *needs); /* NULL is allowed. */
+struct quota_demand;
+TIDE_CHECK_RESULT enum tide_err tide__quota_demand_new(struct quota_demand **out);
+void tide__quota_demand_free(struct quota_demand *needs); /* NULL is allowed. */
 /* Notes the answer of the node that divides. */
 void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota);
 /* Forgets all such answers for a shard, because its limits have changed. */

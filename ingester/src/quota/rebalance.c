@@ -39,7 +39,7 @@ struct division {
     struct division *next;
     struct quota_key key; /* Its texts follow the parts. */
     uint32_t limit;
-    bool is_ready; /* All shards have this limit in their rules. */
+    bool is_ready; /* All shards have this limit in their settings. */
     bool is_full;
     int64_t asked_ms;
     struct part parts[]; /* One for each shard. */

@@ -54,7 +54,7 @@ static void propose(struct tide_shard *shard, const Store__Quotas *quotas,
     tide_buf_deinit(&item);
 }
 
-/* Waits until all items have an outcome, but not for ever: a shard may have lost its majority. */
+/* Waits until all items have an outcome, but not forever: a shard may have lost its majority. */
 static void await(struct proposals *proposals)
 {
     const int64_t until_ms = tide_clock_mono_ms() + WAIT_MS;
@@ -183,7 +183,7 @@ static int64_t turn(void *context)
 
 enum tide_err tide__quotas_start(struct tide_ingester *ingester)
 {
-    enum tide_err err = tide__quota_demand_new(&ingester->quota_needs);
+    enum tide_err err = tide__quota_demand_new(&ingester->quota_demand);
 
     if (err == TIDE_OK)
         ingester->limits_changed = tide__quota_demand_reset;
@@ -201,5 +201,5 @@ void tide__quotas_free(struct tide_ingester *ingester)
 {
     tide_worker_free(ingester->quota_worker);
     tide__quota_rounds_free(ingester->quota_rounds);
-    tide__quota_demand_free(ingester->quota_needs);
+    tide__quota_demand_free(ingester->quota_demand);
 }

@@ -31,15 +31,15 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
 }
 
 /* Returns whether the log of the shard no longer names the block. */
-static bool is_unlisted(struct keeper *keeper, const struct file *file)
+static bool is_unlisted(struct repair *repair, const struct file *file)
 {
-    struct tide_shard *shard = tide__shard_use(keeper->ingester, file->shard);
+    struct tide_shard *shard = tide__shard_use(repair->ingester, file->shard);
     struct shard_state *state;
     bool unlisted = false;
 
     if (shard == NULL)
         return false;
-    if (!shard->doomed && tide__repair_is_current(shard)) {
+    if (!shard->is_discarded && tide__repair_is_current(shard)) {
         state = tide__shard_state(shard);
         pthread_rwlock_rdlock(&state->lock);
         unlisted = !tide__catalog_has(&state->blocks, tide_slice_str(file->name));
@@ -70,9 +70,9 @@ static bool see_object(void *context, const char *name, uint64_t size, int64_t m
 }
 
 /* Returns whether there is a newer cluster map, after which the files may be needed again. */
-static bool is_outdated(const struct keeper *keeper)
+static bool is_outdated(const struct repair *repair)
 {
-    struct tide_cluster_map *newer = tide__map_newer(keeper->ingester, keeper->map);
+    struct tide_cluster_map *newer = tide__map_newer(repair->ingester, repair->map);
     const bool outdated = newer != NULL;
 
     tide_cluster_map_free(newer);
@@ -80,19 +80,19 @@ static bool is_outdated(const struct keeper *keeper)
 }
 
 /* Removes the files that are no longer needed, and returns how many. */
-static size_t remove_files(struct keeper *keeper, const struct leftovers *left)
+static size_t remove_files(struct repair *repair, const struct leftovers *left)
 {
     size_t count = 0;
 
-    for (size_t i = 0; i < left->files.count && !is_outdated(keeper); i++) {
+    for (size_t i = 0; i < left->files.count && !is_outdated(repair); i++) {
         const struct file *file = &left->files.list[i];
         struct tide_diag diag = {{0}};
 
-        if (tide_worker_stopping(keeper->worker))
+        if (tide_worker_stopping(repair->worker))
             break;
-        if (!left->is_there[i] && !is_unlisted(keeper, file))
+        if (!left->is_there[i] && !is_unlisted(repair, file))
             continue;
-        if (tide_objects_remove(keeper->folder, file->name, &diag) != TIDE_OK) {
+        if (tide_objects_remove(repair->folder, file->name, &diag) != TIDE_OK) {
             tide_log(TIDE_LOG_WARN, "ingester", "cannot remove a block that another store has",
                      "block=%s error=%s", file->name, diag.text);
             break;
@@ -103,21 +103,21 @@ static size_t remove_files(struct keeper *keeper, const struct leftovers *left)
     return count;
 }
 
-void tide__repair_cleanup(struct keeper *keeper)
+void tide__repair_cleanup(struct repair *repair)
 {
-    struct tide_objects *store = tide_objects_current(keeper->ingester->options.objects);
+    struct tide_objects *store = tide_objects_current(repair->ingester->options.objects);
     /* The cluster may just have begun to use the folder again: then its new files must stay. */
     struct leftovers left = {.before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS};
     size_t count = 0;
 
     /* A folder with a mark is the store that is in use, or belongs to somebody else. */
-    if (tide_objects_list(keeper->folder, "", see_file, &left, NULL) == TIDE_OK && !left.is_store &&
+    if (tide_objects_list(repair->folder, "", see_file, &left, NULL) == TIDE_OK && !left.is_store &&
         left.files.count > 0)
         left.is_there = tide_mem_array(left.files.count, sizeof(bool));
     if (left.is_there != NULL) {
         qsort(left.files.list, left.files.count, sizeof(left.files.list[0]), by_name);
         if (tide_objects_list(store, "", see_object, &left, NULL) == TIDE_OK)
-            count = remove_files(keeper, &left);
+            count = remove_files(repair, &left);
     }
     tide_mem_free(left.is_there);
     tide__files_clear(&left.files);

@@ -16,7 +16,7 @@
 #define FULL_MS 10000
 /* At most one failure is logged in this time: if one block cannot be copied, others cannot either.
  */
-#define COMPLAIN_MS 60000
+#define LOG_INTERVAL_MS 60000
 /* A node that did not answer is not asked again for this long. */
 #define SILENT_MS 60000
 
@@ -26,38 +26,38 @@ TIDE_COUNTER(copied_bytes, "tide_ingester_repair_copied_bytes_total", "",
              "Bytes of blocks copied from other replicas.");
 
 /* Copies the block from one node, checks the whole file and puts it into the folder. */
-static enum tide_err copy_from(struct keeper *keeper, uint32_t node, uint32_t shard,
-                               const struct want *want, struct tide_diag *diag)
+static enum tide_err copy_from(struct repair *repair, uint32_t node, uint32_t shard,
+                               const struct repair_task *repair_task, struct tide_diag *diag)
 {
-    const struct tide_ingester_cluster *cluster = &keeper->ingester->replicas->cluster;
-    const char *name = (const char *)want->name.ptr;
+    const struct tide_ingester_cluster *cluster = &repair->ingester->replicas->cluster;
+    const char *name = (const char *)repair_task->name.ptr;
     struct tide_blob file;
     enum tide_err err =
-        cluster->fetch(cluster->context, node, shard, name, keeper->copy_path, &keeper->stop, diag);
+        cluster->fetch(cluster->context, node, shard, name, repair->copy_path, &repair->stop, diag);
 
     if (err == TIDE_OK)
-        err = tide_blob_open_file(keeper->copy_path, &file, diag);
-    if (err == TIDE_OK && file.size != want->bytes) {
+        err = tide_blob_open_file(repair->copy_path, &file, diag);
+    if (err == TIDE_OK && file.size != repair_task->bytes) {
         tide_blob_close(&file);
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
                             "%s of node %u has another size than its shard "
                             "says",
                             name, node);
     } else if (err == TIDE_OK) {
-        err = tide__block_verify(keeper->ingester, shard, name, &file, diag);
+        err = tide__block_verify(repair->ingester, shard, name, &file, diag);
     }
     if (err == TIDE_OK)
-        err = tide_objects_put(keeper->folder, name, keeper->copy_path, diag);
-    (void)unlink(keeper->copy_path);
+        err = tide_objects_put(repair->folder, name, repair->copy_path, diag);
+    (void)unlink(repair->copy_path);
     return err;
 }
 
 /* Tries the nodes one after another: first those with a replica of the shard, then all others,
  * which may have had one. Returns TIDE_ERR_NOT_FOUND if none has a good copy. */
-static enum tide_err copy_from_any(struct keeper *keeper, uint32_t shard, const struct want *want,
-                                   struct tide_diag *diag)
+static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
+                                   const struct repair_task *repair_task, struct tide_diag *diag)
 {
-    const struct tide_cluster_map *map = keeper->map;
+    const struct tide_cluster_map *map = repair->map;
     const uint32_t count = map->node_count;
     bool all_answered = true;
 
@@ -66,24 +66,24 @@ static enum tide_err copy_from_any(struct keeper *keeper, uint32_t shard, const 
         const struct tide_cluster_node *node = &map->nodes[at];
         enum tide_err err;
 
-        if (node->id == keeper->ingester->replicas->cluster.node ||
+        if (node->id == repair->ingester->replicas->cluster.node ||
             node->state == TIDE_NODE_REMOVED ||
             (tide_cluster_shard_replica_on(&map->shards[shard], node->id) != NULL) != (i < count))
             continue;
-        if (tide_clock_mono_ms() < keeper->silent_ms[at]) {
+        if (tide_clock_mono_ms() < repair->silent_ms[at]) {
             all_answered = false;
             continue;
         }
-        err = copy_from(keeper, node->id, shard, want, diag);
+        err = copy_from(repair, node->id, shard, repair_task, diag);
         if (err == TIDE_OK || err == TIDE_ERR_DISK_FULL || err == TIDE_ERR_CANCELED)
             return err;
         if (err == TIDE_ERR_CORRUPT)
             tide_log(TIDE_LOG_WARN, "ingester",
                      "the copy of a block on another node is damaged, trying the next node",
-                     "block=%.*s node=%u error=%s", TIDE_SLICE_ARGS(want->name), node->id,
+                     "block=%.*s node=%u error=%s", TIDE_SLICE_ARGS(repair_task->name), node->id,
                      diag->text);
         if (err == TIDE_ERR_UNAVAILABLE)
-            keeper->silent_ms[at] = tide_clock_mono_ms() + SILENT_MS;
+            repair->silent_ms[at] = tide_clock_mono_ms() + SILENT_MS;
         all_answered = all_answered && (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT);
     }
     if (all_answered)
@@ -92,7 +92,7 @@ static enum tide_err copy_from_any(struct keeper *keeper, uint32_t shard, const 
 }
 
 /* Returns whether a comes before b. */
-static bool is_more_urgent(const struct want *a, const struct want *b)
+static bool is_more_urgent(const struct repair_task *a, const struct repair_task *b)
 {
     if (a->damaged != b->damaged)
         return a->damaged;
@@ -100,90 +100,91 @@ static bool is_more_urgent(const struct want *a, const struct want *b)
 }
 
 /* Finds the want that is to be fulfilled next. Returns NULL if there is none now. */
-static struct want *choose(struct keeper *keeper, uint32_t *shard)
+static struct repair_task *choose(struct repair *repair, uint32_t *shard)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    struct want *best = NULL;
+    struct repair_task *best = NULL;
 
-    for (uint32_t s = 0; s < keeper->map->shard_count; s++) {
-        struct wants *wants = &keeper->wants[s];
+    for (uint32_t s = 0; s < repair->map->shard_count; s++) {
+        struct repair_list *repairs = &repair->repairs[s];
 
         /* A replica that leaves needs nothing any more. */
-        if (wants->count == 0 || !tide__repair_stays(keeper, s))
+        if (repairs->count == 0 || !tide__repair_stays(repair, s))
             continue;
-        for (size_t i = 0; i < wants->count; i++) {
-            /* Until the next comparison, the size of a block with new damage is not known. */
-            if (wants->list[i].retry_ms > now_ms || wants->list[i].bytes == 0 ||
-                (best != NULL && !is_more_urgent(&wants->list[i], best)))
+        for (size_t i = 0; i < repairs->count; i++) {
+            /* Until the next comparison, the size of a block with new corruption is not known. */
+            if (repairs->list[i].retry_ms > now_ms || repairs->list[i].bytes == 0 ||
+                (best != NULL && !is_more_urgent(&repairs->list[i], best)))
                 continue;
-            best = &wants->list[i];
+            best = &repairs->list[i];
             *shard = s;
         }
     }
     return best;
 }
 
-static bool has_lost(const struct wants *wants)
+static bool has_lost(const struct repair_list *repairs)
 {
-    for (size_t i = 0; i < wants->count; i++)
-        if (wants->list[i].lost)
+    for (size_t i = 0; i < repairs->count; i++)
+        if (repairs->list[i].lost)
             return true;
     return false;
 }
 
-static void note_failure(struct keeper *keeper, struct want *want, uint32_t shard,
+static void note_failure(struct repair *repair, struct repair_task *repair_task, uint32_t shard,
                          enum tide_err err, const struct tide_diag *diag)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    const int64_t pause_ms = (int64_t)RETRY_MS_MIN << (want->failures < 10 ? want->failures : 10);
-    /* At the first time, a merge may have replaced the block a moment ago. */
-    const bool lost = err == TIDE_ERR_NOT_FOUND && want->failures > 0;
+    const int64_t pause_ms = (int64_t)RETRY_MS_MIN
+                             << (repair_task->failures < 10 ? repair_task->failures : 10);
+    /* At the first time, a compaction may have replaced the block a moment ago. */
+    const bool lost = err == TIDE_ERR_NOT_FOUND && repair_task->failures > 0;
     const int64_t most_ms = lost ? LOST_MS_MAX : RETRY_MS_MAX;
 
-    want->retry_ms = now_ms + (pause_ms < most_ms ? pause_ms : most_ms);
-    want->failures++;
+    repair_task->retry_ms = now_ms + (pause_ms < most_ms ? pause_ms : most_ms);
+    repair_task->failures++;
     if (err == TIDE_ERR_DISK_FULL)
-        keeper->free_ms = now_ms + FULL_MS;
-    if (lost && !has_lost(&keeper->wants[shard])) {
+        repair->free_ms = now_ms + FULL_MS;
+    if (lost && !has_lost(&repair->repairs[shard])) {
         tide_log(TIDE_LOG_ERROR, "ingester",
-                 want->damaged
+                 repair_task->damaged
                      ? "a block is damaged here and no other node has a good copy: queries that "
                        "need its damaged part fail"
                      : "no node has a good copy of a block: queries that need it fail",
-                 "shard=%u block=%.*s", shard, TIDE_SLICE_ARGS(want->name));
-    } else if (!lost && now_ms >= keeper->complain_ms) {
-        keeper->complain_ms = now_ms + COMPLAIN_MS;
+                 "shard=%u block=%.*s", shard, TIDE_SLICE_ARGS(repair_task->name));
+    } else if (!lost && now_ms >= repair->next_log_ms) {
+        repair->next_log_ms = now_ms + LOG_INTERVAL_MS;
         tide_log(TIDE_LOG_WARN, "ingester",
                  "cannot copy a block that this node lacks, trying again",
-                 "shard=%u block=%.*s error=%s", shard, TIDE_SLICE_ARGS(want->name),
+                 "shard=%u block=%.*s error=%s", shard, TIDE_SLICE_ARGS(repair_task->name),
                  diag->text[0] != '\0' ? diag->text : tide_err_text(err));
     }
-    want->lost = lost;
+    repair_task->lost = lost;
 }
 
-bool tide__repair_copy(struct keeper *keeper)
+bool tide__repair_copy(struct repair *repair)
 {
     const int64_t began_ms = tide_clock_mono_ms();
     struct tide_diag diag = {{0}};
     uint32_t shard = 0;
-    struct want *want = choose(keeper, &shard);
+    struct repair_task *repair_task = choose(repair, &shard);
     enum tide_err err;
 
-    if (want == NULL)
+    if (repair_task == NULL)
         return false;
-    err = tide__disk_space_check(keeper->ingester, want->bytes, "a block", &diag);
+    err = tide__disk_space_check(repair->ingester, repair_task->bytes, "a block", &diag);
     if (err == TIDE_OK)
-        err = copy_from_any(keeper, shard, want, &diag);
+        err = copy_from_any(repair, shard, repair_task, &diag);
     if (err == TIDE_ERR_CANCELED)
         return true;
     if (err == TIDE_OK) {
         tide_metric_add(&copied, 1);
-        tide_metric_add(&copied_bytes, (int64_t)want->bytes);
-        tide__repair_throttle(keeper, began_ms, want->bytes);
+        tide_metric_add(&copied_bytes, (int64_t)repair_task->bytes);
+        tide__repair_throttle(repair, began_ms, repair_task->bytes);
     } else {
-        note_failure(keeper, want, shard, err, &diag);
+        note_failure(repair, repair_task, shard, err, &diag);
     }
-    tide__repair_copy_done(keeper, shard, (size_t)(want - keeper->wants[shard].list),
+    tide__repair_copy_done(repair, shard, (size_t)(repair_task - repair->repairs[shard].list),
                            err == TIDE_OK);
     return true;
 }

@@ -13,13 +13,13 @@ TIDE_COUNTER(removed, "tide_ingester_handoff_deleted_blocks_total", "",
 
 /* ---- Answers for other nodes ---- */
 
-static bool is_clearing(struct keeper *keeper)
+static bool is_clearing(struct repair *repair)
 {
     bool clearing;
 
-    pthread_mutex_lock(&keeper->lock);
-    clearing = keeper->clearing;
-    pthread_mutex_unlock(&keeper->lock);
+    pthread_mutex_lock(&repair->lock);
+    clearing = repair->clearing;
+    pthread_mutex_unlock(&repair->lock);
     return clearing;
 }
 
@@ -27,11 +27,12 @@ enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32
                                           const struct tide_block_file *files, size_t count,
                                           enum tide_block_presence *claims, struct tide_diag *diag)
 {
-    struct keeper *keeper = ingester->keeper;
-    struct tide_shard *shard = keeper == NULL ? NULL : tide__shard_use(ingester, id);
+    struct repair *repair = ingester->repair;
+    struct tide_shard *shard = repair == NULL ? NULL : tide__shard_use(ingester, id);
     struct shard_state *state;
 
-    if (shard == NULL || shard->doomed || !tide__repair_is_current(shard) || is_clearing(keeper)) {
+    if (shard == NULL || shard->is_discarded || !tide__repair_is_current(shard) ||
+        is_clearing(repair)) {
         if (shard != NULL)
             tide__shard_release(shard);
         return tide_diag_err(
@@ -39,19 +40,19 @@ enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32
             "shard %u: this node has no replica that is up to date, or keeps no blocks", id);
     }
     state = tide__shard_state(shard);
-    pthread_mutex_lock(&keeper->lock);
+    pthread_mutex_lock(&repair->lock);
     for (size_t i = 0; i < count; i++) {
         bool listed;
 
         pthread_rwlock_rdlock(&state->lock);
         listed = tide__catalog_has(&state->blocks, tide_slice_str(files[i].name));
         pthread_rwlock_unlock(&state->lock);
-        claims[i] = tide__repair_has(keeper->folder, files[i].name, files[i].bytes)
+        claims[i] = tide__repair_has(repair->folder, files[i].name, files[i].bytes)
                         ? TIDE_BLOCK_PRESENT
                     : listed ? TIDE_BLOCK_MISSING
                              : TIDE_BLOCK_UNLISTED;
     }
-    pthread_mutex_unlock(&keeper->lock);
+    pthread_mutex_unlock(&repair->lock);
     tide__state_unref(state);
     tide__shard_release(shard);
     return TIDE_OK;
@@ -76,10 +77,10 @@ struct verdict {
 };
 
 /* Asks all replicas of the shard about count blocks. */
-static void ask(const struct keeper *keeper, uint32_t id, struct verdict *v, size_t count)
+static void ask(const struct repair *repair, uint32_t id, struct verdict *v, size_t count)
 {
-    const struct tide_ingester_cluster *cluster = &keeper->ingester->replicas->cluster;
-    const struct tide_cluster_shard *shard = &keeper->map->shards[id];
+    const struct tide_ingester_cluster *cluster = &repair->ingester->replicas->cluster;
+    const struct tide_cluster_shard *shard = &repair->map->shards[id];
     uint32_t asked = 0;
 
     for (size_t i = 0; i < count; i++) {
@@ -107,15 +108,15 @@ static void ask(const struct keeper *keeper, uint32_t id, struct verdict *v, siz
 }
 
 /* Removes a block unless a replica has come to this node meanwhile. */
-static void remove_moved(struct keeper *keeper, uint32_t shard, const char *name)
+static void remove_moved(struct repair *repair, uint32_t shard, const char *name)
 {
     struct tide_diag diag = {{0}};
     enum tide_err err = TIDE_OK;
 
-    pthread_mutex_lock(&keeper->lock);
-    if (!tide__repair_holds(keeper, shard))
-        err = tide_objects_remove(keeper->folder, name, &diag);
-    pthread_mutex_unlock(&keeper->lock);
+    pthread_mutex_lock(&repair->lock);
+    if (!tide__repair_holds(repair, shard))
+        err = tide_objects_remove(repair->folder, name, &diag);
+    pthread_mutex_unlock(&repair->lock);
     if (err == TIDE_OK)
         tide_metric_add(&removed, 1);
     else
@@ -123,7 +124,7 @@ static void remove_moved(struct keeper *keeper, uint32_t shard, const char *name
                  "block=%s error=%s", name, diag.text);
 }
 
-bool tide__handoff(struct keeper *keeper, struct files *files)
+bool tide__handoff(struct repair *repair, struct files *files)
 {
     struct verdict *v = NULL;
     uint64_t kept = 0, kept_bytes = 0;
@@ -138,7 +139,7 @@ bool tide__handoff(struct keeper *keeper, struct files *files)
              n < TIDE_BLOCKS_STATUS_MAX && i + n < files->count && first[n].shard == first->shard;
              n++)
             ;
-        if (first->shard >= keeper->map->shard_count || tide__repair_holds(keeper, first->shard))
+        if (first->shard >= repair->map->shard_count || tide__repair_holds(repair, first->shard))
             continue;
         if (v == NULL)
             v = tide_mem_alloc(sizeof(*v));
@@ -146,19 +147,19 @@ bool tide__handoff(struct keeper *keeper, struct files *files)
             return true;
         for (size_t j = 0; j < n; j++)
             v->files[j] = (struct tide_block_file){first[j].name, first[j].bytes};
-        ask(keeper, first->shard, v, n);
+        ask(repair, first->shard, v, n);
         for (size_t j = 0; j < n; j++) {
             if (v->removable[j])
-                remove_moved(keeper, first->shard, first[j].name);
+                remove_moved(repair, first->shard, first[j].name);
             kept += v->needed[j];
             kept_bytes += v->needed[j] ? first[j].bytes : 0;
         }
     }
     tide_mem_free(v);
-    for (uint32_t s = 0; s < keeper->map->shard_count && !holds_some; s++)
-        holds_some = tide__repair_holds(keeper, s);
-    atomic_store_explicit(&keeper->moved_count, kept, memory_order_relaxed);
-    atomic_store_explicit(&keeper->moved_bytes, kept_bytes, memory_order_relaxed);
-    atomic_store_explicit(&keeper->needed, holds_some || kept > 0, memory_order_relaxed);
+    for (uint32_t s = 0; s < repair->map->shard_count && !holds_some; s++)
+        holds_some = tide__repair_holds(repair, s);
+    atomic_store_explicit(&repair->moved_count, kept, memory_order_relaxed);
+    atomic_store_explicit(&repair->moved_bytes, kept_bytes, memory_order_relaxed);
+    atomic_store_explicit(&repair->needed, holds_some || kept > 0, memory_order_relaxed);
     return kept > 0;
 }

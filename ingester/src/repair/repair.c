@@ -53,7 +53,7 @@ void tide__files_clear(struct files *files)
 /* ---- What a shard should have ---- */
 
 struct gathering {
-    struct wants *wants;
+    struct repair_list *repairs;
     size_t capacity;
     enum tide_err err;
 };
@@ -62,33 +62,33 @@ struct gathering {
 static void gather(void *context, const struct tide_block_entry *block)
 {
     struct gathering *g = context;
-    struct wants *wants = g->wants;
+    struct repair_list *repairs = g->repairs;
     const char *name;
 
     if (g->err == TIDE_OK)
-        g->err = tide_mem_grow((void **)&wants->list, &g->capacity, wants->count + 1,
-                               sizeof(*wants->list));
+        g->err = tide_mem_grow((void **)&repairs->list, &g->capacity, repairs->count + 1,
+                               sizeof(*repairs->list));
     if (g->err != TIDE_OK)
         return;
-    name = tide_arena_printf(wants->names, "%.*s", TIDE_SLICE_ARGS(block->name));
+    name = tide_arena_printf(repairs->names, "%.*s", TIDE_SLICE_ARGS(block->name));
     if (name == NULL)
         g->err = TIDE_ERR_NO_MEMORY;
     else
-        wants->list[wants->count++] = (struct want){
+        repairs->list[repairs->count++] = (struct repair_task){
             .name = tide_slice_str(name), .bytes = block->bytes, .newest_ms = block->max_ms};
 }
 
-static void wants_clear(struct wants *wants)
+static void repairs_clear(struct repair_list *repairs)
 {
-    tide_mem_free(wants->list);
-    tide_arena_free(wants->names);
-    *wants = (struct wants){0};
+    tide_mem_free(repairs->list);
+    tide_arena_free(repairs->names);
+    *repairs = (struct repair_list){0};
 }
 
 /* Gets all blocks of the shard. */
-static enum tide_err wants_all(struct tide_shard *shard, struct wants *out)
+static enum tide_err repairs_all(struct tide_shard *shard, struct repair_list *out)
 {
-    struct gathering g = {.wants = out, .err = TIDE_OK};
+    struct gathering g = {.repairs = out, .err = TIDE_OK};
     const struct tide_catalog_sink sink = {&g, gather, NULL};
     struct shard_state *state;
 
@@ -115,94 +115,96 @@ bool tide__repair_has(struct tide_objects *folder, const char *name, uint64_t by
     return has;
 }
 
-/* Leaves only the blocks that the folder lacks or has damaged. Takes over from before what is known
- * about them. Both lists are sorted by name. */
-static void wants_reduce(struct keeper *keeper, struct wants *wants, const struct wants *before)
+/* Leaves only the blocks that the folder lacks or has corrupted. Takes over from before what is
+ * known about them. Both lists are sorted by name. */
+static void repairs_reduce(struct repair *repair, struct repair_list *repairs,
+                           const struct repair_list *before)
 {
     size_t kept = 0, old = 0;
 
-    for (size_t i = 0; i < wants->count; i++) {
-        struct want *want = &wants->list[i];
-        const struct want *same = NULL;
+    for (size_t i = 0; i < repairs->count; i++) {
+        struct repair_task *repair_task = &repairs->list[i];
+        const struct repair_task *same = NULL;
 
-        while (old < before->count && tide_slice_cmp(before->list[old].name, want->name) < 0)
+        while (old < before->count && tide_slice_cmp(before->list[old].name, repair_task->name) < 0)
             old++;
-        if (old < before->count && tide_slice_eq(before->list[old].name, want->name))
+        if (old < before->count && tide_slice_eq(before->list[old].name, repair_task->name))
             same = &before->list[old];
         if ((same == NULL || !same->damaged) &&
-            tide__repair_has(keeper->folder, (const char *)want->name.ptr, want->bytes))
+            tide__repair_has(repair->folder, (const char *)repair_task->name.ptr,
+                             repair_task->bytes))
             continue;
         if (same != NULL) {
-            want->retry_ms = same->retry_ms;
-            want->failures = same->failures;
-            want->damaged = same->damaged;
-            want->lost = same->lost;
+            repair_task->retry_ms = same->retry_ms;
+            repair_task->failures = same->failures;
+            repair_task->damaged = same->damaged;
+            repair_task->lost = same->lost;
         }
-        wants->list[kept++] = *want;
+        repairs->list[kept++] = *repair_task;
     }
-    wants->count = kept;
+    repairs->count = kept;
 }
 
 /* Tells reports how much the shard lacks. */
-static void wants_tell(struct keeper *keeper, uint32_t id)
+static void repairs_tell(struct repair *repair, uint32_t id)
 {
-    const struct wants *wants = &keeper->wants[id];
-    struct tide_shard *shard = tide__shard_use(keeper->ingester, id);
+    const struct repair_list *repairs = &repair->repairs[id];
+    struct tide_shard *shard = tide__shard_use(repair->ingester, id);
     uint64_t bytes = 0, lost = 0, before;
 
     if (shard == NULL)
         return;
-    for (size_t i = 0; i < wants->count; i++) {
-        bytes += wants->list[i].bytes;
-        lost += wants->list[i].lost;
+    for (size_t i = 0; i < repairs->count; i++) {
+        bytes += repairs->list[i].bytes;
+        lost += repairs->list[i].lost;
     }
-    atomic_store_explicit(&shard->lacking_bytes, bytes, memory_order_relaxed);
+    atomic_store_explicit(&shard->missing_bytes, bytes, memory_order_relaxed);
     atomic_store_explicit(&shard->lost_blocks, lost, memory_order_relaxed);
-    before = atomic_exchange_explicit(&shard->lacking_blocks, wants->count, memory_order_relaxed);
+    before = atomic_exchange_explicit(&shard->missing_blocks, repairs->count, memory_order_relaxed);
     tide__shard_changed(shard);
     tide__shard_release(shard);
-    if ((before == 0) != (wants->count == 0))
+    if ((before == 0) != (repairs->count == 0))
         tide_log(TIDE_LOG_INFO, "ingester",
                  before == 0 ? "copying blocks from other nodes: this node lacks some"
                              : "this node has all blocks of the shard again",
-                 "shard=%u blocks=%zu bytes=%llu", id, wants->count, (unsigned long long)bytes);
+                 "shard=%u blocks=%zu bytes=%llu", id, repairs->count, (unsigned long long)bytes);
 }
 
-void tide__repair_copy_done(struct keeper *keeper, uint32_t shard, size_t at, bool copied)
+void tide__repair_copy_done(struct repair *repair, uint32_t shard, size_t at, bool copied)
 {
-    struct wants *wants = &keeper->wants[shard];
+    struct repair_list *repairs = &repair->repairs[shard];
 
     if (copied) {
-        wants->count--;
-        memmove(&wants->list[at], &wants->list[at + 1],
-                (wants->count - at) * sizeof(wants->list[0]));
+        repairs->count--;
+        memmove(&repairs->list[at], &repairs->list[at + 1],
+                (repairs->count - at) * sizeof(repairs->list[0]));
     }
-    wants_tell(keeper, shard);
+    repairs_tell(repair, shard);
 }
 
-void tide__repair_corrupted(struct keeper *keeper, uint32_t shard, const char *name)
+void tide__repair_corrupted(struct repair *repair, uint32_t shard, const char *name)
 {
-    struct wants *wants = &keeper->wants[shard];
+    struct repair_list *repairs = &repair->repairs[shard];
     const struct tide_slice text = tide_slice_str(name);
-    struct want *list;
+    struct repair_task *list;
     size_t at = 0;
 
-    while (at < wants->count && tide_slice_cmp(wants->list[at].name, text) < 0)
+    while (at < repairs->count && tide_slice_cmp(repairs->list[at].name, text) < 0)
         at++;
-    if (at == wants->count || !tide_slice_eq(wants->list[at].name, text)) {
-        if (wants->names == NULL)
-            wants->names = tide_arena_new(0);
-        name = wants->names == NULL ? NULL : tide_arena_printf(wants->names, "%s", name);
-        list =
-            name == NULL ? NULL : tide_mem_realloc(wants->list, (wants->count + 1) * sizeof(*list));
+    if (at == repairs->count || !tide_slice_eq(repairs->list[at].name, text)) {
+        if (repairs->names == NULL)
+            repairs->names = tide_arena_new(0);
+        name = repairs->names == NULL ? NULL : tide_arena_printf(repairs->names, "%s", name);
+        list = name == NULL ? NULL
+                            : tide_mem_realloc(repairs->list, (repairs->count + 1) * sizeof(*list));
         if (list == NULL)
-            return; /* The next check finds the damage again. */
-        memmove(&list[at + 1], &list[at], (wants->count++ - at) * sizeof(*list));
-        list[at] = (struct want){.name = tide_slice_str(name)};
-        wants->list = list;
+            return; /* The next check finds the corruption again. */
+        memmove(&list[at + 1], &list[at], (repairs->count++ - at) * sizeof(*list));
+        list[at] = (struct repair_task){.name = tide_slice_str(name)};
+        repairs->list = list;
     }
-    wants->list[at].damaged = true;
-    wants->compare_ms = tide_clock_mono_ms(); /* The comparison learns its size. */
+    repairs->list[at].damaged = true;
+    repairs->compare_ms = tide_clock_mono_ms(); /* The comparison learns its size. */
 }
 
 /* ---- Comparing ---- */
@@ -217,48 +219,48 @@ bool tide__repair_is_current(const struct tide_shard *shard)
 }
 
 /* Finds out which blocks of the shard the folder lacks. */
-static enum tide_err compare(struct keeper *keeper, struct tide_shard *shard)
+static enum tide_err compare(struct repair *repair, struct tide_shard *shard)
 {
-    struct wants now = {0}, *wants = &keeper->wants[shard->id];
-    enum tide_err err = wants_all(shard, &now);
+    struct repair_list now = {0}, *repairs = &repair->repairs[shard->id];
+    enum tide_err err = repairs_all(shard, &now);
 
     if (err != TIDE_OK) {
-        wants_clear(&now);
+        repairs_clear(&now);
         return err;
     }
-    wants_reduce(keeper, &now, wants);
-    wants_clear(wants);
+    repairs_reduce(repair, &now, repairs);
+    repairs_clear(repairs);
     if (now.count == 0)
-        wants_clear(&now);
-    *wants = now;
-    wants_tell(keeper, shard->id);
+        repairs_clear(&now);
+    *repairs = now;
+    repairs_tell(repair, shard->id);
     return TIDE_OK;
 }
 
 /* Compares the shards whose lists have changed. A replica that is behind may still list blocks that
  * are gone, so it waits. */
-static void compare_changed(struct keeper *keeper)
+static void compare_changed(struct repair *repair)
 {
-    tide__dirty_begin(&keeper->looks);
-    for (uint32_t i = 0; i < keeper->map->shard_count; i++) {
-        struct wants *wants = &keeper->wants[i];
-        const bool due = tide__dirty_check(&keeper->looks, keeper->ingester, i);
+    tide__dirty_begin(&repair->dirty);
+    for (uint32_t i = 0; i < repair->map->shard_count; i++) {
+        struct repair_list *repairs = &repair->repairs[i];
+        const bool due = tide__dirty_check(&repair->dirty, repair->ingester, i);
         struct tide_shard *shard;
         int64_t now_ms;
 
-        if (!due && wants->compare_ms == 0)
+        if (!due && repairs->compare_ms == 0)
             continue;
-        shard = tide__shard_use(keeper->ingester, i);
+        shard = tide__shard_use(repair->ingester, i);
         now_ms = tide_clock_mono_ms();
-        if (shard == NULL || shard->doomed) {
-            wants_clear(wants);
+        if (shard == NULL || shard->is_discarded) {
+            repairs_clear(repairs);
         } else {
             if (atomic_exchange_explicit(&shard->blocks_changed, false, memory_order_relaxed) &&
-                wants->compare_ms == 0)
-                wants->compare_ms = now_ms + SETTLE_MS;
-            if (wants->compare_ms != 0 && now_ms >= wants->compare_ms &&
-                tide__repair_is_current(shard) && compare(keeper, shard) != TIDE_OK)
-                wants->compare_ms = now_ms + SETTLE_MS; /* There was no memory. */
+                repairs->compare_ms == 0)
+                repairs->compare_ms = now_ms + SETTLE_MS;
+            if (repairs->compare_ms != 0 && now_ms >= repairs->compare_ms &&
+                tide__repair_is_current(shard) && compare(repair, shard) != TIDE_OK)
+                repairs->compare_ms = now_ms + SETTLE_MS; /* There was no memory. */
         }
         if (shard != NULL)
             tide__shard_release(shard);
@@ -277,42 +279,42 @@ static bool see_file(void *context, const char *name, uint64_t size, int64_t mod
            tide__files_add(files, tide_slice_str(name), size, shard) == TIDE_OK;
 }
 
-bool tide__repair_holds(const struct keeper *keeper, uint32_t id)
+bool tide__repair_holds(const struct repair *repair, uint32_t id)
 {
-    struct tide_shard *shard = tide__shard_use(keeper->ingester, id);
+    struct tide_shard *shard = tide__shard_use(repair->ingester, id);
 
     if (shard != NULL)
         tide__shard_release(shard);
     return shard != NULL ||
-           (id < keeper->map->shard_count &&
-            tide_cluster_shard_replica_on(&keeper->map->shards[id],
-                                          keeper->ingester->replicas->cluster.node) != NULL);
+           (id < repair->map->shard_count &&
+            tide_cluster_shard_replica_on(&repair->map->shards[id],
+                                          repair->ingester->replicas->cluster.node) != NULL);
 }
 
-bool tide__repair_stays(const struct keeper *keeper, uint32_t id)
+bool tide__repair_stays(const struct repair *repair, uint32_t id)
 {
     const struct tide_cluster_replica *replica = tide_cluster_shard_replica_on(
-        &keeper->map->shards[id], keeper->ingester->replicas->cluster.node);
+        &repair->map->shards[id], repair->ingester->replicas->cluster.node);
 
     return replica != NULL && replica->state != TIDE_REPLICA_LEAVING;
 }
 
 /* Looks at all files: some may have vanished, it may be time to read some again, and some may be
  * there for other nodes. */
-static void look(struct keeper *keeper)
+static void look(struct repair *repair)
 {
     const int64_t began_ms = tide_clock_mono_ms();
     struct files files = {0};
     struct tide_diag diag = {{0}};
     int64_t took_ms, again_ms = LOOK_MS;
 
-    for (uint32_t i = 0; began_ms >= keeper->compare_all_ms && i < keeper->map->shard_count; i++)
-        keeper->wants[i].compare_ms = began_ms;
-    if (began_ms >= keeper->compare_all_ms)
-        keeper->compare_all_ms = began_ms + LOOK_MS;
-    if (tide_objects_list(keeper->folder, "", see_file, &files, &diag) == TIDE_OK) {
-        tide__scrub_plan(keeper, &files);
-        if (tide__handoff(keeper, &files))
+    for (uint32_t i = 0; began_ms >= repair->compare_all_ms && i < repair->map->shard_count; i++)
+        repair->repairs[i].compare_ms = began_ms;
+    if (began_ms >= repair->compare_all_ms)
+        repair->compare_all_ms = began_ms + LOOK_MS;
+    if (tide_objects_list(repair->folder, "", see_file, &files, &diag) == TIDE_OK) {
+        tide__scrub_plan(repair, &files);
+        if (tide__handoff(repair, &files))
             again_ms = LOOK_SOON_MS;
     } else {
         again_ms = LOOK_SOON_MS;
@@ -321,7 +323,7 @@ static void look(struct keeper *keeper)
     }
     tide__files_clear(&files);
     took_ms = tide_clock_mono_ms() - began_ms;
-    keeper->look_ms =
+    repair->look_ms =
         began_ms + (again_ms > LOOK_SHARE * took_ms ? again_ms : LOOK_SHARE * took_ms);
 }
 
@@ -334,83 +336,83 @@ static bool is_cluster(struct tide_slice settings)
 }
 
 /* Forgets what the shards lack, since their blocks are in another store. */
-static void wants_forget(struct keeper *keeper)
+static void repairs_forget(struct repair *repair)
 {
-    for (uint32_t i = 0; i < keeper->map->shard_count; i++) {
-        if (keeper->wants[i].count == 0)
+    for (uint32_t i = 0; i < repair->map->shard_count; i++) {
+        if (repair->repairs[i].count == 0)
             continue;
-        wants_clear(&keeper->wants[i]);
-        wants_tell(keeper, i);
+        repairs_clear(&repair->repairs[i]);
+        repairs_tell(repair, i);
     }
-    keeper->compare_all_ms = 0;
+    repair->compare_all_ms = 0;
 }
 
 /* Gets the newest map that this node follows. Returns false if there is none, or if all blocks are
  * in another store. While blocks are copied from one store to another, nothing is compared: the new
  * store lacks many of them. */
-static bool follow_map(struct keeper *keeper)
+static bool follow_map(struct repair *repair)
 {
-    struct tide_cluster_map *map = tide__map_newer(keeper->ingester, keeper->map);
+    struct tide_cluster_map *map = tide__map_newer(repair->ingester, repair->map);
     const int64_t soon_ms = tide_clock_mono_ms() + LOOK_SOON_MS;
     bool now, before;
 
     if (map != NULL) {
-        if (keeper->wants == NULL)
-            keeper->wants = tide_mem_array(map->shard_count, sizeof(*keeper->wants));
-        tide_cluster_map_free(keeper->map);
-        keeper->map = map;
-        memset(keeper->silent_ms, 0, sizeof(keeper->silent_ms));
-        keeper->look_ms = keeper->look_ms < soon_ms ? keeper->look_ms : soon_ms;
+        if (repair->repairs == NULL)
+            repair->repairs = tide_mem_array(map->shard_count, sizeof(*repair->repairs));
+        tide_cluster_map_free(repair->map);
+        repair->map = map;
+        memset(repair->silent_ms, 0, sizeof(repair->silent_ms));
+        repair->look_ms = repair->look_ms < soon_ms ? repair->look_ms : soon_ms;
     }
-    if (keeper->map == NULL || keeper->wants == NULL)
+    if (repair->map == NULL || repair->repairs == NULL)
         return false;
-    now = is_cluster(tide_buf_view(&keeper->map->settings));
-    atomic_store_explicit(&keeper->here, now, memory_order_relaxed);
-    before = keeper->map->previous_store_mark != 0 &&
-             is_cluster(tide_buf_view(&keeper->map->previous_store));
-    pthread_mutex_lock(&keeper->lock);
-    keeper->clearing = !now && !before;
-    pthread_mutex_unlock(&keeper->lock);
-    if (now && keeper->map->previous_store_mark == 0)
+    now = is_cluster(tide_buf_view(&repair->map->settings));
+    atomic_store_explicit(&repair->here, now, memory_order_relaxed);
+    before = repair->map->previous_store_mark != 0 &&
+             is_cluster(tide_buf_view(&repair->map->previous_store));
+    pthread_mutex_lock(&repair->lock);
+    repair->clearing = !now && !before;
+    pthread_mutex_unlock(&repair->lock);
+    if (now && repair->map->previous_store_mark == 0)
         return true;
-    wants_forget(keeper);
-    atomic_store_explicit(&keeper->needed, now || before, memory_order_relaxed);
-    if (!now && !before && tide_clock_mono_ms() >= keeper->look_ms) {
-        tide__repair_cleanup(keeper);
-        keeper->look_ms = tide_clock_mono_ms() + LOOK_MS;
+    repairs_forget(repair);
+    atomic_store_explicit(&repair->needed, now || before, memory_order_relaxed);
+    if (!now && !before && tide_clock_mono_ms() >= repair->look_ms) {
+        tide__repair_cleanup(repair);
+        repair->look_ms = tide_clock_mono_ms() + LOOK_MS;
     }
     return false;
 }
 
-void tide__repair_throttle(struct keeper *keeper, int64_t began_ms, uint64_t bytes)
+void tide__repair_throttle(struct repair *repair, int64_t began_ms, uint64_t bytes)
 {
-    const uint64_t limit = keeper->ingester->options.copy_bytes_per_s;
+    const uint64_t limit = repair->ingester->options.copy_bytes_per_s;
     const int64_t until_ms =
         began_ms + (int64_t)(bytes * 1000 / (limit == 0 ? RATE_DEFAULT : limit));
 
-    if (until_ms > keeper->free_ms)
-        keeper->free_ms = until_ms;
+    if (until_ms > repair->free_ms)
+        repair->free_ms = until_ms;
 }
 
 static int64_t turn(void *context)
 {
-    struct keeper *keeper = context;
+    struct repair *repair = context;
     int64_t now_ms;
 
     tide_thread_background_priority();
-    if (tide_worker_stopping(keeper->worker))
+    if (tide_worker_stopping(repair->worker))
         return TIDE_WORKER_IDLE;
-    if (!follow_map(keeper))
+    if (!follow_map(repair))
         return POLL_MS;
-    if (tide__scrub_suspect(keeper))
+    if (tide__scrub_suspect(repair))
         return 0;
-    if (tide_clock_mono_ms() >= keeper->look_ms)
-        look(keeper);
-    compare_changed(keeper);
+    if (tide_clock_mono_ms() >= repair->look_ms)
+        look(repair);
+    compare_changed(repair);
     now_ms = tide_clock_mono_ms();
-    if (now_ms < keeper->free_ms)
-        return keeper->free_ms - now_ms < POLL_MS ? keeper->free_ms - now_ms : POLL_MS;
-    return tide__repair_copy(keeper) || tide__scrub_next(keeper) ? 0 : POLL_MS;
+    if (now_ms < repair->free_ms)
+        return repair->free_ms - now_ms < POLL_MS ? repair->free_ms - now_ms : POLL_MS;
+    return tide__repair_copy(repair) || tide__scrub_next(repair) ? 0 : POLL_MS;
 }
 
 /* ---- From the outside ---- */
@@ -428,17 +430,17 @@ static void collect(void *context, struct tide_buf *out)
         {"tide_ingester_handoff_pending_blocks", "Blocks of moved shards that this ingester keeps "
                                                  "until the new replicas have copied them."},
         {"tide_ingester_handoff_pending_bytes", "Size of the blocks pending handoff."}};
-    struct keeper *keeper = context;
-    uint64_t values[5] = {[3] = atomic_load_explicit(&keeper->moved_count, memory_order_relaxed),
-                          [4] = atomic_load_explicit(&keeper->moved_bytes, memory_order_relaxed)};
+    struct repair *repair = context;
+    uint64_t values[5] = {[3] = atomic_load_explicit(&repair->moved_count, memory_order_relaxed),
+                          [4] = atomic_load_explicit(&repair->moved_bytes, memory_order_relaxed)};
 
-    for (uint32_t i = 0; i < atomic_load(&keeper->ingester->shard_count); i++) {
-        struct tide_shard *shard = tide__shard_use(keeper->ingester, i);
+    for (uint32_t i = 0; i < atomic_load(&repair->ingester->shard_count); i++) {
+        struct tide_shard *shard = tide__shard_use(repair->ingester, i);
 
         if (shard == NULL)
             continue;
-        values[0] += atomic_load_explicit(&shard->lacking_blocks, memory_order_relaxed);
-        values[1] += atomic_load_explicit(&shard->lacking_bytes, memory_order_relaxed);
+        values[0] += atomic_load_explicit(&shard->missing_blocks, memory_order_relaxed);
+        values[1] += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
         values[2] += atomic_load_explicit(&shard->lost_blocks, memory_order_relaxed);
         tide__shard_release(shard);
     }
@@ -450,55 +452,55 @@ static void collect(void *context, struct tide_buf *out)
 
 bool tide__repair_has_blocks(const struct tide_ingester *ingester)
 {
-    return ingester->keeper != NULL &&
-           atomic_load_explicit(&ingester->keeper->here, memory_order_relaxed);
+    return ingester->repair != NULL &&
+           atomic_load_explicit(&ingester->repair->here, memory_order_relaxed);
 }
 
 void tide__repair_report(const struct tide_ingester *ingester, Cluster__Report *out)
 {
-    const struct keeper *keeper = ingester->keeper;
+    const struct repair *repair = ingester->repair;
 
-    if (keeper == NULL)
+    if (repair == NULL)
         return;
-    out->blocks_needed = atomic_load_explicit(&keeper->needed, memory_order_relaxed);
-    out->blocks_moved = atomic_load_explicit(&keeper->moved_count, memory_order_relaxed);
-    out->blocks_moved_bytes = atomic_load_explicit(&keeper->moved_bytes, memory_order_relaxed);
+    out->blocks_needed = atomic_load_explicit(&repair->needed, memory_order_relaxed);
+    out->blocks_moved = atomic_load_explicit(&repair->moved_count, memory_order_relaxed);
+    out->blocks_moved_bytes = atomic_load_explicit(&repair->moved_bytes, memory_order_relaxed);
 }
 
 enum tide_err tide__repair_start(struct tide_ingester *ingester)
 {
-    struct keeper *keeper;
+    struct repair *repair;
 
     if (ingester->replicas == NULL || ingester->replicas->cluster.own_blocks == NULL)
         return TIDE_OK;
-    keeper = tide_mem_new(sizeof(*keeper));
-    if (keeper == NULL)
+    repair = tide_mem_new(sizeof(*repair));
+    if (repair == NULL)
         return TIDE_ERR_NO_MEMORY;
-    keeper->ingester = ingester;
-    keeper->folder = ingester->replicas->cluster.own_blocks;
-    atomic_init(&keeper->needed, true);
-    snprintf(keeper->copy_path, sizeof(keeper->copy_path), "%s/copied-block", ingester->data_dir);
-    pthread_mutex_init(&keeper->lock, NULL);
-    ingester->keeper = keeper;
-    tide_metrics_collector_add(collect, keeper);
-    return tide_worker_new(turn, keeper, 1, &keeper->worker);
+    repair->ingester = ingester;
+    repair->folder = ingester->replicas->cluster.own_blocks;
+    atomic_init(&repair->needed, true);
+    snprintf(repair->copy_path, sizeof(repair->copy_path), "%s/copied-block", ingester->data_dir);
+    pthread_mutex_init(&repair->lock, NULL);
+    ingester->repair = repair;
+    tide_metrics_collector_add(collect, repair);
+    return tide_worker_new(turn, repair, 1, &repair->worker);
 }
 
 void tide__repair_stop(struct tide_ingester *ingester)
 {
-    struct keeper *keeper = ingester->keeper;
+    struct repair *repair = ingester->repair;
 
-    if (keeper == NULL)
+    if (repair == NULL)
         return;
-    atomic_store_explicit(&keeper->stop, true, memory_order_relaxed);
-    tide_metrics_collector_remove(collect, keeper);
-    tide_worker_free(keeper->worker);
-    for (uint32_t i = 0; keeper->wants != NULL && i < keeper->map->shard_count; i++)
-        wants_clear(&keeper->wants[i]);
-    tide_mem_free(keeper->wants);
-    tide__files_clear(&keeper->due);
-    tide_cluster_map_free(keeper->map);
-    pthread_mutex_destroy(&keeper->lock);
-    tide_mem_free(keeper);
-    ingester->keeper = NULL;
+    atomic_store_explicit(&repair->stop, true, memory_order_relaxed);
+    tide_metrics_collector_remove(collect, repair);
+    tide_worker_free(repair->worker);
+    for (uint32_t i = 0; repair->repairs != NULL && i < repair->map->shard_count; i++)
+        repairs_clear(&repair->repairs[i]);
+    tide_mem_free(repair->repairs);
+    tide__files_clear(&repair->due);
+    tide_cluster_map_free(repair->map);
+    pthread_mutex_destroy(&repair->lock);
+    tide_mem_free(repair);
+    ingester->repair = NULL;
 }

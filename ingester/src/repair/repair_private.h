@@ -1,28 +1,28 @@
-/* The keeper: it looks after the blocks on the disk of this node. One worker compares the list of
- * blocks of each shard with the folder (repair.c), copies what is missing from other nodes
- * (copy.c), reads what is there to find damage (scrub.c), and keeps blocks of shards
+/* The repair worker: it looks after the blocks on the disk of this node. One worker compares the
+ * list of blocks of each shard with the folder (repair.c), copies what is missing from other nodes
+ * (copy.c), reads what is there to find corruption (scrub.c), and keeps blocks of shards
  * that have moved away until their new replicas have them (handoff.c). */
 #ifndef TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
 #define TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
 
 #include "blocks/blocks_private.h"
 
-/* A block that this node should have and lacks, or has damaged. */
-struct want {
+/* A block that this node should have and lacks, or has corrupted. */
+struct repair_task {
     struct tide_slice name; /* In names of its shard, with a NUL behind it. */
     uint64_t bytes;
     int64_t newest_ms; /* Time of its newest sample. */
     int64_t retry_ms;  /* Not copied before this time, by tide_clock_mono_ms(). */
     uint32_t failures; /* In a row. */
-    bool damaged;      /* The folder has it, and it is damaged. */
+    bool damaged;      /* The folder has it, and it is corrupted. */
     bool lost;         /* No node has a good copy. */
 };
 
 /* The wants of one shard. */
-struct wants {
+struct repair_list {
     int64_t compare_ms; /* When to compare the shard with the folder, by tide_clock_mono_ms(); 0:
                            nothing has changed. */
-    struct want *list;  /* By rising name. */
+    struct repair_task *list; /* By rising name. */
     size_t count;
     struct tide_arena *names;
 };
@@ -39,9 +39,9 @@ struct files {
 };
 
 /* Most names that readers may have reported and that were not checked yet. */
-#define DOUBTS_MAX 64u
+#define SUSPECTS_MAX 64u
 
-struct keeper {
+struct repair {
     struct tide_ingester *ingester;
     struct tide_objects *folder; /* The blocks of this node. Borrowed. */
     struct tide_worker *worker;
@@ -50,12 +50,12 @@ struct keeper {
     pthread_mutex_t lock; /* Guards what follows. Also held while a block of a shard that has moved
                              away is removed, and while another node is told which blocks are here:
                              each of two nodes might else remove its copy because of the other. */
-    char doubts[DOUBTS_MAX][TIDE_BLOCK_NAME_BYTES_MAX + 1];
-    uint32_t doubt_count;
+    char suspects[SUSPECTS_MAX][TIDE_BLOCK_NAME_BYTES_MAX + 1];
+    uint32_t suspect_count;
     bool clearing; /* The blocks of the cluster are elsewhere, so files here may be removed. */
 
     _Atomic bool stop;            /* Relaxed, like the following. */
-    _Atomic bool here;            /* The store of blocks is "cluster". */
+    _Atomic bool here;            /* The object store is "cluster". */
     _Atomic bool needed;          /* Other nodes may need blocks of this one. */
     _Atomic uint64_t moved_count; /* Blocks that are kept for other nodes. */
     _Atomic uint64_t moved_bytes;
@@ -64,14 +64,14 @@ struct keeper {
     struct tide_cluster_map *map;              /* The map that was looked at last; NULL: none. */
     int64_t silent_ms[TIDE_CLUSTER_NODES_MAX]; /* By the place of a node in the map: it is not asked
                                                   before this time. */
-    struct wants *wants;                       /* One for each shard of the map. */
-    struct looks looks;
+    struct repair_list *repairs;               /* One for each shard of the map. */
+    struct dirty_tracker dirty;
     struct files due;       /* Blocks that are to be read next. */
     int64_t due_ms;         /* Wall clock time up to which due was filled. */
     int64_t look_ms;        /* When to list the folder. */
     int64_t compare_all_ms; /* When to compare all shards, even if their lists have not changed. */
     int64_t free_ms;        /* No copying or reading before this time. */
-    int64_t complain_ms;    /* No other failure of copying is logged before this time. */
+    int64_t next_log_ms;    /* No other failure of copying is logged before this time. */
 };
 
 /* ---- repair.c ---- */
@@ -84,11 +84,11 @@ bool tide__repair_has_blocks(const struct tide_ingester *ingester);
 /* Adds what other nodes need of this one to the report. */
 void tide__repair_report(const struct tide_ingester *ingester, struct Cluster__Report *out);
 
-/* Notes that the folder has a damaged block of a shard, so that it is copied again at once. */
-void tide__repair_corrupted(struct keeper *keeper, uint32_t shard, const char *name);
+/* Notes that the folder has a corrupted block of a shard, so that it is copied again at once. */
+void tide__repair_corrupted(struct repair *repair, uint32_t shard, const char *name);
 /* Tells the reports about a try to copy a block, which is the want at this place in the list of its
  * shard. If it was copied, the want is removed. */
-void tide__repair_copy_done(struct keeper *keeper, uint32_t shard, size_t at, bool copied);
+void tide__repair_copy_done(struct repair *repair, uint32_t shard, size_t at, bool copied);
 /* Returns whether the folder has a file of this name and size. */
 bool tide__repair_has(struct tide_objects *folder, const char *name, uint64_t bytes);
 /* Returns whether the replica knows which blocks its shard has. */
@@ -99,37 +99,37 @@ TIDE_CHECK_RESULT enum tide_err tide__files_add(struct files *files, struct tide
                                                 uint64_t bytes, uint32_t shard);
 void tide__files_clear(struct files *files);
 /* Returns whether a replica of the shard belongs on this node, or is still open here. */
-bool tide__repair_holds(const struct keeper *keeper, uint32_t shard);
+bool tide__repair_holds(const struct repair *repair, uint32_t shard);
 /* Returns whether a replica of the shard is on this node and will not leave it. */
-bool tide__repair_stays(const struct keeper *keeper, uint32_t shard);
+bool tide__repair_stays(const struct repair *repair, uint32_t shard);
 /* Lets the worker rest for as long as this many bytes take at the rate of the node. */
-void tide__repair_throttle(struct keeper *keeper, int64_t began_ms, uint64_t bytes);
+void tide__repair_throttle(struct repair *repair, int64_t began_ms, uint64_t bytes);
 
 /* ---- copy.c ---- */
 
-/* Copies the next block that this node lacks: damaged ones first, then by their newest sample.
+/* Copies the next block that this node lacks: corrupted ones first, then by their newest sample.
  * Returns whether there was one. */
-bool tide__repair_copy(struct keeper *keeper);
+bool tide__repair_copy(struct repair *repair);
 
 /* ---- scrub.c ---- */
 
 /* Notes the blocks whose turn to be read has come since the last call. files has all blocks. */
-void tide__scrub_plan(struct keeper *keeper, const struct files *files);
-/* Reads the next block that a reader has found damaged, or whose turn has come. Returns whether
+void tide__scrub_plan(struct repair *repair, const struct files *files);
+/* Reads the next block that a reader has found corrupted, or whose turn has come. Returns whether
  * there was one. */
-bool tide__scrub_suspect(struct keeper *keeper);
-bool tide__scrub_next(struct keeper *keeper);
+bool tide__scrub_suspect(struct repair *repair);
+bool tide__scrub_next(struct repair *repair);
 
 /* ---- handoff.c ---- */
 
 /* Removes those of the files whose shards have no replica here and whose replicas all have them.
  * Returns whether other nodes still need some. */
-bool tide__handoff(struct keeper *keeper, struct files *files);
+bool tide__handoff(struct repair *repair, struct files *files);
 
 /* ---- cleanup.c ---- */
 
 /* Removes blocks that the store in use has, too, and those that no log names, if they are an hour
  * old. For a cluster that no longer keeps its blocks on the disks of its ingesters. */
-void tide__repair_cleanup(struct keeper *keeper);
+void tide__repair_cleanup(struct repair *repair);
 
 #endif

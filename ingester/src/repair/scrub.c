@@ -1,5 +1,5 @@
-/* Reads the blocks on the disk of this node again and again, so that damage is found while other
- * nodes still have good copies. */
+/* Reads the blocks on the disk of this node again and again, so that corruption is found while
+ * other nodes still have good copies. */
 #include "repair_private.h"
 
 #include "tide/base/clock.h"
@@ -15,99 +15,99 @@ TIDE_COUNTER(checked_bytes, "tide_ingester_scrubbed_bytes_total", "",
 TIDE_COUNTER(damaged, "tide_ingester_blocks_corrupted_total", "",
              "Corrupted blocks found on this ingester's disk.");
 
-/* Reads a block of this node, and has it copied again if it is damaged. */
-static void check(struct keeper *keeper, uint32_t shard, const char *name)
+/* Reads a block of this node, and has it copied again if it is corrupted. */
+static void check(struct repair *repair, uint32_t shard, const char *name)
 {
     const int64_t began_ms = tide_clock_mono_ms();
     struct tide_diag diag = {{0}};
     struct tide_blob file;
     uint64_t bytes;
-    enum tide_err err = tide_objects_get(keeper->folder, name, &file, &diag);
+    enum tide_err err = tide_objects_get(repair->folder, name, &file, &diag);
 
     if (err != TIDE_OK)
         return; /* It was removed, or the next comparison finds that it is missing. */
     bytes = file.size;
-    err = tide__block_verify(keeper->ingester, shard, name, &file, &diag);
+    err = tide__block_verify(repair->ingester, shard, name, &file, &diag);
     tide_metric_add(&checked_bytes, (int64_t)bytes);
-    tide__repair_throttle(keeper, began_ms, bytes);
+    tide__repair_throttle(repair, began_ms, bytes);
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO)
         return;
     tide_metric_add(&damaged, 1);
     tide_log(TIDE_LOG_ERROR, "ingester",
              "a block on this node is damaged, copying it again from another node",
              "shard=%u block=%s error=%s", shard, name, diag.text);
-    if (shard < keeper->map->shard_count)
-        tide__repair_corrupted(keeper, shard, name);
+    if (shard < repair->map->shard_count)
+        tide__repair_corrupted(repair, shard, name);
 }
 
 /* ---- Blocks whose turn has come ---- */
 
-void tide__scrub_plan(struct keeper *keeper, const struct files *files)
+void tide__scrub_plan(struct repair *repair, const struct files *files)
 {
     const int64_t now_ms = tide_clock_wall_ms();
 
     /* Each block has its time in the cycle, which follows from its name. So nothing need be written
      * down, and a restart makes no block wait longer than two cycles. A clock that jumps only makes
      * blocks be read sooner or later. */
-    if (keeper->due_ms == 0 || keeper->due_ms > now_ms)
-        keeper->due_ms = now_ms;
-    if (keeper->due.count > 0)
+    if (repair->due_ms == 0 || repair->due_ms > now_ms)
+        repair->due_ms = now_ms;
+    if (repair->due.count > 0)
         return; /* The disk is too slow for the cycle, so that it takes longer. */
-    tide__files_clear(&keeper->due);
+    tide__files_clear(&repair->due);
     for (size_t i = 0; i < files->count; i++) {
         const int64_t at_ms =
             (int64_t)(tide_hash64(tide_slice_str(files->list[i].name), 0) % (uint64_t)CYCLE_MS);
         const int64_t passed_ms = (now_ms - at_ms) % CYCLE_MS;
 
-        if (passed_ms < now_ms - keeper->due_ms &&
-            tide__files_add(&keeper->due, tide_slice_str(files->list[i].name), files->list[i].bytes,
+        if (passed_ms < now_ms - repair->due_ms &&
+            tide__files_add(&repair->due, tide_slice_str(files->list[i].name), files->list[i].bytes,
                             files->list[i].shard) != TIDE_OK)
             return;
     }
-    keeper->due_ms = now_ms;
+    repair->due_ms = now_ms;
 }
 
-bool tide__scrub_next(struct keeper *keeper)
+bool tide__scrub_next(struct repair *repair)
 {
     const struct file *file;
 
-    if (keeper->due.count == 0)
+    if (repair->due.count == 0)
         return false;
-    file = &keeper->due.list[--keeper->due.count];
-    check(keeper, file->shard, file->name);
+    file = &repair->due.list[--repair->due.count];
+    check(repair, file->shard, file->name);
     return true;
 }
 
-/* ---- Blocks that readers have found damaged ---- */
+/* ---- Blocks that readers have found corrupted ---- */
 
 void tide_ingester_block_suspect(struct tide_ingester *ingester, const char *name)
 {
-    struct keeper *keeper = ingester->keeper;
+    struct repair *repair = ingester->repair;
     bool known = strlen(name) > TIDE_BLOCK_NAME_BYTES_MAX;
 
-    if (keeper == NULL)
+    if (repair == NULL)
         return;
-    pthread_mutex_lock(&keeper->lock);
-    for (uint32_t i = 0; i < keeper->doubt_count; i++)
-        known = known || strcmp(keeper->doubts[i], name) == 0;
-    if (!known && keeper->doubt_count < DOUBTS_MAX)
-        memcpy(keeper->doubts[keeper->doubt_count++], name, strlen(name) + 1);
-    pthread_mutex_unlock(&keeper->lock);
-    tide_worker_wake(keeper->worker);
+    pthread_mutex_lock(&repair->lock);
+    for (uint32_t i = 0; i < repair->suspect_count; i++)
+        known = known || strcmp(repair->suspects[i], name) == 0;
+    if (!known && repair->suspect_count < SUSPECTS_MAX)
+        memcpy(repair->suspects[repair->suspect_count++], name, strlen(name) + 1);
+    pthread_mutex_unlock(&repair->lock);
+    tide_worker_wake(repair->worker);
 }
 
-bool tide__scrub_suspect(struct keeper *keeper)
+bool tide__scrub_suspect(struct repair *repair)
 {
     char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
     bool some;
     uint32_t shard;
 
-    pthread_mutex_lock(&keeper->lock);
-    some = keeper->doubt_count > 0;
+    pthread_mutex_lock(&repair->lock);
+    some = repair->suspect_count > 0;
     if (some)
-        memcpy(name, keeper->doubts[--keeper->doubt_count], sizeof(name));
-    pthread_mutex_unlock(&keeper->lock);
+        memcpy(name, repair->suspects[--repair->suspect_count], sizeof(name));
+    pthread_mutex_unlock(&repair->lock);
     if (some && tide_block_name_shard(name, &shard))
-        check(keeper, shard, name);
+        check(repair, shard, name);
     return some;
 }

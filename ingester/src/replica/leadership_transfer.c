@@ -14,7 +14,7 @@
 #define AGAIN_LOOKS 30
 
 /* Returns the reachable voter that lacks the fewest entries, or 0. */
-static uint64_t heir(const struct tide_raft_members *members, uint64_t own)
+static uint64_t successor(const struct tide_raft_members *members, uint64_t own)
 {
     const struct tide_raft_member *best = NULL;
 
@@ -31,7 +31,7 @@ static uint64_t heir(const struct tide_raft_members *members, uint64_t own)
 
 /* Returns whether this node still leads the shard and another replica could lead it. ask: also
  * requests the transfer. */
-static bool shard_hand_over(struct tide_shard *shard, bool ask)
+static bool shard_transfer(struct tide_shard *shard, bool ask)
 {
     struct tide_raft_group_stats stats;
     struct tide_raft_members members;
@@ -40,7 +40,7 @@ static bool shard_hand_over(struct tide_shard *shard, bool ask)
     tide_raft_group_stats(shard->group, &stats);
     if (!stats.leads || tide_raft_members(shard->group, &members) != TIDE_OK)
         return false;
-    to = heir(&members, shard->replica);
+    to = successor(&members, shard->replica);
     if (to != 0 && ask && tide_raft_change(shard->group, TIDE_RAFT_TRANSFER, to, 1) != TIDE_OK)
         tide_log(TIDE_LOG_DEBUG, "ingester", "cannot transfer leadership yet, trying again",
                  "shard=%u", shard->id);
@@ -62,7 +62,7 @@ void tide_ingester_transfer_leadership(struct tide_ingester *ingester, int64_t t
 
             if (shard == NULL)
                 continue;
-            left += shard_hand_over(shard, look % AGAIN_LOOKS == 0);
+            left += shard_transfer(shard, look % AGAIN_LOOKS == 0);
             tide__shard_release(shard);
         }
         if (look == 0)

@@ -25,76 +25,76 @@ enum work { WORK_NONE, WORK_CHECK, WORK_OPEN, WORK_DESTROY };
 
 /* Returns the replica that should be on this node. The present one stays as long as the map has it.
  */
-static uint64_t wanted(const struct place *place)
+static uint64_t wanted(const struct slot *slot)
 {
-    for (uint32_t i = 0; i < place->wanted_count; i++)
-        if (place->wanted[i] == place->held)
-            return place->held;
-    return place->wanted_count > 0 ? place->wanted[0] : 0;
+    for (uint32_t i = 0; i < slot->wanted_count; i++)
+        if (slot->wanted[i] == slot->held)
+            return slot->held;
+    return slot->wanted_count > 0 ? slot->wanted[0] : 0;
 }
 
 /* Returns the state in which the map has the replica here, JOINING if it does not. */
-static enum tide_replica_state wanted_state(const struct place *place, uint64_t replica)
+static enum tide_replica_state wanted_state(const struct slot *slot, uint64_t replica)
 {
-    for (uint32_t i = 0; i < place->wanted_count; i++)
-        if (place->wanted[i] == replica)
-            return place->states[i];
+    for (uint32_t i = 0; i < slot->wanted_count; i++)
+        if (slot->wanted[i] == replica)
+            return slot->states[i];
     return TIDE_REPLICA_JOINING;
 }
 
 /* Returns what has to be done at a place. stale: the map is outdated, so no replica is added or
  * destroyed. */
-static enum work work_of(const struct place *place, bool stale, uint64_t *replica)
+static enum work work_of(const struct slot *slot, bool stale, uint64_t *replica)
 {
-    *replica = wanted(place);
-    if (!place->checked) {
+    *replica = wanted(slot);
+    if (!slot->checked) {
         /* This is the usual case at a start. If the log has another replica, opening this one fails
          * and says so. */
-        return place->wanted_count == 1 && !stale && place->states[0] == TIDE_REPLICA_INITIAL
+        return slot->wanted_count == 1 && !stale && slot->states[0] == TIDE_REPLICA_INITIAL
                    ? WORK_OPEN
                    : WORK_CHECK;
     }
-    if (place->held != 0 && (place->held != *replica || place->dying != NULL)) {
-        *replica = place->held;
+    if (slot->held != 0 && (slot->held != *replica || slot->dying != NULL)) {
+        *replica = slot->held;
         return stale ? WORK_NONE : WORK_DESTROY;
     }
-    if (*replica == 0 || place->open || (stale && place->held != *replica))
+    if (*replica == 0 || slot->open || (stale && slot->held != *replica))
         return WORK_NONE;
-    if (place->held == 0 && wanted_state(place, *replica) >= TIDE_REPLICA_LEAVING)
+    if (slot->held == 0 && wanted_state(slot, *replica) >= TIDE_REPLICA_LEAVING)
         return WORK_NONE; /* A replica that will leave need not be added first. The same holds for
                              states that only a newer program knows. */
-    if (*replica == place->lost)
+    if (*replica == slot->lost)
         return WORK_NONE;
     return WORK_OPEN;
 }
 
-void tide__slot_note_unknown(struct place *place)
+void tide__slot_note_unknown(struct slot *slot)
 {
-    if (place->checked && place->held != 0 && (uint32_t)place->held >= place->next_replica)
-        place->unknown = place->held;
+    if (slot->checked && slot->held != 0 && (uint32_t)slot->held >= slot->next_replica)
+        slot->unknown = slot->held;
 }
 
-uint64_t tide__slot_lost(const struct place *place)
+uint64_t tide__slot_lost(const struct slot *slot)
 {
-    return wanted(place) == place->lost ? place->lost : 0;
+    return wanted(slot) == slot->lost ? slot->lost : 0;
 }
 
 /* ---- Doing it ---- */
 
 /* Opens a replica, or finds out that the log has another one. */
-static enum tide_err replica_check(struct tide_ingester *ingester, uint32_t id, struct place *place)
+static enum tide_err replica_check(struct tide_ingester *ingester, uint32_t id, struct slot *slot)
 {
     uint64_t held = 0;
     enum tide_err err = tide_raft_node_group(ingester->node, id + 1, &held);
 
     if (err != TIDE_OK && err != TIDE_ERR_NOT_FOUND)
         return err;
-    place->held = err == TIDE_OK ? held : 0;
-    place->checked = true;
+    slot->held = err == TIDE_OK ? held : 0;
+    slot->checked = true;
     return TIDE_OK;
 }
 
-static enum tide_err group_open(struct tide_shard *shard, const struct place *place,
+static enum tide_err group_open(struct tide_shard *shard, const struct slot *slot,
                                 struct tide_diag *diag)
 {
     struct tide_raft_group_options options = {
@@ -102,17 +102,17 @@ static enum tide_err group_open(struct tide_shard *shard, const struct place *pl
 
     options.app.fetch = tide__shard_fetch;
     options.app.leadership = tide__shard_leadership;
-    for (uint32_t i = 0; i < place->initial_count; i++) {
-        if (place->initial[i] != shard->replica)
+    for (uint32_t i = 0; i < slot->initial_count; i++) {
+        if (slot->initial[i] != shard->replica)
             continue;
-        options.voters = place->initial;
-        options.voter_count = place->initial_count;
+        options.voters = slot->initial;
+        options.voter_count = slot->initial_count;
     }
     return tide_raft_group_open(shard->ingester->node, &options, &shard->group, diag);
 }
 
 static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
-                                  struct place *place, struct tide_diag *diag)
+                                  struct slot *slot, struct tide_diag *diag)
 {
     struct tide_raft_group_stats stats;
     struct tide_shard *shard;
@@ -121,8 +121,8 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
 
     /* An empty voter could vote for a leader that lacks entries which this replica has
      * acknowledged. The reports tell the cluster to replace it. */
-    if (place->held == 0 && wanted_state(place, replica) == TIDE_REPLICA_VOTER) {
-        place->lost = replica;
+    if (slot->held == 0 && wanted_state(slot, replica) == TIDE_REPLICA_VOTER) {
+        slot->lost = replica;
         tide_log(TIDE_LOG_WARN, "ingester",
                  "replacing a replica: this directory is an older copy, or has lost its log",
                  "shard=%u replica=%u", id, (uint32_t)replica);
@@ -135,15 +135,15 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     tide__shard_path(shard, "", dir, sizeof(dir));
     err = tide_file_mkdirs(dir, diag);
     if (err == TIDE_OK)
-        err = group_open(shard, place, diag);
+        err = group_open(shard, slot, diag);
     if (err != TIDE_OK) {
         tide__shard_free(shard);
         if (err != TIDE_ERR_EXISTS)
             return err;
-        return replica_check(ingester, id, place); /* To destroy the old one first. */
+        return replica_check(ingester, id, slot); /* To destroy the old one first. */
     }
-    place->held = replica;
-    place->checked = true;
+    slot->held = replica;
+    slot->checked = true;
     tide_raft_group_stats(shard->group, &stats);
     if (tide__checkpoint_check(shard, stats.last_index, diag) != TIDE_OK) {
         /* It must not vote, because it has lost entries that it has acknowledged. */
@@ -154,7 +154,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     } else {
         tide__checkpoint_cleanup(shard, true);
     }
-    place->open = true;
+    slot->open = true;
     tide__shard_register(shard);
     tide_log(TIDE_LOG_INFO, "ingester", "opened a replica", "shard=%u replica=%u index=%llu", id,
              (uint32_t)replica, (unsigned long long)stats.applied_index);
@@ -162,17 +162,17 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
 }
 
 /* Opens a shard only to destroy its replica. */
-static enum tide_err doomed_open(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
-                                 struct tide_shard **out, struct tide_diag *diag)
+static enum tide_err discarded_open(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
+                                    struct tide_shard **out, struct tide_diag *diag)
 {
-    const struct place nowhere = {.held = 0};
+    const struct slot nowhere = {.held = 0};
     struct tide_shard *shard;
     enum tide_err err = tide__shard_new(ingester, id, &shard);
 
     if (err != TIDE_OK)
         return err;
     shard->replica = replica;
-    shard->doomed = true;
+    shard->is_discarded = true;
     err = group_open(shard, &nowhere, diag);
     if (err != TIDE_OK) {
         tide__shard_free(shard);
@@ -184,18 +184,18 @@ static enum tide_err doomed_open(struct tide_ingester *ingester, uint32_t id, ui
 
 /* Takes the replica out of use, so that only destroying it is left. */
 static enum tide_err dying_take(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
-                                struct place *place, struct tide_diag *diag)
+                                struct slot *slot, struct tide_diag *diag)
 {
-    if (place->dying != NULL)
+    if (slot->dying != NULL)
         return TIDE_OK;
-    if (!place->open)
-        return doomed_open(ingester, id, replica, &place->dying, diag);
-    place->dying = ingester->shards[id];
-    place->open = false;
-    tide__shard_unregister(place->dying);
+    if (!slot->open)
+        return discarded_open(ingester, id, replica, &slot->dying, diag);
+    slot->dying = ingester->shards[id];
+    slot->open = false;
+    tide__shard_unregister(slot->dying);
     /* Only now, or its group could request another fetch, and draining would wait for that one. */
-    tide__shard_fetch_cancel(place->dying);
-    tide__shard_drain(place->dying);
+    tide__shard_fetch_cancel(slot->dying);
+    tide__shard_drain(slot->dying);
     return TIDE_OK;
 }
 
@@ -237,16 +237,16 @@ static enum tide_err files_set_aside(struct tide_shard *shard, struct tide_diag 
 }
 
 static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
-                                     struct place *place, struct tide_diag *diag)
+                                     struct slot *slot, struct tide_diag *diag)
 {
     const struct tide_ingester_cluster *cluster = &ingester->replicas->cluster;
-    enum tide_err err = dying_take(ingester, id, replica, place, diag);
-    struct tide_shard *shard = place->dying;
+    enum tide_err err = dying_take(ingester, id, replica, slot, diag);
+    struct tide_shard *shard = slot->dying;
     struct tide_raft_group_stats stats;
 
     if (err != TIDE_OK)
         return err;
-    if (replica == place->unknown)
+    if (replica == slot->unknown)
         tide_raft_group_abandon(shard->group);
     tide_raft_group_stats(shard->group, &stats);
     if (stats.lost)
@@ -262,37 +262,37 @@ static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id
         cluster->led(cluster->context, id, atomic_load_explicit(&shard->term, memory_order_relaxed),
                      false);
     tide__shard_free(shard);
-    place->dying = NULL;
-    place->held = 0;
+    slot->dying = NULL;
+    slot->held = 0;
     tide_log(TIDE_LOG_INFO, "ingester", "removed a replica", "shard=%u replica=%u", id,
              (uint32_t)replica);
     return TIDE_OK;
 }
 
 static void work(struct tide_ingester *ingester, uint32_t id, enum work what, uint64_t replica,
-                 struct place *place)
+                 struct slot *slot)
 {
     struct tide_diag diag = {{0}};
     enum tide_err err = TIDE_OK;
 
     switch (what) {
     case WORK_CHECK:
-        err = replica_check(ingester, id, place);
+        err = replica_check(ingester, id, slot);
         break;
     case WORK_OPEN:
-        err = replica_open(ingester, id, replica, place, &diag);
+        err = replica_open(ingester, id, replica, slot, &diag);
         break;
     case WORK_DESTROY:
-        err = replica_destroy(ingester, id, replica, place, &diag);
+        err = replica_destroy(ingester, id, replica, slot, &diag);
         break;
     case WORK_NONE:
     default:
         break;
     }
-    place->retry_ms = 0;
+    slot->retry_ms = 0;
     if (err == TIDE_OK)
         return;
-    place->retry_ms = tide_clock_mono_ms() + RETRY_MS;
+    slot->retry_ms = tide_clock_mono_ms() + RETRY_MS;
     tide_log(TIDE_LOG_ERROR, "ingester",
              what == WORK_DESTROY ? "cannot remove a replica" : "cannot open a replica",
              "shard=%u replica=%u error=%s", id, (uint32_t)replica,
@@ -309,20 +309,20 @@ static bool work_find(struct replicas *replicas, uint32_t shard_count, uint32_t 
     const int64_t now_ms = tide_clock_mono_ms();
 
     *wait_ms = RETRY_MS;
-    for (uint32_t i = 0; replicas->places != NULL && i < shard_count; i++) {
-        struct place *place = &replicas->places[i];
+    for (uint32_t i = 0; replicas->slots != NULL && i < shard_count; i++) {
+        struct slot *slot = &replicas->slots[i];
 
-        if (place->busy)
+        if (slot->busy)
             continue;
-        *what = work_of(place, replicas->stale, replica);
+        *what = work_of(slot, replicas->stale, replica);
         if (*what == WORK_NONE)
             continue;
-        if (place->retry_ms <= now_ms) {
+        if (slot->retry_ms <= now_ms) {
             *id = i;
             return true;
         }
-        if (place->retry_ms - now_ms < *wait_ms)
-            *wait_ms = place->retry_ms - now_ms;
+        if (slot->retry_ms - now_ms < *wait_ms)
+            *wait_ms = slot->retry_ms - now_ms;
     }
     return false;
 }
@@ -331,7 +331,7 @@ static int64_t open_or_destroy(void *context)
 {
     struct tide_ingester *ingester = context;
     struct replicas *replicas = ingester->replicas;
-    struct place *place, copy;
+    struct slot *slot, copy;
     uint32_t id;
     uint64_t replica;
     enum work what;
@@ -343,23 +343,23 @@ static int64_t open_or_destroy(void *context)
         pthread_mutex_unlock(&replicas->lock);
         return wait_ms;
     }
-    place = &replicas->places[id];
-    place->busy = true;
-    copy = *place;
+    slot = &replicas->slots[id];
+    slot->busy = true;
+    copy = *slot;
     pthread_mutex_unlock(&replicas->lock);
     work(ingester, id, what, replica, &copy);
     if (copy.open)
         tide_worker_wake(replicas->fetchers); /* The replica may have asked for a checkpoint before
                                                  it could be used. */
     pthread_mutex_lock(&replicas->lock);
-    place->checked = copy.checked;
-    place->held = copy.held;
-    place->open = copy.open;
-    place->dying = copy.dying;
-    place->lost = copy.lost;
-    place->retry_ms = copy.retry_ms;
-    place->busy = false;
-    tide__slot_note_unknown(place);
+    slot->checked = copy.checked;
+    slot->held = copy.held;
+    slot->open = copy.open;
+    slot->dying = copy.dying;
+    slot->lost = copy.lost;
+    slot->retry_ms = copy.retry_ms;
+    slot->busy = false;
+    tide__slot_note_unknown(slot);
     pthread_mutex_unlock(&replicas->lock);
     return 0;
 }
@@ -394,7 +394,7 @@ enum tide_err tide__replicas_start(struct tide_ingester *ingester)
                               workers < TIDE__WORKERS_MAX ? workers : TIDE__WORKERS_MAX,
                               &replicas->openers);
     if (err == TIDE_OK)
-        err = tide_worker_new(tide__reconcile_turn, ingester, 1, &replicas->leading);
+        err = tide_worker_new(tide__reconcile_turn, ingester, 1, &replicas->reconciler);
     return err;
 }
 
@@ -404,7 +404,7 @@ void tide__replicas_stop(struct tide_ingester *ingester)
 
     if (replicas == NULL)
         return;
-    tide_worker_stop(replicas->leading);
+    tide_worker_stop(replicas->reconciler);
     tide_worker_stop(replicas->openers);
     pthread_mutex_lock(&replicas->fetch_lock);
     replicas->fetch_stopping = true;
@@ -421,15 +421,15 @@ void tide__replicas_free(struct tide_ingester *ingester)
 
     if (replicas == NULL)
         return;
-    tide_worker_free(replicas->leading);
+    tide_worker_free(replicas->reconciler);
     tide_worker_free(replicas->openers);
     tide_worker_free(replicas->fetchers);
-    for (uint32_t i = 0; replicas->places != NULL && i < atomic_load(&ingester->shard_count); i++)
-        tide__shard_free(replicas->places[i].dying);
+    for (uint32_t i = 0; replicas->slots != NULL && i < atomic_load(&ingester->shard_count); i++)
+        tide__shard_free(replicas->slots[i].dying);
     tide_cluster_map_free(replicas->newest);
     tide_cluster_map_free(replicas->map);
-    tide_mem_free(replicas->places);
-    tide_mem_free(replicas->handings);
+    tide_mem_free(replicas->slots);
+    tide_mem_free(replicas->transfers);
     pthread_mutex_destroy(&replicas->lock);
     pthread_mutex_destroy(&replicas->fetch_lock);
     tide_mem_free(replicas);

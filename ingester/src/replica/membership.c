@@ -59,10 +59,10 @@ static bool may_go(const struct tide_raft_members *members, uint64_t replica, ui
     return voters >= voters_min && recent > voters / 2;
 }
 
-static struct members_step step_of(enum tide_raft_change change, uint64_t replica,
-                                   uint32_t voters_min)
+static struct membership_step step_of(enum tide_raft_change change, uint64_t replica,
+                                      uint32_t voters_min)
 {
-    return (struct members_step){
+    return (struct membership_step){
         .some = true, .change = change, .replica = replica, .voters_min = voters_min};
 }
 
@@ -88,10 +88,10 @@ static const struct tide_raft_member *successor(const struct tide_cluster_shard 
 }
 
 /* Finds the next change for replicas that join: adding a learner or promoting it. */
-static struct members_step step_in(const struct tide_cluster_shard *shard,
-                                   const struct tide_raft_members *members, uint64_t last_index)
+static struct membership_step step_in(const struct tide_cluster_shard *shard,
+                                      const struct tide_raft_members *members, uint64_t last_index)
 {
-    struct members_step step = {.some = false};
+    struct membership_step step = {.some = false};
 
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         const struct tide_cluster_replica *replica = &shard->replicas[i];
@@ -113,12 +113,12 @@ static struct members_step step_in(const struct tide_cluster_shard *shard,
 }
 
 /* Finds the next member to remove. Learners go first, because the group does not need them. */
-static struct members_step step_out(const struct tide_cluster_map *map,
-                                    const struct tide_cluster_shard *shard,
-                                    const struct tide_raft_members *members, uint64_t own,
-                                    enum tide_raft_role role)
+static struct membership_step step_out(const struct tide_cluster_map *map,
+                                       const struct tide_cluster_shard *shard,
+                                       const struct tide_raft_members *members, uint64_t own,
+                                       enum tide_raft_role role)
 {
-    struct members_step step = {.some = false};
+    struct membership_step step = {.some = false};
     uint32_t voters_min = 0;
 
     for (uint32_t i = 0; i < shard->replica_count; i++)
@@ -138,16 +138,16 @@ static struct members_step step_out(const struct tide_cluster_map *map,
     return step;
 }
 
-struct members_step tide__membership_step(const struct tide_cluster_map *map, uint32_t shard_id,
-                                          const struct tide_raft_members *members, uint64_t own,
-                                          uint64_t last_index)
+struct membership_step tide__membership_step(const struct tide_cluster_map *map, uint32_t shard_id,
+                                             const struct tide_raft_members *members, uint64_t own,
+                                             uint64_t last_index)
 {
     const struct tide_cluster_shard *shard = &map->shards[shard_id];
-    struct members_step step;
+    struct membership_step step;
     bool wait;
 
     if (!members->settled)
-        return (struct members_step){.wait = true};
+        return (struct membership_step){.wait = true};
     step = step_out(map, shard, members, own, TIDE_RAFT_LEARNER);
     if (step.some)
         return step;
@@ -166,17 +166,17 @@ struct members_step tide__membership_step(const struct tide_cluster_map *map, ui
         if (next == NULL)
             next = successor(shard, members, own, 0, last_index);
         return next != NULL ? step_of(TIDE_RAFT_TRANSFER, next->replica, 1)
-                            : (struct members_step){.wait = true};
+                            : (struct membership_step){.wait = true};
     }
     if (shard->preferred != 0 && shard->preferred != TIDE_RAFT_NODE_OF(own)) {
         const struct tide_raft_member *next =
             successor(shard, members, own, shard->preferred, last_index);
 
         if (next == NULL)
-            return (struct members_step){.wait = true};
+            return (struct membership_step){.wait = true};
         step = step_of(TIDE_RAFT_TRANSFER, next->replica, 1);
         step.by_preference = true;
         return step;
     }
-    return (struct members_step){.wait = wait};
+    return (struct membership_step){.wait = wait};
 }

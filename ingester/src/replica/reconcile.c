@@ -25,41 +25,41 @@
 /* ---- A new map ---- */
 
 /* Notes which replicas of the shard the map has on this node. Those that leave come last. */
-static void place_set(struct place *place, const struct tide_cluster_shard *shard, uint32_t node,
-                      uint32_t next_replica)
+static void slot_set(struct slot *slot, const struct tide_cluster_shard *shard, uint32_t node,
+                     uint32_t next_replica)
 {
-    place->wanted_count = 0;
+    slot->wanted_count = 0;
     for (int leaving = 0; leaving < 2; leaving++) {
-        for (uint32_t i = 0; i < shard->replica_count && place->wanted_count < 2; i++) {
+        for (uint32_t i = 0; i < shard->replica_count && slot->wanted_count < 2; i++) {
             const struct tide_cluster_replica *replica = &shard->replicas[i];
 
             if (TIDE_RAFT_NODE_OF(replica->id) == node &&
                 (replica->state == TIDE_REPLICA_LEAVING) == (leaving == 1)) {
-                place->states[place->wanted_count] = replica->state;
-                place->wanted[place->wanted_count++] = replica->id;
+                slot->states[slot->wanted_count] = replica->state;
+                slot->wanted[slot->wanted_count++] = replica->id;
             }
         }
     }
-    place->initial_count = shard->initial_count;
-    memcpy(place->initial, shard->initial, sizeof(place->initial));
-    place->retry_ms = 0;
-    place->next_replica = next_replica;
-    tide__slot_note_unknown(place);
+    slot->initial_count = shard->initial_count;
+    memcpy(slot->initial, shard->initial, sizeof(slot->initial));
+    slot->retry_ms = 0;
+    slot->next_replica = next_replica;
+    tide__slot_note_unknown(slot);
 }
 
-/* Makes the places for the first map, which says how many shards there are. Sets *out to NULL if
- * the places exist already. */
-static enum tide_err places_make(struct tide_ingester *ingester, const struct tide_cluster_map *map,
-                                 struct place **out)
+/* Makes the slots for the first map, which says how many shards there are. Sets *out to NULL if
+ * the slots exist already. */
+static enum tide_err slots_make(struct tide_ingester *ingester, const struct tide_cluster_map *map,
+                                struct slot **out)
 {
     struct replicas *replicas = ingester->replicas;
 
     *out = NULL;
-    if (replicas->places != NULL)
+    if (replicas->slots != NULL)
         return TIDE_OK;
-    if (replicas->handings == NULL)
-        replicas->handings = tide_mem_array(map->shard_count, sizeof(*replicas->handings));
-    if (replicas->handings != NULL)
+    if (replicas->transfers == NULL)
+        replicas->transfers = tide_mem_array(map->shard_count, sizeof(*replicas->transfers));
+    if (replicas->transfers != NULL)
         *out = tide_mem_array(map->shard_count, sizeof(**out));
     return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
@@ -68,15 +68,15 @@ static enum tide_err places_make(struct tide_ingester *ingester, const struct ti
  * perhaps before a restart. Then no replica is added or destroyed, since the newer map may have
  * other replicas.
  *
- * The places change together under the lock, because the workers destroy every replica that its
+ * The slots change together under the lock, because the workers destroy every replica that its
  * place does not want. */
 static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide_cluster_map *map,
                                struct tide_diag *diag)
 {
     struct replicas *replicas = ingester->replicas;
     bool stale = map->version < replicas->seen_version;
-    struct place *first;
-    enum tide_err err = places_make(ingester, map, &first);
+    struct slot *first;
+    enum tide_err err = slots_make(ingester, map, &first);
 
     if (err != TIDE_OK)
         return err;
@@ -88,13 +88,13 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
     }
     pthread_mutex_lock(&replicas->lock);
     if (first != NULL) {
-        replicas->places = first;
+        replicas->slots = first;
         ingester->sink.shard_count = map->shard_count;
         atomic_store(&ingester->shard_count, map->shard_count);
     }
     for (uint32_t i = 0; i < map->shard_count; i++)
-        place_set(&replicas->places[i], &map->shards[i], replicas->cluster.node,
-                  stale ? UINT32_MAX : map->next_replica);
+        slot_set(&replicas->slots[i], &map->shards[i], replicas->cluster.node,
+                 stale ? UINT32_MAX : map->next_replica);
     replicas->stale = stale;
     replicas->map_version = map->version;
     pthread_mutex_unlock(&replicas->lock);
@@ -133,7 +133,7 @@ void tide_ingester_map_set(struct tide_ingester *ingester, const struct tide_clu
         copy = before;
     }
     pthread_mutex_unlock(&replicas->lock);
-    tide_worker_wake(replicas->leading);
+    tide_worker_wake(replicas->reconciler);
     tide_cluster_map_free(copy);
 }
 
@@ -163,39 +163,39 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
     const bool led = atomic_load_explicit(&shard->leads, memory_order_relaxed);
 
     (void)leader;
-    if (shard->doomed)
+    if (shard->is_discarded)
         return;
     if (leads == led &&
         (!leads || term == atomic_load_explicit(&shard->term, memory_order_relaxed)))
         return;
     atomic_store_explicit(&shard->term, term, memory_order_relaxed);
     atomic_store_explicit(&shard->leads, leads, memory_order_relaxed);
-    /* A new leader has applied all entries of earlier leaders, so it knows the current rules. If
+    /* A new leader has applied all entries of earlier leaders, so it knows the current settings. If
      * they do not differ, the options may have changed meanwhile, and the note of that must stay.
      */
     if (leads && tide__shard_settings_differ(shard))
-        atomic_store_explicit(&shard->rules_failed, true, memory_order_relaxed);
+        atomic_store_explicit(&shard->settings_failed, true, memory_order_relaxed);
     replicas->cluster.led(replicas->cluster.context, shard->id, term, leads);
     if (leads)
-        tide_worker_wake(replicas->leading);
+        tide_worker_wake(replicas->reconciler);
 }
 
 /* Returns whether leadership may be transferred now. If so, notes that a transfer begins. */
-static bool handing_begin(struct handing *handing, uint32_t *under_way)
+static bool transfer_begin(struct transfer *transfer, uint32_t *under_way)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    if (now_ms < handing->after_ms || *under_way >= TRANSFERS_MAX)
+    if (now_ms < transfer->after_ms || *under_way >= TRANSFERS_MAX)
         return false;
-    handing->start_ms = now_ms;
-    handing->after_ms = now_ms + ((int64_t)TRANSFER_BACKOFF_MS << handing->tries);
-    if (handing->tries < TRANSFER_BACKOFFS_MAX)
-        handing->tries++;
+    transfer->start_ms = now_ms;
+    transfer->after_ms = now_ms + ((int64_t)TRANSFER_BACKOFF_MS << transfer->tries);
+    if (transfer->tries < TRANSFER_BACKOFFS_MAX)
+        transfer->tries++;
     (*under_way)++;
     return true;
 }
 
-static void step_do(struct tide_shard *shard, const struct members_step *step)
+static void step_do(struct tide_shard *shard, const struct membership_step *step)
 {
     static const char *const texts[] = {[TIDE_RAFT_ADD] = "adding a member",
                                         [TIDE_RAFT_PROMOTE] = "promoting a member to voter",
@@ -204,7 +204,7 @@ static void step_do(struct tide_shard *shard, const struct members_step *step)
     enum tide_err err =
         tide_raft_change(shard->group, step->change, step->replica, step->voters_min);
 
-    /* If Raft has refused the change, the next turn decides again. */
+    /* If Raft has rejected the change, the next turn decides again. */
     tide_log(err == TIDE_OK ? TIDE_LOG_INFO : TIDE_LOG_DEBUG, "ingester", texts[step->change],
              "shard=%u node=%u replica=%u error=%s", shard->id, TIDE_RAFT_NODE_OF(step->replica),
              (uint32_t)step->replica, tide_err_name(err));
@@ -212,25 +212,25 @@ static void step_do(struct tide_shard *shard, const struct members_step *step)
 
 /* Makes the next change that the shard's group needs, if this node leads it. Returns whether more
  * changes may be due soon. */
-static bool shard_lead(struct replicas *replicas, struct tide_shard *shard, uint32_t *handings)
+static bool shard_lead(struct replicas *replicas, struct tide_shard *shard, uint32_t *transfers)
 {
-    struct handing *handing = &replicas->handings[shard->id];
+    struct transfer *transfer = &replicas->transfers[shard->id];
     struct tide_raft_group_stats stats;
     struct tide_raft_members members;
-    struct members_step step;
+    struct membership_step step;
 
     tide_raft_group_stats(shard->group, &stats);
     if (!stats.leads) {
         /* Leadership has not come back during the pause, so the next transfer begins with the
          * shortest pause again. */
-        if (tide_clock_mono_ms() >= handing->after_ms)
-            handing->tries = 0;
-        handing->start_ms = 0;
-        handing->led_ms = 0;
+        if (tide_clock_mono_ms() >= transfer->after_ms)
+            transfer->tries = 0;
+        transfer->start_ms = 0;
+        transfer->led_ms = 0;
         return false;
     }
-    if (handing->led_ms == 0)
-        handing->led_ms = tide_clock_mono_ms();
+    if (transfer->led_ms == 0)
+        transfer->led_ms = tide_clock_mono_ms();
     if (tide_raft_members(shard->group, &members) != TIDE_OK)
         return true;
     tide__clock_learn(shard, &members);
@@ -238,9 +238,9 @@ static bool shard_lead(struct replicas *replicas, struct tide_shard *shard, uint
         tide__membership_step(replicas->map, shard->id, &members, shard->replica, stats.last_index);
     if (!step.some)
         return step.wait;
-    if (step.by_preference && tide_clock_mono_ms() < handing->led_ms + LED_MS_MIN)
+    if (step.by_preference && tide_clock_mono_ms() < transfer->led_ms + LED_MS_MIN)
         return true;
-    if (step.change != TIDE_RAFT_TRANSFER || handing_begin(handing, handings))
+    if (step.change != TIDE_RAFT_TRANSFER || transfer_begin(transfer, transfers))
         step_do(shard, &step);
     return true;
 }
@@ -249,27 +249,27 @@ static bool lead_all(struct tide_ingester *ingester)
 {
     struct replicas *replicas = ingester->replicas;
     const int64_t now_ms = tide_clock_mono_ms();
-    uint32_t handings = 0;
+    uint32_t transfers = 0;
     bool left = false;
 
     for (uint32_t i = 0; i < replicas->map->shard_count; i++) {
-        const struct handing *handing = &replicas->handings[i];
+        const struct transfer *transfer = &replicas->transfers[i];
 
-        handings += handing->start_ms != 0 && now_ms - handing->start_ms < TRANSFER_TIME_MS;
+        transfers += transfer->start_ms != 0 && now_ms - transfer->start_ms < TRANSFER_TIME_MS;
     }
     /* The leaders of resting groups use these clocks, too. */
     if (tide__clocks_were_set(replicas))
-        replicas->looks.all_ms = 0;
-    tide__dirty_begin(&replicas->looks);
+        replicas->dirty.all_ms = 0;
+    tide__dirty_begin(&replicas->dirty);
     for (uint32_t i = 0; i < replicas->map->shard_count; i++) {
-        struct tide_shard *shard = tide__dirty_use(&replicas->looks, ingester, i);
+        struct tide_shard *shard = tide__dirty_use(&replicas->dirty, ingester, i);
         bool more;
 
         if (shard == NULL)
             continue;
-        more = shard_lead(replicas, shard, &handings);
-        if (more || replicas->handings[i].tries > 0)
-            replicas->looks.seen[i] = 0;
+        more = shard_lead(replicas, shard, &transfers);
+        if (more || replicas->transfers[i].tries > 0)
+            replicas->dirty.seen[i] = 0;
         left = more || left;
         tide__shard_release(shard);
     }
@@ -302,11 +302,11 @@ static void map_take(struct tide_ingester *ingester, struct tide_cluster_map *ma
         pthread_mutex_lock(&replicas->lock);
         replicas->map = map;
         pthread_mutex_unlock(&replicas->lock);
-        replicas->looks.all_ms = 0;
+        replicas->dirty.all_ms = 0;
         map = before;
     }
     tide_cluster_map_free(map);
-    /* A map whose version could not be saved before is tried again. */
+    /* A map whose version could not be saved before is retried. */
     if (newer || (replicas->map != NULL && replicas->map->version > replicas->seen_version))
         map_act(ingester);
 }
@@ -322,6 +322,6 @@ int64_t tide__reconcile_turn(void *context)
     replicas->newest = NULL;
     pthread_mutex_unlock(&replicas->lock);
     map_take(ingester, map);
-    return replicas->map != NULL && replicas->places != NULL && lead_all(ingester) ? STEP_MS
-                                                                                   : IDLE_MS;
+    return replicas->map != NULL && replicas->slots != NULL && lead_all(ingester) ? STEP_MS
+                                                                                  : IDLE_MS;
 }

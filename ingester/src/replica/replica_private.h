@@ -6,7 +6,7 @@
 #include "shard/shard_private.h"
 
 /* The replicas of one shard on this node, and those that the map wants here. */
-struct place {
+struct slot {
     uint64_t wanted[2]; /* Replicas on this node in the map: first the one that joins, then the one
                            that leaves. */
     enum tide_replica_state states[2]; /* Their states. */
@@ -27,14 +27,14 @@ struct place {
 /* Call it when the map or `held` has changed. If most nodes were restored from older copies, their
  * map does not know replicas that were made later. One of these may have samples that no other
  * replica has, so its files must be kept. */
-void tide__slot_note_unknown(struct place *place);
+void tide__slot_note_unknown(struct slot *slot);
 /* Returns the voter that the map has on this node although the log does not know it; 0: there is
  * none. The data directory was restored from a copy that is older than this replica, or has lost
  * its log. */
-uint64_t tide__slot_lost(const struct place *place);
+uint64_t tide__slot_lost(const struct slot *slot);
 
 /* Transfers of the leadership of one shard. */
-struct handing {
+struct transfer {
     int64_t led_ms;   /* Since when this node is known to lead it; 0: it does not. */
     int64_t start_ms; /* Time of the last try; 0: none since this node leads. */
     int64_t after_ms; /* No new try before this time. */
@@ -52,28 +52,28 @@ struct replicas {
     bool stale;           /* The map is older than another one that this node has followed. */
     struct tide_cluster_map *newest; /* The next map to follow; or NULL. */
     uint64_t map_version;            /* Version of the map that is followed; 0: none. */
-    struct place *places;            /* One for each shard; NULL before the first map. */
-    struct tide_cluster_map *map;    /* The map that is followed. Only the leading worker changes
+    struct slot *slots;              /* One for each shard; NULL before the first map. */
+    struct tide_cluster_map *map;    /* The map that is followed. Only the reconciler changes
                                         it, and reads it without the lock. */
 
-    /* For the leading worker alone. */
-    uint64_t seen_version;    /* The highest version ever followed; also in DATA/map-seen. */
-    struct handing *handings; /* One for each shard. */
-    struct looks looks;
+    /* For the reconciler alone. */
+    uint64_t seen_version;      /* The highest version ever followed; also in DATA/map-seen. */
+    struct transfer *transfers; /* One for each shard. */
+    struct dirty_tracker dirty;
     /* The clocks of the map's nodes minus tide_clock_mono_ms(); 0: not known. */
     int64_t clock_offsets_ms[TIDE_CLUSTER_NODES_MAX];
 
     /* For reports with a number. */
-    struct looks report_looks;
+    struct dirty_tracker report_dirty;
     uint64_t reported; /* Hash of shards_version and the lost replicas at the last one. */
 
     pthread_mutex_t fetch_lock; /* Level 0; never with the lock above. Guards fetches of shards. */
     bool fetch_stopping;
     uint32_t fetches_wanted; /* Shards whose request was not taken yet. */
 
-    struct tide_worker *leading;  /* Takes new maps, and hands leadership on. */
-    struct tide_worker *openers;  /* Open and destroy replicas. */
-    struct tide_worker *fetchers; /* Bring checkpoints of other replicas. */
+    struct tide_worker *reconciler; /* Takes new maps, and hands leadership on. */
+    struct tide_worker *openers;    /* Open and destroy replicas. */
+    struct tide_worker *fetchers;   /* Bring checkpoints of other replicas. */
 };
 
 /* ---- standalone.c ---- */
@@ -101,7 +101,7 @@ void tide__replicas_free(struct tide_ingester *ingester);
 /* ---- membership.c ---- */
 
 /* The next change of its members that a group needs. */
-struct members_step {
+struct membership_step {
     bool some;          /* A change is due. */
     bool wait;          /* No change is due now, but one will be. */
     bool by_preference; /* Leadership only moves to the preferred node. */
@@ -110,9 +110,9 @@ struct members_step {
     uint32_t voters_min;
 };
 /* Decides by the map what the leader own, whose log ends at last_index, does next about shard. */
-struct members_step tide__membership_step(const struct tide_cluster_map *map, uint32_t shard,
-                                          const struct tide_raft_members *members, uint64_t own,
-                                          uint64_t last_index);
+struct membership_step tide__membership_step(const struct tide_cluster_map *map, uint32_t shard,
+                                             const struct tide_raft_members *members, uint64_t own,
+                                             uint64_t last_index);
 
 /* ---- reconcile.c ---- */
 
@@ -130,7 +130,7 @@ void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t l
 /* Learns the time from the clocks of the members, for a shard that this node leads in a cluster. */
 void tide__clock_learn(struct tide_shard *shard, const struct tide_raft_members *members);
 /* Returns whether the clock of a node has been set, or is known or unknown since the last call. For
- * the leading worker. */
+ * the reconciler. */
 bool tide__clocks_were_set(struct replicas *replicas);
 
 /* ---- checkpoint_fetch.c ---- */

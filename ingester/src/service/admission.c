@@ -1,6 +1,6 @@
-/* Decides which pushes are accepted while memory is short. New series are refused first, since they
- * take the most memory and stay; then the largest tenants, which fill most of it. Samples of known
- * series are accepted as long as possible, while older ones move into blocks. */
+/* Decides which pushes are accepted while memory is short. New series are rejected first, since
+ * they take the most memory and stay; then the largest tenants, which fill most of it. Samples of
+ * known series are accepted as long as possible, while older ones move into blocks. */
 #include "service_private.h"
 
 #include "tide/base/clock.h"
@@ -14,7 +14,7 @@
 #define LARGE_PERCENT TIDE__MEMORY_REFUSES_PERCENT
 /* no tenant gets new series, */
 #define NEW_PERCENT 93u
-/* and the pushes of the largest tenants are refused. At 100 all writes are: tidemark/src/memory.c.
+/* and the pushes of the largest tenants are rejected. At 100 all writes are: tidemark/src/memory.c.
  */
 #define LARGE_KNOWN_PERCENT 97u
 /* How long the list of large tenants is valid. */

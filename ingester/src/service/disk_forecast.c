@@ -1,8 +1,8 @@
 /* Estimates when the disk of the data directory will be full.
  *
  * How fast blocks grow follows from the list of blocks: from the size of those of the last
- * fortnight, and from how long retention keeps them. So merges, a restart and a wrong clock change
- * nothing. How everything else on the disk grows follows from what was seen. */
+ * block range, and from how long retention keeps them. So compactions, a restart and a wrong clock
+ * change nothing. How everything else on the disk grows follows from what was seen. */
 #include "service_private.h"
 
 #include "tide/base/clock.h"
@@ -15,8 +15,8 @@
 #define HOUR_MS ((int64_t)3600 * 1000)
 #define DAY_MS (24 * HOUR_MS)
 /* How fast blocks grow is measured by the latest of them. Retention drops only whole blocks, which
- * span up to a fortnight, too. */
-#define FORTNIGHT_MS (14 * DAY_MS)
+ * span up to a block range, too. */
+#define WINDOW_MS (14 * DAY_MS)
 /* The growth of everything else is that of the last ten days. For longer than SPANS_AHEAD times
  * what was seen, nothing is foretold. */
 #define STEP_MAX_MS ((int64_t)256 * TIDE_FORECAST_STEP_MS)
@@ -33,13 +33,13 @@ TIDE_GAUGE(
 
 /* ---- How fast blocks grow ---- */
 
-/* Blocks of one tenant in one shard: those with samples, or those with downsampled rows. */
+/* Blocks of one tenant in one shard: those with samples, or those with downsampled data. */
 struct kind {
     uint64_t bytes;
     int64_t oldest_ms, newest_ms; /* Times of their samples. */
 };
 
-static struct kind kind_of(const struct blocks *blocks, size_t first, size_t end, bool rows)
+static struct kind kind_of(const struct catalog *blocks, size_t first, size_t end, bool rows)
 {
     struct kind kind = {0, INT64_MAX, INT64_MIN};
 
@@ -55,12 +55,12 @@ static struct kind kind_of(const struct blocks *blocks, size_t first, size_t end
     return kind;
 }
 
-/* Returns the bytes a millisecond in the last fortnight of the blocks; 0 if they are of less than a
- * day, since such blocks are not merged yet and take more. */
-static double rate_of(const struct blocks *blocks, size_t first, size_t end, bool rows,
+/* Returns the bytes a millisecond in the last block range of the blocks; 0 if they are of less than
+ * a day, since such blocks are not compacted yet and take more. */
+static double rate_of(const struct catalog *blocks, size_t first, size_t end, bool rows,
                       const struct kind *kind)
 {
-    const double span_ms = fmin((double)kind->newest_ms - (double)kind->oldest_ms, FORTNIGHT_MS);
+    const double span_ms = fmin((double)kind->newest_ms - (double)kind->oldest_ms, WINDOW_MS);
     const double since_ms = (double)kind->newest_ms - span_ms;
     double bytes = 0;
 
@@ -78,7 +78,7 @@ static double rate_of(const struct blocks *blocks, size_t first, size_t end, boo
     return bytes / span_ms;
 }
 
-/* Returns how long the rows of a tenant are kept, or its samples; INFINITY: for ever. */
+/* Returns how long the rows of a tenant are kept, or its samples; INFINITY: forever. */
 static double kept_ms(const struct tide_retention *retention, bool rows)
 {
     int64_t longest_ms = retention->time_ms;
@@ -88,13 +88,13 @@ static double kept_ms(const struct tide_retention *retention, bool rows)
     return longest_ms == 0 || longest_ms == TIDE_RETENTION_FOREVER ? INFINITY : (double)longest_ms;
 }
 
-void tide__blocks_growth_add(const struct blocks *blocks, const struct shard_rules *rules,
+void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
                              uint32_t shards, struct blocks_growth *sum)
 {
     /* Names begin with the tenant, so those of one stand together. */
     for (size_t first = 0, end; first < blocks->count; first = end) {
         const struct tide_slice tenant = tide__catalog_at(blocks, first)->tenant;
-        const struct tide_retention retention = tide__shard_settings_retention(rules, tenant);
+        const struct tide_retention retention = tide__shard_settings_retention(settings, tenant);
 
         end = first + 1;
         while (end < blocks->count && tide_slice_eq(tide__catalog_at(blocks, end)->tenant, tenant))
@@ -103,7 +103,7 @@ void tide__blocks_growth_add(const struct blocks *blocks, const struct shard_rul
             const struct kind kind = kind_of(blocks, first, end, rows == 1);
             const double rate = rate_of(blocks, first, end, rows == 1, &kind);
             const uint64_t bytes_max = retention.bytes_max / shards;
-            double most = rate * (kept_ms(&retention, rows == 1) + (double)FORTNIGHT_MS);
+            double most = rate * (kept_ms(&retention, rows == 1) + (double)WINDOW_MS);
 
             sum->bytes += kind.bytes;
             if (retention.bytes_max > 0)
@@ -144,15 +144,15 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
             continue;
         state = tide__shard_state(shard);
         pthread_rwlock_rdlock(&state->lock);
-        pthread_mutex_lock(&ingester->rules_lock);
+        pthread_mutex_lock(&ingester->settings_lock);
         tide__blocks_growth_add(&state->blocks,
-                                &(struct shard_rules){.retention = options->retention,
-                                                      .tenants = options->tenants,
-                                                      .tenant_count = options->tenant_count},
+                                &(struct shard_settings){.retention = options->retention,
+                                                         .tenants = options->tenants,
+                                                         .tenant_count = options->tenant_count},
                                 shards, &sum);
-        pthread_mutex_unlock(&ingester->rules_lock);
+        pthread_mutex_unlock(&ingester->settings_lock);
         pthread_rwlock_unlock(&state->lock);
-        sum.lacking += atomic_load_explicit(&shard->lacking_bytes, memory_order_relaxed);
+        sum.missing += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
         tide__state_unref(state);
         tide__shard_release(shard);
     }
@@ -199,8 +199,8 @@ void tide__disk_forecast_update(struct tide_ingester *ingester)
     if (!tide_forecast_due(&disk->others, tide_clock_mono_ms()))
         return;
     blocks = blocks_growth(ingester);
-    used = (size > free_bytes ? size - free_bytes : 0) + blocks.lacking;
-    taken = ingester->options.disk_free_bytes_min + blocks.lacking;
+    used = (size > free_bytes ? size - free_bytes : 0) + blocks.missing;
+    taken = ingester->options.disk_free_bytes_min + blocks.missing;
     disk->others.step_max_ms = STEP_MAX_MS;
     tide_forecast_observe(&disk->others, tide_clock_mono_ms(),
                           used > blocks.bytes ? used - blocks.bytes : 0);

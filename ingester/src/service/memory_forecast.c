@@ -31,20 +31,20 @@ static uint64_t heads_bytes(struct tide_ingester *ingester)
     return bytes;
 }
 
-/* Returns the longest retention of all tenants; 0: some keep their samples for ever. */
+/* Returns the longest retention of all tenants; 0: some keep their samples forever. */
 static int64_t longest_retention(struct tide_ingester *ingester)
 {
     const struct tide_ingester_options *options = &ingester->options;
     int64_t longest_ms;
 
-    pthread_mutex_lock(&ingester->rules_lock);
+    pthread_mutex_lock(&ingester->settings_lock);
     longest_ms = options->retention.time_ms;
     for (size_t i = 0; i < options->tenant_count && longest_ms > 0; i++) {
         const int64_t time_ms = options->tenants[i].retention.time_ms;
 
         longest_ms = time_ms == 0 || time_ms > longest_ms ? time_ms : longest_ms;
     }
-    pthread_mutex_unlock(&ingester->rules_lock);
+    pthread_mutex_unlock(&ingester->settings_lock);
     return longest_ms;
 }
 

@@ -5,14 +5,14 @@
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
-    const struct tide_ingester_readiness *gate = context;
-    const struct tide_ingester *ingester = tide_ingester_readiness_get(gate);
+    const struct tide_ingester_readiness *readiness = context;
+    const struct tide_ingester *ingester = tide_ingester_readiness_get(readiness);
     struct tide_push_result refused = {.err = TIDE_OK};
     const struct tide_push_sink *sink;
 
     if (ingester == NULL)
         refused.err = TIDE_ERR_NOT_LEADER;
-    else if (gate->admit != NULL && gate->admit(NULL) != TIDE_OK)
+    else if (readiness->admit != NULL && readiness->admit(NULL) != TIDE_OK)
         refused.err = TIDE_ERR_UNAVAILABLE;
     if (refused.err != TIDE_OK) {
         tide_buf_deinit(bytes);
@@ -32,23 +32,23 @@ static void flush(void *context)
         sink->flush(sink->context);
 }
 
-void tide_ingester_readiness_init(struct tide_ingester_readiness *gate,
+void tide_ingester_readiness_init(struct tide_ingester_readiness *readiness,
                                   enum tide_err (*admit)(struct tide_diag *diag))
 {
-    atomic_init(&gate->ingester, NULL);
-    gate->admit = admit;
-    gate->sink = (struct tide_push_sink){
-        .context = gate, .shard_count = TIDE_CLUSTER_SHARDS_MAX, .push = push, .flush = flush};
+    atomic_init(&readiness->ingester, NULL);
+    readiness->admit = admit;
+    readiness->sink = (struct tide_push_sink){
+        .context = readiness, .shard_count = TIDE_CLUSTER_SHARDS_MAX, .push = push, .flush = flush};
 }
 
-void tide_ingester_readiness_set(struct tide_ingester_readiness *gate,
+void tide_ingester_readiness_set(struct tide_ingester_readiness *readiness,
                                  struct tide_ingester *ingester)
 {
     /* Release: a thread that sees the ingester sees all that opening it wrote. */
-    atomic_store_explicit(&gate->ingester, ingester, memory_order_release);
+    atomic_store_explicit(&readiness->ingester, ingester, memory_order_release);
 }
 
-struct tide_ingester *tide_ingester_readiness_get(const struct tide_ingester_readiness *gate)
+struct tide_ingester *tide_ingester_readiness_get(const struct tide_ingester_readiness *readiness)
 {
-    return atomic_load_explicit(&gate->ingester, memory_order_acquire);
+    return atomic_load_explicit(&readiness->ingester, memory_order_acquire);
 }

@@ -45,15 +45,15 @@ static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_
     if (report == NULL)
         return NULL;
     if (stats.leads) {
-        report->previous_store_mark = atomic_load(&shard->copying.counted);
-        report->blocks_left = atomic_load(&shard->copying.blocks_left);
-        report->bytes_left = atomic_load(&shard->copying.bytes_left);
-        report->store_done = atomic_load(&shard->copying.done) == report->previous_store_mark;
+        report->previous_store_mark = atomic_load(&shard->migration.counted);
+        report->blocks_left = atomic_load(&shard->migration.blocks_left);
+        report->bytes_left = atomic_load(&shard->migration.bytes_left);
+        report->store_done = atomic_load(&shard->migration.done) == report->previous_store_mark;
     }
     report->blocks_under_replicated =
-        atomic_load_explicit(&shard->lacking_blocks, memory_order_relaxed);
+        atomic_load_explicit(&shard->missing_blocks, memory_order_relaxed);
     report->blocks_under_replicated_bytes =
-        atomic_load_explicit(&shard->lacking_bytes, memory_order_relaxed);
+        atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
     add_sizes(shard, report);
     return report;
 }
@@ -67,7 +67,7 @@ static enum tide_err report_lost(struct replicas *replicas, uint32_t shard,
     uint64_t replica;
 
     pthread_mutex_lock(&replicas->lock);
-    replica = tide__slot_lost(&replicas->places[shard]);
+    replica = tide__slot_lost(&replicas->slots[shard]);
     pthread_mutex_unlock(&replicas->lock);
     *out = replica == 0 ? NULL : tide_report_shard(shard, replica, &stats, NULL, arena);
     return replica != 0 && *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
@@ -80,7 +80,7 @@ static bool any_changed(struct tide_ingester *ingester)
     const uint64_t before = replicas->reported;
     bool any = false;
 
-    tide__dirty_begin(&replicas->report_looks);
+    tide__dirty_begin(&replicas->report_dirty);
     pthread_mutex_lock(&replicas->lock);
     pthread_rwlock_rdlock(&ingester->shards_lock);
     replicas->reported = ingester->shards_version;
@@ -88,10 +88,10 @@ static bool any_changed(struct tide_ingester *ingester)
         uint64_t lost;
 
         if (ingester->shards[i] != NULL) {
-            any = tide__dirty_check(&replicas->report_looks, ingester, i) || any;
+            any = tide__dirty_check(&replicas->report_dirty, ingester, i) || any;
             continue;
         }
-        lost = tide__slot_lost(&replicas->places[i]);
+        lost = tide__slot_lost(&replicas->slots[i]);
         replicas->reported =
             tide_hash64((struct tide_slice){(const uint8_t *)&lost, 8}, replicas->reported);
     }

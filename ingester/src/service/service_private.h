@@ -54,7 +54,7 @@ void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *
 
 /* ---- memory_forecast.c ---- */
 
-/* Estimates when memory will be full, if there is no store of blocks. For the background worker. */
+/* Estimates when memory will be full, if there is no object store. For the background worker. */
 void tide__memory_forecast_update(struct tide_ingester *ingester);
 
 /* ---- disk_forecast.c ---- */
@@ -62,14 +62,14 @@ void tide__memory_forecast_update(struct tide_ingester *ingester);
 /* The growth of some blocks. */
 struct blocks_growth {
     uint64_t bytes;   /* Their size, also of those that are not on the disk yet. */
-    uint64_t lacking; /* The part of it that this node has yet to copy from others. */
+    uint64_t missing; /* The part of it that this node has yet to copy from others. */
     double bytes_per_ms;
     double ending_per_ms; /* The part of it that ends, because retention deletes as much … */
     double ending_bytes;  /* … after this many more bytes. */
 };
 
-/* Adds the blocks of one shard. The sizes in rules are for all shards together. */
-void tide__blocks_growth_add(const struct blocks *blocks, const struct shard_rules *rules,
+/* Adds the blocks of one shard. The sizes in settings are for all shards together. */
+void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
                              uint32_t shards, struct blocks_growth *sum);
 /* Returns how long it takes until room_bytes more are in use; INT64_MAX: that is not in sight. */
 int64_t tide__disk_full_in_ms(const struct tide_forecast *others,

@@ -33,14 +33,14 @@ TIDE_COUNTER(held_total, "tide_ingester_pushes_throttled_total", "",
 /* A push that waits, or that was released and is not answered yet. */
 struct held {
     struct held *next;
-    struct pace *pace;
+    struct throttle *throttle;
     struct write write; /* Its callback is answered(), which calls the next two. */
     tide_push_done done;
     void *done_context;
     int64_t since_ms;
 };
 
-struct pace {
+struct throttle {
     struct tide_ingester *ingester;
     struct tide_worker *worker;
     /* Old samples wait until then, even if no query runs any more. By tide_clock_mono_ms().
@@ -59,11 +59,11 @@ struct pace {
 /* ---- Which pushes wait ---- */
 
 /* Returns whether queries are running, or were a moment ago. */
-static bool are_queries(struct pace *pace, int64_t now_ms)
+static bool are_queries(struct throttle *throttle, int64_t now_ms)
 {
-    if (tide__readers_any(&pace->ingester->readers))
-        atomic_store_explicit(&pace->until_ms, now_ms + AFTER_QUERY_MS, memory_order_relaxed);
-    return now_ms < atomic_load_explicit(&pace->until_ms, memory_order_relaxed);
+    if (tide__readers_any(&throttle->ingester->readers))
+        atomic_store_explicit(&throttle->until_ms, now_ms + AFTER_QUERY_MS, memory_order_relaxed);
+    return now_ms < atomic_load_explicit(&throttle->until_ms, memory_order_relaxed);
 }
 
 /* Returns whether the push has items, all of which are old enough to be flushed. */
@@ -78,38 +78,38 @@ static bool is_backfill(const struct tide_ingester *ingester, struct write *writ
 
 bool tide__throttle_hold(struct tide_ingester *ingester, struct write *write)
 {
-    struct pace *pace = ingester->pace;
+    struct throttle *throttle = ingester->throttle;
     const int64_t now_ms = tide_clock_mono_ms();
-    const int64_t old_ms = atomic_load_explicit(&ingester->old_ms, memory_order_relaxed);
+    const int64_t backfill_ms = atomic_load_explicit(&ingester->backfill_ms, memory_order_relaxed);
     struct held *held;
     bool fits;
 
-    if (old_ms == 0 || now_ms - old_ms > OLD_MS || !are_queries(pace, now_ms) ||
+    if (backfill_ms == 0 || now_ms - backfill_ms > OLD_MS || !are_queries(throttle, now_ms) ||
         !is_backfill(ingester, write))
         return false;
     held = tide_mem_new(sizeof(*held));
     if (held == NULL)
         return false;
-    *held = (struct held){.pace = pace,
+    *held = (struct held){.throttle = throttle,
                           .write = *write,
                           .done = write->done,
                           .done_context = write->done_context,
                           .since_ms = now_ms};
-    pthread_mutex_lock(&pace->lock);
-    fits = !pace->stopped && pace->bytes + write->bytes.len <= HELD_BYTES_MAX;
+    pthread_mutex_lock(&throttle->lock);
+    fits = !throttle->stopped && throttle->bytes + write->bytes.len <= HELD_BYTES_MAX;
     if (fits) {
-        pace->bytes += write->bytes.len;
-        *pace->end = held;
-        pace->end = &held->next;
+        throttle->bytes += write->bytes.len;
+        *throttle->end = held;
+        throttle->end = &held->next;
     }
-    pthread_mutex_unlock(&pace->lock);
+    pthread_mutex_unlock(&throttle->lock);
     if (!fits) {
         tide_mem_free(held);
         return false;
     }
 
     tide_metric_add(&held_total, 1);
-    tide_worker_wake(pace->worker);
+    tide_worker_wake(throttle->worker);
     return true;
 }
 
@@ -118,55 +118,55 @@ bool tide__throttle_hold(struct tide_ingester *ingester, struct write *write)
 static void answered(void *context, const struct tide_push_result *result)
 {
     struct held *held = context;
-    struct pace *pace = held->pace;
+    struct throttle *throttle = held->throttle;
 
     held->done(held->done_context, result);
     tide_mem_free(held);
-    pthread_mutex_lock(&pace->lock);
-    if (--pace->released == 0) {
+    pthread_mutex_lock(&throttle->lock);
+    if (--throttle->released == 0) {
         const int64_t now_ns = tide_clock_mono_ns();
-        const int64_t pause_ns = PAUSE_TIMES * (now_ns - pace->begun_ns);
+        const int64_t pause_ns = PAUSE_TIMES * (now_ns - throttle->begun_ns);
 
-        pace->next_ns = now_ns + (pause_ns < PAUSE_NS_MAX ? pause_ns : PAUSE_NS_MAX);
+        throttle->next_ns = now_ns + (pause_ns < PAUSE_NS_MAX ? pause_ns : PAUSE_NS_MAX);
     }
-    pthread_mutex_unlock(&pace->lock);
+    pthread_mutex_unlock(&throttle->lock);
 }
 
 /* Takes the pushes that may go to their shards now. */
-static struct held *take(struct pace *pace, int64_t now_ns)
+static struct held *take(struct throttle *throttle, int64_t now_ns)
 {
     const int64_t now_ms = now_ns / 1000000;
-    const bool all = pace->stopped || !are_queries(pace, now_ms);
-    const bool next = pace->released == 0 && now_ns >= pace->next_ns;
-    struct held *first = pace->first, **end = &first;
+    const bool all = throttle->stopped || !are_queries(throttle, now_ms);
+    const bool next = throttle->released == 0 && now_ns >= throttle->next_ns;
+    struct held *first = throttle->first, **end = &first;
     size_t bytes = 0;
 
     while (*end != NULL &&
            (all || (next && bytes < BATCH_BYTES) || now_ms - (*end)->since_ms >= WAIT_MS_MAX)) {
-        if (pace->released++ == 0)
-            pace->begun_ns = now_ns;
+        if (throttle->released++ == 0)
+            throttle->begun_ns = now_ns;
         bytes += (*end)->write.bytes.len;
         end = &(*end)->next;
     }
-    pace->first = *end;
-    if (pace->first == NULL)
-        pace->end = &pace->first;
-    pace->bytes -= bytes;
+    throttle->first = *end;
+    if (throttle->first == NULL)
+        throttle->end = &throttle->first;
+    throttle->bytes -= bytes;
     *end = NULL;
     return first;
 }
 
 static int64_t turn(void *context)
 {
-    struct pace *pace = context;
-    const struct replicas *replicas = pace->ingester->replicas;
+    struct throttle *throttle = context;
+    const struct replicas *replicas = throttle->ingester->replicas;
     struct held *batch;
     bool more;
 
-    pthread_mutex_lock(&pace->lock);
-    batch = take(pace, tide_clock_mono_ns());
-    more = pace->first != NULL;
-    pthread_mutex_unlock(&pace->lock);
+    pthread_mutex_lock(&throttle->lock);
+    batch = take(throttle, tide_clock_mono_ns());
+    more = throttle->first != NULL;
+    pthread_mutex_unlock(&throttle->lock);
     if (batch != NULL) {
         while (batch != NULL) {
             struct held *held = batch;
@@ -174,10 +174,10 @@ static int64_t turn(void *context)
             batch = held->next;
             held->write.done = answered;
             held->write.done_context = held;
-            tide__write_submit(pace->ingester, &held->write);
+            tide__write_submit(throttle->ingester, &held->write);
         }
-        tide_raft_flush(pace->ingester->node);
-        /* Some may have been refused at once. */
+        tide_raft_flush(throttle->ingester->node);
+        /* Some may have been rejected at once. */
         if (replicas != NULL && replicas->cluster.answered != NULL)
             replicas->cluster.answered(replicas->cluster.context);
     }
@@ -186,37 +186,37 @@ static int64_t turn(void *context)
 
 enum tide_err tide__throttle_start(struct tide_ingester *ingester)
 {
-    struct pace *pace = tide_mem_new(sizeof(*pace));
+    struct throttle *throttle = tide_mem_new(sizeof(*throttle));
 
-    if (pace == NULL)
+    if (throttle == NULL)
         return TIDE_ERR_NO_MEMORY;
-    ingester->pace = pace;
-    pace->ingester = ingester;
-    pace->end = &pace->first;
-    pthread_mutex_init(&pace->lock, NULL);
-    return tide_worker_new(turn, pace, 1, &pace->worker);
+    ingester->throttle = throttle;
+    throttle->ingester = ingester;
+    throttle->end = &throttle->first;
+    pthread_mutex_init(&throttle->lock, NULL);
+    return tide_worker_new(turn, throttle, 1, &throttle->worker);
 }
 
 void tide__throttle_stop(struct tide_ingester *ingester)
 {
-    struct pace *pace = ingester->pace;
+    struct throttle *throttle = ingester->throttle;
 
-    if (pace == NULL)
+    if (throttle == NULL)
         return;
-    pthread_mutex_lock(&pace->lock);
-    pace->stopped = true;
-    pthread_mutex_unlock(&pace->lock);
-    tide_worker_wake(pace->worker); /* So that one more turn follows. */
-    tide_worker_stop(pace->worker);
+    pthread_mutex_lock(&throttle->lock);
+    throttle->stopped = true;
+    pthread_mutex_unlock(&throttle->lock);
+    tide_worker_wake(throttle->worker); /* So that one more turn follows. */
+    tide_worker_stop(throttle->worker);
 }
 
 void tide__throttle_free(struct tide_ingester *ingester)
 {
-    struct pace *pace = ingester->pace;
+    struct throttle *throttle = ingester->throttle;
 
-    if (pace == NULL)
+    if (throttle == NULL)
         return;
-    tide_worker_free(pace->worker);
-    pthread_mutex_destroy(&pace->lock);
-    tide_mem_free(pace);
+    tide_worker_free(throttle->worker);
+    pthread_mutex_destroy(&throttle->lock);
+    tide_mem_free(throttle);
 }

@@ -9,8 +9,8 @@
 TIDE_COUNTER(refused_pushes, "tide_ingester_pushes_refused_total", "",
              "Pushes from other processes rejected as malformed or unsupported.");
 
-/* Log at most one refused push in this time, so that a broken sender does not fill the log. */
-#define COMPLAIN_MS 60000
+/* Log at most one rejected push in this time, so that a broken sender does not fill the log. */
+#define LOG_INTERVAL_MS 60000
 
 enum tide_err tide__write_check(const struct tide_ingester *ingester, struct write *write,
                                 struct tide_diag *diag)
@@ -56,8 +56,9 @@ static enum tide_err check_remote(struct tide_ingester *ingester, struct write *
         return err;
     tide_metric_add(&refused_pushes, 1);
     now_ms = tide_clock_mono_ms();
-    if (now_ms >= atomic_load_explicit(&ingester->complain_ms, memory_order_relaxed)) {
-        atomic_store_explicit(&ingester->complain_ms, now_ms + COMPLAIN_MS, memory_order_relaxed);
+    if (now_ms >= atomic_load_explicit(&ingester->next_log_ms, memory_order_relaxed)) {
+        atomic_store_explicit(&ingester->next_log_ms, now_ms + LOG_INTERVAL_MS,
+                              memory_order_relaxed);
         tide_log(TIDE_LOG_WARN, "ingester", "refused a push from another process",
                  "shard=%u bytes=%zu error=%s", write->shard, write->bytes.len, diag.text);
     }

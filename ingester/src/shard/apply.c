@@ -11,10 +11,10 @@ TIDE_COUNTER(applied_pushes, "tide_ingester_pushes_applied_total", "",
 
 /* ---- What decides about a push ---- */
 
-/* Returns the time after which samples are refused, given what the clock shows. */
+/* Returns the time after which samples are rejected, given what the clock shows. */
 static int64_t newest_accepted(const struct shard_state *state, int64_t clock_ms)
 {
-    const int64_t ahead_max_ms = state->rules.ahead_max_ms;
+    const int64_t ahead_max_ms = state->settings.ahead_max_ms;
 
     return ahead_max_ms == 0 || clock_ms > INT64_MAX - ahead_max_ms ? INT64_MAX
                                                                     : clock_ms + ahead_max_ms;
@@ -57,7 +57,7 @@ static enum tide_err head_for(struct shard_state *state, const struct tide_signa
         return TIDE_OK;
     if (apply->no_new_series) {
         apply->result.err = TIDE_ERR_UNAVAILABLE;
-    } else if (state->tenant_counts[signal->id] >= state->rules.tenants_max) {
+    } else if (state->tenant_counts[signal->id] >= state->settings.tenants_max) {
         apply->result.err = TIDE_ERR_LIMIT;
     } else {
         err = tide__state_head_new(state, signal, apply->tenant, out);
@@ -86,8 +86,9 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, struct
         return err;
 
     if (apply->is_backfill)
-        atomic_store_explicit(&shard->ingester->old_ms, tide_clock_mono_ms(), memory_order_relaxed);
-    shard->answering = apply->has_client ? index : 0;
+        atomic_store_explicit(&shard->ingester->backfill_ms, tide_clock_mono_ms(),
+                              memory_order_relaxed);
+    shard->client_index = apply->has_client ? index : 0;
     err = signal->apply(shard->appliers[signal->id], head->data, apply);
     if (err != TIDE_OK)
         return err;
@@ -114,7 +115,7 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
     if (apply.no_new_series)
         apply.push = (struct tide_slice){item.ptr + 1, item.len - 1};
 
-    if (shard->doomed)
+    if (shard->is_discarded)
         err = TIDE_OK;
     else if (apply.no_new_series || kind < TIDE__ITEM_SETTINGS)
         err = apply_push(shard, index, &apply);

@@ -22,7 +22,7 @@ struct tombstone {
     size_t bytes;             /* Size of its matchers. */
 };
 
-static bool has_rows(const struct tide_block_entry *entry)
+static bool is_downsampled_block(const struct tide_block_entry *entry)
 {
     return tide_level_resolution_ms(entry->level) > 0;
 }
@@ -30,9 +30,9 @@ static bool has_rows(const struct tide_block_entry *entry)
 /* ---- Changes ---- */
 
 /* Rows have times up to this long after their samples. */
-#define ROW_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
+#define RESOLUTION_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
-static void note_change(const struct blocks *blocks, enum tide_signal_id signal,
+static void note_change(const struct catalog *blocks, enum tide_signal_id signal,
                         struct tide_slice tenant, int64_t min_ms, int64_t max_ms)
 {
     if (blocks->changed != NULL)
@@ -41,24 +41,27 @@ static void note_change(const struct blocks *blocks, enum tide_signal_id signal,
 
 /* Notes that a block was added, has another index, or is gone. If it is gone, its rows may now be
  * read in place of its samples. */
-static void note_block(const struct blocks *blocks, const struct tide_block_entry *entry, bool gone)
+static void note_block(const struct catalog *blocks, const struct tide_block_entry *entry,
+                       bool gone)
 {
     note_change(blocks, entry->signal, entry->tenant, entry->min_ms,
-                gone || has_rows(entry) ? entry->max_ms + ROW_MS_MAX : entry->max_ms);
+                gone || is_downsampled_block(entry) ? entry->max_ms + RESOLUTION_MS_MAX
+                                                    : entry->max_ms);
 }
 
 /* Notes a deletion. It hides whole rows, also those that it covers only in part. */
-static void note_tombstone(const struct blocks *blocks, const struct tide_tombstone *t)
+static void note_tombstone(const struct catalog *blocks, const struct tide_tombstone *t)
 {
-    note_change(blocks, t->signal, t->tenant,
-                t->min_ms < INT64_MIN + ROW_MS_MAX ? INT64_MIN : t->min_ms - ROW_MS_MAX,
-                t->max_ms > INT64_MAX - ROW_MS_MAX ? INT64_MAX : t->max_ms + ROW_MS_MAX);
+    note_change(
+        blocks, t->signal, t->tenant,
+        t->min_ms < INT64_MIN + RESOLUTION_MS_MAX ? INT64_MIN : t->min_ms - RESOLUTION_MS_MAX,
+        t->max_ms > INT64_MAX - RESOLUTION_MS_MAX ? INT64_MAX : t->max_ms + RESOLUTION_MS_MAX);
 }
 
 /* ---- Blocks ---- */
 
 /* Returns the place of the name in the list, or where it would be inserted. */
-static size_t place_of(const struct blocks *blocks, struct tide_slice name)
+static size_t place_of(const struct catalog *blocks, struct tide_slice name)
 {
     size_t low = 0, high = blocks->count;
 
@@ -66,17 +69,17 @@ static size_t place_of(const struct blocks *blocks, struct tide_slice name)
     return low;
 }
 
-static bool is_at(const struct blocks *blocks, size_t i, struct tide_slice name)
+static bool is_at(const struct catalog *blocks, size_t i, struct tide_slice name)
 {
     return i < blocks->count && tide_slice_eq(blocks->list[i]->entry.name, name);
 }
 
-const struct tide_block_entry *tide__catalog_at(const struct blocks *blocks, size_t i)
+const struct tide_block_entry *tide__catalog_at(const struct catalog *blocks, size_t i)
 {
     return &blocks->list[i]->entry;
 }
 
-const struct tide_block_entry *tide__catalog_find(const struct blocks *blocks,
+const struct tide_block_entry *tide__catalog_find(const struct catalog *blocks,
                                                   struct tide_slice name)
 {
     const size_t at = place_of(blocks, name);
@@ -84,14 +87,14 @@ const struct tide_block_entry *tide__catalog_find(const struct blocks *blocks,
     return is_at(blocks, at, name) ? &blocks->list[at]->entry : NULL;
 }
 
-bool tide__catalog_has(const struct blocks *blocks, struct tide_slice name)
+bool tide__catalog_has(const struct catalog *blocks, struct tide_slice name)
 {
     return tide__catalog_find(blocks, name) != NULL;
 }
 
 /* Gets the places of the tenant's blocks around a place. Names begin with the tenant, so its blocks
  * stand together, and a change takes no longer with thousands of other tenants. */
-static void tenant_places(const struct blocks *blocks, struct tide_slice tenant, size_t at,
+static void tenant_places(const struct catalog *blocks, struct tide_slice tenant, size_t at,
                           size_t *first, size_t *end)
 {
     *first = *end = at;
@@ -101,7 +104,7 @@ static void tenant_places(const struct blocks *blocks, struct tide_slice tenant,
         ++*end;
 }
 
-bool tide__catalog_use_index(const struct blocks *blocks, struct tide_slice tenant,
+bool tide__catalog_use_index(const struct catalog *blocks, struct tide_slice tenant,
                              struct tide_slice name, uint64_t index)
 {
     size_t first, end;
@@ -113,12 +116,12 @@ bool tide__catalog_use_index(const struct blocks *blocks, struct tide_slice tena
     return false;
 }
 
-uint64_t tide__catalog_next_index(struct blocks *blocks)
+uint64_t tide__catalog_next_index(struct catalog *blocks)
 {
     return blocks->last += 2;
 }
 
-enum tide_err tide__catalog_add(struct blocks *blocks, const struct tide_block_entry *entry)
+enum tide_err tide__catalog_add(struct catalog *blocks, const struct tide_block_entry *entry)
 {
     const size_t place = place_of(blocks, entry->name);
     struct block *block;
@@ -151,7 +154,7 @@ enum tide_err tide__catalog_add(struct blocks *blocks, const struct tide_block_e
 }
 
 /* Frees a block that is no longer in the list. NULL is allowed. */
-static void block_free(struct blocks *blocks, struct block *block)
+static void block_free(struct catalog *blocks, struct block *block)
 {
     if (block == NULL)
         return;
@@ -162,14 +165,15 @@ static void block_free(struct blocks *blocks, struct block *block)
 
 /* ---- Rows in place of samples ---- */
 
-/* Returns whether the first block has the downsampled rows of the second. */
+/* Returns whether the first block has the downsampled data of the second. */
 static bool is_made_of(const struct tide_block_entry *rows, const struct tide_block_entry *block)
 {
-    return has_rows(rows) && !has_rows(block) && rows->index == block->index &&
-           rows->signal == block->signal && tide_slice_eq(rows->tenant, block->tenant);
+    return is_downsampled_block(rows) && !is_downsampled_block(block) &&
+           rows->index == block->index && rows->signal == block->signal &&
+           tide_slice_eq(rows->tenant, block->tenant);
 }
 
-void tide__catalog_list_replaced(const struct blocks *blocks, struct tide_slice name,
+void tide__catalog_list_replaced(const struct catalog *blocks, struct tide_slice name,
                                  const struct tide_catalog_sink *sink)
 {
     const size_t at = place_of(blocks, name);
@@ -183,7 +187,7 @@ void tide__catalog_list_replaced(const struct blocks *blocks, struct tide_slice 
             sink->block(sink->context, &blocks->list[i]->entry);
 }
 
-void tide__catalog_replace(struct blocks *blocks, struct tide_slice name)
+void tide__catalog_replace(struct catalog *blocks, struct tide_slice name)
 {
     const size_t at = place_of(blocks, name);
     struct block *gone;
@@ -207,7 +211,7 @@ void tide__catalog_replace(struct blocks *blocks, struct tide_slice name)
     block_free(blocks, gone);
 }
 
-void tide__catalog_reindex(struct blocks *blocks, struct tide_slice name, uint64_t index)
+void tide__catalog_reindex(struct catalog *blocks, struct tide_slice name, uint64_t index)
 {
     const size_t at = place_of(blocks, name);
     size_t first, end;
@@ -231,7 +235,7 @@ static uint64_t bytes_since(struct block *const *list, size_t count, bool rows, 
     uint64_t bytes = 0;
 
     for (size_t i = 0; i < count; i++)
-        if (list[i]->entry.max_ms >= since_ms && has_rows(&list[i]->entry) == rows)
+        if (list[i]->entry.max_ms >= since_ms && is_downsampled_block(&list[i]->entry) == rows)
             bytes += list[i]->entry.bytes;
     return bytes;
 }
@@ -246,7 +250,7 @@ static int64_t fitting_since(struct block *const *list, size_t count, bool rows,
     if (bytes_since(list, count, rows, INT64_MIN) <= bytes_max)
         return INT64_MIN;
     for (size_t i = 0; i < count; i++) {
-        if (has_rows(&list[i]->entry) != rows)
+        if (is_downsampled_block(&list[i]->entry) != rows)
             continue;
         low = list[i]->entry.max_ms < low ? list[i]->entry.max_ms : low;
         if (list[i]->entry.max_ms > high && list[i]->entry.max_ms <= newest_ms)
@@ -319,7 +323,7 @@ static bool is_kept(const struct tide_block_entry *entry, const struct kept_sinc
     return entry->max_ms >= since_ms;
 }
 
-/* What one set of rules keeps of the blocks of one tenant. */
+/* What one set of settings keeps of the blocks of one tenant. */
 struct policy {
     struct block *const *list;
     size_t count;
@@ -329,14 +333,14 @@ struct policy {
 
 /* Returns the policy for the tenant whose blocks begin at first. Names begin with the tenant, so
  * the blocks of one stand together. */
-static struct policy policy_at(const struct blocks *blocks, size_t first,
-                               const struct shard_rules *rules, const struct expiry *expiry)
+static struct policy policy_at(const struct catalog *blocks, size_t first,
+                               const struct shard_settings *settings, const struct expiry *expiry)
 {
     const struct tide_slice tenant = blocks->list[first]->entry.tenant;
-    const struct tide_retention retention = tide__shard_settings_retention(rules, tenant);
+    const struct tide_retention retention = tide__shard_settings_retention(settings, tenant);
     struct policy p = {.list = &blocks->list[first],
                        .in_time = kept_in_time(&retention, expiry->now_ms),
-                       .waits = tide__shard_settings_downsampling_wait(rules, tenant) > 0};
+                       .waits = tide__shard_settings_downsampling_wait(settings, tenant) > 0};
 
     while (first + p.count < blocks->count && tide_slice_eq(p.list[p.count]->entry.tenant, tenant))
         p.count++;
@@ -350,7 +354,7 @@ static struct policy policy_at(const struct blocks *blocks, size_t first,
  * span several block ranges stay apart. */
 static bool joins(const struct tide_block_entry *late, const struct tide_block_entry *block)
 {
-    return late != block && late->signal == block->signal && !has_rows(late) &&
+    return late != block && late->signal == block->signal && !is_downsampled_block(late) &&
            late->min_ms <= block->max_ms && late->max_ms >= block->min_ms &&
            (late->level == 0 ||
             (uint64_t)late->max_ms - (uint64_t)late->min_ms < (uint64_t)TIDE_BLOCK_RANGE_MS);
@@ -376,7 +380,7 @@ static bool keeps(const struct policy *p, const struct tide_block_entry *entry)
 {
     if (is_kept(entry, &p->since))
         return true;
-    for (size_t i = 0; p->waits && !has_rows(entry) && i < TIDE_RESOLUTIONS; i++)
+    for (size_t i = 0; p->waits && !is_downsampled_block(entry) && i < TIDE_RESOLUTIONS; i++)
         if (entry->max_ms >= p->since.rows_ms[i])
             return !is_downsampled(p, entry);
     return false;
@@ -386,10 +390,10 @@ static bool keeps(const struct policy *p, const struct tide_block_entry *entry)
  * that go together with such samples. */
 static bool is_replaced(const struct policy *p, const struct tide_block_entry *entry)
 {
-    for (size_t i = 0; has_rows(entry) && i < p->count; i++)
+    for (size_t i = 0; is_downsampled_block(entry) && i < p->count; i++)
         if (is_made_of(entry, &p->list[i]->entry))
             return !keeps(p, &p->list[i]->entry) && is_downsampled(p, &p->list[i]->entry);
-    return !has_rows(entry) && is_downsampled(p, entry);
+    return !is_downsampled_block(entry) && is_downsampled(p, entry);
 }
 
 /* Returns whether the block stays only for the grace period. */
@@ -399,7 +403,7 @@ static bool has_grace(const struct policy *p, const struct policy *previous,
     return !keeps(p, entry) && keeps(previous, entry) && !is_replaced(p, entry);
 }
 
-static void gone_add(struct gone_blocks *gone, const struct tide_block_entry *entry)
+static void gone_add(struct expired_blocks *gone, const struct tide_block_entry *entry)
 {
     gone->newest_ms = gone->blocks == 0 ? entry->max_ms : later(gone->newest_ms, entry->max_ms);
     gone->blocks++;
@@ -411,7 +415,7 @@ static void gone_add(struct gone_blocks *gone, const struct tide_block_entry *en
 static void mark_expired(const struct policy *p, const struct policy *previous,
                          const struct expiry *expiry)
 {
-    struct gone_blocks gone[2] = {{0}, {0}};
+    struct expired_blocks gone[2] = {{0}, {0}};
 
     for (size_t i = 0; i < p->count; i++) {
         const struct tide_block_entry *entry = &p->list[i]->entry;
@@ -425,13 +429,13 @@ static void mark_expired(const struct policy *p, const struct policy *previous,
             expiry->gone(expiry->context, p->list[0]->entry.tenant, &gone[by_size], by_size == 1);
 }
 
-void tide__catalog_expire(struct blocks *blocks, const struct shard_rules *rules,
+void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *settings,
                           const struct expiry *expiry)
 {
     size_t kept = 0;
 
     for (size_t first = 0; first < blocks->count;) {
-        const struct policy p = policy_at(blocks, first, rules, expiry);
+        const struct policy p = policy_at(blocks, first, settings, expiry);
         const struct policy previous =
             expiry->previous == NULL ? p : policy_at(blocks, first, expiry->previous, expiry);
 
@@ -448,17 +452,17 @@ void tide__catalog_expire(struct blocks *blocks, const struct shard_rules *rules
     tide__tombstones_expire(blocks);
 }
 
-void tide__catalog_find_at_risk(const struct blocks *blocks, const struct shard_rules *rules,
+void tide__catalog_find_at_risk(const struct catalog *blocks, const struct shard_settings *settings,
                                 const struct expiry *expiry)
 {
     for (size_t first = 0; first < blocks->count;) {
         const struct tide_slice tenant = blocks->list[first]->entry.tenant;
-        const struct policy p = policy_at(blocks, first, rules, expiry),
+        const struct policy p = policy_at(blocks, first, settings, expiry),
                             previous = policy_at(blocks, first, expiry->previous, expiry);
         const int64_t selected_ms = tide__time_before(
             expiry->now_ms,
-            tide__shard_settings_new_selector_time(expiry->previous, rules, tenant));
-        struct gone_blocks risk = {0};
+            tide__shard_settings_new_selector_time(expiry->previous, settings, tenant));
+        struct expired_blocks risk = {0};
 
         for (size_t i = 0; i < p.count; i++) {
             const struct tide_block_entry *entry = &p.list[i]->entry;
@@ -486,7 +490,7 @@ static void tombstone_free(struct tombstone *tombstone)
 
 /* Returns whether one of the blocks from first up to, but not including, end may have samples that
  * the tombstone hides. */
-static bool hides_some(const struct tide_tombstone *tombstone, const struct blocks *blocks,
+static bool hides_some(const struct tide_tombstone *tombstone, const struct catalog *blocks,
                        size_t first, size_t end)
 {
     for (size_t i = first; i < end; i++) {
@@ -500,9 +504,9 @@ static bool hides_some(const struct tide_tombstone *tombstone, const struct bloc
     return false;
 }
 
-bool tide__tombstone_needed(const struct blocks *blocks, const struct tide_tombstone *tombstone)
+bool tide__tombstone_needed(const struct catalog *blocks, const struct tide_tombstone *tombstone)
 {
-    return (blocks->coming != 0 && blocks->coming < tombstone->index) ||
+    return (blocks->reserved_index != 0 && blocks->reserved_index < tombstone->index) ||
            hides_some(tombstone, blocks, 0, blocks->count);
 }
 
@@ -520,7 +524,7 @@ static int by_tenant(const void *a, const void *b)
 }
 
 /* Returns the runs of all blocks, sorted by tenant, or NULL if there is no memory. */
-static struct run *runs_new(const struct blocks *blocks, size_t *count)
+static struct run *runs_new(const struct catalog *blocks, size_t *count)
 {
     struct run *runs = tide_mem_array(blocks->count, sizeof(*runs));
 
@@ -539,11 +543,11 @@ static struct run *runs_new(const struct blocks *blocks, size_t *count)
 }
 
 /* Returns the same as tide__tombstone_needed(), but looks only at the blocks of the tenant. */
-static bool is_needed(const struct blocks *blocks, const struct run *runs, size_t count,
+static bool is_needed(const struct catalog *blocks, const struct run *runs, size_t count,
                       const struct tide_tombstone *tombstone)
 {
     const uint64_t tenant = tide_hash64(tombstone->tenant, 0);
-    bool needed = blocks->coming != 0 && blocks->coming < tombstone->index;
+    bool needed = blocks->reserved_index != 0 && blocks->reserved_index < tombstone->index;
     size_t at = 0, high = count;
 
     TIDE_SEARCH(at, high, mid, runs[mid].tenant < tenant);
@@ -552,9 +556,9 @@ static bool is_needed(const struct blocks *blocks, const struct run *runs, size_
     return needed;
 }
 
-/* Every merge comes here, on the thread that applies the shard's log. With thousands of tombstones
- * and tens of thousands of blocks, comparing each with each would take seconds. */
-void tide__tombstones_expire(struct blocks *blocks)
+/* Every compaction comes here, on the thread that applies the shard's Raft log. With thousands of
+ * tombstones and tens of thousands of blocks, comparing each with each would take seconds. */
+void tide__tombstones_expire(struct catalog *blocks)
 {
     struct run *runs;
     size_t run_count, kept = 0;
@@ -575,7 +579,7 @@ void tide__tombstones_expire(struct blocks *blocks)
     tide_mem_free(runs);
 }
 
-bool tide__tombstones_accept(const struct blocks *blocks, struct tide_slice tenant, unsigned part)
+bool tide__tombstones_accept(const struct catalog *blocks, struct tide_slice tenant, unsigned part)
 {
     size_t count = 0, bytes = 0, all_bytes = 0;
 
@@ -594,7 +598,7 @@ bool tide__tombstones_accept(const struct blocks *blocks, struct tide_slice tena
            bytes < TIDE__TOMBSTONES_TENANT_BYTES_MAX / part;
 }
 
-enum tide_err tide__tombstones_add(struct blocks *blocks, const Store__Tombstone *message,
+enum tide_err tide__tombstones_add(struct catalog *blocks, const Store__Tombstone *message,
                                    uint32_t shard, uint64_t index)
 {
     struct tombstone *stone = tide_mem_new(sizeof(*stone));
@@ -619,14 +623,14 @@ enum tide_err tide__tombstones_add(struct blocks *blocks, const Store__Tombstone
         return err;
     }
     blocks->tombstones[blocks->tombstone_count++] = stone;
-    blocks->spans += stone->tombstone.step_ms > 0;
+    blocks->overwrites += stone->tombstone.step_ms > 0;
     note_tombstone(blocks, &stone->tombstone);
     return TIDE_OK;
 }
 
 /* ---- All of them ---- */
 
-void tide__catalog_deinit(struct blocks *blocks)
+void tide__catalog_deinit(struct catalog *blocks)
 {
     for (size_t i = 0; i < blocks->count; i++)
         tide_mem_free(blocks->list[i]);
@@ -634,7 +638,7 @@ void tide__catalog_deinit(struct blocks *blocks)
         tombstone_free(blocks->tombstones[i]);
     tide_mem_free(blocks->list);
     tide_mem_free(blocks->tombstones);
-    *blocks = (struct blocks){0};
+    *blocks = (struct catalog){0};
 }
 
 bool tide__catalog_filter_has(const struct catalog_filter *filter, enum tide_signal_id signal,
@@ -644,7 +648,7 @@ bool tide__catalog_filter_has(const struct catalog_filter *filter, enum tide_sig
            (filter->tenant.len == 0 || tide_slice_eq(tenant, filter->tenant));
 }
 
-static void tell_blocks(const struct blocks *blocks, const struct catalog_filter *filter,
+static void list_blocks(const struct catalog *blocks, const struct catalog_filter *filter,
                         const struct tide_catalog_sink *sink)
 {
     for (size_t i = 0; i < blocks->count; i++) {
@@ -657,63 +661,63 @@ static void tell_blocks(const struct blocks *blocks, const struct catalog_filter
 }
 
 /* Gives the tombstones of replaced results if `spans` is set, and all others if `others` is. */
-static void tell_tombstones(const struct blocks *blocks, const struct catalog_filter *filter,
-                            bool spans, bool others, const struct tide_catalog_sink *sink)
+static void list_tombstones(const struct catalog *blocks, const struct catalog_filter *filter,
+                            bool overwrites, bool others, const struct tide_catalog_sink *sink)
 {
     for (size_t i = 0; i < blocks->tombstone_count; i++) {
         const struct tide_tombstone *tombstone = &blocks->tombstones[i]->tombstone;
 
-        if ((tombstone->step_ms > 0 ? spans : others) && tombstone->min_ms <= filter->max_ms &&
+        if ((tombstone->step_ms > 0 ? overwrites : others) && tombstone->min_ms <= filter->max_ms &&
             tombstone->max_ms >= filter->min_ms &&
             tide__catalog_filter_has(filter, tombstone->signal, tombstone->tenant))
             sink->tombstone(sink->context, tombstone);
     }
 }
 
-void tide__catalog_list(const struct blocks *blocks, const struct tide_catalog_sink *sink)
+void tide__catalog_list(const struct catalog *blocks, const struct tide_catalog_sink *sink)
 {
     const struct catalog_filter all = {
         .signal = TIDE_SIGNALS, .min_ms = INT64_MIN, .max_ms = INT64_MAX};
 
-    tell_blocks(blocks, &all, sink);
+    list_blocks(blocks, &all, sink);
     if (sink->tombstone != NULL)
-        tell_tombstones(blocks, &all, true, true, sink);
+        list_tombstones(blocks, &all, true, true, sink);
 }
 
-void tide__catalog_read_begin(const struct blocks *blocks, const struct catalog_filter *filter,
-                              const struct tide_catalog_sink *sink, struct blocks_look *look)
+void tide__catalog_read_begin(const struct catalog *blocks, const struct catalog_filter *filter,
+                              const struct tide_catalog_sink *sink, struct catalog_read *read)
 {
-    *look = (struct blocks_look){blocks->spans, blocks->merges};
-    tell_tombstones(blocks, filter, true, false, sink);
+    *read = (struct catalog_read){blocks->overwrites, blocks->compactions};
+    list_tombstones(blocks, filter, true, false, sink);
 }
 
-enum tide_err tide__catalog_read_end(const struct blocks *blocks,
+enum tide_err tide__catalog_read_end(const struct catalog *blocks,
                                      const struct catalog_filter *filter,
                                      const struct tide_catalog_sink *sink,
-                                     const struct blocks_look *look)
+                                     const struct catalog_read *read)
 {
-    /* The reader may have looked at the heads before new results arrived, and a merge may have
+    /* The reader may have looked at the heads before new results arrived, and a compaction may have
      * erased the old ones since. */
-    if (look->spans != blocks->spans && look->merges != blocks->merges)
+    if (read->overwrites != blocks->overwrites && read->compactions != blocks->compactions)
         return TIDE_ERR_UNAVAILABLE;
-    tell_blocks(blocks, filter, sink);
-    tell_tombstones(blocks, filter, false, true, sink);
+    list_blocks(blocks, filter, sink);
+    list_tombstones(blocks, filter, false, true, sink);
     return TIDE_OK;
 }
 
 /* Raises the last index to one that is in use. */
-static void used(struct blocks *blocks, uint64_t index)
+static void used(struct catalog *blocks, uint64_t index)
 {
     if (blocks->last < index)
         blocks->last = index + index % 2;
 }
 
-enum tide_err tide__catalog_restore(struct blocks *blocks, const Store__Catalog *catalog,
+enum tide_err tide__catalog_restore(struct catalog *blocks, const Store__Catalog *catalog,
                                     uint32_t shard)
 {
     enum tide_err err = TIDE_OK;
 
-    used(blocks, blocks->coming);
+    used(blocks, blocks->reserved_index);
 
     for (size_t i = 0; err == TIDE_OK && i < catalog->n_blocks; i++) {
         struct tide_block_entry entry;

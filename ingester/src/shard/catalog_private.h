@@ -1,4 +1,4 @@
-/* The list of a shard's blocks and tombstones. The shard's log changes it. */
+/* The list of a shard's blocks and tombstones. The shard's Raft log changes it. */
 #ifndef TIDE_INGESTER_SHARD_CATALOG_PRIVATE_H
 #define TIDE_INGESTER_SHARD_CATALOG_PRIVATE_H
 
@@ -7,9 +7,9 @@
 #include "tide/signal/catalog.h"
 
 /* Most blocks of one shard, of all tenants together: enough for ten years of daily blocks and
- * blocks of late samples. More are refused; then the blocks that they would replace stay. */
+ * blocks of late samples. More are rejected; then the blocks that they would replace stay. */
 #define TIDE__BLOCKS_MAX 100000u
-/* Most deletions that wait for a merge: of all tenants, and of one tenant. */
+/* Most deletions that wait for a compaction: of all tenants, and of one tenant. */
 #define TIDE__TOMBSTONES_MAX 10000u
 #define TIDE__TOMBSTONES_TENANT_MAX 2500u
 /* Limit for the matchers of all tombstones. A message with a longer list could not be read. */
@@ -20,7 +20,7 @@ struct block;
 struct tombstone;
 
 /* All zeros but the callback is an empty list. Guarded by shard_state.lock. */
-struct blocks {
+struct catalog {
     struct block **list; /* By rising name. */
     size_t count, capacity;
     uint64_t bytes; /* Size of all blocks. */
@@ -28,45 +28,45 @@ struct blocks {
     size_t tombstone_count, tombstone_capacity;
     /* Index for the blocks that are being built from a seal; 0: none are. Tombstones with a higher
      * index apply to these blocks, too. */
-    uint64_t coming;
+    uint64_t reserved_index;
     /* The last index that a seal, a tombstone or a change of blocks got. It is even. The odd index
-     * after it is for the blocks of merges that read the list now: see catalog_replace.c. */
+     * after it is for the blocks of compactions that read the list now: see catalog_replace.c. */
     uint64_t last;
-    /* The numbers of tombstones of replaced results and of merges since the start. */
-    uint64_t spans, merges;
+    /* The numbers of tombstones of replaced results and of compactions since the start. */
+    uint64_t overwrites, compactions;
     /* Called when blocks or tombstones change what can be read of a tenant between these times. */
     void (*changed)(void *context, enum tide_signal_id signal, struct tide_slice tenant,
                     int64_t min_ms, int64_t max_ms);
     void *changed_context;
 };
-void tide__catalog_deinit(struct blocks *blocks);
+void tide__catalog_deinit(struct catalog *blocks);
 
 /* Returns the index for the next change, which is higher than all before. */
-uint64_t tide__catalog_next_index(struct blocks *blocks);
+uint64_t tide__catalog_next_index(struct catalog *blocks);
 /* Adds a copy of the entry. Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_EXISTS, there is a block with this
  * name. */
-TIDE_CHECK_RESULT enum tide_err tide__catalog_add(struct blocks *blocks,
+TIDE_CHECK_RESULT enum tide_err tide__catalog_add(struct catalog *blocks,
                                                   const struct tide_block_entry *entry);
 /* Returns the block at place i, below blocks->count. */
-const struct tide_block_entry *tide__catalog_at(const struct blocks *blocks, size_t i);
+const struct tide_block_entry *tide__catalog_at(const struct catalog *blocks, size_t i);
 /* Returns the block with this name, or NULL. */
-const struct tide_block_entry *tide__catalog_find(const struct blocks *blocks,
+const struct tide_block_entry *tide__catalog_find(const struct catalog *blocks,
                                                   struct tide_slice name);
-bool tide__catalog_has(const struct blocks *blocks, struct tide_slice name);
+bool tide__catalog_has(const struct catalog *blocks, struct tide_slice name);
 /* Returns whether a block of the tenant has this index. `name` is any name that a block of the
  * tenant could have. */
-bool tide__catalog_use_index(const struct blocks *blocks, struct tide_slice tenant,
+bool tide__catalog_use_index(const struct catalog *blocks, struct tide_slice tenant,
                              struct tide_slice name, uint64_t index);
 /* Removes a block that is being replaced, and the rows that were made of its samples. */
-void tide__catalog_replace(struct blocks *blocks, struct tide_slice name);
+void tide__catalog_replace(struct catalog *blocks, struct tide_slice name);
 /* Gives sink the blocks that tide__catalog_replace() would remove. */
-void tide__catalog_list_replaced(const struct blocks *blocks, struct tide_slice name,
+void tide__catalog_list_replaced(const struct catalog *blocks, struct tide_slice name,
                                  const struct tide_catalog_sink *sink);
 /* Gives an unchanged block and its rows a new index, so that they count as newer than earlier
  * tombstones. */
-void tide__catalog_reindex(struct blocks *blocks, struct tide_slice name, uint64_t index);
+void tide__catalog_reindex(struct catalog *blocks, struct tide_slice name, uint64_t index);
 /* Blocks of one tenant that were removed for one reason. */
-struct gone_blocks {
+struct expired_blocks {
     uint64_t blocks, samples, bytes;
     int64_t newest_ms; /* Time of the newest of their samples. */
 };
@@ -74,40 +74,40 @@ struct gone_blocks {
 struct expiry {
     int64_t now_ms;    /* Ages are measured from this time. INT64_MIN: nothing is too old. */
     int64_t newest_ms; /* Samples after it are in the future, and make no other block an old one. */
-    /* During a grace period: the rules whose blocks stay, too, unless they are downsampled. */
-    const struct shard_rules *previous;
+    /* During a grace period: the settings whose blocks stay, too, unless they are downsampled. */
+    const struct shard_settings *previous;
     /* Called once for each tenant and reason with the blocks that were removed. May be NULL. */
-    void (*gone)(void *context, struct tide_slice tenant, const struct gone_blocks *gone,
+    void (*gone)(void *context, struct tide_slice tenant, const struct expired_blocks *gone,
                  bool by_size);
     void *context;
 };
 
-/* Removes the blocks that the rules no longer keep: those whose samples are all too old, and the
+/* Removes the blocks that the settings no longer keep: those whose samples are all too old, and the
  * oldest ones of tenants that exceed their size limit. Then removes the tombstones that no block
  * needs any more. Rows may be kept longer than the samples they were made of; then samples stay
  * until they are downsampled. */
-void tide__catalog_expire(struct blocks *blocks, const struct shard_rules *rules,
+void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *settings,
                           const struct expiry *expiry);
 /* Removes nothing, but gives expiry->gone the blocks that stay only because of expiry->previous,
  * and those in which new selectors may erase samples. For the applier. */
-void tide__catalog_find_at_risk(const struct blocks *blocks, const struct shard_rules *rules,
+void tide__catalog_find_at_risk(const struct catalog *blocks, const struct shard_settings *settings,
                                 const struct expiry *expiry);
 /* Removes tombstones for which there is no older block. */
-void tide__tombstones_expire(struct blocks *blocks);
+void tide__tombstones_expire(struct catalog *blocks);
 /* Returns whether a block that exists or is being built may have samples that the tombstone
  * deletes. */
-bool tide__tombstone_needed(const struct blocks *blocks, const struct tide_tombstone *tombstone);
+bool tide__tombstone_needed(const struct catalog *blocks, const struct tide_tombstone *tombstone);
 /* Returns whether there is room for another tombstone of the tenant, if 1/part of all room may be
  * used. */
-bool tide__tombstones_accept(const struct blocks *blocks, struct tide_slice tenant, unsigned part);
+bool tide__tombstones_accept(const struct catalog *blocks, struct tide_slice tenant, unsigned part);
 
 /* Adds a tombstone. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__tombstones_add(struct blocks *blocks,
+TIDE_CHECK_RESULT enum tide_err tide__tombstones_add(struct catalog *blocks,
                                                      const Store__Tombstone *message,
                                                      uint32_t shard, uint64_t index);
 
 /* Passes all blocks to sink, and all tombstones unless its callback for them is NULL. */
-void tide__catalog_list(const struct blocks *blocks, const struct tide_catalog_sink *sink);
+void tide__catalog_list(const struct catalog *blocks, const struct tide_catalog_sink *sink);
 
 /* Selects the blocks and tombstones that overlap a time range. */
 struct catalog_filter {
@@ -124,21 +124,21 @@ bool tide__catalog_filter_has(const struct catalog_filter *filter, enum tide_sig
  * head before the list has the tombstone that hides the old ones in blocks. So the first step gives
  * these tombstones, and the second step everything else. Errors: TIDE_ERR_UNAVAILABLE, the reader
  * may have missed results, and must begin again. */
-struct blocks_look {
-    uint64_t spans, merges;
+struct catalog_read {
+    uint64_t overwrites, compactions;
 };
-void tide__catalog_read_begin(const struct blocks *blocks, const struct catalog_filter *filter,
-                              const struct tide_catalog_sink *sink, struct blocks_look *look);
-TIDE_CHECK_RESULT enum tide_err tide__catalog_read_end(const struct blocks *blocks,
+void tide__catalog_read_begin(const struct catalog *blocks, const struct catalog_filter *filter,
+                              const struct tide_catalog_sink *sink, struct catalog_read *read);
+TIDE_CHECK_RESULT enum tide_err tide__catalog_read_end(const struct catalog *blocks,
                                                        const struct catalog_filter *filter,
                                                        const struct tide_catalog_sink *sink,
-                                                       const struct blocks_look *look);
+                                                       const struct catalog_read *read);
 
 /* ---- catalog_replace.c ---- */
 
 /* Adds blocks to the list, all with this index. One that is in the list already is left as it is.
  * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__catalog_add_all(struct blocks *blocks, uint32_t shard,
+TIDE_CHECK_RESULT enum tide_err tide__catalog_add_all(struct catalog *blocks, uint32_t shard,
                                                       uint64_t index,
                                                       Store__BlockEntry *const *entries,
                                                       size_t count);
@@ -146,14 +146,14 @@ TIDE_CHECK_RESULT enum tide_err tide__catalog_add_all(struct blocks *blocks, uin
  * TIDE_END if the change was made before. Errors that leave everything as it was: TIDE_ERR_BUSY, it
  * does not fit the list any more; TIDE_ERR_LIMIT, there would be too many blocks. Others:
  * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__catalog_change(struct blocks *blocks, uint32_t shard,
+TIDE_CHECK_RESULT enum tide_err tide__catalog_change(struct catalog *blocks, uint32_t shard,
                                                      const Store__Replace *change);
 
 /* ---- Checkpoints ---- */
 
-/* Fills a list from a checkpoint that has no blocks yet, but its `coming` and `last`. Errors:
- * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+/* Fills a list from a checkpoint that has no blocks yet, but its `reserved_index` and `last`.
+ * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
-tide__catalog_restore(struct blocks *blocks, const Store__Catalog *catalog, uint32_t shard);
+tide__catalog_restore(struct catalog *blocks, const Store__Catalog *catalog, uint32_t shard);
 
 #endif

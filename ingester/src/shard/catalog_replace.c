@@ -1,16 +1,17 @@
-/* Changes the list of blocks after a merge.
+/* Changes the list of blocks after a compaction.
  *
- * A merge takes long, and samples may be deleted meanwhile. So the new blocks do not count as newer
- * than all tombstones, but get the index that the list had when the merge read it (`seen`). The
- * merge has erased what earlier tombstones hide, and later ones hide samples of the new blocks as
- * they hid those of the old ones. However often samples are deleted, merges are not repeated.
+ * A compaction takes long, and samples may be deleted meanwhile. So the new blocks do not count as
+ * newer than all tombstones, but get the index that the list had when the compaction read it
+ * (`seen`). The compaction has erased what earlier tombstones hide, and later ones hide samples of
+ * the new blocks as they hid those of the old ones. However often samples are deleted, compactions
+ * are not repeated.
  *
  * Blocks of one tenant have the same index only if one change brought them, because rows are found
- * by the index of their samples. Changes take even indexes, and merges the odd ones between. If two
- * merges of a tenant read the same list, the second is refused. */
+ * by the index of their samples. Changes take even indexes, and compactions the odd ones between.
+ * If two compactions of a tenant read the same list, the second is rejected. */
 #include "catalog_private.h"
 
-enum tide_err tide__catalog_add_all(struct blocks *blocks, uint32_t shard, uint64_t index,
+enum tide_err tide__catalog_add_all(struct catalog *blocks, uint32_t shard, uint64_t index,
                                     Store__BlockEntry *const *entries, size_t count)
 {
     enum tide_err err = TIDE_OK;
@@ -31,7 +32,7 @@ enum tide_err tide__catalog_add_all(struct blocks *blocks, uint32_t shard, uint6
 }
 
 /* Returns TIDE_OK if the new blocks can have the index `seen`, and TIDE_END if they have it. */
-static enum tide_err check_index(const struct blocks *blocks, const Store__Replace *change)
+static enum tide_err check_index(const struct catalog *blocks, const Store__Replace *change)
 {
     if (change->seen > blocks->last + 1) /* Deletions to come would not apply to the blocks. */
         return TIDE_ERR_BUSY;
@@ -49,7 +50,7 @@ static enum tide_err check_index(const struct blocks *blocks, const Store__Repla
                : TIDE_OK;
 }
 
-static enum tide_err check(const struct blocks *blocks, const Store__Replace *change)
+static enum tide_err check(const struct catalog *blocks, const Store__Replace *change)
 {
     size_t old = 0, new = 0;
 
@@ -67,7 +68,7 @@ static enum tide_err check(const struct blocks *blocks, const Store__Replace *ch
     return check_index(blocks, change);
 }
 
-enum tide_err tide__catalog_change(struct blocks *blocks, uint32_t shard,
+enum tide_err tide__catalog_change(struct catalog *blocks, uint32_t shard,
                                    const Store__Replace *change)
 {
     enum tide_err err = check(blocks, change);
@@ -84,8 +85,8 @@ enum tide_err tide__catalog_change(struct blocks *blocks, uint32_t shard,
         /* The new blocks are added afterwards, because a block may be in both lists. */
         err = tide__catalog_add_all(blocks, shard, change->seen, change->with, change->n_with);
     }
-    blocks->merges++;
-    (void)tide__catalog_next_index(blocks); /* The next merge gets another index. */
+    blocks->compactions++;
+    (void)tide__catalog_next_index(blocks); /* The next compaction gets another index. */
     tide__tombstones_expire(blocks);
     return err;
 }

@@ -65,15 +65,17 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     const struct tide_catalog_sink sink = tide_catalog_encoder(&catalog);
     Store__State message = STORE__STATE__INIT;
     int64_t published_ms[TIDE_SIGNALS];
-    bool told = arena != NULL && tide__kv_to_messages(&state->documents, arena, &message.documents,
-                                                      &message.n_documents);
+    bool told = arena != NULL &&
+                tide__kv_to_messages(&state->kv, arena, &message.documents, &message.n_documents);
 
     message.shard = shard;
     message.index = index;
-    message.rules = arena == NULL ? NULL : tide__shard_settings_to_message(&state->rules, 1, arena);
+    message.settings =
+        arena == NULL ? NULL : tide__shard_settings_to_message(&state->settings, 1, arena);
     if (state->grace.active && told) {
-        message.previous_rules = tide__shard_settings_to_message(&state->grace.previous, 1, arena);
-        told = message.previous_rules != NULL;
+        message.previous_settings =
+            tide__shard_settings_to_message(&state->grace.previous, 1, arena);
+        told = message.previous_settings != NULL;
     }
     message.now_ms = state->time.now_ms;
     message.newest_ms = state->time.newest_ms;
@@ -90,7 +92,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     message.seal = state->seal.index;
     message.seal_cut_ms = state->seal.cut_ms;
     message.seal_deferred = state->seal.deferred_samples;
-    message.seal_blocks = state->blocks.coming;
+    message.seal_blocks = state->blocks.reserved_index;
     message.blocks_last = state->blocks.last;
     message.n_ref_bases = TIDE__HEAD_BUCKETS;
     message.ref_bases = (uint32_t *)(uintptr_t)state->ref_bases;
@@ -100,7 +102,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     tide_proto_write_sized(&message, out);
     tide__catalog_list(&state->blocks, &sink);
     tide_buf_bytes(out, tide_buf_view(&catalog));
-    out->failed = out->failed || message.rules == NULL || !told || catalog.failed;
+    out->failed = out->failed || message.settings == NULL || !told || catalog.failed;
     tide_buf_deinit(&catalog);
     tide_arena_free(arena);
 }

@@ -35,7 +35,7 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
 {
     enum tide_err err;
 
-    if (message->rules == NULL || message->n_ref_bases != TIDE__HEAD_BUCKETS ||
+    if (message->settings == NULL || message->n_ref_bases != TIDE__HEAD_BUCKETS ||
         (message->seal == 0) != (message->seal_blocks == 0) || message->seal_signal >= TIDE_SIGNALS)
         return TIDE_ERR_CORRUPT;
     state->next_index = message->index + 1;
@@ -51,7 +51,7 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
                                       .pause_ms = message->pause_ms,
                                       .behind_ms = message->behind_ms};
     atomic_store_explicit(&state->now_ms, message->now_ms, memory_order_relaxed);
-    state->standing_ms = tide__retention_step(message->now_ms);
+    state->selectors_ms = tide__retention_step(message->now_ms);
     state->truncated_ms = message->truncated_ms;
     for (size_t i = 0; i < message->n_published_ms && i < TIDE_SIGNALS; i++)
         atomic_store_explicit(&state->published_ms[i], message->published_ms[i],
@@ -60,9 +60,9 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
                                 .signal = (enum tide_signal_id)message->seal_signal,
                                 .cut_ms = message->seal_cut_ms,
                                 .deferred_samples = message->seal_deferred};
-    state->blocks.coming = message->seal_blocks;
+    state->blocks.reserved_index = message->seal_blocks;
     state->blocks.last = message->blocks_last;
-    err = tide__kv_restore(&state->documents, message->documents, message->n_documents);
+    err = tide__kv_restore(&state->kv, message->documents, message->n_documents);
     if (err == TIDE_OK && message->quotas != NULL)
         err = tide__quotas_restore(&state->quotas, message->quotas);
     return err == TIDE_OK ? tide__catalog_restore(&state->blocks, catalog, message->shard) : err;
@@ -91,9 +91,10 @@ static enum tide_err read_state(struct shard_state *state, uint32_t shard, uint6
                              (unsigned long long)index);
     err = restore_state(state, message, catalog);
     state->grace.active = message->pause_ms > 0;
-    if (err == TIDE_OK && message->previous_rules != NULL)
-        err = tide__shard_settings_from_message(message->previous_rules, &state->grace.previous);
-    return err == TIDE_OK ? tide__shard_settings_from_message(message->rules, &state->rules) : err;
+    if (err == TIDE_OK && message->previous_settings != NULL)
+        err = tide__shard_settings_from_message(message->previous_settings, &state->grace.previous);
+    return err == TIDE_OK ? tide__shard_settings_from_message(message->settings, &state->settings)
+                          : err;
 }
 
 static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uint64_t index,
@@ -229,7 +230,7 @@ enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tid
     char path[4096], name[TIDE__CHECKPOINT_NAME_BYTES];
     enum tide_err err;
 
-    if (shard->doomed)
+    if (shard->is_discarded)
         return TIDE_OK;
     err = tide__manifest_read(bytes, &manifest);
     if (err != TIDE_OK)

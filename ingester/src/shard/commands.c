@@ -3,15 +3,15 @@
 
 #include "tide/base/log.h"
 
-/* ---- Rules ---- */
+/* ---- Settings ---- */
 
-static void rules_done(void *context, const struct tide_push_result *result)
+static void settings_done(void *context, const struct tide_push_result *result)
 {
     struct tide_shard *shard = context;
 
     if (result->err == TIDE_OK)
         return;
-    atomic_store_explicit(&shard->rules_failed, true, memory_order_relaxed);
+    atomic_store_explicit(&shard->settings_failed, true, memory_order_relaxed);
     tide__shard_changed(shard);
 }
 
@@ -19,14 +19,14 @@ void tide__shard_settings_propose(struct tide_shard *shard)
 {
     struct tide_buf item = {0};
 
-    atomic_store_explicit(&shard->rules_failed, false, memory_order_relaxed);
+    atomic_store_explicit(&shard->settings_failed, false, memory_order_relaxed);
     tide_buf_byte(&item, tide_format() >= TIDE_FORMAT_SERIES_LIMITS ? TIDE__ITEM_TENANT_SETTINGS
                                                                     : TIDE__ITEM_SETTINGS);
     tide__desired_settings_write(shard->ingester, &item);
     if (tide_buf_ok(&item) == TIDE_OK)
-        tide__shard_propose(shard, &item, rules_done, shard, NULL);
+        tide__shard_propose(shard, &item, settings_done, shard, NULL);
     else
-        atomic_store_explicit(&shard->rules_failed, true, memory_order_relaxed);
+        atomic_store_explicit(&shard->settings_failed, true, memory_order_relaxed);
     tide_buf_deinit(&item);
 }
 
@@ -36,7 +36,7 @@ bool tide__shard_settings_differ(const struct tide_shard *shard)
     bool differ;
 
     tide__desired_settings_write(shard->ingester, &wanted);
-    tide__shard_settings_write(&shard->state->rules, 1, &here);
+    tide__shard_settings_write(&shard->state->settings, 1, &here);
     differ = wanted.failed || here.failed ||
              !tide_slice_eq(tide_buf_view(&wanted), tide_buf_view(&here));
     tide_buf_deinit(&wanted);
@@ -44,13 +44,13 @@ bool tide__shard_settings_differ(const struct tide_shard *shard)
     return differ;
 }
 
-static enum tide_err apply_rules(struct tide_shard *shard, const Store__Settings *message)
+static enum tide_err apply_settings(struct tide_shard *shard, const Store__Settings *message)
 {
-    struct shard_rules rules;
-    enum tide_err err = tide__shard_settings_from_message(message, &rules);
+    struct shard_settings settings;
+    enum tide_err err = tide__shard_settings_from_message(message, &settings);
 
     if (err == TIDE_OK)
-        err = tide__grace_settings_set(shard, &rules);
+        err = tide__grace_settings_set(shard, &settings);
     return err == TIDE_OK ? tide__retention_apply(shard) : err;
 }
 
@@ -122,7 +122,7 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     switch (kind) {
     case TIDE__ITEM_SETTINGS:
     case TIDE__ITEM_TENANT_SETTINGS:
-        return apply_rules(shard, message);
+        return apply_settings(shard, message);
     case TIDE__ITEM_QUOTAS:
         return tide__apply_quotas(shard, message);
     case TIDE__ITEM_DIGEST:

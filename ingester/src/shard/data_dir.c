@@ -148,7 +148,7 @@ enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_di
                : store_make(ingester, diag);
 }
 
-/* ---- The mark of the store of blocks ---- */
+/* ---- The ownership marker of the object store ---- */
 
 enum tide_err tide_ingester_store_mark(const struct tide_ingester *ingester, uint64_t *mark,
                                        struct tide_diag *diag)

@@ -1,6 +1,6 @@
-/* Deletions. An item of the log deletes the samples that exist at its index: those in memory leave
- * the heads, and a tombstone hides those in blocks until a merge erases them. Samples that come
- * later stay.
+/* Deletions. An item of the Raft log deletes the samples that exist at its index: those in memory
+ * leave the heads, and a tombstone hides those in blocks until a compaction erases them. Samples
+ * that come later stay.
  *
  * The loop thread of a shard works for all tenants. So the leader cuts a deletion with much work in
  * memory into parts, each an item of its own, and items of others come between them. */
@@ -30,7 +30,7 @@ static enum tide_err tombstone_add(struct tide_shard *shard, const Store__Tombst
 }
 
 /* Returns whether a block may have items that a new tombstone hides. */
-static bool is_needed(const struct blocks *blocks, const struct tide_tombstone *tombstone)
+static bool is_needed(const struct catalog *blocks, const struct tide_tombstone *tombstone)
 {
     struct tide_tombstone newest = *tombstone;
 

@@ -38,13 +38,13 @@ void tide__shard_changed(struct tide_shard *shard)
         ;
 }
 
-void tide__dirty_begin(struct looks *looks)
+void tide__dirty_begin(struct dirty_tracker *dirty)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
-    looks->all = now_ms >= looks->all_ms;
-    if (looks->all)
-        looks->all_ms = now_ms + ALL_MS;
+    dirty->all = now_ms >= dirty->all_ms;
+    if (dirty->all)
+        dirty->all_ms = now_ms + ALL_MS;
 }
 
 bool tide__shard_has_changed(void *context, uint32_t id, uint32_t *seen)
@@ -58,12 +58,13 @@ bool tide__shard_has_changed(void *context, uint32_t id, uint32_t *seen)
     return changed;
 }
 
-bool tide__dirty_check(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
+bool tide__dirty_check(struct dirty_tracker *dirty, struct tide_ingester *ingester, uint32_t id)
 {
-    return tide__shard_has_changed(ingester, id, &looks->seen[id]) || looks->all;
+    return tide__shard_has_changed(ingester, id, &dirty->seen[id]) || dirty->all;
 }
 
-struct tide_shard *tide__dirty_use(struct looks *looks, struct tide_ingester *ingester, uint32_t id)
+struct tide_shard *tide__dirty_use(struct dirty_tracker *dirty, struct tide_ingester *ingester,
+                                   uint32_t id)
 {
-    return tide__dirty_check(looks, ingester, id) ? tide__shard_use(ingester, id) : NULL;
+    return tide__dirty_check(dirty, ingester, id) ? tide__shard_use(ingester, id) : NULL;
 }

@@ -6,28 +6,28 @@
 /* Most bytes of values in one answer. */
 #define ANSWER_BYTES ((size_t)4 << 20)
 
-struct document {
+struct kv_entry {
     struct tide_slice key;
     struct tide_slice value;
     uint64_t version;
 };
 
-void tide__kv_deinit(struct documents *documents)
+void tide__kv_deinit(struct kv *kv)
 {
-    for (size_t i = 0; i < documents->count; i++)
-        tide_mem_free(documents->list[i]);
-    tide_mem_free(documents->list);
+    for (size_t i = 0; i < kv->count; i++)
+        tide_mem_free(kv->list[i]);
+    tide_mem_free(kv->list);
 }
 
-/* Returns the index of the first document whose key is not below this one. */
-static size_t find(const struct documents *documents, struct tide_slice key)
+/* Returns the index of the first KV entry whose key is not below this one. */
+static size_t find(const struct kv *kv, struct tide_slice key)
 {
-    size_t low = 0, high = documents->count;
+    size_t low = 0, high = kv->count;
 
     while (low < high) {
         const size_t middle = low + (high - low) / 2;
 
-        if (tide_slice_cmp(documents->list[middle]->key, key) < 0)
+        if (tide_slice_cmp(kv->list[middle]->key, key) < 0)
             low = middle + 1;
         else
             high = middle;
@@ -35,77 +35,75 @@ static size_t find(const struct documents *documents, struct tide_slice key)
     return low;
 }
 
-static struct document *document_new(struct tide_slice key, struct tide_slice value,
+static struct kv_entry *kv_entry_new(struct tide_slice key, struct tide_slice value,
                                      uint64_t version)
 {
-    struct document *document = tide_mem_alloc(sizeof(*document) + key.len + value.len);
-    uint8_t *bytes = (uint8_t *)(document + 1);
+    struct kv_entry *kv_entry = tide_mem_alloc(sizeof(*kv_entry) + key.len + value.len);
+    uint8_t *bytes = (uint8_t *)(kv_entry + 1);
 
-    if (document == NULL)
+    if (kv_entry == NULL)
         return NULL;
-    *document = (struct document){{bytes, key.len}, {bytes + key.len, value.len}, version};
+    *kv_entry = (struct kv_entry){{bytes, key.len}, {bytes + key.len, value.len}, version};
     if (key.len > 0)
         memcpy(bytes, key.ptr, key.len);
     if (value.len > 0)
         memcpy(bytes + key.len, value.ptr, value.len);
-    return document;
+    return kv_entry;
 }
 
-static uint64_t bytes_of(const struct document *document)
+static uint64_t bytes_of(const struct kv_entry *kv_entry)
 {
-    return document->key.len + document->value.len;
+    return kv_entry->key.len + kv_entry->value.len;
 }
 
-static enum tide_err insert(struct documents *documents, size_t at, struct document *document)
+static enum tide_err insert(struct kv *kv, size_t at, struct kv_entry *kv_entry)
 {
-    void *list = documents->list;
+    void *list = kv->list;
     enum tide_err err =
-        tide_mem_grow(&list, &documents->capacity, documents->count + 1, sizeof(struct document *));
+        tide_mem_grow(&list, &kv->capacity, kv->count + 1, sizeof(struct kv_entry *));
 
     if (err != TIDE_OK)
         return err;
-    documents->list = list;
-    memmove(documents->list + at + 1, documents->list + at,
-            (documents->count - at) * sizeof(struct document *));
-    documents->list[at] = document;
-    documents->count++;
-    documents->bytes += bytes_of(document);
+    kv->list = list;
+    memmove(kv->list + at + 1, kv->list + at, (kv->count - at) * sizeof(struct kv_entry *));
+    kv->list[at] = kv_entry;
+    kv->count++;
+    kv->bytes += bytes_of(kv_entry);
     return TIDE_OK;
 }
 
-static void take_out(struct documents *documents, size_t at)
+static void take_out(struct kv *kv, size_t at)
 {
-    documents->bytes -= bytes_of(documents->list[at]);
-    tide_mem_free(documents->list[at]);
-    documents->count--;
-    memmove(documents->list + at, documents->list + at + 1,
-            (documents->count - at) * sizeof(struct document *));
+    kv->bytes -= bytes_of(kv->list[at]);
+    tide_mem_free(kv->list[at]);
+    kv->count--;
+    memmove(kv->list + at, kv->list + at + 1, (kv->count - at) * sizeof(struct kv_entry *));
 }
 
 /* ---- In the log and in checkpoints ---- */
 
-static enum tide_err replace(struct documents *documents, size_t at, bool there, uint64_t index,
+static enum tide_err replace(struct kv *kv, size_t at, bool there, uint64_t index,
                              const Store__Put *put)
 {
-    struct document *document;
+    struct kv_entry *kv_entry;
     enum tide_err err;
 
     if (put->remove) {
-        take_out(documents, at);
+        take_out(kv, at);
         return TIDE_OK;
     }
-    document = document_new(tide_proto_slice(put->key), tide_proto_slice(put->value), index);
-    if (document == NULL)
+    kv_entry = kv_entry_new(tide_proto_slice(put->key), tide_proto_slice(put->value), index);
+    if (kv_entry == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (there) {
-        documents->bytes += bytes_of(document) - bytes_of(documents->list[at]);
-        tide_mem_free(documents->list[at]);
-        documents->list[at] = document;
+        kv->bytes += bytes_of(kv_entry) - bytes_of(kv->list[at]);
+        tide_mem_free(kv->list[at]);
+        kv->list[at] = kv_entry;
         return TIDE_OK;
     }
-    err = insert(documents, at, document);
+    err = insert(kv, at, kv_entry);
     if (err != TIDE_OK)
-        tide_mem_free(document);
+        tide_mem_free(kv_entry);
     return err;
 }
 
@@ -113,71 +111,68 @@ enum tide_err tide__apply_put(struct tide_shard *shard, uint64_t index, const St
                               enum tide_err *outcome)
 {
     struct shard_state *state = shard->state;
-    struct documents *documents = &state->documents;
-    const size_t at = find(documents, tide_proto_slice(put->key));
-    const bool there = at < documents->count &&
-                       tide_slice_eq(documents->list[at]->key, tide_proto_slice(put->key));
-    const uint64_t present = there ? documents->list[at]->value.len : 0;
+    struct kv *kv = &state->kv;
+    const size_t at = find(kv, tide_proto_slice(put->key));
+    const bool there =
+        at < kv->count && tide_slice_eq(kv->list[at]->key, tide_proto_slice(put->key));
+    const uint64_t present = there ? kv->list[at]->value.len : 0;
     enum tide_err err;
 
-    if ((there ? documents->list[at]->version : 0) != put->seen || (put->remove && !there)) {
+    if ((there ? kv->list[at]->version : 0) != put->seen || (put->remove && !there)) {
         *outcome = TIDE_ERR_BUSY;
         return TIDE_OK;
     }
-    if (!put->remove && ((!there && documents->count >= TIDE__KV_MAX) ||
-                         documents->bytes + put->value.len > TIDE__KV_BYTES_MAX + present)) {
+    if (!put->remove && ((!there && kv->count >= TIDE__KV_MAX) ||
+                         kv->bytes + put->value.len > TIDE__KV_BYTES_MAX + present)) {
         *outcome = TIDE_ERR_LIMIT;
         return TIDE_OK;
     }
     pthread_rwlock_wrlock(&state->lock);
-    err = replace(documents, at, there, index, put);
+    err = replace(kv, at, there, index, put);
     pthread_rwlock_unlock(&state->lock);
     return err;
 }
 
-static void to_message(const struct document *document, Store__KvEntry *out)
+static void to_message(const struct kv_entry *kv_entry, Store__KvEntry *out)
 {
     store__kv_entry__init(out);
-    out->key = tide_proto_bytes(document->key);
-    out->value = tide_proto_bytes(document->value);
-    out->version = document->version;
+    out->key = tide_proto_bytes(kv_entry->key);
+    out->value = tide_proto_bytes(kv_entry->value);
+    out->version = kv_entry->version;
 }
 
-bool tide__kv_to_messages(const struct documents *documents, struct tide_arena *arena,
-                          Store__KvEntry ***out, size_t *count)
+bool tide__kv_to_messages(const struct kv *kv, struct tide_arena *arena, Store__KvEntry ***out,
+                          size_t *count)
 {
-    Store__KvEntry *messages = tide_arena_new_array(arena, documents->count + 1, sizeof(*messages));
-    Store__KvEntry **list =
-        tide_arena_new_array(arena, documents->count + 1, sizeof(Store__KvEntry *));
+    Store__KvEntry *messages = tide_arena_new_array(arena, kv->count + 1, sizeof(*messages));
+    Store__KvEntry **list = tide_arena_new_array(arena, kv->count + 1, sizeof(Store__KvEntry *));
 
     if (messages == NULL || list == NULL)
         return false;
-    for (size_t i = 0; i < documents->count; i++) {
-        to_message(documents->list[i], &messages[i]);
+    for (size_t i = 0; i < kv->count; i++) {
+        to_message(kv->list[i], &messages[i]);
         list[i] = &messages[i];
     }
     *out = list;
-    *count = documents->count;
+    *count = kv->count;
     return true;
 }
 
-enum tide_err tide__kv_restore(struct documents *documents, Store__KvEntry *const *messages,
-                               size_t count)
+enum tide_err tide__kv_restore(struct kv *kv, Store__KvEntry *const *messages, size_t count)
 {
     for (size_t i = 0; i < count; i++) {
         const struct tide_slice key = tide_proto_slice(messages[i]->key);
-        struct document *document;
+        struct kv_entry *kv_entry;
         enum tide_err err;
 
-        if (messages[i]->version == 0 ||
-            (i > 0 && tide_slice_cmp(documents->list[i - 1]->key, key) >= 0))
+        if (messages[i]->version == 0 || (i > 0 && tide_slice_cmp(kv->list[i - 1]->key, key) >= 0))
             return TIDE_ERR_CORRUPT;
-        document = document_new(key, tide_proto_slice(messages[i]->value), messages[i]->version);
-        if (document == NULL)
+        kv_entry = kv_entry_new(key, tide_proto_slice(messages[i]->value), messages[i]->version);
+        if (kv_entry == NULL)
             return TIDE_ERR_NO_MEMORY;
-        err = insert(documents, i, document);
+        err = insert(kv, i, kv_entry);
         if (err != TIDE_OK) {
-            tide_mem_free(document);
+            tide_mem_free(kv_entry);
             return err;
         }
     }
@@ -231,25 +226,24 @@ enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
     }
     state = tide__shard_state(shard);
     pthread_rwlock_rdlock(&state->lock);
-    at = find(&state->documents, after.len > 0 ? after : prefix);
-    if (after.len > 0 && at < state->documents.count &&
-        tide_slice_eq(state->documents.list[at]->key, after))
+    at = find(&state->kv, after.len > 0 ? after : prefix);
+    if (after.len > 0 && at < state->kv.count && tide_slice_eq(state->kv.list[at]->key, after))
         at++;
-    for (end = at; end < state->documents.count && bytes < ANSWER_BYTES; end++) {
-        if (!tide_slice_starts(state->documents.list[end]->key, prefix))
+    for (end = at; end < state->kv.count && bytes < ANSWER_BYTES; end++) {
+        if (!tide_slice_starts(state->kv.list[end]->key, prefix))
             break;
-        bytes += bytes_of(state->documents.list[end]);
+        bytes += bytes_of(state->kv.list[end]);
     }
     *count = end - at;
     messages = tide_arena_new_array(arena, *count + 1, sizeof(*messages));
     *out = tide_arena_new_array(arena, *count + 1, sizeof(Store__KvEntry *));
     for (size_t i = 0; i < *count && messages != NULL && *out != NULL; i++) {
-        const struct document *document = state->documents.list[at + i];
-        struct document copy = *document;
+        const struct kv_entry *kv_entry = state->kv.list[at + i];
+        struct kv_entry copy = *kv_entry;
 
         copy.key = tide_arena_copy(arena, copy.key);
         copy.value = tide_arena_copy(arena, copy.value);
-        if (copy.key.len != document->key.len || copy.value.len != document->value.len)
+        if (copy.key.len != kv_entry->key.len || copy.value.len != kv_entry->value.len)
             err = TIDE_ERR_NO_MEMORY;
         to_message(&copy, &messages[i]);
         (*out)[i] = &messages[i];

@@ -1,4 +1,4 @@
-/* Documents: bytes that services of the cluster keep in a shard under a key. They are part of the
+/* KV entries: bytes that services of the cluster keep in a shard under a key. They are part of the
  * state that the log makes. */
 #ifndef TIDE_INGESTER_SHARD_KV_PRIVATE_H
 #define TIDE_INGESTER_SHARD_KV_PRIVATE_H
@@ -11,19 +11,19 @@
 #define TIDE__KV_MAX 100000u
 #define TIDE__KV_BYTES_MAX ((uint64_t)256 << 20)
 
-struct document; /* Key and value follow it in memory. */
-struct documents {
-    struct document **list; /* By rising key. */
+struct kv_entry; /* Key and value follow it in memory. */
+struct kv {
+    struct kv_entry **list; /* By rising key. */
     size_t count, capacity;
     uint64_t bytes; /* All keys and values together. */
 };
 
-void tide__kv_deinit(struct documents *documents);
-/* Makes messages of all documents, which borrow them. Returns false if there is no memory. */
-bool tide__kv_to_messages(const struct documents *documents, struct tide_arena *arena,
-                          Store__KvEntry ***out, size_t *count);
+void tide__kv_deinit(struct kv *kv);
+/* Makes messages of all KV entries, which borrow them. Returns false if there is no memory. */
+bool tide__kv_to_messages(const struct kv *kv, struct tide_arena *arena, Store__KvEntry ***out,
+                          size_t *count);
 /* Errors: TIDE_ERR_CORRUPT if the messages are not in order; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__kv_restore(struct documents *documents,
-                                                 Store__KvEntry *const *messages, size_t count);
+TIDE_CHECK_RESULT enum tide_err tide__kv_restore(struct kv *kv, Store__KvEntry *const *messages,
+                                                 size_t count);
 
 #endif

@@ -1,6 +1,6 @@
-/* The time as a shard's log knows it. Only retention deletes by it. The code is pure: the leader of
- * the shard writes readings of clocks into the log, and every replica computes the same time from
- * them.
+/* The time as a shard's Raft log knows it. Only retention deletes by it. The code is pure: the
+ * leader of the shard writes readings of clocks into the log, and every replica computes the same
+ * time from them.
  *
  * Clocks may be wrong for a moment or for days. So this time advances as leaders measure it with
  * their monotonic clocks. A wall clock that is ahead of it counts only after it has been ahead for
@@ -20,8 +20,8 @@
 #define TIDE__TIME_HELD_MS 3600000
 /* How long a wall clock has to be behind newest_ms until newest_ms follows it. */
 #define TIDE__TIME_BEHIND_MS 86400000
-/* Most time that one reading can add. So a single wrong item of the log cannot turn a minute into
- * an hour. */
+/* Most time that one reading can add. So a single wrong item of the Raft log cannot turn a minute
+ * into an hour. */
 #define TIDE__TIME_STEP_MS_MAX 120000
 
 /* Milliseconds, wall times since 1970. All INT64_MIN or 0 before the first reading. */

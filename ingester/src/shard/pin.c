@@ -14,29 +14,29 @@
  * replica is asked. */
 #define TOKEN_WAIT_MS 200
 
-void tide_pinned_release(struct tide_pinned *cover)
+void tide_pinned_release(struct tide_pinned *pinned)
 {
-    for (size_t i = 0; i < cover->count; i++) {
-        tide__state_head_unref(cover->pins[i].head);
-        tide__state_unref(cover->pins[i].state);
+    for (size_t i = 0; i < pinned->count; i++) {
+        tide__state_head_unref(pinned->pins[i].head);
+        tide__state_unref(pinned->pins[i].state);
     }
-    tide_mem_free(cover->pins);
-    if (cover->holds_blocks)
-        tide__readers_end(&cover->ingester->readers, cover->epoch);
-    *cover = (struct tide_pinned){.count = 0};
+    tide_mem_free(pinned->pins);
+    if (pinned->holds_blocks)
+        tide__readers_end(&pinned->ingester->readers, pinned->epoch);
+    *pinned = (struct tide_pinned){.count = 0};
 }
 
 /* The proof of one shard. */
-struct asked {
-    struct asking *asking;
+struct confirmation {
+    struct confirmations *confirmations;
     uint32_t id;
     struct tide_shard *shard; /* NULL: not here. */
     enum tide_err err;
 };
 
 /* The proofs of a query. All are started before the first is waited for. */
-struct asking {
-    struct asked *list;
+struct confirmations {
+    struct confirmation *list;
     size_t count;
 
     pthread_mutex_t lock; /* Last level: no other lock is taken under it. Guards waiting. */
@@ -46,40 +46,40 @@ struct asking {
 
 static void proven(void *context, enum tide_err err, uint64_t applied)
 {
-    struct asked *asked = context;
-    struct asking *asking = asked->asking;
+    struct confirmation *confirmation = context;
+    struct confirmations *confirmations = confirmation->confirmations;
 
     (void)applied;
-    pthread_mutex_lock(&asking->lock);
-    asked->err = err;
-    asking->waiting--;
-    if (asking->waiting == 0)
-        pthread_cond_signal(&asking->all);
-    pthread_mutex_unlock(&asking->lock);
+    pthread_mutex_lock(&confirmations->lock);
+    confirmation->err = err;
+    confirmations->waiting--;
+    if (confirmations->waiting == 0)
+        pthread_cond_signal(&confirmations->all);
+    pthread_mutex_unlock(&confirmations->lock);
 }
 
 /* Starts all proofs and waits for them, for timeout_ms at most. */
-static void ask(struct tide_ingester *ingester, struct asking *asking, bool anywhere,
+static void ask(struct tide_ingester *ingester, struct confirmations *confirmations, bool anywhere,
                 int64_t timeout_ms)
 {
-    pthread_mutex_init(&asking->lock, NULL);
-    pthread_cond_init(&asking->all, NULL);
-    asking->waiting = asking->count;
-    for (size_t i = 0; i < asking->count; i++) {
-        struct asked *asked = &asking->list[i];
+    pthread_mutex_init(&confirmations->lock, NULL);
+    pthread_cond_init(&confirmations->all, NULL);
+    confirmations->waiting = confirmations->count;
+    for (size_t i = 0; i < confirmations->count; i++) {
+        struct confirmation *confirmation = &confirmations->list[i];
 
-        asked->shard = tide__shard_use(ingester, asked->id);
-        if (asked->shard != NULL)
-            tide_raft_read(asked->shard->group, anywhere, timeout_ms, proven, asked);
+        confirmation->shard = tide__shard_use(ingester, confirmation->id);
+        if (confirmation->shard != NULL)
+            tide_raft_read(confirmation->shard->group, anywhere, timeout_ms, proven, confirmation);
         else
-            proven(asked, TIDE_ERR_NOT_LEADER, 0);
+            proven(confirmation, TIDE_ERR_NOT_LEADER, 0);
     }
-    pthread_mutex_lock(&asking->lock);
-    while (asking->waiting > 0)
-        pthread_cond_wait(&asking->all, &asking->lock);
-    pthread_mutex_unlock(&asking->lock);
-    pthread_cond_destroy(&asking->all);
-    pthread_mutex_destroy(&asking->lock);
+    pthread_mutex_lock(&confirmations->lock);
+    while (confirmations->waiting > 0)
+        pthread_cond_wait(&confirmations->all, &confirmations->lock);
+    pthread_mutex_unlock(&confirmations->lock);
+    pthread_cond_destroy(&confirmations->all);
+    pthread_mutex_destroy(&confirmations->lock);
 }
 
 /* A shard that cannot be read fails the query, unless it asked for partial answers. */
@@ -92,32 +92,33 @@ static enum tide_err missing(uint32_t shard, enum tide_err why, const char *deta
     return TIDE_OK;
 }
 
-static enum tide_err not_answered(const struct asked *asked, const struct tide_query_limits *limits,
-                                  struct tide_diag *diag)
+static enum tide_err not_answered(const struct confirmation *confirmation,
+                                  const struct tide_query_limits *limits, struct tide_diag *diag)
 {
-    const char *detail = asked->err == TIDE_ERR_NOT_LEADER
+    const char *detail = confirmation->err == TIDE_ERR_NOT_LEADER
                              ? "not led by this node"
                              : "cannot be proven to be led by this node";
 
-    return missing(asked->id, asked->err, detail, limits, diag);
+    return missing(confirmation->id, confirmation->err, detail, limits, diag);
 }
 
 /* Takes the states of the proven shards. They have all samples that were acknowledged before the
  * proofs began. */
-static enum tide_err take(struct asking *asking, const struct tide_query_limits *limits,
-                          struct tide_pinned *out, struct tide_diag *diag)
+static enum tide_err take(struct confirmations *confirmations,
+                          const struct tide_query_limits *limits, struct tide_pinned *out,
+                          struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; i < asking->count; i++) {
-        struct asked *asked = &asking->list[i];
+    for (size_t i = 0; i < confirmations->count; i++) {
+        struct confirmation *confirmation = &confirmations->list[i];
 
-        if (err == TIDE_OK && asked->err == TIDE_OK)
-            out->pins[out->count++].state = tide__shard_state(asked->shard);
+        if (err == TIDE_OK && confirmation->err == TIDE_OK)
+            out->pins[out->count++].state = tide__shard_state(confirmation->shard);
         else if (err == TIDE_OK)
-            err = not_answered(asked, limits, diag);
-        if (asked->shard != NULL)
-            tide__shard_release(asked->shard);
+            err = not_answered(confirmation, limits, diag);
+        if (confirmation->shard != NULL)
+            tide__shard_release(confirmation->shard);
     }
     return err;
 }
@@ -137,33 +138,35 @@ static uint32_t shard_of(const struct tide_pin_request *select, size_t i)
     return select->shards == NULL ? (uint32_t)i : select->shards[i];
 }
 
-static enum tide_err cover_proven(struct tide_ingester *ingester,
-                                  const struct tide_pin_request *select, size_t count,
-                                  const struct tide_query_limits *limits, struct tide_pinned *out,
-                                  struct tide_diag *diag)
+static enum tide_err pin_confirmed(struct tide_ingester *ingester,
+                                   const struct tide_pin_request *select, size_t count,
+                                   const struct tide_query_limits *limits, struct tide_pinned *out,
+                                   struct tide_diag *diag)
 {
-    struct asking asking = {.list = tide_mem_array(count, sizeof(*asking.list)), .count = count};
+    struct confirmations confirmations = {
+        .list = tide_mem_array(count, sizeof(*confirmations.list)), .count = count};
     int64_t timeout_ms;
     enum tide_err err = time_left(limits, &timeout_ms);
 
-    if (asking.list == NULL)
+    if (confirmations.list == NULL)
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK) {
         for (size_t i = 0; i < count; i++)
-            asking.list[i] = (struct asked){.asking = &asking, .id = shard_of(select, i)};
-        ask(ingester, &asking, limits != NULL && limits->anywhere, timeout_ms);
-        err = take(&asking, limits, out, diag);
+            confirmations.list[i] =
+                (struct confirmation){.confirmations = &confirmations, .id = shard_of(select, i)};
+        ask(ingester, &confirmations, limits != NULL && limits->anywhere, timeout_ms);
+        err = take(&confirmations, limits, out, diag);
     }
-    tide_mem_free(asking.list);
+    tide_mem_free(confirmations.list);
     return err;
 }
 
 /* Does the same without a proof: the caller has one, or there is no cluster, so that nobody else
  * can lead. All samples acknowledged here have been applied. */
-static enum tide_err cover_here(struct tide_ingester *ingester,
-                                const struct tide_pin_request *select, size_t count,
-                                const struct tide_query_limits *limits, struct tide_pinned *out,
-                                struct tide_diag *diag)
+static enum tide_err pin_local(struct tide_ingester *ingester,
+                               const struct tide_pin_request *select, size_t count,
+                               const struct tide_query_limits *limits, struct tide_pinned *out,
+                               struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
@@ -254,7 +257,7 @@ static enum tide_err take_fresh(struct tide_ingester *ingester,
     return err;
 }
 
-static enum tide_err cover_fresh(struct tide_ingester *ingester,
+static enum tide_err pin_relaxed(struct tide_ingester *ingester,
                                  const struct tide_pin_request *select, size_t count,
                                  const struct tide_query_limits *limits, struct tide_pinned *out,
                                  struct tide_diag *diag)
@@ -267,7 +270,7 @@ static enum tide_err cover_fresh(struct tide_ingester *ingester,
     if (led != NULL)
         err = take_fresh(ingester, select, count, limits, out, led, &led_count, diag);
     if (err == TIDE_OK && led_count > 0)
-        err = cover_proven(ingester, &rest, led_count, limits, out, diag);
+        err = pin_confirmed(ingester, &rest, led_count, limits, out, diag);
     tide_mem_free(led);
     return err;
 }
@@ -289,12 +292,12 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
     if (out->pins == NULL)
         err = TIDE_ERR_NO_MEMORY;
     else if (ingester->replicas == NULL || (limits != NULL && limits->proven))
-        err = cover_here(ingester, select, count, limits, out, diag);
+        err = pin_local(ingester, select, count, limits, out, diag);
     else if (limits != NULL && limits->read_consistency != NULL &&
              limits->read_consistency->consistency != TIDE_CONSISTENCY_STRONG)
-        err = cover_fresh(ingester, select, count, limits, out, diag);
+        err = pin_relaxed(ingester, select, count, limits, out, diag);
     else
-        err = cover_proven(ingester, select, count, limits, out, diag);
+        err = pin_confirmed(ingester, select, count, limits, out, diag);
     if (err != TIDE_OK)
         tide_pinned_release(out);
     for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++)
@@ -314,7 +317,7 @@ void *tide_pinned_head(const struct tide_pinned *pinned, size_t i)
 bool tide_pinned_changed(const struct tide_pinned *pinned, size_t i, uint64_t since)
 {
     TIDE_ASSERT(i < pinned->count);
-    return atomic_load_explicit(&pinned->pins[i].state->moment, memory_order_relaxed) > since;
+    return atomic_load_explicit(&pinned->pins[i].state->epoch, memory_order_relaxed) > since;
 }
 
 void tide_pinned_hold_blocks(struct tide_pinned *pinned)
@@ -333,7 +336,7 @@ void tide_pinned_blocks_begin(struct tide_pinned *pinned, int64_t min_ms, int64_
         struct tide_pin *pin = &pinned->pins[i];
 
         pthread_rwlock_rdlock(&pin->state->lock);
-        tide__catalog_read_begin(&pin->state->blocks, &filter, sink, &pin->look);
+        tide__catalog_read_begin(&pin->state->blocks, &filter, sink, &pin->read);
         pthread_rwlock_unlock(&pin->state->lock);
         if (pinned->tenant.len > 0) { /* The tenant may have got its first head meanwhile. */
             tide__state_head_unref(pin->head);
@@ -354,7 +357,7 @@ enum tide_err tide_pinned_blocks_end(const struct tide_pinned *pinned,
         const struct tide_pin *pin = &pinned->pins[i];
 
         pthread_rwlock_rdlock(&pin->state->lock);
-        err = tide__catalog_read_end(&pin->state->blocks, &filter, sink, &pin->look);
+        err = tide__catalog_read_end(&pin->state->blocks, &filter, sink, &pin->read);
         tide__selector_retention_list(selectors->selectors, pin->state, &filter, sink);
         pthread_rwlock_unlock(&pin->state->lock);
     }

@@ -3,7 +3,7 @@
 
 #include "tide/base/mem.h"
 
-/* The caller that waits for the result of an item of the log. */
+/* The caller that waits for the result of an item of the Raft log. */
 struct push_token {
     tide_push_done done;
     void *context;

@@ -175,9 +175,9 @@ static uint32_t limit_in(const struct tide_limits_table *table, const struct quo
     return key->name.len == 0 ? limits->series_max : limits->series_per_metric_max;
 }
 
-static uint32_t limit_of(const struct shard_rules *rules, const struct quota_key *key)
+static uint32_t limit_of(const struct shard_settings *settings, const struct quota_key *key)
 {
-    return limit_in(&rules->series, key);
+    return limit_in(&settings->series, key);
 }
 
 /* Returns the quota of a shard that is not in the list: an equal part, or none for tenants that
@@ -207,27 +207,27 @@ static uint32_t count_series(const struct shard_state *state, const struct quota
 const struct tide_tenant_limits *tide_shard_limits(const struct tide_shard *shard,
                                                    struct tide_slice tenant)
 {
-    return tide_limits_find(&shard->state->rules.series, tenant);
+    return tide_limits_find(&shard->state->settings.series, tenant);
 }
 
 uint32_t tide_shard_quota(const struct tide_shard *shard, struct tide_slice tenant,
                           struct tide_label label)
 {
-    const struct shard_rules *rules = &shard->state->rules;
+    const struct shard_settings *settings = &shard->state->settings;
     const struct quota_key key = {tenant, label.name, label.value};
-    const uint32_t limit = limit_of(rules, &key);
+    const uint32_t limit = limit_of(settings, &key);
     const uint32_t max = limit == 0 ? UINT32_MAX : quota_max(shard, &key, limit);
 
-    return label.name.len > 0 || max < rules->series_max ? max : rules->series_max;
+    return label.name.len > 0 || max < settings->series_max ? max : settings->series_max;
 }
 
 uint32_t tide__quota_limit_desired(struct tide_ingester *ingester, const struct quota_key *key)
 {
     uint32_t limit;
 
-    pthread_mutex_lock(&ingester->rules_lock);
+    pthread_mutex_lock(&ingester->settings_lock);
     limit = limit_in(&ingester->options.limits, key);
-    pthread_mutex_unlock(&ingester->rules_lock);
+    pthread_mutex_unlock(&ingester->settings_lock);
     return limit;
 }
 
@@ -238,7 +238,7 @@ static enum tide_err set(struct tide_shard *shard, const struct quota_key *key, 
 {
     struct shard_state *state = shard->state;
     struct quota *quota = quota_of(&state->quotas, key);
-    const bool is_part = series == part_of(shard, key, limit_of(&state->rules, key));
+    const bool is_part = series == part_of(shard, key, limit_of(&state->settings, key));
     enum tide_err err = TIDE_OK;
 
     pthread_rwlock_wrlock(&state->lock);
@@ -263,13 +263,13 @@ enum tide_err tide__apply_quotas(struct tide_shard *shard, const Store__Quotas *
     state->quotas.round = quotas->round;
     for (size_t i = 0; err == TIDE_OK && i < quotas->n_quotas; i++) {
         const struct quota_key key = tide__quota_key(quotas->quotas[i]);
-        const uint32_t limit = limit_of(&state->rules, &key);
+        const uint32_t limit = limit_of(&state->settings, &key);
         const uint32_t series = quotas->quotas[i]->series;
         const uint32_t max = quota_max(shard, &key, limit);
         const uint32_t used = count_series(state, &key);
 
         if (limit == 0 || limit != quotas->quotas[i]->series_max)
-            continue; /* Other rules are in force here than where the limit is divided. */
+            continue; /* Other settings are in force here than where the limit is divided. */
         if (gives)
             err = set(shard, &key, max > UINT32_MAX - series ? UINT32_MAX : max + series);
         else if (max < used || max - used > series)
@@ -298,7 +298,7 @@ Store__Quotas *tide__quotas_report(const struct tide_shard *shard, const Store__
         const struct quota_key key = tide__quota_key(request->quotas[i]);
 
         tide__quota_message(&key, &quotas[i]);
-        quotas[i].series_max = limit_of(&state->rules, &key);
+        quotas[i].series_max = limit_of(&state->settings, &key);
         quotas[i].series = quota_max(shard, &key, quotas[i].series_max);
         quotas[i].used = count_series(shard->state, &key);
         list[i] = &quotas[i];
@@ -306,16 +306,16 @@ Store__Quotas *tide__quotas_report(const struct tide_shard *shard, const Store__
     return out;
 }
 
-/* ---- Other rules ---- */
+/* ---- Other settings ---- */
 
 /* Gives the quotas in the list that a change concerns no more than they use. */
-static void settle_listed(struct tide_shard *shard, const struct shard_rules *before)
+static void settle_listed(struct tide_shard *shard, const struct shard_settings *before)
 {
     struct shard_state *state = shard->state;
 
     for (size_t i = 0; i < state->quotas.count;) {
         struct quota *quota = state->quotas.list[i];
-        const uint32_t limit = limit_of(&state->rules, &quota->key);
+        const uint32_t limit = limit_of(&state->settings, &quota->key);
 
         if (limit != limit_of(before, &quota->key))
             quota->series = count_series(state, &quota->key);
@@ -328,11 +328,11 @@ static void settle_listed(struct tide_shard *shard, const struct shard_rules *be
 
 /* Does the same for a tenant that is not in the list yet. */
 static enum tide_err settle_tenant(struct tide_shard *shard, struct tide_slice tenant,
-                                   const struct shard_rules *before)
+                                   const struct shard_settings *before)
 {
     struct shard_state *state = shard->state;
     const struct quota_key key = {.tenant = tenant};
-    const uint32_t limit = limit_of(&state->rules, &key);
+    const uint32_t limit = limit_of(&state->settings, &key);
 
     if (limit == 0 || quota_of(&state->quotas, &key) != NULL)
         return TIDE_OK;
@@ -355,13 +355,13 @@ static bool same_limits(const struct tide_limits_table *a, const struct tide_lim
 }
 
 enum tide_err tide__quotas_settings_changed(struct tide_shard *shard,
-                                            const struct shard_rules *before)
+                                            const struct shard_settings *before)
 {
     struct shard_state *state = shard->state;
     enum tide_err err = TIDE_OK;
 
     if (before->tenants_max == TIDE__TENANTS_MAX_NONE ||
-        same_limits(&before->series, &state->rules.series))
+        same_limits(&before->series, &state->settings.series))
         return TIDE_OK;
     pthread_rwlock_wrlock(&state->lock);
     settle_listed(shard, before);

@@ -46,12 +46,12 @@ TIDE_CHECK_RESULT enum tide_err tide__quotas_restore(struct quotas *quotas,
 /* Applies an item. Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err tide__apply_quotas(struct tide_shard *shard,
                                                    const Store__Quotas *quotas);
-/* Call it after other rules than before have come into force. Where they change a limit, the shard
- * keeps only the places that it uses, since it does not know what the other shards have. The first
- * rules of a shard change nothing. Errors: TIDE_ERR_NO_MEMORY. */
-struct shard_rules;
+/* Call it after other settings than before have come into force. Where they change a limit, the
+ * shard keeps only the places that it uses, since it does not know what the other shards have. The
+ * first settings of a shard change nothing. Errors: TIDE_ERR_NO_MEMORY. */
+struct shard_settings;
 TIDE_CHECK_RESULT enum tide_err tide__quotas_settings_changed(struct tide_shard *shard,
-                                                              const struct shard_rules *before);
+                                                              const struct shard_settings *before);
 
 /* Returns what the shard has of the limits in request. For the applier. NULL: no memory. */
 Store__Quotas *tide__quotas_report(const struct tide_shard *shard, const Store__Quotas *request,

@@ -1,5 +1,5 @@
-/* Deletes samples that are older than the retention, by the time in the shard's log, and the oldest
- * blocks of tenants that have more bytes than they may. Logs each deletion. */
+/* Deletes samples that are older than the retention, by the time in the shard's Raft log, and the
+ * oldest blocks of tenants that have more bytes than they may. Logs each deletion. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
@@ -33,25 +33,27 @@ static const char *time_text(int64_t ms, char text[TIME_TEXT_BYTES])
     return text;
 }
 
-static int64_t accepted_since(const struct shard_rules *rules, struct tide_slice tenant,
+static int64_t accepted_since(const struct shard_settings *settings, struct tide_slice tenant,
                               int64_t now_ms)
 {
-    return tide__time_before(now_ms, tide__shard_settings_retention(rules, tenant).time_ms);
+    return tide__time_before(now_ms, tide__shard_settings_retention(settings, tenant).time_ms);
 }
 
-int64_t tide__retention_head_cut(const struct shard_rules *rules, struct tide_slice tenant,
+int64_t tide__retention_head_cut(const struct shard_settings *settings, struct tide_slice tenant,
                                  int64_t now_ms)
 {
-    const int64_t wait_ms = tide__shard_settings_downsampling_wait(rules, tenant);
+    const int64_t wait_ms = tide__shard_settings_downsampling_wait(settings, tenant);
 
-    return wait_ms > 0 ? tide__time_before(now_ms, wait_ms) : accepted_since(rules, tenant, now_ms);
+    return wait_ms > 0 ? tide__time_before(now_ms, wait_ms)
+                       : accepted_since(settings, tenant, now_ms);
 }
 
-/* Returns what `cut` says for the rules in force, or for the previous ones if that is earlier. */
+/* Returns what `cut` says for the settings in force, or for the previous ones if that is earlier.
+ */
 static int64_t earliest(const struct shard_state *state, struct tide_slice tenant, int64_t now_ms,
-                        int64_t (*cut)(const struct shard_rules *, struct tide_slice, int64_t))
+                        int64_t (*cut)(const struct shard_settings *, struct tide_slice, int64_t))
 {
-    const int64_t cut_ms = cut(&state->rules, tenant, now_ms);
+    const int64_t cut_ms = cut(&state->settings, tenant, now_ms);
     const int64_t previous_ms =
         state->grace.active ? cut(&state->grace.previous, tenant, now_ms) : cut_ms;
 
@@ -73,7 +75,7 @@ static enum tide_err truncate_head(const struct tide_shard *shard, const struct 
     const int64_t oldest_ms =
         earliest(state, head->tenant, state->time.now_ms, tide__retention_head_cut);
     const int64_t retention_ms =
-        tide__shard_settings_retention(&state->rules, head->tenant).time_ms;
+        tide__shard_settings_retention(&state->settings, head->tenant).time_ms;
     struct tide_head_usage before, after;
     char time[TIME_TEXT_BYTES], retention[65];
     enum tide_err err;
@@ -99,8 +101,8 @@ static enum tide_err truncate_head(const struct tide_shard *shard, const struct 
 /* ---- Blocks ---- */
 
 /* Implements expiry.gone. */
-static void tell_gone(void *context, struct tide_slice tenant, const struct gone_blocks *gone,
-                      bool by_size)
+static void log_expired(void *context, struct tide_slice tenant, const struct expired_blocks *gone,
+                        bool by_size)
 {
     struct tide_shard *shard = context;
     char time[TIME_TEXT_BYTES];
@@ -122,11 +124,11 @@ void tide__retention_blocks(struct tide_shard *shard)
     const struct expiry expiry = {.now_ms = state->time.now_ms,
                                   .newest_ms = state->time.newest_ms,
                                   .previous = state->grace.active ? &state->grace.previous : NULL,
-                                  .gone = tell_gone,
+                                  .gone = log_expired,
                                   .context = shard};
 
     pthread_rwlock_wrlock(&state->lock);
-    tide__catalog_expire(&state->blocks, &state->rules, &expiry);
+    tide__catalog_expire(&state->blocks, &state->settings, &expiry);
     pthread_rwlock_unlock(&state->lock);
 }
 

@@ -1,7 +1,8 @@
-/* The grace period of a retention. If new rules would delete data that a shard has, the shard says
- * how much, and what the previous rules keep stays for another hour. So a wrong setting can be
- * taken back. The hour is counted in the log (log_time_private.h), and the previous rules are in
- * checkpoints: all replicas decide alike, and neither a restart nor the wall clock shortens it. */
+/* The grace period of a retention. If new settings would delete data that a shard has, the shard
+ * says how much, and what the previous settings keep stays for another hour. So a wrong setting can
+ * be taken back. The hour is counted in the log (log_time_private.h), and the previous settings are
+ * in checkpoints: all replicas decide alike, and neither a restart nor the wall clock shortens it.
+ */
 #include "shard_private.h"
 
 #include "tide/base/log.h"
@@ -16,7 +17,7 @@ struct risk {
 };
 
 /* Implements expiry.gone; also gets the samples in memory, without blocks. */
-static void risk_add(void *context, struct tide_slice tenant, const struct gone_blocks *gone,
+static void risk_add(void *context, struct tide_slice tenant, const struct expired_blocks *gone,
                      bool by_size)
 {
     struct risk *risk = context;
@@ -34,14 +35,14 @@ static void risk_add(void *context, struct tide_slice tenant, const struct gone_
                  (long long)((risk->shard->state->time.pause_ms + 59999) / 60000));
 }
 
-static void head_find_at_risk(const struct head *head, const struct shard_rules *rules,
+static void head_find_at_risk(const struct head *head, const struct shard_settings *settings,
                               const struct expiry *expiry)
 {
     const int64_t selected_ms = tide__time_before(
         expiry->now_ms,
-        tide__shard_settings_new_selector_time(expiry->previous, rules, head->tenant));
-    int64_t cut_ms = tide__retention_head_cut(rules, head->tenant, expiry->now_ms);
-    struct gone_blocks gone = {0};
+        tide__shard_settings_new_selector_time(expiry->previous, settings, head->tenant));
+    int64_t cut_ms = tide__retention_head_cut(settings, head->tenant, expiry->now_ms);
+    struct expired_blocks gone = {0};
 
     if (cut_ms <= tide__retention_head_cut(expiry->previous, head->tenant, expiry->now_ms))
         cut_ms = INT64_MIN;
@@ -51,10 +52,10 @@ static void head_find_at_risk(const struct head *head, const struct shard_rules 
         expiry->gone(expiry->context, head->tenant, &gone, false);
 }
 
-/* Returns at most how many samples the rules would delete within an hour that the previous ones
+/* Returns at most how many samples the settings would delete within an hour that the previous ones
  * keep. */
-static uint64_t find_at_risk(const struct tide_shard *shard, const struct shard_rules *previous,
-                             const struct shard_rules *rules, bool logs)
+static uint64_t find_at_risk(const struct tide_shard *shard, const struct shard_settings *previous,
+                             const struct shard_settings *settings, bool logs)
 {
     const struct shard_state *state = shard->state;
     struct risk risk = {.shard = shard, .logs = logs};
@@ -67,21 +68,21 @@ static uint64_t find_at_risk(const struct tide_shard *shard, const struct shard_
     if (state->time.now_ms == INT64_MIN) /* Without a time, any sample may be too old. */
         expiry.now_ms = INT64_MAX;
     TIDE__EACH_HEAD (head, state)
-        head_find_at_risk(head, rules, &expiry);
-    tide__catalog_find_at_risk(&state->blocks, rules, &expiry);
+        head_find_at_risk(head, settings, &expiry);
+    tide__catalog_find_at_risk(&state->blocks, settings, &expiry);
     return risk.samples;
 }
 
-/* Returns whether the rules lower the size limit of a tenant that has data. Even if all its blocks
- * fit now, the next flush may add more than the limit has room for. */
-static bool lowers_a_size(const struct shard_state *state, const struct shard_rules *previous,
-                          const struct shard_rules *rules)
+/* Returns whether the settings lower the size limit of a tenant that has data. Even if all its
+ * blocks fit now, the next flush may add more than the limit has room for. */
+static bool lowers_a_size(const struct shard_state *state, const struct shard_settings *previous,
+                          const struct shard_settings *settings)
 {
     TIDE__EACH_HEAD (head, state)
-        if (tide__shard_settings_keep_fewer_bytes(previous, rules, head->tenant))
+        if (tide__shard_settings_keep_fewer_bytes(previous, settings, head->tenant))
             return true;
     for (size_t i = 0; i < state->blocks.count; i++) /* Restored tenants have no head. */
-        if (tide__shard_settings_keep_fewer_bytes(previous, rules,
+        if (tide__shard_settings_keep_fewer_bytes(previous, settings,
                                                   tide__catalog_at(&state->blocks, i)->tenant))
             return true;
     return false;
@@ -95,7 +96,7 @@ static void report(struct tide_shard *shard)
 
     if (!grace->active || !grace->reported) {
         const uint64_t samples =
-            grace->active ? find_at_risk(shard, &grace->previous, &state->rules, true) : 0;
+            grace->active ? find_at_risk(shard, &grace->previous, &state->settings, true) : 0;
 
         atomic_store_explicit(&grace->samples, samples, memory_order_relaxed);
         grace->reported = samples > 0;
@@ -108,20 +109,20 @@ static void report(struct tide_shard *shard)
 /* Ends the grace period. The caller holds lock for writing. */
 static void end_locked(struct shard_state *state)
 {
-    if (state->rules.selectors.count > 0) /* They may hide more now. */
-        atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
+    if (state->settings.selectors.count > 0) /* They may hide more now. */
+        atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
     tide__shard_settings_deinit(&state->grace.previous);
     state->grace.active = false;
     state->time.pause_ms = 0;
     state->truncated_ms = INT64_MIN;
 }
 
-/* Adds the rules in force to the previous ones. They may have accepted and kept other data than
+/* Adds the settings in force to the previous ones. They may have accepted and kept other data than
  * those before the grace period, and that data gets its hour, too. */
 static enum tide_err previous_extend(struct shard_state *state)
 {
-    struct shard_rules old = state->grace.previous, both;
-    const enum tide_err err = tide__shard_settings_union(&old, &state->rules, &both);
+    struct shard_settings old = state->grace.previous, both;
+    const enum tide_err err = tide__shard_settings_union(&old, &state->settings, &both);
 
     if (err != TIDE_OK)
         return err;
@@ -132,29 +133,31 @@ static enum tide_err previous_extend(struct shard_state *state)
     return TIDE_OK;
 }
 
-static enum tide_err rules_replace(struct tide_shard *shard, const struct shard_rules *rules)
+static enum tide_err settings_replace(struct tide_shard *shard,
+                                      const struct shard_settings *settings)
 {
     struct shard_state *state = shard->state;
     struct grace *grace = &state->grace;
-    struct shard_rules before = state->rules;
-    const struct shard_rules *previous = grace->active ? &grace->previous : &before;
-    /* The first rules of a shard are no change, although pushes may come a moment before them. */
-    const bool deletes =
-        before.tenants_max != TIDE__TENANTS_MAX_NONE &&
-        tide__shard_settings_keep_less(previous, rules) &&
-        (lowers_a_size(state, previous, rules) || find_at_risk(shard, previous, rules, false) > 0);
+    struct shard_settings before = state->settings;
+    const struct shard_settings *previous = grace->active ? &grace->previous : &before;
+    /* The first settings of a shard are no change, although pushes may come a moment before them.
+     */
+    const bool deletes = before.tenants_max != TIDE__TENANTS_MAX_NONE &&
+                         tide__shard_settings_keep_less(previous, settings) &&
+                         (lowers_a_size(state, previous, settings) ||
+                          find_at_risk(shard, previous, settings, false) > 0);
     const bool begins = deletes && !grace->active, ends = !deletes && grace->active;
     enum tide_err err;
 
     /* Each further shortening gets its whole hour. Other changes, such as of limits, do not prolong
      * it. */
-    if (deletes && tide__shard_settings_keep_less(&before, rules))
+    if (deletes && tide__shard_settings_keep_less(&before, settings))
         tide__time_pause(&state->time);
     grace->reported = false;
     pthread_rwlock_wrlock(&state->lock);
-    state->rules = *rules;
-    if (tide__selectors_hash(&before.selectors) != tide__selectors_hash(&rules->selectors))
-        atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
+    state->settings = *settings;
+    if (tide__selectors_hash(&before.selectors) != tide__selectors_hash(&settings->selectors))
+        atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
     if (begins) {
         grace->previous = before;
         grace->active = true;
@@ -167,20 +170,20 @@ static enum tide_err rules_replace(struct tide_shard *shard, const struct shard_
                  "the retention no longer deletes existing data: the grace period has ended",
                  "shard=%u", shard->id);
     report(shard);
-    state->truncated_ms = INT64_MIN; /* Under other rules, older samples may have come since. */
+    state->truncated_ms = INT64_MIN; /* Under other settings, older samples may have come since. */
     err = tide__quotas_settings_changed(shard, &before);
     if (!begins)
         tide__shard_settings_deinit(&before);
     return err;
 }
 
-enum tide_err tide__grace_settings_set(struct tide_shard *shard, struct shard_rules *rules)
+enum tide_err tide__grace_settings_set(struct tide_shard *shard, struct shard_settings *settings)
 {
     const enum tide_err err = shard->state->grace.active ? previous_extend(shard->state) : TIDE_OK;
 
     if (err == TIDE_OK)
-        return rules_replace(shard, rules);
-    tide__shard_settings_deinit(rules);
+        return settings_replace(shard, settings);
+    tide__shard_settings_deinit(settings);
     return err;
 }
 

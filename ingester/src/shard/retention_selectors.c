@@ -1,8 +1,9 @@
 /* Retention by selector. Series that match a selector are hidden from the time on at which they are
  * past their retention, as if they had been deleted: the selectors become tombstones whose end
- * advances with the time in the shard's log. They follow from the options, so they end with them,
- * and samples that no merge has erased are visible again. The log has only a hash and the time of
- * each selector: a selector begins to hide when the log has it and its grace period is over.
+ * advances with the time in the shard's Raft log. They follow from the options, so they end with
+ * them, and samples that no compaction has erased are visible again. The log has only a hash and
+ * the time of each selector: a selector begins to hide when the log has it and its grace period is
+ * over.
  *
  * Blocks get the tombstones together with the list of blocks (tide_catalog_sink). In heads the
  * samples are left out here, which costs something only if a head has samples that old. */
@@ -11,7 +12,7 @@
 #include "tide/base/mem.h"
 
 /* Rows have times up to this long after their samples, and are hidden as a whole. */
-#define ROW_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
+#define RESOLUTION_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
 /* Immutable. Reference-counted, since readers use it while others are set. */
 struct tide_selector_set {
@@ -22,43 +23,45 @@ struct tide_selector_set {
 
 /* ---- Life ---- */
 
-void tide__selector_retention_unref(struct tide_selector_set *standing)
+void tide__selector_retention_unref(struct tide_selector_set *selector_set)
 {
     /* acq_rel: the thread that drops the last reference sees what all others wrote. */
-    if (standing == NULL || atomic_fetch_sub_explicit(&standing->refs, 1, memory_order_acq_rel) > 1)
+    if (selector_set == NULL ||
+        atomic_fetch_sub_explicit(&selector_set->refs, 1, memory_order_acq_rel) > 1)
         return;
-    for (size_t i = 0; standing->table.list != NULL && i < standing->table.count; i++)
-        for (size_t k = 0; k < standing->table.list[i].count; k++)
-            tide_matchers_release(standing->table.list[i].list[k].matchers,
-                                  standing->table.list[i].list[k].matcher_count);
-    tide_arena_free(standing->arena);
-    tide_mem_free(standing);
+    for (size_t i = 0; selector_set->table.list != NULL && i < selector_set->table.count; i++)
+        for (size_t k = 0; k < selector_set->table.list[i].count; k++)
+            tide_matchers_release(selector_set->table.list[i].list[k].matchers,
+                                  selector_set->table.list[i].list[k].matcher_count);
+    tide_arena_free(selector_set->arena);
+    tide_mem_free(selector_set);
 }
 
 struct tide_selector_set *tide__selector_retention_use(struct tide_ingester *ingester)
 {
-    struct tide_selector_set *standing;
+    struct tide_selector_set *selector_set;
 
-    pthread_mutex_lock(&ingester->rules_lock);
-    standing = ingester->standing;
-    if (standing != NULL) /* Relaxed: the lock orders it. */
-        atomic_fetch_add_explicit(&standing->refs, 1, memory_order_relaxed);
-    pthread_mutex_unlock(&ingester->rules_lock);
-    return standing;
+    pthread_mutex_lock(&ingester->settings_lock);
+    selector_set = ingester->selector_set;
+    if (selector_set != NULL) /* Relaxed: the lock orders it. */
+        atomic_fetch_add_explicit(&selector_set->refs, 1, memory_order_relaxed);
+    pthread_mutex_unlock(&ingester->settings_lock);
+    return selector_set;
 }
 
-struct selector_table tide__selector_retention_table(const struct tide_selector_set *standing)
+struct selector_table tide__selector_retention_table(const struct tide_selector_set *selector_set)
 {
-    return standing == NULL ? (struct selector_table){NULL, 0} : standing->table;
+    return selector_set == NULL ? (struct selector_table){NULL, 0} : selector_set->table;
 }
 
 uint64_t tide__selector_retention_hash(struct tide_ingester *ingester)
 {
     uint64_t hash;
 
-    pthread_mutex_lock(&ingester->rules_lock);
-    hash = ingester->standing == NULL ? 0 : tide__selectors_hash(&ingester->standing->table);
-    pthread_mutex_unlock(&ingester->rules_lock);
+    pthread_mutex_lock(&ingester->settings_lock);
+    hash =
+        ingester->selector_set == NULL ? 0 : tide__selectors_hash(&ingester->selector_set->table);
+    pthread_mutex_unlock(&ingester->settings_lock);
     return hash;
 }
 
@@ -105,18 +108,18 @@ static enum tide_err entry_copy(struct tide_arena *arena,
     return err;
 }
 
-static enum tide_err owner_add(struct tide_selector_set *standing, struct tide_slice tenant,
+static enum tide_err owner_add(struct tide_selector_set *selector_set, struct tide_slice tenant,
                                const struct tide_selectors *selectors)
 {
-    struct tenant_selectors *owner = &standing->table.list[standing->table.count++];
+    struct tenant_selectors *owner = &selector_set->table.list[selector_set->table.count++];
     enum tide_err err = TIDE_OK;
 
-    owner->tenant = tide_arena_copy(standing->arena, tenant);
-    owner->list = tide_arena_new_array(standing->arena, selectors->count, sizeof(*owner->list));
+    owner->tenant = tide_arena_copy(selector_set->arena, tenant);
+    owner->list = tide_arena_new_array(selector_set->arena, selectors->count, sizeof(*owner->list));
     if (owner->list == NULL || (owner->tenant.ptr == NULL && tenant.len > 0))
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; err == TIDE_OK && i < selectors->count; i++) {
-        err = entry_copy(standing->arena, &selectors->list[i], &owner->list[i]);
+        err = entry_copy(selector_set->arena, &selectors->list[i], &owner->list[i]);
         owner->count += err == TIDE_OK;
     }
     return err;
@@ -126,7 +129,7 @@ enum tide_err tide__selector_retention_new(const struct tide_ingester_options *o
                                            struct tide_selector_set **out)
 {
     size_t selectors = options->selectors.count;
-    struct tide_selector_set *standing;
+    struct tide_selector_set *selector_set;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     *out = NULL;
@@ -134,35 +137,36 @@ enum tide_err tide__selector_retention_new(const struct tide_ingester_options *o
         selectors += options->tenants[i].selectors.count;
     if (selectors == 0)
         return TIDE_OK;
-    standing = tide_mem_new(sizeof(*standing));
-    if (standing == NULL)
+    selector_set = tide_mem_new(sizeof(*selector_set));
+    if (selector_set == NULL)
         return TIDE_ERR_NO_MEMORY;
-    atomic_init(&standing->refs, 1);
-    standing->arena = tide_arena_new(0);
-    if (standing->arena != NULL)
-        standing->table.list = tide_arena_new_array(standing->arena, options->tenant_count + 1,
-                                                    sizeof(*standing->table.list));
-    if (standing->table.list != NULL)
-        err = owner_add(standing, (struct tide_slice){NULL, 0}, &options->selectors);
+    atomic_init(&selector_set->refs, 1);
+    selector_set->arena = tide_arena_new(0);
+    if (selector_set->arena != NULL)
+        selector_set->table.list = tide_arena_new_array(
+            selector_set->arena, options->tenant_count + 1, sizeof(*selector_set->table.list));
+    if (selector_set->table.list != NULL)
+        err = owner_add(selector_set, (struct tide_slice){NULL, 0}, &options->selectors);
     for (size_t i = 0; err == TIDE_OK && i < options->tenant_count; i++)
         if (options->tenants[i].selectors.list != options->selectors.list)
-            err = owner_add(standing, options->tenants[i].tenant, &options->tenants[i].selectors);
+            err =
+                owner_add(selector_set, options->tenants[i].tenant, &options->tenants[i].selectors);
     if (err == TIDE_OK)
-        *out = standing;
+        *out = selector_set;
     else
-        tide__selector_retention_unref(standing);
+        tide__selector_retention_unref(selector_set);
     return err;
 }
 
 /* ---- What is hidden ---- */
 
 /* Returns the time for which a shard keeps the series of a selector: the longest of those in the
- * options, in its log, and in the rules before a grace period. 0: one of them lacks the selector.
- * Under state->lock. */
+ * options, in its log, and in the settings before a grace period. 0: one of them lacks the
+ * selector. Under state->lock. */
 static int64_t time_in_force(const struct selector_rule *rule, const struct shard_state *state,
                              struct tide_slice tenant)
 {
-    const struct shard_rules *const logged[] = {&state->rules, &state->grace.previous};
+    const struct shard_settings *const logged[] = {&state->settings, &state->grace.previous};
     int64_t longest_ms = rule->time_ms;
 
     for (size_t i = 0; i < (state->grace.active ? 2u : 1u); i++) {
@@ -194,18 +198,18 @@ static struct tide_tombstone tombstone_of(const struct selector_rule *rule,
                                        TIDE_TOMBSTONE_RETENTION | (rule->hash + (uint64_t)time_ms),
                                    .tenant = tenant,
                                    .min_ms = INT64_MIN,
-                                   .max_ms = hidden_until(time_ms, state->standing_ms),
+                                   .max_ms = hidden_until(time_ms, state->selectors_ms),
                                    .matchers = rule->matchers,
                                    .matcher_count = rule->matcher_count};
 }
 
 /* ---- In blocks ---- */
 
-static void tell_tenant(const struct tide_selector_set *standing, const struct shard_state *state,
-                        const struct tide_block_entry *block, int64_t min_ms,
-                        const struct tide_catalog_sink *sink)
+static void list_tenant(const struct tide_selector_set *selector_set,
+                        const struct shard_state *state, const struct tide_block_entry *block,
+                        int64_t min_ms, const struct tide_catalog_sink *sink)
 {
-    const struct tenant_selectors *owner = tide__selectors_of(&standing->table, block->tenant);
+    const struct tenant_selectors *owner = tide__selectors_of(&selector_set->table, block->tenant);
 
     for (size_t i = 0; i < owner->count; i++) {
         struct tide_tombstone t = tombstone_of(&owner->list[i], state, block->tenant);
@@ -217,7 +221,7 @@ static void tell_tenant(const struct tide_selector_set *standing, const struct s
     }
 }
 
-void tide__selector_retention_list(const struct tide_selector_set *standing,
+void tide__selector_retention_list(const struct tide_selector_set *selector_set,
                                    const struct shard_state *state,
                                    const struct catalog_filter *filter,
                                    const struct tide_catalog_sink *sink)
@@ -226,7 +230,7 @@ void tide__selector_retention_list(const struct tide_selector_set *standing,
     unsigned listed = 0; /* A bit for each signal of this tenant. */
 
     /* Names begin with the tenant, so the blocks of one follow each other. */
-    for (size_t i = 0; standing != NULL && i < state->blocks.count; i++) {
+    for (size_t i = 0; selector_set != NULL && i < state->blocks.count; i++) {
         const struct tide_block_entry *block = tide__catalog_at(&state->blocks, i);
 
         if (!tide__catalog_filter_has(filter, block->signal, block->tenant))
@@ -234,7 +238,7 @@ void tide__selector_retention_list(const struct tide_selector_set *standing,
         if (!tide_slice_eq(block->tenant, tenant))
             listed = 0;
         if ((listed & 1u << block->signal) == 0)
-            tell_tenant(standing, state, block, filter->min_ms, sink);
+            list_tenant(selector_set, state, block, filter->min_ms, sink);
         tenant = block->tenant;
         listed |= 1u << block->signal;
     }
@@ -243,25 +247,26 @@ void tide__selector_retention_list(const struct tide_selector_set *standing,
 /* ---- The time ---- */
 
 /* Notes which samples of the tenant are hidden now, or visible again after a clock was set back. */
-static void note_changes(const struct tide_selector_set *standing, const struct shard_state *state,
-                         const struct head *head, int64_t before_ms)
+static void note_changes(const struct tide_selector_set *selector_set,
+                         const struct shard_state *state, const struct head *head,
+                         int64_t before_ms)
 {
-    const struct tenant_selectors *owner = tide__selectors_of(&standing->table, head->tenant);
+    const struct tenant_selectors *owner = tide__selectors_of(&selector_set->table, head->tenant);
 
     for (size_t i = 0; i < owner->count; i++) {
         const int64_t time_ms = time_in_force(&owner->list[i], state, head->tenant);
         const int64_t a_ms = hidden_until(time_ms, before_ms),
-                      b_ms = hidden_until(time_ms, state->standing_ms);
+                      b_ms = hidden_until(time_ms, state->selectors_ms);
         const int64_t min_ms = a_ms < b_ms ? a_ms : b_ms, max_ms = a_ms < b_ms ? b_ms : a_ms;
 
         tide__state_head_invalidate(
-            head, min_ms < INT64_MIN + ROW_MS_MAX ? INT64_MIN : min_ms - ROW_MS_MAX,
-            max_ms > INT64_MAX - ROW_MS_MAX ? INT64_MAX : max_ms + ROW_MS_MAX);
+            head, min_ms < INT64_MIN + RESOLUTION_MS_MAX ? INT64_MIN : min_ms - RESOLUTION_MS_MAX,
+            max_ms > INT64_MAX - RESOLUTION_MS_MAX ? INT64_MAX : max_ms + RESOLUTION_MS_MAX);
     }
 }
 
 /* Returns whether the selectors hide samples of a tenant that has only blocks, from a backup. */
-static bool concerns_headless(const struct tide_selector_set *standing,
+static bool concerns_headless(const struct tide_selector_set *selector_set,
                               const struct shard_state *state)
 {
     const struct tide_block_entry *last = NULL;
@@ -272,7 +277,7 @@ static bool concerns_headless(const struct tide_selector_set *standing,
         if ((last == NULL || last->signal != block->signal ||
              !tide_slice_eq(last->tenant, block->tenant)) &&
             tide__state_head_find(state, block->signal, block->tenant) == NULL &&
-            tide__selectors_of(&standing->table, block->tenant)->count > 0)
+            tide__selectors_of(&selector_set->table, block->tenant)->count > 0)
             return true;
         last = block;
     }
@@ -282,21 +287,22 @@ static bool concerns_headless(const struct tide_selector_set *standing,
 void tide__selector_retention_advance(struct tide_shard *shard)
 {
     struct shard_state *state = shard->state;
-    const int64_t before_ms = state->standing_ms, now_ms = tide__retention_step(state->time.now_ms);
-    struct tide_selector_set *standing;
+    const int64_t before_ms = state->selectors_ms,
+                  now_ms = tide__retention_step(state->time.now_ms);
+    struct tide_selector_set *selector_set;
 
     if (now_ms == before_ms)
         return;
-    standing = tide__selector_retention_use(shard->ingester);
+    selector_set = tide__selector_retention_use(shard->ingester);
     pthread_rwlock_wrlock(&state->lock);
-    state->standing_ms = now_ms;
-    if (standing != NULL)
+    state->selectors_ms = now_ms;
+    if (selector_set != NULL)
         TIDE__EACH_HEAD (head, state)
-            note_changes(standing, state, head, before_ms);
-    if (standing != NULL && concerns_headless(standing, state))
-        atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
+            note_changes(selector_set, state, head, before_ms);
+    if (selector_set != NULL && concerns_headless(selector_set, state))
+        atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
     pthread_rwlock_unlock(&state->lock);
-    tide__selector_retention_unref(standing);
+    tide__selector_retention_unref(selector_set);
 }
 
 /* ---- In heads ---- */

@@ -9,8 +9,8 @@
  *
  * A SEAL replaces the one before, and a PUBLISH is valid only for the last SEAL. So a new leader
  * can begin again, whatever the old one has done. The SEAL reserves an index for the blocks. So
- * deletions that come while the blocks are being built apply to them, too. For changes by merges
- * see catalog_replace.c, for deletions delete.c. */
+ * deletions that come while the blocks are being built apply to them, too. For changes by
+ * compactions see catalog_replace.c, for deletions delete.c. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
@@ -87,12 +87,12 @@ enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index, const S
     state->seal.index = ends ? 0 : index;
     state->seal.cut_ms = seal->cut_ms;
     pthread_rwlock_wrlock(&state->lock);
-    state->blocks.coming = 0;
+    state->blocks.reserved_index = 0;
     if (ends)
         tide__tombstones_expire(&state->blocks);
     else
-        state->blocks.coming = tide__catalog_next_index(&state->blocks);
-    TIDE_ASSERT((state->seal.index == 0) == (state->blocks.coming == 0));
+        state->blocks.reserved_index = tide__catalog_next_index(&state->blocks);
+    TIDE_ASSERT((state->seal.index == 0) == (state->blocks.reserved_index == 0));
     pthread_rwlock_unlock(&state->lock);
     return TIDE_OK;
 }
@@ -119,7 +119,7 @@ static enum tide_err commit_heads(struct shard_state *state, const Store__Publis
             .now_ms = state->time.now_ms,
             .keeps_idle = publish->keeps_idle,
             .evicts = publish->evicts,
-            .limits = tide_limits_find(&state->rules.series, head->tenant)};
+            .limits = tide_limits_find(&state->settings.series, head->tenant)};
         const enum tide_err err = head->signal->id == state->seal.signal
                                       ? head->signal->flush_commit(head->data, &commit)
                                       : TIDE_OK;
@@ -143,12 +143,12 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
         *outcome = TIDE_ERR_BUSY;
         return TIDE_OK;
     }
-    TIDE_ASSERT(state->blocks.coming != 0); /* The seal has reserved this index. */
+    TIDE_ASSERT(state->blocks.reserved_index != 0); /* The seal has reserved this index. */
     /* The blocks come before the heads drop the samples, since readers look at the heads first. */
     pthread_rwlock_wrlock(&state->lock);
-    err = tide__catalog_add_all(&state->blocks, shard->id, state->blocks.coming, publish->blocks,
-                                publish->n_blocks);
-    state->blocks.coming = 0;
+    err = tide__catalog_add_all(&state->blocks, shard->id, state->blocks.reserved_index,
+                                publish->blocks, publish->n_blocks);
+    state->blocks.reserved_index = 0;
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);
     if (err == TIDE_OK)
@@ -175,7 +175,7 @@ enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);
     if (err == TIDE_OK && change->n_with == 0)
-        tide__state_prune(state); /* Merging may have left nothing of a tenant. */
+        tide__state_prune(state); /* Compaction may have left nothing of a tenant. */
     if (err == TIDE_ERR_BUSY || err == TIDE_ERR_LIMIT)
         *outcome = err;
     return err == TIDE_ERR_NO_MEMORY || err == TIDE_ERR_CORRUPT ? err : TIDE_OK;

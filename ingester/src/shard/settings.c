@@ -3,10 +3,10 @@
 #include "tide/base/hash.h"
 #include "tide/base/search.h"
 
-void tide__shard_settings_deinit(struct shard_rules *rules)
+void tide__shard_settings_deinit(struct shard_settings *settings)
 {
-    tide_arena_free(rules->arena);
-    *rules = (struct shard_rules){.arena = NULL};
+    tide_arena_free(settings->arena);
+    *settings = (struct shard_settings){.arena = NULL};
 }
 
 struct tide_retention tide_retention_of(const struct tide_tenant_retention *tenants,
@@ -29,19 +29,20 @@ struct tide_retention tide_retention_of(const struct tide_tenant_retention *tena
     return others;
 }
 
-struct tide_retention tide__shard_settings_retention(const struct shard_rules *rules,
+struct tide_retention tide__shard_settings_retention(const struct shard_settings *settings,
                                                      struct tide_slice tenant)
 {
-    return tide_retention_of(rules->tenants, rules->tenant_count, rules->retention, tenant);
+    return tide_retention_of(settings->tenants, settings->tenant_count, settings->retention,
+                             tenant);
 }
 
-int64_t tide__shard_settings_downsampling_wait(const struct shard_rules *rules,
+int64_t tide__shard_settings_downsampling_wait(const struct shard_settings *settings,
                                                struct tide_slice tenant)
 {
-    const struct tide_retention retention = tide__shard_settings_retention(rules, tenant);
+    const struct tide_retention retention = tide__shard_settings_retention(settings, tenant);
     int64_t longest_ms = 0;
 
-    for (size_t i = 0; rules->downsamples && i < TIDE_RESOLUTIONS; i++)
+    for (size_t i = 0; settings->downsamples && i < TIDE_RESOLUTIONS; i++)
         longest_ms = retention.rows_ms[i] > longest_ms ? retention.rows_ms[i] : longest_ms;
     return longest_ms == TIDE_RETENTION_FOREVER ||
                    (retention.time_ms > 0 && longest_ms > retention.time_ms)
@@ -95,8 +96,8 @@ uint64_t tide__selectors_hash(const struct selector_table *table)
     return hash;
 }
 
-int64_t tide__shard_settings_new_selector_time(const struct shard_rules *before,
-                                               const struct shard_rules *after,
+int64_t tide__shard_settings_new_selector_time(const struct shard_settings *before,
+                                               const struct shard_settings *after,
                                                struct tide_slice tenant)
 {
     const struct tenant_selectors *old = tide__selectors_of(&before->selectors, tenant),
@@ -115,15 +116,15 @@ int64_t tide__shard_settings_new_selector_time(const struct shard_rules *before,
 
 /* ---- Comparing ---- */
 
-bool tide__shard_settings_keep_fewer_bytes(const struct shard_rules *before,
-                                           const struct shard_rules *after,
+bool tide__shard_settings_keep_fewer_bytes(const struct shard_settings *before,
+                                           const struct shard_settings *after,
                                            struct tide_slice tenant)
 {
     return is_less(tide__shard_settings_retention(after, tenant).bytes_max,
                    tide__shard_settings_retention(before, tenant).bytes_max);
 }
 
-static bool keeps_less(const struct shard_rules *old, const struct shard_rules *new,
+static bool keeps_less(const struct shard_settings *old, const struct shard_settings *new,
                        struct tide_slice tenant)
 {
     const struct tide_retention before = tide__shard_settings_retention(old, tenant),
@@ -142,10 +143,10 @@ static bool keeps_less(const struct shard_rules *old, const struct shard_rules *
     return less;
 }
 
-bool tide__shard_settings_keep_less(const struct shard_rules *before,
-                                    const struct shard_rules *after)
+bool tide__shard_settings_keep_less(const struct shard_settings *before,
+                                    const struct shard_settings *after)
 {
-    const struct shard_rules *const both[] = {before, after};
+    const struct shard_settings *const both[] = {before, after};
     bool less = keeps_less(before, after, (struct tide_slice){NULL, 0});
 
     /* Tenants with selectors of their own are in these lists, too. */
@@ -246,10 +247,10 @@ static bool add_selectors(const struct selector_table *table, struct tide_arena 
     return out->selectors != NULL;
 }
 
-Store__Settings *tide__shard_settings_to_message(const struct shard_rules *rules, uint32_t shards,
-                                                 struct tide_arena *arena)
+Store__Settings *tide__shard_settings_to_message(const struct shard_settings *settings,
+                                                 uint32_t shards, struct tide_arena *arena)
 {
-    const size_t count = rules->tenant_count;
+    const size_t count = settings->tenant_count;
     struct tenant_message *tenants = tide_arena_new_array(arena, count, sizeof(*tenants));
     Store__TenantRetention **list =
         tide_arena_new_array(arena, count, sizeof(Store__TenantRetention *));
@@ -260,31 +261,32 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_rules *rules
         return NULL;
     for (size_t i = 0; i < count; i++) {
         store__tenant_retention__init(&tenants[i].tenant);
-        tenants[i].tenant.tenant = tide_proto_bytes(rules->tenants[i].tenant);
-        retention_to_message(&rules->tenants[i].retention, shards, &tenants[i].retention);
+        tenants[i].tenant.tenant = tide_proto_bytes(settings->tenants[i].tenant);
+        retention_to_message(&settings->tenants[i].retention, shards, &tenants[i].retention);
         tenants[i].tenant.retention = &tenants[i].retention;
         list[i] = &tenants[i].tenant;
     }
-    retention_to_message(&rules->retention, shards, retention);
+    retention_to_message(&settings->retention, shards, retention);
     store__settings__init(out);
     out->retention = retention;
-    out->tenants_max = rules->tenants_max;
-    out->series_max = rules->series_max;
-    out->ahead_max_ms = rules->ahead_max_ms;
+    out->tenants_max = settings->tenants_max;
+    out->series_max = settings->series_max;
+    out->ahead_max_ms = settings->ahead_max_ms;
     out->n_tenants = count;
     out->tenants = list;
-    out->downsamples = rules->downsamples;
-    return add_series(&rules->series, arena, out) && add_selectors(&rules->selectors, arena, out)
+    out->downsamples = settings->downsamples;
+    return add_series(&settings->series, arena, out) &&
+                   add_selectors(&settings->selectors, arena, out)
                ? out
                : NULL;
 }
 
-void tide__shard_settings_write(const struct shard_rules *rules, uint32_t shards,
+void tide__shard_settings_write(const struct shard_settings *settings, uint32_t shards,
                                 struct tide_buf *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
     const Store__Settings *message =
-        arena == NULL ? NULL : tide__shard_settings_to_message(rules, shards, arena);
+        arena == NULL ? NULL : tide__shard_settings_to_message(settings, shards, arena);
 
     if (message != NULL)
         tide_proto_write(message, out);
@@ -306,13 +308,14 @@ static enum tide_err retention_from_message(const Store__Retention *message,
     return TIDE_OK;
 }
 
-static enum tide_err tenants_from_message(const Store__Settings *message, struct shard_rules *rules)
+static enum tide_err tenants_from_message(const Store__Settings *message,
+                                          struct shard_settings *settings)
 {
     const size_t count = message->n_tenants;
     struct tide_tenant_retention *tenants;
     enum tide_err err = TIDE_OK;
 
-    tenants = tide_arena_new_array(rules->arena, count + 1, sizeof(*tenants));
+    tenants = tide_arena_new_array(settings->arena, count + 1, sizeof(*tenants));
     if (tenants == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
@@ -321,12 +324,12 @@ static enum tide_err tenants_from_message(const Store__Settings *message, struct
         if (name.len == 0 || (i > 0 && tide_slice_cmp(tenants[i - 1].tenant, name) >= 0))
             return TIDE_ERR_CORRUPT;
         err = retention_from_message(message->tenants[i]->retention, &tenants[i].retention);
-        tenants[i].tenant = tide_arena_copy(rules->arena, name);
+        tenants[i].tenant = tide_arena_copy(settings->arena, name);
         if (err == TIDE_OK && tenants[i].tenant.ptr == NULL)
             err = TIDE_ERR_NO_MEMORY;
     }
-    rules->tenants = tenants;
-    rules->tenant_count = count;
+    settings->tenants = tenants;
+    settings->tenant_count = count;
     return err;
 }
 
@@ -336,11 +339,11 @@ static struct tide_tenant_limits series_from_message(const Store__SeriesLimits *
                                        .series_per_metric_max = message->series_per_metric_max};
 }
 
-static enum tide_err take_series(const Store__Settings *message, struct shard_rules *rules)
+static enum tide_err take_series(const Store__Settings *message, struct shard_settings *settings)
 {
     const size_t count = message->n_tenant_series;
     struct tide_limits_override *tenants =
-        tide_arena_new_array(rules->arena, count + 1, sizeof(*tenants));
+        tide_arena_new_array(settings->arena, count + 1, sizeof(*tenants));
 
     if (tenants == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -350,20 +353,20 @@ static enum tide_err take_series(const Store__Settings *message, struct shard_ru
         if (name.len == 0 || (i > 0 && tide_slice_cmp(tenants[i - 1].tenant, name) >= 0))
             return TIDE_ERR_CORRUPT;
         tenants[i] =
-            (struct tide_limits_override){.tenant = tide_arena_copy(rules->arena, name),
+            (struct tide_limits_override){.tenant = tide_arena_copy(settings->arena, name),
                                           .limits = series_from_message(message->tenant_series[i])};
         if (tenants[i].tenant.ptr == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
-    rules->series = (struct tide_limits_table){
+    settings->series = (struct tide_limits_table){
         .others = series_from_message(message->series), .tenants = tenants, .count = count};
     return TIDE_OK;
 }
 
-static enum tide_err take_selectors(const Store__Settings *message, struct shard_rules *rules)
+static enum tide_err take_selectors(const Store__Settings *message, struct shard_settings *settings)
 {
     struct tenant_selectors *list =
-        tide_arena_new_array(rules->arena, message->n_selectors, sizeof(*list));
+        tide_arena_new_array(settings->arena, message->n_selectors, sizeof(*list));
 
     if (list == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -374,9 +377,9 @@ static enum tide_err take_selectors(const Store__Settings *message, struct shard
         if (from->n_hashes != from->n_times_ms ||
             (i == 0 ? name.len > 0 : tide_slice_cmp(list[i - 1].tenant, name) >= 0))
             return TIDE_ERR_CORRUPT;
-        list[i].tenant = tide_arena_copy(rules->arena, name);
+        list[i].tenant = tide_arena_copy(settings->arena, name);
         list[i].count = from->n_hashes;
-        list[i].list = tide_arena_new_array(rules->arena, from->n_hashes, sizeof(*list[i].list));
+        list[i].list = tide_arena_new_array(settings->arena, from->n_hashes, sizeof(*list[i].list));
         if (list[i].list == NULL || (list[i].tenant.ptr == NULL && name.len > 0))
             return TIDE_ERR_NO_MEMORY;
         for (size_t k = 0; k < from->n_hashes; k++) {
@@ -386,33 +389,34 @@ static enum tide_err take_selectors(const Store__Settings *message, struct shard
                 (struct selector_rule){.hash = from->hashes[k], .time_ms = from->times_ms[k]};
         }
     }
-    rules->selectors = (struct selector_table){list, message->n_selectors};
+    settings->selectors = (struct selector_table){list, message->n_selectors};
     return TIDE_OK;
 }
 
 enum tide_err tide__shard_settings_from_message(const Store__Settings *message,
-                                                struct shard_rules *out)
+                                                struct shard_settings *out)
 {
-    struct shard_rules rules = {.tenants_max = message->tenants_max,
-                                .series_max = message->series_max,
-                                .ahead_max_ms = message->ahead_max_ms,
-                                .downsamples = message->downsamples};
-    enum tide_err err = retention_from_message(message->retention, &rules.retention);
+    struct shard_settings settings = {.tenants_max = message->tenants_max,
+                                      .series_max = message->series_max,
+                                      .ahead_max_ms = message->ahead_max_ms,
+                                      .downsamples = message->downsamples};
+    enum tide_err err = retention_from_message(message->retention, &settings.retention);
 
-    if (err == TIDE_OK && rules.ahead_max_ms < 0)
+    if (err == TIDE_OK && settings.ahead_max_ms < 0)
         err = TIDE_ERR_CORRUPT;
     if (err == TIDE_OK &&
         (message->n_tenants > 0 || message->series != NULL || message->n_selectors > 0)) {
-        rules.arena = tide_arena_new(0);
-        err = rules.arena == NULL ? TIDE_ERR_NO_MEMORY : tenants_from_message(message, &rules);
+        settings.arena = tide_arena_new(0);
+        err =
+            settings.arena == NULL ? TIDE_ERR_NO_MEMORY : tenants_from_message(message, &settings);
     }
     if (err == TIDE_OK && message->series != NULL)
-        err = take_series(message, &rules);
+        err = take_series(message, &settings);
     if (err == TIDE_OK && message->n_selectors > 0)
-        err = take_selectors(message, &rules);
+        err = take_selectors(message, &settings);
     if (err == TIDE_OK)
-        *out = rules;
+        *out = settings;
     else
-        tide__shard_settings_deinit(&rules);
+        tide__shard_settings_deinit(&settings);
     return err;
 }

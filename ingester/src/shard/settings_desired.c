@@ -1,5 +1,5 @@
-/* Keeps the rules that the options ask for, which may change while the process runs. The rules in
- * force are in the log of each shard. */
+/* Keeps the settings that the options ask for, which may change while the process runs. The
+ * settings in force are in the log of each shard. */
 #include "shard_private.h"
 
 #include "tide/base/slice.h"
@@ -32,22 +32,22 @@ enum tide_err tide__desired_settings_set(struct tide_ingester *ingester,
     struct tide_arena *memory = tide_arena_new(0), *before;
     struct tide_tenant_retention *tenants = NULL;
     struct tide_limits_override *limits = NULL;
-    struct tide_selector_set *standing = NULL, *standing_before;
+    struct tide_selector_set *selector_set = NULL, *selector_set_before;
 
     if (memory != NULL) {
         tenants = tide_arena_new_array(memory, options->tenant_count + 1, sizeof(*tenants));
         limits = tide_arena_new_array(memory, options->limits.count + 1, sizeof(*limits));
     }
     if (!copy_tenants(memory, options, tenants, limits) ||
-        tide__selector_retention_new(options, &standing) != TIDE_OK) {
+        tide__selector_retention_new(options, &selector_set) != TIDE_OK) {
         tide_arena_free(memory);
         return TIDE_ERR_NO_MEMORY;
     }
-    pthread_mutex_lock(&ingester->rules_lock);
-    before = ingester->rules_memory;
-    ingester->rules_memory = memory;
-    standing_before = ingester->standing;
-    ingester->standing = standing;
+    pthread_mutex_lock(&ingester->settings_lock);
+    before = ingester->settings_memory;
+    ingester->settings_memory = memory;
+    selector_set_before = ingester->selector_set;
+    ingester->selector_set = selector_set;
     ingester->options.retention = options->retention;
     ingester->options.downsamples = options->downsamples;
     ingester->options.tenant_count = options->tenant_count;
@@ -56,9 +56,9 @@ enum tide_err tide__desired_settings_set(struct tide_ingester *ingester,
     ingester->options.limits = (struct tide_limits_table){
         .others = options->limits.others, .tenants = limits, .count = options->limits.count};
     ingester->options.ahead_max_ms = options->ahead_max_ms;
-    pthread_mutex_unlock(&ingester->rules_lock);
+    pthread_mutex_unlock(&ingester->settings_lock);
     tide_arena_free(before);
-    tide__selector_retention_unref(standing_before);
+    tide__selector_retention_unref(selector_set_before);
     return TIDE_OK;
 }
 
@@ -75,22 +75,22 @@ static uint32_t series_max_before(const struct tide_ingester_options *options, u
 void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_buf *out)
 {
     const struct tide_ingester_options *options = &ingester->options;
-    struct shard_rules rules = {.series_max = TIDE__SERIES_MAX};
+    struct shard_settings settings = {.series_max = TIDE__SERIES_MAX};
 
-    pthread_mutex_lock(&ingester->rules_lock);
-    rules.retention = options->retention;
-    rules.tenants_max = options->tenants_max;
-    rules.ahead_max_ms = options->ahead_max_ms;
-    rules.tenants = options->tenants;
-    rules.tenant_count = options->tenant_count;
-    rules.selectors = tide__selector_retention_table(ingester->standing);
-    rules.downsamples = options->downsamples;
+    pthread_mutex_lock(&ingester->settings_lock);
+    settings.retention = options->retention;
+    settings.tenants_max = options->tenants_max;
+    settings.ahead_max_ms = options->ahead_max_ms;
+    settings.tenants = options->tenants;
+    settings.tenant_count = options->tenant_count;
+    settings.selectors = tide__selector_retention_table(ingester->selector_set);
+    settings.downsamples = options->downsamples;
     if (tide_format() >= TIDE_FORMAT_SERIES_LIMITS)
-        rules.series = options->limits;
+        settings.series = options->limits;
     else
-        rules.series_max = series_max_before(options, ingester->shard_count);
-    tide__shard_settings_write(&rules, ingester->shard_count, out);
-    pthread_mutex_unlock(&ingester->rules_lock);
+        settings.series_max = series_max_before(options, ingester->shard_count);
+    tide__shard_settings_write(&settings, ingester->shard_count, out);
+    pthread_mutex_unlock(&ingester->settings_lock);
 }
 
 /* Makes all results that were computed from the shard count as old. */
@@ -99,7 +99,7 @@ static void note_all_changed(struct tide_shard *shard)
     struct shard_state *state = tide__shard_state(shard);
 
     pthread_rwlock_wrlock(&state->lock);
-    atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
+    atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
     pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
 }
@@ -111,7 +111,7 @@ enum tide_err tide_ingester_settings_set(struct tide_ingester *ingester,
     const enum tide_err err = tide__desired_settings_set(ingester, options);
     const bool hides_others = tide__selector_retention_hash(ingester) != before;
 
-    /* The background thread writes the rules into the logs of shards that this node leads. A new
+    /* The background thread writes the settings into the logs of shards that this node leads. A new
      * leader compares them with those in its log. */
     for (uint32_t i = 0; err == TIDE_OK && i < ingester->shard_count; i++) {
         struct tide_shard *shard = tide__shard_use(ingester, i);
@@ -119,7 +119,7 @@ enum tide_err tide_ingester_settings_set(struct tide_ingester *ingester,
         if (shard == NULL)
             continue;
         if (tide__shard_proposes(shard))
-            atomic_store_explicit(&shard->rules_failed, true, memory_order_relaxed);
+            atomic_store_explicit(&shard->settings_failed, true, memory_order_relaxed);
         if (hides_others)
             note_all_changed(shard);
         tide__shard_changed(shard);

@@ -1,4 +1,4 @@
-/* The rules by which a shard accepts pushes and keeps blocks. They are in the log, which changes
+/* The settings by which a shard accepts pushes and keeps blocks. They are in the log, which changes
  * them, and in checkpoints. So a replay makes the same decisions as the first time, whatever the
  * options are by then. This matters because series are numbered as they are created, and later log
  * entries use these numbers. */
@@ -12,14 +12,15 @@
 
 #include "store.pb-c.h"
 
-/* tenants_max before the log has any rules. */
+/* tenants_max before the log has any settings. */
 #define TIDE__TENANTS_MAX_NONE UINT32_MAX
 
 /* The retention of one selector. */
 struct selector_rule {
     uint64_t hash; /* Of the matchers. */
     int64_t time_ms;
-    const struct tide_matcher *matchers; /* NULL in rules from the log, which has only the hash. */
+    const struct tide_matcher
+        *matchers; /* NULL in settings from the log, which has only the hash. */
     size_t matcher_count;
 };
 struct tenant_selectors {
@@ -40,20 +41,20 @@ int64_t tide__selector_time(const struct tenant_selectors *selectors, uint64_t h
 /* Returns a hash of all tenants, selectors and times; 0: the table is empty. */
 uint64_t tide__selectors_hash(const struct selector_table *table);
 
-struct shard_rules {
+struct shard_settings {
     struct tide_retention retention; /* For all other tenants. Sizes are for this shard. */
     uint32_t tenants_max;
     uint32_t series_max; /* Limit for one tenant in this shard. */
     /* The limits of series in all shards together: see quota_private.h. Others are not set. */
     struct tide_limits_table series;
-    int64_t ahead_max_ms; /* Samples further ahead of the clock are refused. 0: none are. */
+    int64_t ahead_max_ms; /* Samples further ahead of the clock are rejected. 0: none are. */
     const struct tide_tenant_retention *tenants; /* By rising name, each once. */
     size_t tenant_count;
     struct selector_table selectors;
     bool downsamples;
     struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */
 };
-void tide__shard_settings_deinit(struct shard_rules *rules);
+void tide__shard_settings_deinit(struct shard_settings *settings);
 
 /* Returns the oldest time that a retention of time_ms keeps; INT64_MIN if it keeps all, or if
  * now_ms is INT64_MIN. */
@@ -64,47 +65,47 @@ static inline int64_t tide__time_before(int64_t now_ms, int64_t time_ms)
                : now_ms - time_ms;
 }
 
-struct tide_retention tide__shard_settings_retention(const struct shard_rules *rules,
+struct tide_retention tide__shard_settings_retention(const struct shard_settings *settings,
                                                      struct tide_slice tenant);
 
 /* Returns how long samples of the tenant stay while they are not downsampled yet: as long as their
  * rows would. 0: they do not wait for downsampling. May be TIDE_RETENTION_FOREVER. */
-int64_t tide__shard_settings_downsampling_wait(const struct shard_rules *rules,
+int64_t tide__shard_settings_downsampling_wait(const struct shard_settings *settings,
                                                struct tide_slice tenant);
 
-/* Returns the shortest time of the tenant's selectors that the rules before do not have, or have
+/* Returns the shortest time of the tenant's selectors that the settings before do not have, or have
  * with a longer time; 0: there is no such selector. */
-int64_t tide__shard_settings_new_selector_time(const struct shard_rules *before,
-                                               const struct shard_rules *after,
+int64_t tide__shard_settings_new_selector_time(const struct shard_settings *before,
+                                               const struct shard_settings *after,
                                                struct tide_slice tenant);
 
-/* Returns whether the rules after have a lower limit on the size of the tenant's blocks. */
-bool tide__shard_settings_keep_fewer_bytes(const struct shard_rules *before,
-                                           const struct shard_rules *after,
+/* Returns whether the settings after have a lower limit on the size of the tenant's blocks. */
+bool tide__shard_settings_keep_fewer_bytes(const struct shard_settings *before,
+                                           const struct shard_settings *after,
                                            struct tide_slice tenant);
 
-/* Returns whether the rules after keep some tenant's samples, blocks or rows for a shorter time, or
- * fewer bytes of them, than the rules before. */
-bool tide__shard_settings_keep_less(const struct shard_rules *before,
-                                    const struct shard_rules *after);
+/* Returns whether the settings after keep some tenant's samples, blocks or rows for a shorter time,
+ * or fewer bytes of them, than the settings before. */
+bool tide__shard_settings_keep_less(const struct shard_settings *before,
+                                    const struct shard_settings *after);
 
-/* Creates rules whose retention keeps all that a or b keeps. They borrow nothing. Their other
+/* Creates settings whose retention keeps all that a or b keeps. They borrow nothing. Their other
  * limits have no meaning. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__shard_settings_union(const struct shard_rules *a,
-                                                           const struct shard_rules *b,
-                                                           struct shard_rules *out);
+TIDE_CHECK_RESULT enum tide_err tide__shard_settings_union(const struct shard_settings *a,
+                                                           const struct shard_settings *b,
+                                                           struct shard_settings *out);
 
-/* Returns the message in arena, which borrows from the rules, with sizes divided by shards, at
+/* Returns the message in arena, which borrows from the settings, with sizes divided by shards, at
  * least
  * 1. NULL: no memory. */
-Store__Settings *tide__shard_settings_to_message(const struct shard_rules *rules, uint32_t shards,
-                                                 struct tide_arena *arena);
-/* Appends the encoded message. Equal rules give equal bytes. */
-void tide__shard_settings_write(const struct shard_rules *rules, uint32_t shards,
+Store__Settings *tide__shard_settings_to_message(const struct shard_settings *settings,
+                                                 uint32_t shards, struct tide_arena *arena);
+/* Appends the encoded message. Equal settings give equal bytes. */
+void tide__shard_settings_write(const struct shard_settings *settings, uint32_t shards,
                                 struct tide_buf *out);
-/* Copies the rules, to be freed by tide__shard_settings_deinit(). Errors: TIDE_ERR_CORRUPT,
+/* Copies the settings, to be freed by tide__shard_settings_deinit(). Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__shard_settings_from_message(const Store__Settings *message,
-                                                                  struct shard_rules *out);
+                                                                  struct shard_settings *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* Combines two sets of retention rules into one that keeps whatever either of them keeps. */
+/* Combines two sets of retention settings into one that keeps whatever either of them keeps. */
 #include "settings_private.h"
 
 #include <stdlib.h>
@@ -37,7 +37,7 @@ static int compare_names(const void *a, const void *b)
 
 /* Returns copies of the names of all tenants with settings of their own, sorted, after an empty
  * name for the other tenants. Returns NULL if there is no memory. */
-static struct tide_slice *tenant_names(const struct shard_rules *const both[2],
+static struct tide_slice *tenant_names(const struct shard_settings *const both[2],
                                        struct tide_arena *arena, size_t *count)
 {
     const size_t most = 1 + both[0]->tenant_count + both[0]->selectors.count +
@@ -67,7 +67,7 @@ static struct tide_slice *tenant_names(const struct shard_rules *const both[2],
 }
 
 /* A selector only hides what it hides in both. Returns false if there is no memory. */
-static bool selectors_union(const struct shard_rules *const both[2], struct tide_slice tenant,
+static bool selectors_union(const struct shard_settings *const both[2], struct tide_slice tenant,
                             struct tide_arena *arena, struct tenant_selectors *out)
 {
     const struct tenant_selectors *a = tide__selectors_of(&both[0]->selectors, tenant),
@@ -85,7 +85,7 @@ static bool selectors_union(const struct shard_rules *const both[2], struct tide
     return out->list != NULL;
 }
 
-static bool tenants_union(const struct shard_rules *const both[2], struct shard_rules *out)
+static bool tenants_union(const struct shard_settings *const both[2], struct shard_settings *out)
 {
     size_t count = 0;
     const struct tide_slice *names = tenant_names(both, out->arena, &count);
@@ -112,15 +112,15 @@ static bool tenants_union(const struct shard_rules *const both[2], struct shard_
     return true;
 }
 
-enum tide_err tide__shard_settings_union(const struct shard_rules *a, const struct shard_rules *b,
-                                         struct shard_rules *out)
+enum tide_err tide__shard_settings_union(const struct shard_settings *a,
+                                         const struct shard_settings *b, struct shard_settings *out)
 {
-    const struct shard_rules *const both[] = {a, b};
+    const struct shard_settings *const both[] = {a, b};
 
-    *out = (struct shard_rules){.tenants_max = a->tenants_max,
-                                .series_max = a->series_max,
-                                .downsamples = a->downsamples || b->downsamples,
-                                .arena = tide_arena_new(0)};
+    *out = (struct shard_settings){.tenants_max = a->tenants_max,
+                                   .series_max = a->series_max,
+                                   .downsamples = a->downsamples || b->downsamples,
+                                   .arena = tide_arena_new(0)};
     if (out->arena != NULL && tenants_union(both, out))
         return TIDE_OK;
     tide__shard_settings_deinit(out);

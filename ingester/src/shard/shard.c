@@ -79,7 +79,7 @@ void tide__shard_state_set(struct tide_shard *shard, struct shard_state *state)
     TIDE_ASSERT(state != before);
     TIDE_ASSERT(state->ingester == shard->ingester);
     pthread_mutex_lock(&shard->state_lock);
-    atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
+    atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
     shard->state = state;
     pthread_mutex_unlock(&shard->state_lock);
     tide__state_unref(before);

@@ -47,8 +47,8 @@ struct seal {
 /* The hour in which a change of the retention deletes nothing; see retention_grace.c. */
 struct grace {
     bool active;
-    struct shard_rules previous; /* What these rules keep stays, too. */
-    bool reported;               /* This process has logged what will be deleted. */
+    struct shard_settings previous; /* What these settings keep stays, too. */
+    bool reported;                  /* This process has logged what will be deleted. */
     /* For metrics. Relaxed. */
     _Atomic int64_t left_ms;
     _Atomic uint64_t samples;
@@ -70,23 +70,23 @@ struct shard_state {
     /* The moment (tide/signal/changes.h) when the shard got this state, or when a tenant was last
      * removed, or blocks of one changed that has no head. Relaxed: the locks of what has changed
      * order it. */
-    _Atomic uint64_t moment;
+    _Atomic uint64_t epoch;
 
     pthread_rwlock_t lock; /* Level 3 in docs/LOCKS.md. The applier writes, readers read. */
     struct head *heads[TIDE__HEAD_BUCKETS];
     uint32_t ref_bases[TIDE__HEAD_BUCKETS]; /* ref_base of the next tenant in each bucket. */
     uint32_t head_count;
     uint32_t tenant_counts[TIDE_SIGNALS]; /* Heads of each signal. */
-    struct blocks blocks;
-    int64_t standing_ms; /* The time by which retention by selector goes; INT64_MIN: not known. */
-    struct documents documents;
+    struct catalog blocks;
+    int64_t selectors_ms; /* The time by which retention by selector goes; INT64_MIN: not known. */
+    struct kv kv;
     struct quotas quotas;
 
     /* For the applier alone: the loop thread of the shard, or the thread that restores it before
      * that. */
     uint64_t next_index; /* The next item is of this entry of the log, or of a later one. */
     /* These two change under lock, so that readers may look at their selectors. */
-    struct shard_rules rules;
+    struct shard_settings settings;
     struct grace grace;
     struct shard_time time;
     int64_t truncated_ms; /* Time of the log when retention last deleted samples, in steps of ten
@@ -97,7 +97,7 @@ struct shard_state {
     /* now_ms when blocks were published last, or when the first push came; INT64_MIN: neither has
      * happened, or the time was not known. */
     _Atomic int64_t published_ms[TIDE_SIGNALS];
-    /* Pushes with samples before this time are refused for now; INT64_MIN: none are. Relaxed: the
+    /* Pushes with samples before this time are rejected for now; INT64_MIN: none are. Relaxed: the
      * log decides. */
     _Atomic int64_t full_before_ms[TIDE_SIGNALS];
 };
@@ -117,7 +117,7 @@ struct fetch {
 };
 
 /* The last change in the number of a shard's old samples. */
-struct due_wait {
+struct flush_wait {
     uint64_t samples;   /* Their number when it last changed considerably. */
     int64_t changed_ms; /* Monotonic time of that change. */
 };
@@ -125,39 +125,40 @@ struct due_wait {
 /* What the leader remembers about the flushes of one signal in a shard. */
 struct flush_timing {
     int64_t flushed_ms; /* tide_clock_mono_ms() of the last flush by this node; 0: never. */
-    struct due_wait wait;
+    struct flush_wait wait;
 };
 
 /* One replica of a shard, on this node. */
 struct tide_shard {
     struct tide_ingester *ingester;
-    uint64_t replica; /* 0 without a cluster. */
-    uint32_t id;      /* From 0; its Raft group is id + 1. */
-    bool doomed;      /* Open only to be destroyed: it restores and applies nothing. */
+    uint64_t replica;  /* 0 without a cluster. */
+    uint32_t id;       /* From 0; its Raft group is id + 1. */
+    bool is_discarded; /* Open only to be destroyed: it restores and applies nothing. */
 
-    /* The rules of the options must be written into the log again. Relaxed. */
-    _Atomic bool rules_failed;
+    /* The settings of the options must be written into the log again. Relaxed. */
+    _Atomic bool settings_failed;
     _Atomic bool leads;     /* Relaxed: a hint, since the log decides. */
     _Atomic uint32_t needs; /* First byte of the log item of a newer program before which the shard
                                has stopped; 0: it has not. Relaxed. */
     /* The checkpoint that is being fetched is no longer needed. Relaxed. */
     _Atomic bool fetch_stop;
     _Atomic uint64_t term; /* The term when the leader last changed. Relaxed. */
-    /* Its list of blocks has changed since the keeper last looked. Relaxed, like the next three,
-     * which say what this node lacks and how much of that no node has. */
+    /* Its list of blocks has changed since the repair worker last looked. Relaxed, like the next
+     * three, which say what this node lacks and how much of that no node has. */
     _Atomic bool blocks_changed;
-    _Atomic uint64_t lacking_blocks, lacking_bytes, lost_blocks;
+    _Atomic uint64_t missing_blocks, missing_bytes, lost_blocks;
     /* In a cluster: the time that the clocks of most replicas have reached, minus
      * tide_clock_mono_ms(). INT64_MIN: too few clocks are known. Relaxed. */
     _Atomic int64_t clock_offset_ms;
 
-    /* While the store of blocks is being changed, for reports. Marks are those of the former store.
+    /* While the object store is being changed, for reports. Marks are those of the previous store.
      */
     struct {
         _Atomic uint64_t counted; /* The mark for which the next two fields were counted. */
         _Atomic uint64_t blocks_left, bytes_left;
-        _Atomic uint64_t done; /* The mark of the last store that is no longer needed. */
-    } copying;
+        _Atomic uint64_t
+            done; /* The ownership marker of the last store that is no longer needed. */
+    } migration;
 
     /* The next two are guarded by the lock of the flusher. */
     struct flush_timing flushes[TIDE_SIGNALS];
@@ -183,7 +184,7 @@ struct tide_shard {
 
     /* For the applier alone. */
     void *appliers[TIDE_SIGNALS];
-    uint64_t answering; /* Index of the push that is applied; 0: nobody waits for its answer. */
+    uint64_t client_index; /* Index of the push that is applied; 0: nobody waits for its answer. */
 
     pthread_mutex_t files_lock; /* Level 2. Guards the fields up to the blank line. */
     uint64_t checkpoint_index;  /* Index of the last checkpoint; 0: none. */
@@ -211,7 +212,7 @@ struct changes {
 };
 
 /* Remembers which changes of the shards a worker has seen. */
-struct looks {
+struct dirty_tracker {
     int64_t all_ms; /* When it looks at all shards again, by tide_clock_mono_ms(). 0: now. */
     bool all;       /* It is doing so. */
     /* The last change of each shard that it has seen. 0: it looks at the shard again. */
@@ -228,15 +229,15 @@ struct disk {
     struct tide_forecast others; /* All but the blocks of this node. For the background worker. */
 
     _Atomic uint64_t bytes, free_bytes; /* Relaxed, like the next one. */
-    _Atomic int64_t full_ms; /* Wall clock time when writes will be refused; 0: not in sight. */
+    _Atomic int64_t full_ms; /* Wall clock time when writes will be rejected; 0: not in sight. */
 };
 
 struct tide_ingester {
     pthread_mutex_t
-        rules_lock; /* Level 5; nothing is taken under it. Guards those of the options
+        settings_lock; /* Level 5; nothing is taken under it. Guards those of the options
                        that tide_ingester_settings_set() sets, and the next two fields. */
-    struct tide_arena *rules_memory;
-    struct tide_selector_set *standing; /* NULL: no tenant has a retention by selector. */
+    struct tide_arena *settings_memory;
+    struct tide_selector_set *selector_set; /* NULL: no tenant has a retention by selector. */
     struct tide_ingester_options options;
     char *data_dir;
     uint64_t identity_seed;
@@ -244,22 +245,22 @@ struct tide_ingester {
     struct tide_push_sink sink;
     void *contexts[TIDE_SIGNALS]; /* From tide_signal.open. */
     struct tide_catalog catalog;
-    struct archive *archive;   /* NULL: everything stays in memory. */
+    struct flusher *flusher;   /* NULL: everything stays in memory. */
     struct replaced *replaced; /* NULL like archive. */
     struct readers readers;
 
-    struct pace *pace; /* Pushes of old samples that wait for queries. */
+    struct throttle *throttle; /* Pushes of old samples that wait for queries. */
     /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
-    _Atomic int64_t old_ms;
-    struct copier *copier;
+    _Atomic int64_t backfill_ms;
+    struct migration *migration;
     /* Level 0. Held by readers from putting blocks into the store until they are published.
      * migration.c takes it for a moment, to wait for them. */
     pthread_rwlock_t publish_lock;
-    struct keeper *keeper; /* NULL: this node keeps no blocks on its disk. */
+    struct repair *repair; /* NULL: this node keeps no blocks on its disk. */
 
     /* For reports. Relaxed: statistics. */
-    _Atomic uint32_t store_err;       /* enum tide_err: why the store of blocks cannot be used. */
-    _Atomic uint32_t copy_err;        /* Why blocks cannot be copied from the former store. */
+    _Atomic uint32_t store_err;       /* enum tide_err: why the object store cannot be used. */
+    _Atomic uint32_t copy_err;        /* Why blocks cannot be copied from the previous store. */
     _Atomic uint64_t blocks_missing;  /* Missing blocks of shards that this node leads. */
     _Atomic uint64_t samples_deleted; /* By retention, in shards that this node leads. */
 
@@ -269,7 +270,7 @@ struct tide_ingester {
     _Atomic uint32_t shard_count; /* In a cluster 0 until the first map. */
     struct changes changes;
     struct replicas *replicas;   /* NULL: no cluster. */
-    _Atomic int64_t complain_ms; /* No other refused push is logged before this time, by
+    _Atomic int64_t next_log_ms; /* No other rejected push is logged before this time, by
                                     tide_clock_mono_ms(). Relaxed. */
 
     pthread_mutex_t drained_lock; /* Level 2. Guards nothing: it is for waiting. */
@@ -278,16 +279,16 @@ struct tide_ingester {
     pthread_mutex_t lock;            /* Level 0: held while a checkpoint is taken. */
     struct tide_worker *background;  /* Checkpoints that are due, and the time. */
     struct tide_format_state format; /* Its own. */
-    uint32_t rules_level;            /* Its own: the format level when rules were last written. */
-    struct looks tell_looks;         /* Its own: for the time and the rules. */
-    struct looks checkpoint_looks;   /* Its own. */
+    uint32_t settings_level; /* Its own: the format level when settings were last written. */
+    struct dirty_tracker clock_dirty;      /* Its own: for the time and the settings. */
+    struct dirty_tracker checkpoint_dirty; /* Its own. */
     int64_t format_ms;         /* tide_clock_mono_ms() up to which the wait in format is counted. */
     int64_t wall_offset_ms;    /* Its own: the wall clock less the monotonic one. 0: not known. */
     struct tide_forecast fill; /* Its own: of memory. */
     _Atomic int64_t full_ms;   /* Wall clock time when memory will be full; 0: not soon. Relaxed. */
     struct disk disk;
 
-    struct quota_needs *quota_needs;
+    struct quota_demand *quota_demand;
     struct quota_rounds *quota_rounds;
     struct tide_worker *quota_worker;
     /* Called by the applier when the limits on series of a shard have changed. May be NULL. */
@@ -302,7 +303,7 @@ static inline bool tide__shard_proposes(const struct tide_shard *shard)
            atomic_load_explicit(&shard->leads, memory_order_relaxed);
 }
 
-/* Tells the keeper that the list of blocks has changed. */
+/* Tells the repair worker that the list of blocks has changed. */
 static inline void tide__catalog_note_change(struct tide_shard *shard)
 {
     atomic_store_explicit(&shard->blocks_changed, true, memory_order_relaxed);
@@ -327,7 +328,7 @@ TIDE_CHECK_RESULT enum tide_err tide__text_read(const struct tide_ingester *inge
                                                 const char *name, char lines[TIDE__TEXT_BYTES],
                                                 struct tide_diag *diag);
 
-/* Remembers the mark of the store of blocks that a process without a cluster uses. */
+/* Remembers the ownership marker of the object store that a process without a cluster uses. */
 TIDE_CHECK_RESULT enum tide_err tide__store_mark_write(const struct tide_ingester *ingester,
                                                        uint64_t mark, struct tide_diag *diag);
 
@@ -372,13 +373,13 @@ void tide__shard_changed(struct tide_shard *shard);
  * context is the ingester. Takes no lock. Threads: any. */
 bool tide__shard_has_changed(void *context, uint32_t id, uint32_t *seen);
 /* Begins a turn of a worker. */
-void tide__dirty_begin(struct looks *looks);
+void tide__dirty_begin(struct dirty_tracker *dirty);
 /* Returns whether the worker should look at the shard: it may have changed since the last time, or
  * all shards are due. Unless seen[id] is set to 0 afterwards, the worker has done all that it can
  * until the shard changes again. */
-bool tide__dirty_check(struct looks *looks, struct tide_ingester *ingester, uint32_t id);
+bool tide__dirty_check(struct dirty_tracker *dirty, struct tide_ingester *ingester, uint32_t id);
 /* Returns the shard like tide__shard_use(), but NULL also if the worker can skip it. */
-struct tide_shard *tide__dirty_use(struct looks *looks, struct tide_ingester *ingester,
+struct tide_shard *tide__dirty_use(struct dirty_tracker *dirty, struct tide_ingester *ingester,
                                    uint32_t id);
 
 /* ---- state.c ---- */
@@ -480,7 +481,7 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 
 /* The first bytes of items that are no pushes: those begin with their version. A message of
  * proto/store.proto follows. */
-#define TIDE__ITEM_SETTINGS 0x80u           /* Rules */
+#define TIDE__ITEM_SETTINGS 0x80u           /* Settings */
 #define TIDE__ITEM_DIGEST 0x81u             /* Digest */
 #define TIDE__ITEM_SEAL 0x82u               /* Seal */
 #define TIDE__ITEM_PUBLISH 0x83u            /* Publish */
@@ -492,7 +493,7 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_DELETE_ATTACHMENTS 0x89u /* Deletion: of exemplars alone */
 #define TIDE__ITEM_DELETE_BLOCKS 0x8au      /* Deletion: in blocks alone */
 #define TIDE__ITEM_PUT 0x8bu                /* Put */
-#define TIDE__ITEM_TENANT_SETTINGS 0x8cu    /* Rules, with limits of series */
+#define TIDE__ITEM_TENANT_SETTINGS 0x8cu    /* Settings, with limits of series */
 #define TIDE__ITEM_QUOTAS 0x8du             /* Quotas */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
 #define TIDE__ITEM_LAST TIDE__ITEM_QUOTAS
@@ -504,10 +505,10 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
  * nothing has changed; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__item_apply(struct tide_shard *shard, uint64_t index,
                                                  struct tide_slice item, enum tide_err *outcome);
-/* Returns whether the options ask for other rules than those in force. For the applier, or before
- * the first push. */
+/* Returns whether the options ask for other settings than those in force. For the applier, or
+ * before the first push. */
 bool tide__shard_settings_differ(const struct tide_shard *shard);
-/* Writes the rules of the options into the log. They decide about all later pushes. */
+/* Writes the settings of the options into the log. They decide about all later pushes. */
 void tide__shard_settings_propose(struct tide_shard *shard);
 /* Sets published_ms of a shard that has samples and no blocks yet: its time begins with the first
  * that it knows. */
@@ -518,7 +519,7 @@ void tide__published_begin(struct shard_state *state);
 /* Returns the time by this machine's clock, or in a cluster by those of most replicas; INT64_MIN:
  * too few clocks are known. Threads: any. */
 int64_t tide__clock_now(const struct tide_shard *shard);
-/* Writes the time into the shard's log, passed_ms after it was last written. */
+/* Writes the time into the shard's Raft log, passed_ms after it was last written. */
 void tide__clock_propose(struct tide_shard *shard, int64_t passed_ms);
 /* Does the same if this node leads the shard: at once when leadership is new or the clock was set
  * back or if `now` is set, else once a minute. Returns false if that was not possible yet because
@@ -529,14 +530,14 @@ void tide__clock_watch(struct tide_ingester *ingester);
 
 /* ---- retention.c ---- */
 
-/* Returns the time before which samples of the tenant are refused, given what the clock shows;
- * INT64_MIN: all are kept. A clock that is behind the time of the log refuses no samples that are
- * young by the log. */
+/* Returns the time before which samples of the tenant are rejected, given what the clock shows;
+ * INT64_MIN: all are kept. A clock that is behind the time of the Raft log rejects no samples that
+ * are young by the log. */
 int64_t tide__retention_oldest(const struct shard_state *state, struct tide_slice tenant,
                                int64_t clock_ms);
-/* Returns the time before which these rules delete the tenant's samples in memory; INT64_MIN: they
- * keep all. */
-int64_t tide__retention_head_cut(const struct shard_rules *rules, struct tide_slice tenant,
+/* Returns the time before which these settings delete the tenant's samples in memory; INT64_MIN:
+ * they keep all. */
+int64_t tide__retention_head_cut(const struct shard_settings *settings, struct tide_slice tenant,
                                  int64_t now_ms);
 /* Deletes samples that retention no longer keeps. Does nothing within ten minutes of the last time.
  */
@@ -551,10 +552,10 @@ int64_t tide__retention_step(int64_t now_ms);
 
 /* ---- retention_grace.c ---- */
 
-/* Puts new rules in force, and begins, continues or ends the grace period. Takes over rules. For
- * the applier. Errors: TIDE_ERR_NO_MEMORY. */
+/* Puts new settings in force, and begins, continues or ends the grace period. Takes over settings.
+ * For the applier. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__grace_settings_set(struct tide_shard *shard,
-                                                         struct shard_rules *rules);
+                                                         struct shard_settings *settings);
 /* Ends the grace period if its time is over. For the applier, after the time has advanced. */
 void tide__grace_advance(struct tide_shard *shard);
 /* Appends the metrics of the grace periods of all shards. */
@@ -569,9 +570,9 @@ tide__selector_retention_new(const struct tide_ingester_options *options,
                              struct tide_selector_set **out);
 /* Returns the selectors in force with a reference for the caller; NULL: there are none. */
 struct tide_selector_set *tide__selector_retention_use(struct tide_ingester *ingester);
-void tide__selector_retention_unref(struct tide_selector_set *standing); /* NULL is allowed. */
+void tide__selector_retention_unref(struct tide_selector_set *selector_set); /* NULL is allowed. */
 /* Returns the selectors, which are borrowed. standing may be NULL. */
-struct selector_table tide__selector_retention_table(const struct tide_selector_set *standing);
+struct selector_table tide__selector_retention_table(const struct tide_selector_set *selector_set);
 /* Returns a hash of the selectors of the options; 0: there are none. */
 uint64_t tide__selector_retention_hash(struct tide_ingester *ingester);
 /* Moves the tombstones of a shard on with the time in its log. For the applier. */
@@ -579,7 +580,7 @@ void tide__selector_retention_advance(struct tide_shard *shard);
 /* Gives sink the tombstones that follow from the selectors, for a tenant that has blocks, if they
  * hide samples from min_ms on. An empty tenant stands for all. standing may be NULL. Under
  * state->lock. */
-void tide__selector_retention_list(const struct tide_selector_set *standing,
+void tide__selector_retention_list(const struct tide_selector_set *selector_set,
                                    const struct shard_state *state,
                                    const struct catalog_filter *filter,
                                    const struct tide_catalog_sink *sink);
@@ -599,7 +600,7 @@ bool tide__shard_has_stopped(const struct tide_shard *shard);
 TIDE_CHECK_RESULT enum tide_err
 tide__desired_settings_set(struct tide_ingester *ingester,
                            const struct tide_ingester_options *options);
-/* Appends the rules of the options in the form that they have in the log. */
+/* Appends the settings of the options in the form that they have in the log. */
 void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_buf *out);
 
 /* ---- seal.c ---- */
@@ -621,14 +622,14 @@ tide__apply_replace(struct tide_shard *shard, const Store__Replace *change, enum
 
 /* ---- kv.c ---- */
 
-/* Applies an item that writes a document. *outcome: TIDE_ERR_BUSY if it has changed; TIDE_ERR_LIMIT
+/* Applies an item that writes a KV entry. *outcome: TIDE_ERR_BUSY if it has changed; TIDE_ERR_LIMIT
  * if the shard has too many. Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err tide__apply_put(struct tide_shard *shard, uint64_t index,
                                                 const Store__Put *put, enum tide_err *outcome);
 
 /* ---- Memory ---- */
 
-/* From this percentage of the memory limit on, new series are refused, and idle ones evicted. */
+/* From this percentage of the memory limit on, new series are rejected, and idle ones evicted. */
 #define TIDE__MEMORY_REFUSES_PERCENT 85u
 
 /* ---- delete.c ---- */
@@ -706,7 +707,7 @@ void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched);
 struct tide_pin {
     struct shard_state *state;
     struct head *head; /* NULL: the tenant has none here. */
-    struct blocks_look look;
+    struct catalog_read read;
 };
 
 /* ---- digest.c ---- */

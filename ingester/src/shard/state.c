@@ -17,7 +17,7 @@ static void blocks_changed(void *context, enum tide_signal_id signal, struct tid
     if (head != NULL)
         tide__state_head_invalidate(head, min_ms, max_ms);
     else
-        atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
+        atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
 }
 
 enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard_state **out)
@@ -28,15 +28,15 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
         return TIDE_ERR_NO_MEMORY;
     atomic_init(&state->refs, 1);
     state->ingester = ingester;
-    /* These rules apply until the log has others. */
-    state->rules =
-        (struct shard_rules){.tenants_max = TIDE__TENANTS_MAX_NONE, .series_max = TIDE__SERIES_MAX};
+    /* These settings apply until the log has others. */
+    state->settings = (struct shard_settings){.tenants_max = TIDE__TENANTS_MAX_NONE,
+                                              .series_max = TIDE__SERIES_MAX};
     state->time = TIDE__TIME_NONE;
     atomic_init(&state->now_ms, INT64_MIN);
-    atomic_init(&state->moment, tide_epoch_current());
+    atomic_init(&state->epoch, tide_epoch_current());
     state->blocks.changed = blocks_changed;
     state->blocks.changed_context = state;
-    state->standing_ms = INT64_MIN;
+    state->selectors_ms = INT64_MIN;
     state->truncated_ms = INT64_MIN;
     for (size_t i = 0; i < TIDE_SIGNALS; i++) {
         atomic_init(&state->published_ms[i], INT64_MIN);
@@ -70,9 +70,9 @@ void tide__state_unref(struct shard_state *state)
         tide__state_head_unref(head);
     }
     tide__catalog_deinit(&state->blocks);
-    tide__kv_deinit(&state->documents);
+    tide__kv_deinit(&state->kv);
     tide__quotas_deinit(&state->quotas);
-    tide__shard_settings_deinit(&state->rules);
+    tide__shard_settings_deinit(&state->settings);
     tide__shard_settings_deinit(&state->grace.previous);
     pthread_rwlock_destroy(&state->lock);
     tide_mem_free(state);
@@ -245,7 +245,7 @@ static void head_remove(struct shard_state *state, struct head *head, uint32_t r
     *link = head->next;
     state->head_count--;
     state->tenant_counts[head->signal->id]--;
-    atomic_store_explicit(&state->moment, tide_epoch_current(), memory_order_relaxed);
+    atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
     pthread_rwlock_unlock(&state->lock);
     tide__state_head_unref(head);
 }
@@ -257,7 +257,7 @@ void tide__state_prune(struct shard_state *state)
     /* One shard stores the metadata of a metric, although all its samples may be in others. So
      * metadata keeps a head alive, unless the shard is running out of room for tenants. */
     for (size_t i = 0; i < TIDE_SIGNALS; i++)
-        keeps_metadata[i] = state->tenant_counts[i] <= state->rules.tenants_max / 2;
+        keeps_metadata[i] = state->tenant_counts[i] <= state->settings.tenants_max / 2;
     mark_heads_with_blocks(state);
     for (struct head *head = tide__state_head_next(state, NULL), *next; head != NULL; head = next) {
         uint32_t refs;

@@ -79,7 +79,7 @@ void tide__entry_skipped(void *context, uint64_t index, struct tide_slice bytes)
     char folder[4096], path[4200];
     enum tide_err err;
 
-    if (shard->doomed)
+    if (shard->is_discarded)
         return;
     snprintf(folder, sizeof(folder), "%s/aside", shard->ingester->data_dir);
     snprintf(path, sizeof(path), "%s/entry-%u-%llu", folder, shard->id, (unsigned long long)index);

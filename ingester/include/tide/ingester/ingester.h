@@ -16,10 +16,10 @@ struct tide_quotas; /* tide/ingester/quotas.h */
 
 /* How long the samples of a tenant are kept, and how many. */
 struct tide_retention {
-    int64_t time_ms;    /* Older samples are refused and dropped. 0: kept for ever. */
+    int64_t time_ms;    /* Older samples are rejected and dropped. 0: kept forever. */
     uint64_t bytes_max; /* Size limit for all its blocks. 0: none. Each shard has an equal share and
                            deletes its oldest blocks first, but keeps the newest. */
-    /* How long downsampled rows of each length in tide_resolutions_ms are kept. 0: as long as
+    /* How long downsampled data of each length in tide_resolutions_ms are kept. 0: as long as
      * samples; TIDE_RETENTION_FOREVER. */
     int64_t rows_ms[TIDE_RESOLUTIONS];
 };
@@ -28,7 +28,7 @@ struct tide_retention {
 struct tide_selector_retention {
     const struct tide_matcher *matchers; /* A series has to satisfy all of them. */
     size_t matcher_count;
-    int64_t time_ms; /* Above 0. No query sees older samples, and merges erase them. */
+    int64_t time_ms; /* Above 0. No query sees older samples, and compactions erase them. */
 };
 /* Several of them. The shortest time applies to a series that several match. */
 struct tide_selectors {
@@ -80,8 +80,9 @@ struct tide_ingester_cluster {
     /* Gets what the wall clock of a node shows now, also for this node. Returns false if it is not
      * known. Threads: any. */
     bool (*clock_of)(void *context, uint32_t node, int64_t *clock_ms);
-    /* Gets the mark of the store of blocks that the cluster uses (tide/object/owner.h). If the
-     * cluster has used none yet, the mark is 0, or becomes proposed if that is not 0. Blocks. */
+    /* Gets the ownership marker of the object store that the cluster uses (tide/object/owner.h). If
+     * the cluster has used none yet, the mark is 0, or becomes proposed if that is not 0. Blocks.
+     */
     enum tide_err (*store_mark)(void *context, uint64_t proposed, uint64_t *mark,
                                 struct tide_diag *diag);
     /* Returns the node that leads a shard; 0: it is not known. Threads: any. */
@@ -103,7 +104,7 @@ struct tide_ingester_options {
     struct tide_signals signals; /* What it stores. The same on all nodes of a cluster. */
     const struct tide_ingester_cluster *cluster; /* NULL: no cluster. */
     const char *data_dir;                        /* Must exist. log/ and shards/ are made in it. */
-    uint32_t shard_count;  /* Fixed when the directory is first used: another number is refused
+    uint32_t shard_count;  /* Fixed when the directory is first used: another number is rejected
                               later. Ignored in a cluster, whose map has the number. */
     uint32_t loop_threads; /* For the Raft groups. */
     struct tide_retention retention;             /* For tenants that are not in the list below. */
@@ -115,26 +116,26 @@ struct tide_ingester_options {
     bool downsamples;
     uint64_t checkpoint_log_bytes; /* A checkpoint of a shard is due when its log has grown by this
                                       much and by the size of the last checkpoint. */
-    uint64_t disk_free_bytes_min;  /* Writes are refused while less is free. */
+    uint64_t disk_free_bytes_min;  /* Writes are rejected while less is free. */
     int64_t format_after_ms; /* Without a cluster: how long a new program runs before it writes in a
                                 new format level (tide/base/format.h). */
     uint32_t tenants_max;
-    int64_t ahead_max_ms;      /* Samples further ahead of the clock are refused. 0: none are. */
+    int64_t ahead_max_ms;      /* Samples further ahead of the clock are rejected. 0: none are. */
     int64_t (*clock_ms)(void); /* Without a cluster: the wall clock. NULL: tide_clock_wall_ms(). */
     struct tide_limits_table limits; /* Limits on series of each tenant. Copied. */
     uint32_t exemplars_max;          /* Limit for each tenant, divided among the shards. */
-    struct tide_objects *objects;    /* The store of blocks, borrowed; the same for all nodes of a
+    struct tide_objects *objects;    /* The object store, borrowed; the same for all nodes of a
                                         cluster. NULL: all samples stay in memory. */
     int64_t flush_delay_ms; /* Samples older than this go into blocks once the two hours that they
                                  belong to are over. */
     uint64_t copy_bytes_per_s; /* Limit for copying blocks from other nodes, and for reading
-                                       those of this node to find damage. 0: 32 MiB. */
+                                       those of this node to find corruption. 0: 32 MiB. */
     /* Returns how much of the memory is in use, in percent. From 75 on, samples of any age go into
      * blocks. NULL: memory has no limit. Threads: any. */
     uint32_t (*memory_percent)(void);
     /* Returns how many more bytes may be used. NULL: it is not known. Threads: any. */
     uint64_t (*memory_room)(void);
-    /* Without a cluster: called when the former store of a pair (tide/object/migration.h) is no
+    /* Without a cluster: called when the previous store of a pair (tide/object/migration.h) is no
      * longer needed, with its mark. It may block. NULL: nobody wants to know. */
     void (*store_copied)(void *context, uint64_t mark);
     void *store_context;
@@ -161,8 +162,8 @@ void tide_ingester_close(struct tide_ingester *ingester);
 /* Returns the seed of all series identities in the directory: a random number, drawn when the
  * directory was made. */
 uint64_t tide_ingester_identity_seed(const struct tide_ingester *ingester);
-/* Returns the mark of the store of blocks that a process without a cluster uses, or 0 if it has
- * used none. Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_IO. */
+/* Returns the ownership marker of the object store that a process without a cluster uses, or 0 if
+ * it has used none. Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_IO. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_store_mark(const struct tide_ingester *ingester,
                                                          uint64_t *mark, struct tide_diag *diag);
 /* Returns the sink for the pushes of all signals, which lives as long as the ingester. In a cluster
@@ -170,7 +171,7 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_store_mark(const struct tide_inges
 const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *ingester);
 /* Passes the votes of all replicas on this node to sink, with the number of the shard as group. */
 void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_read_vote_sink sink);
-/* Returns TIDE_OK if writes are accepted, else the reason why they are refused. Cheap. */
+/* Returns TIDE_OK if writes are accepted, else the reason why they are rejected. Cheap. */
 enum tide_err tide_ingester_health(const struct tide_ingester *ingester);
 /* Returns how many shards have stopped, because their logs need a newer version of Tidemark. */
 uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester);
@@ -179,13 +180,13 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint(struct tide_ingester *i
                                                          struct tide_diag *diag);
 
 /* Moves all samples that a shard has in memory into blocks, and waits for it. Errors:
- * TIDE_ERR_NOT_LEADER: another node leads the shard; TIDE_ERR_UNSUPPORTED: there is no store of
- * blocks; errors of the store and of the log. */
+ * TIDE_ERR_NOT_LEADER: another node leads the shard; TIDE_ERR_UNSUPPORTED: there is no object
+ * store; errors of the store and of the log. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t shard,
                                                     struct tide_diag *diag);
-/* Deletes samples that a shard has now. No query sees them once this returns; merges erase those in
- * blocks later. Errors with diag: TIDE_ERR_NOT_LEADER; TIDE_ERR_LIMIT: too many deletions wait for
- * a merge; errors of the log. */
+/* Deletes samples that a shard has now. No query sees them once this returns; compactions erase
+ * those in blocks later. Errors with diag: TIDE_ERR_NOT_LEADER; TIDE_ERR_LIMIT: too many deletions
+ * wait for a compaction; errors of the log. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t shard,
                                                      const struct tide_tombstone *tombstone,
                                                      struct tide_diag *diag);
@@ -223,7 +224,7 @@ TIDE_CHECK_RESULT enum tide_err
 tide_ingester_blocks_status(struct tide_ingester *ingester, uint32_t shard,
                             const struct tide_block_file *files, size_t count,
                             enum tide_block_presence *claims, struct tide_diag *diag);
-/* Tells that a reader has found this block of the node damaged. It is checked at once, and copied
+/* Tells that a reader has found this block of the node corrupted. It is checked at once, and copied
  * again from another node if that is true. Threads: any. */
 void tide_ingester_block_suspect(struct tide_ingester *ingester, const char *name);
 /* Puts a mark into the log of a shard that this node leads. Each replica then computes the digest

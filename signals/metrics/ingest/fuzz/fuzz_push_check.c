@@ -67,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     identities_mend(&ingester, bytes, data, size);
     ingester.contexts[TIDE_SIGNAL_METRICS] = &ingest;
-    tide__ha_counters_init(&ingest.sender_counts);
+    tide__ha_counters_init(&ingest.ha_counters);
     if (tide__write_check(&ingester, &write, NULL) == TIDE_OK) {
         TIDE_ASSERT(tide__shard_new(&ingester, 0, &shard) == TIDE_OK);
         for (int i = 0; i < 2; i++)
@@ -75,7 +75,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TIDE_ASSERT(tide__digest(shard->state, &digest) == TIDE_OK);
         tide__shard_free(shard);
     }
-    tide__ha_counters_deinit(&ingest.sender_counts);
+    tide__ha_counters_deinit(&ingest.ha_counters);
     tide_mem_free(bytes);
     return 0;
 }

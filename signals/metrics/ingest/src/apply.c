@@ -111,7 +111,7 @@ static enum tide_err exemplar_series(struct tenant *tenant, const struct tide_pu
 }
 
 static enum tide_err apply_exemplars(struct tenant *tenant, const struct tide_push *push,
-                                     struct tide_head_time_range span, uint32_t *rejected)
+                                     struct tide_head_time_range range, uint32_t *rejected)
 {
     struct tide_labels series = {NULL, 0};
     struct tide_exemplars *store = NULL;
@@ -132,7 +132,7 @@ static enum tide_err apply_exemplars(struct tenant *tenant, const struct tide_pu
             tide_arena_reset(arena);
             known = exemplar_series(tenant, push, push->exemplars[i].ref, arena, &series);
         }
-        err = tide_head_time_range_check(&span, exemplar->ts_ms);
+        err = tide_head_time_range_check(&range, exemplar->ts_ms);
         if (err == TIDE_OK)
             err = known;
         if (err == TIDE_OK)
@@ -163,7 +163,7 @@ static enum tide_err apply_metadata(struct tenant *tenant, const struct tide_pus
 }
 
 /* Takes back rejects of zeros if the stored sample is a zero with the other sign. Prometheus sends
- * -0 as 0, but its blocks have -0, so imports would else be refused. This changes only the answer,
+ * -0 as 0, but its blocks have -0, so imports would else be rejected. This changes only the answer,
  * and comes after all that depends on the rejects. */
 static enum tide_err accept_zeros(struct applier *applier, struct tenant *tenant,
                                   const struct tide_push *push, const uint32_t *refs)
@@ -195,17 +195,17 @@ static enum tide_err accept_zeros(struct applier *applier, struct tenant *tenant
 
 enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
                            const struct tide_push *push, const struct tide__resolved *refs,
-                           const struct tide_head_time_range *span)
+                           const struct tide_head_time_range *range)
 {
     enum tide_err err;
 
     applier->rejects.count = 0;
     err = tide_head_append(tenant->head, refs->samples, push->times_ms, push->bits, push->starts_ms,
-                           push->sample_count, span, &applier->rejects);
+                           push->sample_count, range, &applier->rejects);
     if (err == TIDE_OK)
         err = tide_head_append_histograms(tenant->head, refs->histograms, push->histogram_times_ms,
                                           push->histograms, push->histogram_starts_ms,
-                                          push->histogram_count, push->sample_count, span,
+                                          push->histogram_count, push->sample_count, range,
                                           &applier->rejects);
     if (err == TIDE_OK)
         err = tide__defer(applier, tenant, push, refs->samples, refs->histograms);
@@ -216,26 +216,27 @@ enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
 /* Appends the samples and exemplars of a push that names no senders. */
 static enum tide_err append_all(struct applier *applier, struct tenant *tenant,
                                 const struct tide_push *push, const struct tide__resolved *refs,
-                                const struct tide_head_time_range *span,
+                                const struct tide_head_time_range *range,
                                 struct tide_push_result *result)
 {
-    enum tide_err err = push->deltas ? tide__deltas_append(applier, tenant, push, refs, span)
-                                     : tide__append(applier, tenant, push, refs, span);
+    enum tide_err err = push->deltas ? tide__deltas_append(applier, tenant, push, refs, range)
+                                     : tide__append(applier, tenant, push, refs, range);
 
     if (err == TIDE_OK && push->replaces)
         err = tide__overwrite(applier, tenant, push, refs->samples, refs->histograms);
     if (err == TIDE_OK)
-        err = apply_exemplars(tenant, push, *span, &result->exemplar_reject_count);
+        err = apply_exemplars(tenant, push, *range, &result->exemplar_reject_count);
     return err;
 }
 
 /* Appends what is taken of a push that names its senders. */
-static enum tide_err append_merged(struct applier *applier, struct tenant *tenant,
-                                   const struct tide_push *push, const struct tide__resolved *refs,
-                                   const struct tide_head_time_range *span,
-                                   struct tide_push_result *result)
+static enum tide_err append_deduplicated(struct applier *applier, struct tenant *tenant,
+                                         const struct tide_push *push,
+                                         const struct tide__resolved *refs,
+                                         const struct tide_head_time_range *range,
+                                         struct tide_push_result *result)
 {
-    const struct tide__ha_push merging = {.table = &tenant->tables[TABLE_MERGED],
+    const struct tide__ha_push ha_push = {.table = &tenant->tables[TABLE_HA],
                                           .head = tenant->head,
                                           .push = push,
                                           .refs = refs->samples,
@@ -243,22 +244,22 @@ static enum tide_err append_merged(struct applier *applier, struct tenant *tenan
                                           .new_refs =
                                               (const uint32_t *)(const void *)applier->new_refs.ptr,
                                           .ref_base = tenant->ref_base,
-                                          .span = span,
+                                          .range = range,
                                           .arena = tide_arena_new(0)};
     struct tide__ha_accepted taken;
     enum tide_err err =
-        merging.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__ha_dedup(&merging, &taken);
+        ha_push.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__ha_dedup(&ha_push, &taken);
 
     if (err == TIDE_OK) {
-        tide__ha_counters_add(&applier->ingest->sender_counts, push, &taken);
+        tide__ha_counters_add(&applier->ingest->ha_counters, push, &taken);
         err = tide__append(applier, tenant, &taken.push,
-                           &(struct tide__resolved){taken.refs, taken.histogram_refs}, span);
+                           &(struct tide__resolved){taken.refs, taken.histogram_refs}, range);
     }
     for (size_t i = 0; err == TIDE_OK && i < applier->rejects.count; i++)
         applier->rejects.items[i].index = taken.places[applier->rejects.items[i].index];
     if (err == TIDE_OK)
-        err = apply_exemplars(tenant, &taken.push, *span, &result->exemplar_reject_count);
-    tide_arena_free(merging.arena);
+        err = apply_exemplars(tenant, &taken.push, *range, &result->exemplar_reject_count);
+    tide_arena_free(ha_push.arena);
     return err;
 }
 
@@ -292,8 +293,8 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     struct applier *applier = context;
     struct tenant *tenant = head;
     const struct tide_push *push = &applier->push;
-    const struct tide_head_time_range span = {.oldest_ms = applier->bounds.oldest_ms,
-                                              .newest_ms = applier->bounds.newest_ms};
+    const struct tide_head_time_range range = {.oldest_ms = applier->bounds.oldest_ms,
+                                               .newest_ms = applier->bounds.newest_ms};
     struct tide_push_result *result = &apply->result;
     struct tide__resolved refs;
     enum tide_err err;
@@ -301,17 +302,17 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     if (apply->is_new_head && apply->has_client)
         tide__watch_new_head(applier, tenant);
     note_arrival(applier, tenant->head, push);
-    err = tide__resolve(applier, tenant, push, span, apply->no_new_series, &refs);
+    err = tide__resolve(applier, tenant, push, range, apply->no_new_series, &refs);
     if (err == TIDE_OK)
         err = push->ha_replica_count > 0
-                  ? append_merged(applier, tenant, push, &refs, &span, result)
-                  : append_all(applier, tenant, push, &refs, &span, result);
+                  ? append_deduplicated(applier, tenant, push, &refs, &range, result)
+                  : append_all(applier, tenant, push, &refs, &range, result);
     if (err == TIDE_OK)
         err = apply_metadata(tenant, push);
     if (err != TIDE_OK)
         return err;
     tide_head_hibernate(tenant->head);
-    tide__resolved_answer(applier, tenant, push, span, &refs);
+    tide__resolved_answer(applier, tenant, push, range, &refs);
     result->new_refs = (const uint32_t *)(const void *)applier->new_refs.ptr;
     result->new_ref_count = push->series_count;
     result->rejects = applier->rejects.items;

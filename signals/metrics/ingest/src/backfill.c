@@ -25,7 +25,7 @@ static size_t probe(struct tide_head *head, int64_t old_ms, struct tide_head_ext
     return count;
 }
 
-/* Returns the start of the fortnight that a backfill has reached in a head, if series that take
+/* Returns the start of the block range that a backfill has reached in a head, if series that take
  * bytes_min have ended before it. Otherwise returns INT64_MIN. A series has ended if it has been
  * silent for twice as long as it was written. */
 int64_t tide__ended_before(void *context, int64_t old_ms, uint64_t bytes_min)

@@ -130,9 +130,9 @@ static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
     if (err == TIDE_OK && (parts & PART_DEFERRED) != 0)
         err = restore_deferred(tenant, r, diag);
     if (err == TIDE_OK && (parts & PART_LEGACY_HA) != 0)
-        err = (parts & PART_TABLE(TABLE_MERGED)) != 0
+        err = (parts & PART_TABLE(TABLE_HA)) != 0
                   ? TIDE_ERR_CORRUPT
-                  : tide__ha_series_restore_legacy(&tenant->tables[TABLE_MERGED], tide_get_bytes(r),
+                  : tide__ha_series_restore_legacy(&tenant->tables[TABLE_HA], tide_get_bytes(r),
                                                    refs);
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
         if ((parts & PART_TABLE(i)) != 0)

@@ -62,7 +62,7 @@ void tide__ingest_collect(void *context, struct tide_buf *out)
 
     tide_ingester_each_head(ingest->ingester, TIDE_SIGNAL_METRICS, add_tenant, &sum);
     collect_chunk_file(ingest, out);
-    tide__ha_counters_print(&ingest->sender_counts, out);
+    tide__ha_counters_print(&ingest->ha_counters, out);
     tide_metrics_family(out, "tide_head_series", "gauge", "Series in the heads.");
     tide_metrics_sample(out, "tide_head_series", "", (double)sum.series);
     tide_metrics_family(out, "tide_head_samples", "gauge", "Samples in the heads.");

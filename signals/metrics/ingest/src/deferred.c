@@ -87,7 +87,7 @@ static void columns_add(struct columns *c, uint32_t ref, int64_t time_ms, const 
     c->count++;
 }
 
-/* Appends the columns to a head. No sample is refused for its age, which was checked when it came.
+/* Appends the columns to a head. No sample is rejected for its age, which was checked when it came.
  */
 static enum tide_err columns_append(const struct columns *c, struct tide_head *head,
                                     bool histograms)
@@ -146,7 +146,7 @@ static enum tide_err reference(struct references *r, uint32_t from, uint32_t *to
     return TIDE_OK;
 }
 
-/* Returns whether the sample at index was refused. at moves along the rejects. */
+/* Returns whether the sample at index was rejected. at moves along the rejects. */
 static bool is_refused(const struct tide_head_rejects *rejects, size_t index, size_t *at)
 {
     while (*at < rejects->count && rejects->items[*at].index < index)

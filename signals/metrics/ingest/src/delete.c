@@ -119,7 +119,7 @@ static enum tide_err delete_in_series(struct deleting *d, uint32_t ref)
         return d->removed_count == SLICE_SERIES ? remove_series(d) : TIDE_OK;
     }
     if (d->tenant != NULL)
-        err = tide__ha_series_delete(&d->tenant->tables[TABLE_MERGED], ref, t->min_ms, t->max_ms);
+        err = tide__ha_series_delete(&d->tenant->tables[TABLE_HA], ref, t->min_ms, t->max_ms);
     return err == TIDE_OK && is_touched(&extent, t) ? cut_series(d->head, ref, t, &d->batch) : err;
 }
 

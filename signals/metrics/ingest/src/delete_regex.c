@@ -1,7 +1,8 @@
 /* Deletions with regular expressions. Some expressions need microseconds for each letter of a
- * value, and the thread that applies a shard's log works for all tenants. So the leader evaluates
- * the expressions first, and writes the values that they match into the log. Only the tombstone for
- * blocks keeps the expressions. They are evaluated when the tenant's blocks are read. */
+ * value, and the thread that applies a shard's Raft log works for all tenants. So the leader
+ * evaluates the expressions first, and writes the values that they match into the log. Only the
+ * tombstone for blocks keeps the expressions. They are evaluated when the tenant's blocks are read.
+ */
 #include "ingest_private.h"
 
 #include "tide/base/clock.h"

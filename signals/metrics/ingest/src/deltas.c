@@ -1,10 +1,10 @@
-/* Running sums of increments: data points of OpenTelemetry with delta temporality. The newest
+/* Running sums of deltas: data points of OpenTelemetry with delta temporality. The newest
  * sample of a series is its sum so far, of which a copy stays when that sample is flushed. So the
  * sum is on all replicas and in checkpoints.
  *
- * Only an increment that is newer than the sum is added. An older one is either a retry, which must
+ * Only a delta that is newer than the sum is added. An older one is either a retry, which must
  * count once, or out of order, which its sender must hear of. Samples cannot tell these apart, and
- * may be in blocks. So each series remembers its last increments. */
+ * may be in blocks. So each series remembers its last deltas. */
 #include "ingest_private.h"
 
 #include "tide/base/mem.h"
@@ -12,19 +12,19 @@
 
 #include <stdlib.h>
 
-TIDE_COUNTER(repeated_increments, "tide_ingester_delta_points_deduplicated_total", "",
+TIDE_COUNTER(repeated_deltas, "tide_ingester_delta_points_deduplicated_total", "",
              "OTLP delta points dropped as duplicates.");
 
-/* A series remembers this many increments more than any one push had for it, up to the limit. */
+/* A series remembers this many deltas more than any one push had for it, up to the limit. */
 #define REMEMBERED_MIN 32u
 #define REMEMBERED_MAX 1024u
 
-/* A sum with more exponential buckets begins anew, unless the increment alone has as many. So
- * increments that each bring a new bucket cannot make a sum that costs more and more to store. SDKs
+/* A sum with more exponential buckets begins anew, unless the delta alone has as many. So
+ * deltas that each bring a new bucket cannot make a sum that costs more and more to store. SDKs
  * send at most 160 positive and 160 negative ones. */
 #define SUM_BUCKETS_MAX 640u
 
-/* Identifies an increment that was added. */
+/* Identifies a delta that was added. */
 struct fingerprint {
     uint32_t time; /* The low bits of its timestamp. */
     uint32_t hash; /* Of its value and its start timestamp. */
@@ -46,7 +46,7 @@ struct deltas {
 
 /* ---- Adding ---- */
 
-/* The sum of an increment and what came before. */
+/* The sum of a delta and what came before. */
 struct sum {
     struct tide_arena *arena; /* For temporary memory. */
     struct tide_push push;    /* Holds just the sum. It borrows the fields below. */
@@ -68,12 +68,12 @@ static void add_float(const struct tide_head_newest *last, bool goes_on, struct 
 }
 
 /* Returns whether the sum of histograms has too many buckets to go on with it. */
-static bool is_overgrown(const struct tide_histogram *sum, const struct tide_histogram *increment)
+static bool is_overgrown(const struct tide_histogram *sum, const struct tide_histogram *delta)
 {
     const size_t count = sum->positive_count + (size_t)sum->negative_count;
 
     return sum->schema != TIDE_HISTOGRAM_SCHEMA_CUSTOM && count > SUM_BUCKETS_MAX &&
-           count > increment->positive_count + (size_t)increment->negative_count;
+           count > delta->positive_count + (size_t)delta->negative_count;
 }
 
 /* Adds a histogram to the newest one. If they cannot be added, a new sum begins, since start_ms. */
@@ -104,8 +104,8 @@ static enum tide_err add_histogram(const struct tide_head_newest *last, bool goe
     return tide_buf_ok(&out->encoded);
 }
 
-/* One sample of a push of increments. */
-struct increment {
+/* One sample of a push of deltas. */
+struct delta {
     uint32_t ref;   /* Its series in the head. */
     uint32_t index; /* In the push. Histograms follow the floats. */
     int64_t ts_ms, start_ms;
@@ -113,19 +113,19 @@ struct increment {
     struct tide_slice histogram; /* Empty: it is a float. */
 };
 
-static enum tide_err make_sum(const struct tide_head_newest *last,
-                              const struct increment *increment, struct sum *out)
+static enum tide_err make_sum(const struct tide_head_newest *last, const struct delta *delta,
+                              struct sum *out)
 {
-    const bool is_float = increment->histogram.len == 0;
+    const bool is_float = delta->histogram.len == 0;
     const bool goes_on = last->has_value && is_float == (last->histogram == NULL);
 
-    out->ts_ms = increment->ts_ms;
-    out->start_ms = goes_on ? last->start_ms : increment->start_ms;
-    out->bits = increment->bits;
-    out->histogram = increment->histogram;
+    out->ts_ms = delta->ts_ms;
+    out->start_ms = goes_on ? last->start_ms : delta->start_ms;
+    out->bits = delta->bits;
+    out->histogram = delta->histogram;
     out->push.sample_count = out->push.histogram_count = 0;
     if (!is_float)
-        return add_histogram(last, goes_on, increment->start_ms, out);
+        return add_histogram(last, goes_on, delta->start_ms, out);
     add_float(last, goes_on, out);
     return TIDE_OK;
 }
@@ -199,24 +199,24 @@ enum tide_err tide__deltas_save_sum(struct tenant *tenant, uint32_t ref)
 
 /* ---- Retries ---- */
 
-static struct fingerprint fingerprint_of(const struct increment *increment)
+static struct fingerprint fingerprint_of(const struct delta *delta)
 {
-    uint8_t bits[sizeof(increment->bits)];
+    uint8_t bits[sizeof(delta->bits)];
 
     for (size_t i = 0; i < sizeof(bits); i++)
-        bits[i] = (uint8_t)(increment->bits >> 8 * i);
-    return (struct fingerprint){(uint32_t)increment->ts_ms,
-                                (uint32_t)tide_hash64(increment->histogram.len > 0
-                                                          ? increment->histogram
+        bits[i] = (uint8_t)(delta->bits >> 8 * i);
+    return (struct fingerprint){(uint32_t)delta->ts_ms,
+                                (uint32_t)tide_hash64(delta->histogram.len > 0
+                                                          ? delta->histogram
                                                           : (struct tide_slice){bits, sizeof(bits)},
-                                                      (uint64_t)increment->start_ms)};
+                                                      (uint64_t)delta->start_ms)};
 }
 
-/* Returns why an increment that is not newer than the sum is refused; TIDE_OK: it is a retry.
+/* Returns why a delta that is not newer than the sum is rejected; TIDE_OK: it is a retry.
  * deltas may be NULL. */
-static enum tide_err check_old(const struct deltas *deltas, const struct increment *increment)
+static enum tide_err check_old(const struct deltas *deltas, const struct delta *delta)
 {
-    const struct fingerprint own = fingerprint_of(increment);
+    const struct fingerprint own = fingerprint_of(delta);
 
     for (size_t i = deltas == NULL ? 0 : deltas->count; i-- > 0;)
         if (deltas->added[i].time == own.time)
@@ -224,13 +224,12 @@ static enum tide_err check_old(const struct deltas *deltas, const struct increme
     return TIDE_ERR_OUT_OF_ORDER;
 }
 
-/* Notes that an increment was added. earlier: how many of its series came before it in the push. */
-static enum tide_err remember(struct series_table *table, const struct increment *increment,
-                              size_t earlier)
+/* Notes that a delta was added. earlier: how many of its series came before it in the push. */
+static enum tide_err remember(struct series_table *table, const struct delta *delta, size_t earlier)
 {
     struct deltas *deltas;
     void *item;
-    const enum tide_err err = tide__series_table_add(table, increment->ref, &item);
+    const enum tide_err err = tide__series_table_add(table, delta->ref, &item);
 
     if (err != TIDE_OK)
         return err;
@@ -248,7 +247,7 @@ static enum tide_err remember(struct series_table *table, const struct increment
     } else {
         memmove(deltas->added, deltas->added + 1, (deltas->count - 1) * sizeof(*deltas->added));
     }
-    deltas->added[deltas->count - 1] = fingerprint_of(increment);
+    deltas->added[deltas->count - 1] = fingerprint_of(delta);
     tide_mem_free(deltas->saved);
     deltas->saved = NULL;
     return TIDE_OK;
@@ -258,7 +257,7 @@ static enum tide_err remember(struct series_table *table, const struct increment
 
 static int by_series_and_time(const void *a, const void *b)
 {
-    const struct increment *x = a, *y = b;
+    const struct delta *x = a, *y = b;
 
     if (x->ref != y->ref)
         return x->ref < y->ref ? -1 : 1;
@@ -274,24 +273,23 @@ static int by_index(const void *a, const void *b)
     return (x->index > y->index) - (x->index < y->index);
 }
 
-/* Returns the increments of a push, sorted, or NULL if there is no memory. The caller frees them.
+/* Returns the deltas of a push, sorted, or NULL if there is no memory. The caller frees them.
  */
-static struct increment *sorted_increments(const struct tide_push *push,
-                                           const struct tide__resolved *refs)
+static struct delta *sorted_deltas(const struct tide_push *push, const struct tide__resolved *refs)
 {
     const size_t count = (size_t)push->sample_count + push->histogram_count;
-    struct increment *list = tide_mem_array(count, sizeof(*list));
+    struct delta *list = tide_mem_array(count, sizeof(*list));
 
     if (list == NULL)
         return NULL;
     for (uint32_t i = 0; i < push->sample_count; i++)
-        list[i] = (struct increment){.ref = refs->samples[i],
-                                     .index = i,
-                                     .ts_ms = push->times_ms[i],
-                                     .start_ms = push->starts_ms == NULL ? 0 : push->starts_ms[i],
-                                     .bits = push->bits[i]};
+        list[i] = (struct delta){.ref = refs->samples[i],
+                                 .index = i,
+                                 .ts_ms = push->times_ms[i],
+                                 .start_ms = push->starts_ms == NULL ? 0 : push->starts_ms[i],
+                                 .bits = push->bits[i]};
     for (uint32_t i = 0; i < push->histogram_count; i++)
-        list[push->sample_count + i] = (struct increment){
+        list[push->sample_count + i] = (struct delta){
             .ref = refs->histograms[i],
             .index = push->sample_count + i,
             .ts_ms = push->histogram_times_ms[i],
@@ -304,47 +302,47 @@ static struct increment *sorted_increments(const struct tide_push *push,
 struct adding {
     struct applier *applier;
     struct tenant *tenant;
-    const struct tide_head_time_range *span;
+    const struct tide_head_time_range *range;
     struct sum sum;
-    size_t earlier; /* Increments of the same series that came before in this push. */
+    size_t earlier; /* Deltas of the same series that came before in this push. */
 };
 
-/* Adds one increment. *why: the reason to refuse it, or TIDE_OK. */
-static enum tide_err add(struct adding *a, const struct increment *increment, enum tide_err *why)
+/* Adds one delta. *why: the reason to reject it, or TIDE_OK. */
+static enum tide_err add(struct adding *a, const struct delta *delta, enum tide_err *why)
 {
     struct series_table *table = &a->tenant->tables[TABLE_DELTAS];
-    const struct deltas *deltas = tide__series_table_find(table, increment->ref);
-    const struct tide__resolved refs = {&increment->ref, &increment->ref};
+    const struct deltas *deltas = tide__series_table_find(table, delta->ref);
+    const struct tide__resolved refs = {&delta->ref, &delta->ref};
     struct tide_head_newest last;
     enum tide_err err;
 
     tide_arena_reset(a->sum.arena);
-    err = last_sum(a->tenant->head, increment->ref, deltas, a->sum.arena, &last);
+    err = last_sum(a->tenant->head, delta->ref, deltas, a->sum.arena, &last);
     if (err != TIDE_OK)
         return err;
-    if (last.is_there && increment->ts_ms <= last.ts_ms) {
-        *why = check_old(deltas, increment);
-        tide_metric_add(&repeated_increments, *why == TIDE_OK);
+    if (last.is_there && delta->ts_ms <= last.ts_ms) {
+        *why = check_old(deltas, delta);
+        tide_metric_add(&repeated_deltas, *why == TIDE_OK);
         return TIDE_OK;
     }
-    err = make_sum(&last, increment, &a->sum);
+    err = make_sum(&last, delta, &a->sum);
     if (err == TIDE_OK)
-        err = tide__append(a->applier, a->tenant, &a->sum.push, &refs, a->span);
+        err = tide__append(a->applier, a->tenant, &a->sum.push, &refs, a->range);
     if (err != TIDE_OK)
         return err;
     *why = a->applier->rejects.count > 0 ? a->applier->rejects.items[0].why : TIDE_OK;
-    return *why == TIDE_OK ? remember(table, increment, a->earlier) : TIDE_OK;
+    return *why == TIDE_OK ? remember(table, delta, a->earlier) : TIDE_OK;
 }
 
 enum tide_err tide__deltas_append(struct applier *applier, struct tenant *tenant,
                                   const struct tide_push *push, const struct tide__resolved *refs,
-                                  const struct tide_head_time_range *span)
+                                  const struct tide_head_time_range *range)
 {
     const size_t count = (size_t)push->sample_count + push->histogram_count;
-    struct increment *list = sorted_increments(push, refs);
+    struct delta *list = sorted_deltas(push, refs);
     struct adding a = {.applier = applier,
                        .tenant = tenant,
-                       .span = span,
+                       .range = range,
                        .sum = {.arena = tide_arena_new(0),
                                .push = {.tenant = push->tenant, .now_ms = push->now_ms}}};
     struct tide_head_rejects rejects = {0};

@@ -39,7 +39,7 @@ static void add_labels(struct digest *digest, struct tide_labels labels)
     }
 }
 
-/* Adds the reference of each series, because later items of the log use it. */
+/* Adds the reference of each series, because later items of the Raft log use it. */
 static enum tide_err add_references(struct digest *digest, struct tide_head *head)
 {
     const uint32_t count = tide_head_ref_count(head);

@@ -5,18 +5,18 @@
 #include "tide/source/merge.h"
 
 enum tide_err tide__filter_begin(const struct ingest *ingest, const struct tide_select *select,
-                                 const struct tide_pinned *cover, struct hiding *out)
+                                 const struct tide_pinned *pinned, struct filter *out)
 {
-    const enum tide_err err = tide_pinned_selectors(cover, &out->tombstones);
+    const enum tide_err err = tide_pinned_selectors(pinned, &out->tombstones);
 
     out->in_heads = false;
     out->identity_seed = ingest->identity_seed;
     for (size_t k = 0; k < out->tombstones.count; k++) {
         const int64_t until_ms = out->tombstones.list[k].max_ms;
 
-        for (size_t i = 0; until_ms >= select->mint_ms && until_ms != INT64_MIN && i < cover->count;
-             i++) {
-            const struct tenant *tenant = tide_pinned_head(cover, i);
+        for (size_t i = 0;
+             until_ms >= select->mint_ms && until_ms != INT64_MIN && i < pinned->count; i++) {
+            const struct tenant *tenant = tide_pinned_head(pinned, i);
             uint64_t samples;
 
             if (tenant != NULL && tide_head_has_before(tenant->head, until_ms + 1, &samples))
@@ -26,29 +26,29 @@ enum tide_err tide__filter_begin(const struct ingest *ingest, const struct tide_
     return err;
 }
 
-struct tide_select tide__filter_select(const struct hiding *hiding,
+struct tide_select tide__filter_select(const struct filter *filter,
                                        const struct tide_select *select)
 {
     struct tide_select own = *select;
 
-    if (hiding->in_heads) { /* Which series are left, and are present, shows afterwards. */
+    if (filter->in_heads) { /* Which series are left, and are present, shows afterwards. */
         own.present = false;
         own.limit = 0;
     }
     return own;
 }
 
-enum tide_err tide__filter_apply(const struct hiding *hiding, const struct tide_select *select,
+enum tide_err tide__filter_apply(const struct filter *filter, const struct tide_select *select,
                                  struct tide_query_limits *limits, struct tide_series_set *set,
                                  struct tide_series_set **out)
 {
     const struct tide_merge_options options = {.tenant = select->tenant,
-                                               .identity_seed = hiding->identity_seed,
+                                               .identity_seed = filter->identity_seed,
                                                .order = select->any_order && select->limit == 0
                                                             ? TIDE_MERGE_ANY_ORDER
                                                             : TIDE_MERGE_BY_IDENTITY,
-                                               .tombstones = hiding->tombstones.list,
-                                               .tombstone_count = hiding->tombstones.count,
+                                               .tombstones = filter->tombstones.list,
+                                               .tombstone_count = filter->tombstones.count,
                                                .limits = limits,
                                                .present = select->present,
                                                .mint_ms = select->mint_ms,
@@ -57,7 +57,7 @@ enum tide_err tide__filter_apply(const struct hiding *hiding, const struct tide_
     struct tide_series_set *merged;
     enum tide_err err;
 
-    if (!hiding->in_heads) {
+    if (!filter->in_heads) {
         *out = set;
         return TIDE_OK;
     }
@@ -70,10 +70,10 @@ enum tide_err tide__filter_apply(const struct hiding *hiding, const struct tide_
     return TIDE_OK;
 }
 
-bool tide__filter_hides(const struct hiding *hiding, struct tide_labels series, int64_t ts_ms)
+bool tide__filter_hides(const struct filter *filter, struct tide_labels series, int64_t ts_ms)
 {
-    for (size_t i = 0; i < hiding->tombstones.count; i++) {
-        const struct tide_tombstone *t = &hiding->tombstones.list[i];
+    for (size_t i = 0; i < filter->tombstones.count; i++) {
+        const struct tide_tombstone *t = &filter->tombstones.list[i];
 
         if (ts_ms <= t->max_ms && tide_matchers_match(t->matchers, t->matcher_count, series))
             return true;

@@ -6,11 +6,12 @@
 #include "tide/block/name.h"
 
 #define SLICES_PER_SAMPLE 4u
-/* Blocks are divided at the end of a fortnight if both parts have at least this many samples. */
+/* Blocks are divided at the end of a block range if both parts have at least this many samples. */
 #define CUT_SAMPLES 100000u
 /* Number of series whose last samples stand for those of all series. */
 #define PROBES 256u
-/* A year. Merges cut blocks into fortnights, and each of them reads all slices that it touches. */
+/* A year. Merges cut blocks into block ranges, and each of them reads all slices that it touches.
+ */
 #define SLICE_MS_MAX (INT64_C(365) * 24 * 3600 * 1000)
 
 /* The flush of one head. */
@@ -121,9 +122,10 @@ static enum tide_err make_block(struct writer *w, const struct tenant *tenant,
     return w->flush->upload(w->flush, &entry, w->diag);
 }
 
-/* Returns the first end of a fortnight up to which there are CUT_SAMPLES from min_ms on, or a time
- * after all samples. Bisects, because one sample may be millions of years older than the others. */
-static int64_t fortnight_end(struct tide_head *head, const struct census *census, int64_t min_ms)
+/* Returns the first end of a block range up to which there are CUT_SAMPLES from min_ms on, or a
+ * time after all samples. Bisects, because one sample may be millions of years older than the
+ * others. */
+static int64_t block_range_end(struct tide_head *head, const struct census *census, int64_t min_ms)
 {
     int64_t low = -TIDE_HEAD_TIME_MS_MAX / TIDE_BLOCK_RANGE_MS, high = -low + 1;
 
@@ -138,7 +140,7 @@ static int64_t fortnight_end(struct tide_head *head, const struct census *census
     return low * TIDE_BLOCK_RANGE_MS;
 }
 
-/* Makes the blocks of a large tenant. A block ends with a fortnight where both sides have enough
+/* Makes the blocks of a large tenant. A block ends with a block range where both sides have enough
  * samples, so that it need not be cut later. */
 static enum tide_err make_several(struct writer *w, const struct tenant *tenant,
                                   struct tide_series_set *set, const struct census *census)
@@ -148,7 +150,7 @@ static enum tide_err make_several(struct writer *w, const struct tenant *tenant,
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK) {
-        end_ms = fortnight_end(tenant->head, census, min_ms);
+        end_ms = block_range_end(tenant->head, census, min_ms);
         if (samples_between(tenant->head, census, end_ms, cut_ms) < CUT_SAMPLES)
             break;
         err = make_block(w, tenant, set, slice_ms, min_ms, end_ms - 1);

@@ -1,11 +1,11 @@
-/* Counts the samples that were taken from each sender, for /metrics. */
+/* Counts the samples that were taken from each replica, for /metrics. */
 #include "ha_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/search.h"
 
-/* Senders beyond this number are counted in the total alone. */
+/* Replicas beyond this number are counted in the total alone. */
 #define SENDERS_MAX 1000u
 
 TIDE_COUNTER(
@@ -31,7 +31,7 @@ void tide__ha_counters_deinit(struct tide__ha_counters *counts)
     pthread_mutex_destroy(&counts->lock);
 }
 
-/* Returns the labels of a sender as /metrics has them. The caller frees them. NULL: there is no
+/* Returns the labels of a replica as /metrics has them. The caller frees them. NULL: there is no
  * memory. */
 static char *labels_of(struct tide_slice tenant, const struct tide_push_ha_replica *s)
 {
@@ -59,7 +59,7 @@ static size_t place_of(const struct tide__ha_counters *counts, uint64_t key)
     return low;
 }
 
-/* Returns the count of a sender, or NULL if there are too many senders. */
+/* Returns the count of a replica, or NULL if there are too many replicas. */
 static struct tide__ha_counter *find_locked(struct tide__ha_counters *counts,
                                             struct tide_slice tenant,
                                             const struct tide_push_ha_replica *s)

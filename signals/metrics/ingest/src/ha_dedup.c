@@ -1,4 +1,4 @@
-/* Leaves out of a push what another sender of the same series has written already. */
+/* Leaves out of a push what another replica of the same series has written already. */
 #include "ha_private.h"
 
 #include "tide/base/mem.h"
@@ -11,8 +11,8 @@ enum part { SAMPLES, HISTOGRAMS, EXEMPLARS };
 struct walk {
     const struct tide_push *push;
     enum part part;
-    uint32_t next;   /* The next of the push's senders. */
-    uint32_t sender; /* The number by which series know the present one; 0: it has no name. */
+    uint32_t next;    /* The next of the push's replicas. */
+    uint32_t replica; /* The number by which series know the present one; 0: it has no name. */
 };
 
 static uint32_t first_of(const struct tide_push_ha_replica *s, enum part part)
@@ -31,20 +31,20 @@ static uint32_t number_of(const struct tide_push_ha_replica *s)
     return hash == 0 ? 1 : hash;
 }
 
-/* Returns the number of the sender of item i. */
+/* Returns the number of the replica of item i. */
 static uint32_t sender_of(struct walk *w, uint32_t i)
 {
     const struct tide_push *push = w->push;
 
     while (w->next < push->ha_replica_count && first_of(&push->ha_replicas[w->next], w->part) <= i)
-        w->sender = number_of(&push->ha_replicas[w->next++]);
-    return w->sender;
+        w->replica = number_of(&push->ha_replicas[w->next++]);
+    return w->replica;
 }
 
 /* ---- Which samples are taken ---- */
 
 /* Finds a series, or begins it if the head has it. Otherwise *out is NULL. */
-static enum tide_err find_or_begin(const struct tide__ha_push *m, uint32_t ref, uint32_t sender,
+static enum tide_err find_or_begin(const struct tide__ha_push *m, uint32_t ref, uint32_t replica,
                                    struct tide__ha_series **out)
 {
     void *item;
@@ -57,26 +57,26 @@ static enum tide_err find_or_begin(const struct tide__ha_push *m, uint32_t ref, 
     if (err != TIDE_OK)
         return err;
     *out = item;
-    tide__ha_series_begin(*out, sender);
+    tide__ha_series_begin(*out, replica);
     return TIDE_OK;
 }
 
-/* Decides about one sample. Those without a named sender are taken, and so are those that the head
- * refuses, for it says why. */
-static enum tide_err decide(const struct tide__ha_push *m, uint32_t sender, uint32_t ref,
+/* Decides about one sample. Those without a named replica are taken, and so are those that the head
+ * rejects, for it says why. */
+static enum tide_err decide(const struct tide__ha_push *m, uint32_t replica, uint32_t ref,
                             int64_t ts_ms, bool stale, bool *taken)
 {
     struct tide__ha_series *series = NULL;
     enum tide_err err;
 
     *taken = true;
-    if (sender == 0 || ts_ms < -TIDE__HA_SERIES_TIME_MS_MAX ||
+    if (replica == 0 || ts_ms < -TIDE__HA_SERIES_TIME_MS_MAX ||
         ts_ms > TIDE__HA_SERIES_TIME_MS_MAX ||
-        tide_head_time_range_check(m->span, ts_ms) != TIDE_OK)
+        tide_head_time_range_check(m->range, ts_ms) != TIDE_OK)
         return TIDE_OK;
-    err = find_or_begin(m, ref, sender, &series);
+    err = find_or_begin(m, ref, replica, &series);
     if (err == TIDE_OK && series != NULL)
-        err = tide__ha_series_take(series, sender, ts_ms, stale, taken);
+        err = tide__ha_series_take(series, replica, ts_ms, stale, taken);
     return err;
 }
 
@@ -128,7 +128,7 @@ static enum tide_err choose_histograms(const struct tide__ha_push *m, uint32_t *
     return TIDE_OK;
 }
 
-/* Chooses exemplars: those of the senders whose samples are taken. The others have the same
+/* Chooses exemplars: those of the replicas whose samples are taken. The others have the same
  * exemplars, often with other times. */
 static void choose_exemplars(const struct tide__ha_push *m, uint32_t *places, uint32_t *kept)
 {
@@ -136,13 +136,13 @@ static void choose_exemplars(const struct tide__ha_push *m, uint32_t *places, ui
     struct walk walk = {.push = push, .part = EXEMPLARS};
 
     for (uint32_t i = 0; i < push->exemplar_count; i++) {
-        const uint32_t ref = push->exemplars[i].ref, sender = sender_of(&walk, i);
+        const uint32_t ref = push->exemplars[i].ref, replica = sender_of(&walk, i);
         const struct tide__ha_series *series = tide__series_table_find(
             m->table,
             (ref & TIDE_PUSH_NEW) != 0 ? m->new_refs[ref & ~TIDE_PUSH_NEW] : ref - m->ref_base);
 
         places[*kept] = i;
-        *kept += sender == 0 || series == NULL || series->sender == sender;
+        *kept += replica == 0 || series == NULL || series->replica == replica;
     }
 }
 

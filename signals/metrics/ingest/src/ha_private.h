@@ -1,15 +1,15 @@
-/* Merges the series that several senders write. Two or more Prometheus servers scrape the same
- * targets, so that no gap arises when one of them stops. Each has a replica label, which the
+/* Deduplicates the series that several replicas write. Two or more Prometheus servers scrape the
+ * same targets, so that no gap arises when one of them stops. Each has a replica label, which the
  * distributor removes: so their samples meet in one series.
  *
- * A series takes the samples of one sender at a time. Another one takes over when its sample is
+ * A series takes the samples of one replica at a time. Another one takes over when its sample is
  * nearly a scrape interval newer than the last one taken. So neighbouring samples are less than two
- * intervals apart while any sender lives. A scrape may take at most one interval, so the counter
+ * intervals apart while any replica lives. A scrape may take at most one interval, so the counter
  * was read again after the last sample taken, and cannot seem to go back.
  *
  * Older samples may be in blocks, so each series remembers the time ranges that its samples cover.
  * An out-of-order sample is taken if it is outside of these ranges and an interval away from
- * samples of other senders, or within a range that only its own sender has written.
+ * samples of other replicas, or within a range that only its own replica has written.
  *
  * Decisions depend on the log alone, and what they need is in checkpoints. */
 #ifndef TIDE_INGEST_HA_PRIVATE_H
@@ -21,10 +21,10 @@
 
 /* ---- One series ---- */
 
-/* Most recent distances between two samples of one sender; the median is the scrape interval. */
+/* Most recent distances between two samples of one replica; the median is the scrape interval. */
 #define TIDE__HA_SERIES_STEPS 3u
 
-/* Samples farther from 1970 are not merged, so that differences of times do not overflow. */
+/* Samples farther from 1970 are not deduplicated, so that differences of times do not overflow. */
 #define TIDE__HA_SERIES_TIME_MS_MAX (TIDE_HEAD_TIME_MS_MAX / 2)
 
 /* Most gaps that a series remembers. Beyond that, the shortest one counts as covered. */
@@ -33,29 +33,29 @@
 /* Samples that were taken, without a gap that another one would fit into. */
 struct tide__ha_series_range {
     int64_t from_ms, to_ms; /* Both inclusive. */
-    uint32_t first, last;   /* The senders of these two samples. */
-    bool mixed;             /* The samples are of several senders. */
+    uint32_t first, last;   /* The replicas of these two samples. */
+    bool mixed;             /* The samples are of several replicas. */
 };
 
-/* A series that several senders write. Senders are known by a hash of their names. */
+/* A series that several replicas write. Replicas are known by a hash of their names. */
 struct tide__ha_series {
-    uint32_t sender;  /* Its samples are taken. 0: this record is unused. */
-    uint32_t other;   /* A sender whose samples are not taken; 0: none is known. */
+    uint32_t replica; /* Its samples are taken. 0: this record is unused. */
+    uint32_t other;   /* A replica whose samples are not taken; 0: none is known. */
     int64_t other_ms; /* The newest sample of the other one; INT64_MIN: it says that the series has
                          ended. */
-    struct tide__ha_series_range newest; /* Its senders are 0 until a sample is taken. */
+    struct tide__ha_series_range newest; /* Its replicas are 0 until a sample is taken. */
     struct tide__ha_series_range *older; /* By rising time. */
     uint32_t older_count;
     uint32_t steps_ms[TIDE__HA_SERIES_STEPS]; /* 0: not known yet. */
-    bool ended;                               /* For its sender the series has ended. */
+    bool ended;                               /* For its replica the series has ended. */
     bool marked;                              /* The newest sample taken is a stale marker. */
 };
 
-/* Begins a series for the first sample of a named sender. */
-void tide__ha_series_begin(struct tide__ha_series *m, uint32_t sender);
+/* Begins a series for the first sample of a named replica. */
+void tide__ha_series_begin(struct tide__ha_series *m, uint32_t replica);
 void tide__ha_series_deinit(struct tide__ha_series *m);
 /* Decides whether a sample is stored. stale: it is a stale marker. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t sender,
+TIDE_CHECK_RESULT enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica,
                                                      int64_t ts_ms, bool stale, bool *taken);
 
 /* ---- The series of a tenant ---- */
@@ -80,7 +80,7 @@ struct tide__ha_accepted {
     const uint32_t *places; /* Where its samples, then its histograms, are in the whole push. */
 };
 
-/* The push that is merged, with what is known of it. */
+/* The push that is deduplicated, with what is known of it. */
 struct tide__ha_push {
     struct series_table *table;
     struct tide_head *head;
@@ -88,10 +88,10 @@ struct tide__ha_push {
     const uint32_t *refs, *histogram_refs; /* References of the head. */
     const uint32_t *new_refs;              /* The same for the push's new series. */
     uint32_t ref_base;
-    const struct tide_head_time_range *span;
+    const struct tide_head_time_range *range;
     struct tide_arena *arena;
 };
-/* Leaves out what another sender has written already. The result is in the arena. Errors:
+/* Leaves out what another replica has written already. The result is in the arena. Errors:
  * TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_dedup(const struct tide__ha_push *m,
                                                struct tide__ha_accepted *out);

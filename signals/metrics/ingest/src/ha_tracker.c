@@ -1,13 +1,13 @@
-/* Decides which samples of a series with several senders are stored: see ha_private.h. */
+/* Decides which samples of a series with several replicas are stored: see ha_private.h. */
 #include "ha_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-/* The distance after which another sender takes over while the interval is not known. */
+/* The distance after which another replica takes over while the interval is not known. */
 #define REACH_UNKNOWN_MS 60000
-/* A sender lives if it has sent a value within this many intervals. */
+/* A replica lives if it has sent a value within this many intervals. */
 #define LIVES_INTERVALS 3
 
 /* ---- One series ---- */
@@ -18,7 +18,7 @@ static int64_t reach_for(uint32_t interval_ms)
     return interval_ms == 0 ? REACH_UNKNOWN_MS : (int64_t)interval_ms - interval_ms / 16;
 }
 
-/* Returns how far from a sample that of another sender must be. */
+/* Returns how far from a sample that of another replica must be. */
 static int64_t reach_of(const struct tide__ha_series *m)
 {
     const uint32_t a = m->steps_ms[0], b = m->steps_ms[1], c = m->steps_ms[2];
@@ -47,31 +47,31 @@ static void learn(struct tide__ha_series *m, int64_t step_ms)
     m->steps_ms[TIDE__HA_SERIES_STEPS - 1] = step;
 }
 
-/* Remembers the newest sample of one sender among those that are not taken. */
-static void note_other(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms, bool stale)
+/* Remembers the newest sample of one replica among those that are not taken. */
+static void note_other(struct tide__ha_series *m, uint32_t replica, int64_t ts_ms, bool stale)
 {
-    if (sender == m->other && ts_ms > m->other_ms) {
+    if (replica == m->other && ts_ms > m->other_ms) {
         if (m->other_ms != INT64_MIN && m->steps_ms[0] == 0)
             learn(m, ts_ms - m->other_ms);
         m->other_ms = stale ? INT64_MIN : ts_ms;
-    } else if (sender != m->other && !stale &&
+    } else if (replica != m->other && !stale &&
                (m->other_ms == INT64_MIN || ts_ms - m->other_ms >= LIVES_INTERVALS * reach_of(m))) {
-        m->other = sender;
+        m->other = replica;
         m->other_ms = ts_ms;
     }
 }
 
 /* Returns whether a value that is newer than all others follows them. */
-static bool value_follows(const struct tide__ha_series *m, uint32_t sender, int64_t ts_ms)
+static bool value_follows(const struct tide__ha_series *m, uint32_t replica, int64_t ts_ms)
 {
-    return sender == m->sender || m->marked || ts_ms - m->newest.to_ms >= reach_of(m);
+    return replica == m->replica || m->marked || ts_ms - m->newest.to_ms >= reach_of(m);
 }
 
 /* Returns whether a stale marker ends the series: it does so if the series has ended for every
- * sender that lives. */
-static bool marker_ends(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms)
+ * replica that lives. */
+static bool marker_ends(struct tide__ha_series *m, uint32_t replica, int64_t ts_ms)
 {
-    if (m->marked || sender != m->sender)
+    if (m->marked || replica != m->replica)
         return !m->marked && m->ended;
     m->ended = true;
     return m->other_ms == INT64_MIN || ts_ms - m->other_ms > LIVES_INTERVALS * reach_of(m);
@@ -110,7 +110,7 @@ static void ranges_join(struct ranges *r, size_t i)
 }
 
 /* Returns the range after which the gap is missed least: the shortest one. Gaps come last whose
- * loss would keep a sender from adding to its own range. */
+ * loss would keep a replica from adding to its own range. */
 static size_t least_gap(const struct ranges *r)
 {
     uint64_t least = UINT64_MAX;
@@ -174,7 +174,7 @@ static size_t range_at(const struct tide__ha_series *m, int64_t ts_ms)
 {
     size_t low = 0, high = m->older_count;
 
-    if (ts_ms >= m->newest.from_ms) /* Usual for the sender whose samples are not taken. */
+    if (ts_ms >= m->newest.from_ms) /* Usual for the replica whose samples are not taken. */
         return high;
     TIDE_SEARCH(low, high, mid, m->older[mid].to_ms < ts_ms);
     return low;
@@ -183,8 +183,8 @@ static size_t range_at(const struct tide__ha_series *m, int64_t ts_ms)
 /* ---- Samples ---- */
 
 /* Decides about a sample that is not newer than all others. At the distance of an interval, nobody
- * can tell that two senders read a counter at different moments. */
-static enum tide_err take_out_of_order(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms,
+ * can tell that two replicas read a counter at different moments. */
+static enum tide_err take_out_of_order(struct tide__ha_series *m, uint32_t replica, int64_t ts_ms,
                                        bool *taken)
 {
     const size_t at = range_at(m, ts_ms);
@@ -192,21 +192,21 @@ static enum tide_err take_out_of_order(struct tide__ha_series *m, uint32_t sende
     const struct tide__ha_series_range *previous = at > 0 ? &m->older[at - 1] : NULL;
 
     if (ts_ms >= next->from_ms) {
-        *taken = !next->mixed && next->first == sender;
+        *taken = !next->mixed && next->first == replica;
         return TIDE_OK;
     }
     *taken =
-        (next->first == sender || next->from_ms - ts_ms >= reach_of(m)) &&
-        (previous == NULL || previous->last == sender || ts_ms - previous->to_ms >= reach_of(m));
+        (next->first == replica || next->from_ms - ts_ms >= reach_of(m)) &&
+        (previous == NULL || previous->last == replica || ts_ms - previous->to_ms >= reach_of(m));
     if (!*taken)
         return TIDE_OK;
-    return ranges_add(m, at, (struct tide__ha_series_range){ts_ms, ts_ms, sender, sender, false});
+    return ranges_add(m, at, (struct tide__ha_series_range){ts_ms, ts_ms, replica, replica, false});
 }
 
-void tide__ha_series_begin(struct tide__ha_series *m, uint32_t sender)
+void tide__ha_series_begin(struct tide__ha_series *m, uint32_t replica)
 {
     /* Anybody may write the first sample, at any time. */
-    *m = (struct tide__ha_series){.sender = sender,
+    *m = (struct tide__ha_series){.replica = replica,
                                   .newest.to_ms = -TIDE__HA_SERIES_TIME_MS_MAX - 1,
                                   .other_ms = INT64_MIN,
                                   .ended = true,
@@ -218,25 +218,25 @@ void tide__ha_series_deinit(struct tide__ha_series *m)
     tide_mem_free(m->older);
 }
 
-enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t sender, int64_t ts_ms,
+enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica, int64_t ts_ms,
                                    bool stale, bool *taken)
 {
-    const struct tide__ha_series_range sample = {ts_ms, ts_ms, sender, sender, false};
+    const struct tide__ha_series_range sample = {ts_ms, ts_ms, replica, replica, false};
     const int64_t last_ms = m->newest.to_ms;
 
-    if (sender != m->sender)
-        note_other(m, sender, ts_ms, stale);
+    if (replica != m->replica)
+        note_other(m, replica, ts_ms, stale);
     else if (ts_ms > last_ms && !m->marked)
         learn(m, ts_ms - last_ms);
     if (ts_ms <= last_ms)
-        return take_out_of_order(m, sender, ts_ms, taken);
-    *taken = stale ? marker_ends(m, sender, ts_ms) : value_follows(m, sender, ts_ms);
+        return take_out_of_order(m, replica, ts_ms, taken);
+    *taken = stale ? marker_ends(m, replica, ts_ms) : value_follows(m, replica, ts_ms);
     if (!*taken)
         return TIDE_OK;
-    if (sender != m->sender) {
-        m->other = m->sender;
+    if (replica != m->replica) {
+        m->other = m->replica;
         m->other_ms = m->ended ? INT64_MIN : last_ms;
-        m->sender = sender;
+        m->replica = replica;
     }
     m->ended = stale;
     m->marked = stale;
@@ -285,7 +285,7 @@ static void write_series(const void *item, struct tide_buf *out)
     const struct tide__ha_series *m = item;
     struct ranges r;
 
-    tide_buf_u32(out, m->sender);
+    tide_buf_u32(out, m->replica);
     tide_buf_u32(out, m->other);
     tide_buf_byte(out, (uint8_t)((m->ended ? FLAG_ENDED : 0u) | (m->marked ? FLAG_MARKED : 0u)));
     tide_buf_varint(out, m->other_ms);
@@ -366,7 +366,7 @@ const struct series_table_type tide__ha_series_type = {sizeof(struct tide__ha_se
 
 /* ---- Checkpoints of programs that knew only the last gap ---- */
 
-/* They do not say where the samples before that gap begin. This much counts as covered: a sender
+/* They do not say where the samples before that gap begin. This much counts as covered: a replica
  * that lags has no older samples, because Prometheus truncates its write-ahead log. */
 #define LEGACY_COVERED_MS (INT64_C(3) * 3600 * 1000)
 
@@ -377,7 +377,7 @@ static enum tide_err read_legacy_series(struct tide_reader *r, void *item)
     struct ranges ranges;
 
     read_senders(r, m);
-    before = after = (struct tide__ha_series_range){0, 0, m->sender, m->sender, m->other != 0};
+    before = after = (struct tide__ha_series_range){0, 0, m->replica, m->replica, m->other != 0};
     after.to_ms = tide_get_varint(r);
     m->other_ms = tide_get_varint(r);
     before.to_ms = tide_get_varint(r);

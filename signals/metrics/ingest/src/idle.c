@@ -2,11 +2,11 @@
  *
  * What a write does must not depend on when the last flush was. So a series stays if later writes
  * depend on it: it counts towards a limit, has a sum of deltas, or has the state of HA
- * deduplication. It expires some hours after its last sample, by the time of the log.
+ * deduplication. It expires some hours after its last sample, by the time of the Raft log.
  *
  * Labels take most of the memory of series with few samples. So a shard that lacks memory makes
  * evicting flushes, some seconds apart. Each keeps all series that were written since the one
- * before, because they could not come back while new series are refused, and evicts the others. */
+ * before, because they could not come back while new series are rejected, and evicts the others. */
 #include "ingest_private.h"
 
 /* A series expires this long after the end of the partition of its newest sample, which is an hour
@@ -126,7 +126,7 @@ struct flush {
 static bool writes_depend_on(const struct flush *flush, uint32_t ref)
 {
     return flush->is_limited ||
-           tide__series_table_find(&flush->tenant->tables[TABLE_MERGED], ref) != NULL ||
+           tide__series_table_find(&flush->tenant->tables[TABLE_HA], ref) != NULL ||
            tide__series_table_find(&flush->tenant->tables[TABLE_DELTAS], ref) != NULL;
 }
 

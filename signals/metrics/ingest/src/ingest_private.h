@@ -26,7 +26,7 @@ struct ingest {
     uint32_t exemplars_max;             /* Of one tenant in all shards. */
     struct tide_chunk_file *chunk_file; /* For all heads. NULL: their chunks stay on the heap. */
     struct tide_source source;
-    struct tide__ha_counters sender_counts;
+    struct tide__ha_counters ha_counters;
     /* Up to when rules have read the samples of the tenants with a hash; 0: none have. */
     _Atomic int64_t watched_ms[256];
 };
@@ -55,7 +55,7 @@ struct deferred {
 
 /* The state of single series beside their samples. Checkpoints have this order. */
 enum tenant_table {
-    TABLE_MERGED, /* HA deduplication: ha_tracker.c. */
+    TABLE_HA,     /* HA deduplication: ha_tracker.c. */
     TABLE_DELTAS, /* Sums of deltas: deltas.c. */
     TABLE_IDLE,   /* Series that stay without samples: idle.c. */
     TENANT_TABLES
@@ -108,12 +108,12 @@ struct tide__resolved {
  * head. known: creates no series. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
                                               const struct tide_push *push,
-                                              struct tide_head_time_range span, bool known,
+                                              struct tide_head_time_range range, bool no_new_series,
                                               struct tide__resolved *out);
-/* Prepares the answer: gives samples whose series was refused the reason for that, and converts
+/* Prepares the answer: gives samples whose series was rejected the reason for that, and converts
  * applier->new_refs to references of the log, which distributors use. */
 void tide__resolved_answer(struct applier *applier, const struct tenant *tenant,
-                           const struct tide_push *push, struct tide_head_time_range span,
+                           const struct tide_push *push, struct tide_head_time_range range,
                            const struct tide__resolved *refs);
 
 /* ---- apply.c ---- */
@@ -126,17 +126,17 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply);
 TIDE_CHECK_RESULT enum tide_err tide__append(struct applier *applier, struct tenant *tenant,
                                              const struct tide_push *push,
                                              const struct tide__resolved *refs,
-                                             const struct tide_head_time_range *span);
+                                             const struct tide_head_time_range *range);
 
 /* ---- deltas.c ---- */
 
 extern const struct series_table_type tide__deltas_type;
-/* Appends the sums that a push of increments makes. Sets applier->rejects. Errors:
+/* Appends the sums that a push of deltas makes. Sets applier->rejects. Errors:
  * TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide__deltas_append(struct applier *applier, struct tenant *tenant,
                                                     const struct tide_push *push,
                                                     const struct tide__resolved *refs,
-                                                    const struct tide_head_time_range *span);
+                                                    const struct tide_head_time_range *range);
 /* Copies the sum of a series, if it has one, before its samples leave the head. Errors: the same.
  */
 TIDE_CHECK_RESULT enum tide_err tide__deltas_save_sum(struct tenant *tenant, uint32_t ref);
@@ -148,9 +148,9 @@ TIDE_CHECK_RESULT enum tide_err tide__deltas_save_sum(struct tenant *tenant, uin
  * TIDE_ERR_UNAVAILABLE clients would retry at once, and each attempt is in the Raft log. */
 TIDE_CHECK_RESULT enum tide_err tide__overwrite_check(const struct applier *applier,
                                                       const struct tide_push *push);
-/* Gives those samples their new value that the head has just refused because another one is there,
+/* Gives those samples their new value that the head has just rejected because another one is there,
  * and removes those that are to go. refs has the references of all samples. Hides the old results
- * that blocks have in the push's span. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+ * that blocks have in the push's rule range. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
                                                 const struct tide_push *push, const uint32_t *refs,
                                                 const uint32_t *histogram_refs);
@@ -233,7 +233,7 @@ enum tide_err tide__delete_plan(void *head, const struct tide_tombstone *t,
 /* ---- filter.c, series_set.c, source.c ---- */
 
 /* The samples of a tenant that retention by selector hides in the heads of pinned shards. */
-struct hiding {
+struct filter {
     struct tide_selector_tombstones tombstones;
     bool in_heads; /* A head may have samples that are hidden. */
     uint64_t identity_seed;
@@ -242,23 +242,23 @@ struct hiding {
 /* The caller releases out->tombstones, also after an error. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__filter_begin(const struct ingest *ingest,
                                                    const struct tide_select *select,
-                                                   const struct tide_pinned *cover,
-                                                   struct hiding *out);
+                                                   const struct tide_pinned *pinned,
+                                                   struct filter *out);
 /* Returns how to select from heads what tide__filter_apply() gets. */
-struct tide_select tide__filter_select(const struct hiding *hiding,
+struct tide_select tide__filter_select(const struct filter *filter,
                                        const struct tide_select *select);
 /* Takes over a set of series from heads, and returns one without the hidden samples. Errors: those
  * of tide_merge_sets(). */
-TIDE_CHECK_RESULT enum tide_err tide__filter_apply(const struct hiding *hiding,
+TIDE_CHECK_RESULT enum tide_err tide__filter_apply(const struct filter *filter,
                                                    const struct tide_select *select,
                                                    struct tide_query_limits *limits,
                                                    struct tide_series_set *set,
                                                    struct tide_series_set **out);
 /* Returns whether a sample or exemplar of the series at this time is hidden. */
-bool tide__filter_hides(const struct hiding *hiding, struct tide_labels series, int64_t ts_ms);
+bool tide__filter_hides(const struct filter *filter, struct tide_labels series, int64_t ts_ms);
 /* Joins the sets of all shards into one. Takes over the parts and their cover, even if it fails. */
 TIDE_CHECK_RESULT enum tide_err tide__series_set_join(struct tide_series_set **parts,
-                                                      size_t part_count, struct tide_pinned *cover,
+                                                      size_t part_count, struct tide_pinned *pinned,
                                                       struct tide_series_set **out);
 struct tide_source tide__source(struct ingest *ingest);
 

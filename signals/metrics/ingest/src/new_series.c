@@ -20,15 +20,15 @@ static void resolve_column(const struct tenant *tenant, const uint32_t *refs, ui
 
 /* Marks the new series that have a sample to keep: sets their references to 0. */
 static void mark_needed(const uint32_t *refs, const int64_t *times_ms, uint32_t count,
-                        struct tide_head_time_range span, uint32_t *new_refs)
+                        struct tide_head_time_range range, uint32_t *new_refs)
 {
     for (uint32_t i = 0; i < count; i++)
         if ((refs[i] & TIDE_PUSH_NEW) != 0 &&
-            tide_head_time_range_check(&span, times_ms[i]) == TIDE_OK)
+            tide_head_time_range_check(&range, times_ms[i]) == TIDE_OK)
             new_refs[refs[i] & ~TIDE_PUSH_NEW] = 0;
 }
 
-/* Finds a series, or creates it if the limits allow it. Errors: those that refuse samples;
+/* Finds a series, or creates it if the limits allow it. Errors: those that reject samples;
  * TIDE_ERR_NO_MEMORY. */
 static enum tide_err add_series(struct applier *applier, struct tenant *tenant,
                                 const struct tide_push_series *series, uint32_t *ref)
@@ -54,17 +54,17 @@ static enum tide_err add_series(struct applier *applier, struct tenant *tenant,
 /* Finds each new series in the head, or creates it if it has a sample to keep. Others keep the
  * reference TIDE_PUSH_NEW: an exemplar alone creates no series. whys gets the reasons. */
 static enum tide_err resolve_new(struct applier *applier, struct tenant *tenant,
-                                 const struct tide_push *push, struct tide_head_time_range span,
-                                 bool known, uint32_t *new_refs, enum tide_err *whys)
+                                 const struct tide_push *push, struct tide_head_time_range range,
+                                 bool no_new_series, uint32_t *new_refs, enum tide_err *whys)
 {
     for (uint32_t i = 0; i < push->series_count; i++)
         new_refs[i] = TIDE_PUSH_NEW;
-    mark_needed(push->refs, push->times_ms, push->sample_count, span, new_refs);
-    mark_needed(push->histogram_refs, push->histogram_times_ms, push->histogram_count, span,
+    mark_needed(push->refs, push->times_ms, push->sample_count, range, new_refs);
+    mark_needed(push->histogram_refs, push->histogram_times_ms, push->histogram_count, range,
                 new_refs);
     for (uint32_t i = 0; i < push->series_count; i++) {
         const struct tide_push_series *series = &push->series[i];
-        const bool creates = new_refs[i] == 0 && !known;
+        const bool creates = new_refs[i] == 0 && !no_new_series;
 
         whys[i] =
             creates ? add_series(applier, tenant, series, &new_refs[i])
@@ -75,15 +75,15 @@ static enum tide_err resolve_new(struct applier *applier, struct tenant *tenant,
             whys[i] = TIDE_ERR_LIMIT;
         if (whys[i] != TIDE_OK)
             new_refs[i] = TIDE_PUSH_NEW;
-        if (whys[i] == TIDE_ERR_NOT_FOUND && known)
+        if (whys[i] == TIDE_ERR_NOT_FOUND && no_new_series)
             whys[i] = TIDE_ERR_MEMORY_SHORT;
     }
     return TIDE_OK;
 }
 
 enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
-                            const struct tide_push *push, struct tide_head_time_range span,
-                            bool known, struct tide__resolved *out)
+                            const struct tide_push *push, struct tide_head_time_range range,
+                            bool no_new_series, struct tide__resolved *out)
 {
     uint32_t *new_refs, *column;
     enum tide_err *whys;
@@ -110,7 +110,7 @@ enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
         applier->limits_metrics =
             tide_shard_limits(applier->shard, tenant->name)->series_per_metric_max != 0;
     }
-    err = resolve_new(applier, tenant, push, span, known, new_refs, whys);
+    err = resolve_new(applier, tenant, push, range, no_new_series, new_refs, whys);
     if (err != TIDE_OK)
         return err;
     applier->new_refs.len = push->series_count * sizeof(uint32_t);
@@ -125,7 +125,7 @@ enum tide_err tide__resolve(struct applier *applier, struct tenant *tenant,
 /* Corrects the reason of rejected samples without a series: the head says NOT_FOUND, but they are
  * too old or too new, or their series was not created for a reason of its own. */
 static void correct_rejects(struct applier *applier, const struct tide_push *push,
-                            struct tide_head_time_range span, const struct tide__resolved *refs)
+                            struct tide_head_time_range range, const struct tide__resolved *refs)
 {
     const enum tide_err *whys = (const enum tide_err *)(const void *)applier->new_whys.ptr;
 
@@ -137,8 +137,8 @@ static void correct_rejects(struct applier *applier, const struct tide_push *pus
 
         if ((is_float ? refs->samples[at] : refs->histograms[at]) != TIDE_PUSH_NEW)
             continue;
-        reject->why = tide_head_time_range_check(&span, is_float ? push->times_ms[at]
-                                                                 : push->histogram_times_ms[at]);
+        reject->why = tide_head_time_range_check(&range, is_float ? push->times_ms[at]
+                                                                  : push->histogram_times_ms[at]);
         if (reject->why == TIDE_OK)
             reject->why =
                 (sent & TIDE_PUSH_NEW) != 0 ? whys[sent & ~TIDE_PUSH_NEW] : TIDE_ERR_NOT_FOUND;
@@ -146,12 +146,12 @@ static void correct_rejects(struct applier *applier, const struct tide_push *pus
 }
 
 void tide__resolved_answer(struct applier *applier, const struct tenant *tenant,
-                           const struct tide_push *push, struct tide_head_time_range span,
+                           const struct tide_push *push, struct tide_head_time_range range,
                            const struct tide__resolved *refs)
 {
     uint32_t *new_refs = (uint32_t *)(void *)applier->new_refs.ptr;
 
-    correct_rejects(applier, push, span, refs);
+    correct_rejects(applier, push, range, refs);
     for (uint32_t i = 0; tenant->ref_base > 0 && i < push->series_count; i++)
         if (new_refs[i] != TIDE_PUSH_NEW)
             new_refs[i] += tenant->ref_base;

@@ -204,8 +204,8 @@ static enum tide_err refuse_old(struct applier *applier, const struct tide_push 
     return err;
 }
 
-/* Adds a tombstone that hides the results of the span in blocks. */
-static enum tide_err hide_span(struct applier *applier, const struct tide_push *push)
+/* Adds a tombstone that hides the results of the rule range in blocks. */
+static enum tide_err hide_range(struct applier *applier, const struct tide_push *push)
 {
     const struct tide_push_rule_range *range = push->rule_range;
     struct tide_matcher *matchers =
@@ -275,5 +275,5 @@ enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
     if (push->rule_range == NULL)
         return refuse_old(applier, push, begin_ms);
     /* Readers see old or new results, but never none: see tide_pinned_blocks_begin(). */
-    return applier->rejects.count == 0 ? hide_span(applier, push) : TIDE_OK;
+    return applier->rejects.count == 0 ? hide_range(applier, push) : TIDE_OK;
 }

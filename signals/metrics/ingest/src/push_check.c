@@ -8,7 +8,7 @@ static enum tide_err broken(struct tide_diag *diag, const char *what)
     return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the push %s", what);
 }
 
-static enum tide_err check_senders(const struct tide_push *push, struct tide_diag *diag)
+static enum tide_err check_ha_replicas(const struct tide_push *push, struct tide_diag *diag)
 {
     for (uint32_t i = 0; i < push->ha_replica_count; i++) {
         const struct tide_label names = {push->ha_replicas[i].cluster,
@@ -20,22 +20,22 @@ static enum tide_err check_senders(const struct tide_push *push, struct tide_dia
     return TIDE_OK;
 }
 
-/* Samples outside of the span would be replaced in memory, but not in blocks. */
-static enum tide_err check_span(const struct tide_push *push, struct tide_diag *diag)
+/* Samples outside of the rule range would be replaced in memory, but not in blocks. */
+static enum tide_err check_rule_range(const struct tide_push *push, struct tide_diag *diag)
 {
-    const struct tide_push_rule_range *span = push->rule_range;
+    const struct tide_push_rule_range *range = push->rule_range;
 
-    if (span == NULL)
+    if (range == NULL)
         return TIDE_OK;
-    if (!tide_push_labels_are_valid(span->labels))
+    if (!tide_push_labels_are_valid(range->labels))
         return broken(diag, "has a span with labels that no rule has");
     for (uint32_t i = 0; i < push->sample_count + push->histogram_count; i++) {
         const int64_t ts_ms = i < push->sample_count
                                   ? push->times_ms[i]
                                   : push->histogram_times_ms[i - push->sample_count];
 
-        if (ts_ms < span->min_ms || ts_ms > span->max_ms ||
-            ((uint64_t)ts_ms - (uint64_t)span->min_ms) % (uint64_t)span->step_ms != 0)
+        if (ts_ms < range->min_ms || ts_ms > range->max_ms ||
+            ((uint64_t)ts_ms - (uint64_t)range->min_ms) % (uint64_t)range->step_ms != 0)
             return broken(diag, "has samples outside of its span");
     }
     return TIDE_OK;
@@ -99,9 +99,9 @@ enum tide_err tide__push_check(void *context, struct tide_slice bytes,
         err = check_series(context, &push, &out->keys, diag);
     }
     if (err == TIDE_OK)
-        err = check_senders(&push, diag);
+        err = check_ha_replicas(&push, diag);
     if (err == TIDE_OK)
-        err = check_span(&push, diag);
+        err = check_rule_range(&push, diag);
     tide_arena_free(arena);
     return err;
 }

@@ -6,7 +6,7 @@
 /* The sets of all shards. */
 struct shards_set {
     struct tide_concat joined;
-    struct tide_pinned cover; /* The shard states that the parts read. */
+    struct tide_pinned pinned; /* The shard states that the parts read. */
 };
 
 static void shards_free(struct tide_series_set *set)
@@ -14,7 +14,7 @@ static void shards_free(struct tide_series_set *set)
     struct shards_set *shards = (struct shards_set *)set;
 
     tide_concat_deinit(&shards->joined);
-    tide_pinned_release(&shards->cover);
+    tide_pinned_release(&shards->pinned);
     tide_mem_free(shards);
 }
 
@@ -84,7 +84,7 @@ static const struct tide_series_set_ops shards_ops = {.labels = tide_concat_labe
                                                       .count = tide_concat_count};
 
 enum tide_err tide__series_set_join(struct tide_series_set **parts, size_t part_count,
-                                    struct tide_pinned *cover, struct tide_series_set **out)
+                                    struct tide_pinned *pinned, struct tide_series_set **out)
 {
     struct shards_set *shards = tide_mem_new(sizeof(*shards));
     struct tide_concat joined = {.set.ops = &shards_ops};
@@ -96,10 +96,10 @@ enum tide_err tide__series_set_join(struct tide_series_set **parts, size_t part_
     }
     if (err != TIDE_OK) {
         tide_mem_free(shards);
-        tide_pinned_release(cover);
+        tide_pinned_release(pinned);
         return err;
     }
-    *shards = (struct shards_set){joined, *cover};
+    *shards = (struct shards_set){joined, *pinned};
     *out = &shards->joined.set;
     return TIDE_OK;
 }

@@ -38,7 +38,7 @@ static enum tide_err ingest_open(struct tide_ingester *ingester,
     ingest->identity_seed = tide_ingester_identity_seed(ingester);
     ingest->exemplars_max = options->exemplars_max;
     ingest->source = tide__source(ingest);
-    tide__ha_counters_init(&ingest->sender_counts);
+    tide__ha_counters_init(&ingest->ha_counters);
     *context = ingest;
     return TIDE_OK;
 }
@@ -48,7 +48,7 @@ static void ingest_close(void *context)
     struct ingest *ingest = context;
 
     tide_chunk_file_close(ingest->chunk_file);
-    tide__ha_counters_deinit(&ingest->sender_counts);
+    tide__ha_counters_deinit(&ingest->ha_counters);
     tide_mem_free(ingest);
 }
 

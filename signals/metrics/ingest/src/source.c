@@ -26,18 +26,18 @@ static enum tide_err pin(const struct ingest *ingest, const struct tide_select *
     return tide_ingester_pin(ingest->ingester, &request, limits, out, diag);
 }
 
-static void blocks_begin(struct tide_pinned *cover, const struct tide_select *select)
+static void blocks_begin(struct tide_pinned *pinned, const struct tide_select *select)
 {
     if (select->catalog != NULL)
-        tide_pinned_blocks_begin(cover, select->mint_ms, select->maxt_ms, select->catalog);
+        tide_pinned_blocks_begin(pinned, select->mint_ms, select->maxt_ms, select->catalog);
 }
 
-static enum tide_err blocks_end(const struct hiding *hiding, const struct tide_pinned *cover,
+static enum tide_err blocks_end(const struct filter *filter, const struct tide_pinned *pinned,
                                 const struct tide_select *select)
 {
     return select->catalog == NULL
                ? TIDE_OK
-               : tide_pinned_blocks_end(cover, &hiding->tombstones, select->mint_ms,
+               : tide_pinned_blocks_end(pinned, &filter->tombstones, select->mint_ms,
                                         select->maxt_ms, select->catalog);
 }
 
@@ -52,24 +52,24 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
     struct tide_series_set **parts, *joined;
 
     struct tide_select own;
-    struct hiding hiding;
-    struct tide_pinned cover;
+    struct filter filter;
+    struct tide_pinned pinned;
     size_t part_count = 0;
-    enum tide_err err = pin(context, select, limits, &cover, diag);
+    enum tide_err err = pin(context, select, limits, &pinned, diag);
 
     if (err != TIDE_OK)
         return err;
     if (select->catalog != NULL) /* The blocks stay until the set is freed. */
-        tide_pinned_hold_blocks(&cover);
-    err = tide__filter_begin(context, select, &cover, &hiding);
-    own = tide__filter_select(&hiding, select);
-    parts = tide_mem_array(cover.count, sizeof(struct tide_series_set *));
+        tide_pinned_hold_blocks(&pinned);
+    err = tide__filter_begin(context, select, &pinned, &filter);
+    own = tide__filter_select(&filter, select);
+    parts = tide_mem_array(pinned.count, sizeof(struct tide_series_set *));
     if (parts == NULL)
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK)
-        blocks_begin(&cover, select);
-    for (size_t i = 0; err == TIDE_OK && i < cover.count; i++) {
-        struct tenant *tenant = tide_pinned_head(&cover, i);
+        blocks_begin(&pinned, select);
+    for (size_t i = 0; err == TIDE_OK && i < pinned.count; i++) {
+        struct tenant *tenant = tide_pinned_head(&pinned, i);
 
         if (tenant == NULL)
             continue;
@@ -78,42 +78,42 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
             part_count++;
     }
     if (err == TIDE_OK)
-        err = blocks_end(&hiding, &cover, select);
+        err = blocks_end(&filter, &pinned, select);
 
     if (err == TIDE_OK) {
-        err = tide__series_set_join(parts, part_count, &cover, &joined);
+        err = tide__series_set_join(parts, part_count, &pinned, &joined);
         if (err == TIDE_OK)
-            err = tide__filter_apply(&hiding, select, limits, joined, out);
-        tide_selector_tombstones_release(&hiding.tombstones);
+            err = tide__filter_apply(&filter, select, limits, joined, out);
+        tide_selector_tombstones_release(&filter.tombstones);
         return err;
     }
-    tide_selector_tombstones_release(&hiding.tombstones);
+    tide_selector_tombstones_release(&filter.tombstones);
     for (size_t i = 0; i < part_count; i++)
         parts[i]->ops->free(parts[i]);
     tide_mem_free(parts);
-    tide_pinned_release(&cover);
+    tide_pinned_release(&pinned);
     return failed(diag, err, "selecting series");
 }
 
 /* Lists names or values of labels of one tenant in one shard. */
 static enum tide_err give_strings(struct tide_head *head,
                                   const struct tide_source_request *question,
-                                  const struct hiding *hiding, struct tide_query_limits *limits,
+                                  const struct filter *filter, struct tide_query_limits *limits,
                                   struct tide_label_collector *listing)
 {
-    const struct tide_select own = tide__filter_select(hiding, &question->select);
+    const struct tide_select own = tide__filter_select(filter, &question->select);
     struct tide_select present = question->select;
     struct tide_series_set *set, *visible;
     enum tide_err err;
 
     if (listing->stopped)
         return TIDE_OK;
-    if (!hiding->in_heads)
+    if (!filter->in_heads)
         return tide_head_list(head, &question->select, question->name, limits, listing);
     present.present = true;
     err = tide_head_select(head, &own, limits, &set);
     if (err == TIDE_OK)
-        err = tide__filter_apply(hiding, &present, limits, set, &visible);
+        err = tide__filter_apply(filter, &present, limits, set, &visible);
     if (err != TIDE_OK)
         return err;
     err = tide_series_strings(visible, question->name, limits, tide_label_collector_emit, listing);
@@ -123,7 +123,7 @@ static enum tide_err give_strings(struct tide_head *head,
 
 /* Gives the exemplars of one tenant in one shard. */
 static enum tide_err give_exemplars(struct tide_exemplars *store, const struct tide_select *select,
-                                    const struct hiding *hiding, struct tide_query_limits *limits,
+                                    const struct filter *filter, struct tide_query_limits *limits,
                                     struct tide_response_sink sink)
 {
     struct tide_arena *arena = tide_arena_new(limits->memory_bytes_max);
@@ -142,7 +142,7 @@ static enum tide_err give_exemplars(struct tide_exemplars *store, const struct t
             const union tide_source_response answer = {
                 .exemplar = {found[i].series, found[i].exemplars[k]}};
 
-            if (!tide__filter_hides(hiding, found[i].series, found[i].exemplars[k].ts_ms))
+            if (!tide__filter_hides(filter, found[i].series, found[i].exemplars[k].ts_ms))
                 more = sink.take(sink.context, &answer);
         }
     }
@@ -181,15 +181,15 @@ static enum tide_err give_arrivals(struct tide_head *head,
 /* Answers for one tenant in one shard. Names and values of labels go to the listing that all shards
  * share, everything else to the sink. */
 static enum tide_err tenant_ask(struct tenant *tenant, const struct tide_source_request *question,
-                                const struct hiding *hiding, struct tide_query_limits *limits,
+                                const struct filter *filter, struct tide_query_limits *limits,
                                 struct tide_label_collector *listing,
                                 struct tide_response_sink sink)
 {
     switch (question->kind) {
     case TIDE_REQUEST_LABELS:
-        return give_strings(tenant->head, question, hiding, limits, listing);
+        return give_strings(tenant->head, question, filter, limits, listing);
     case TIDE_REQUEST_EXEMPLARS:
-        return give_exemplars(atomic_load(&tenant->exemplars), &question->select, hiding, limits,
+        return give_exemplars(atomic_load(&tenant->exemplars), &question->select, filter, limits,
                               sink);
     case TIDE_REQUEST_METADATA:
         return tide_metadata_table_each(atomic_load(&tenant->metadata), question->name, sink);
@@ -213,27 +213,27 @@ static enum tide_err source_ask(void *context, const struct tide_source_request 
     struct tide_label_collector listing = {
         .sink = tide_response_text, .sink_context = &sink, .limits = limits};
 
-    struct hiding hiding;
-    struct tide_pinned cover;
-    enum tide_err err = pin(context, &question->select, limits, &cover, diag);
+    struct filter filter;
+    struct tide_pinned pinned;
+    enum tide_err err = pin(context, &question->select, limits, &pinned, diag);
 
     if (err != TIDE_OK)
         return err;
     if (question->kind == TIDE_REQUEST_ARRIVALS) /* For shards that do not have the tenant yet. */
         atomic_store(tide__watched_ms(context, question->select.tenant), question->select.maxt_ms);
-    err = tide__filter_begin(context, &question->select, &cover, &hiding);
+    err = tide__filter_begin(context, &question->select, &pinned, &filter);
     if (err == TIDE_OK)
-        blocks_begin(&cover, &question->select);
-    for (size_t i = 0; err == TIDE_OK && i < cover.count; i++)
-        if (tide_pinned_head(&cover, i) != NULL)
+        blocks_begin(&pinned, &question->select);
+    for (size_t i = 0; err == TIDE_OK && i < pinned.count; i++)
+        if (tide_pinned_head(&pinned, i) != NULL)
             err =
-                tenant_ask(tide_pinned_head(&cover, i), question, &hiding, limits, &listing, sink);
+                tenant_ask(tide_pinned_head(&pinned, i), question, &filter, limits, &listing, sink);
     if (err == TIDE_OK)
-        err = blocks_end(&hiding, &cover, &question->select);
+        err = blocks_end(&filter, &pinned, &question->select);
 
     tide_label_collector_deinit(&listing);
-    tide_selector_tombstones_release(&hiding.tombstones);
-    tide_pinned_release(&cover);
+    tide_selector_tombstones_release(&filter.tombstones);
+    tide_pinned_release(&pinned);
     return err == TIDE_OK ? TIDE_OK : failed(diag, err, "asking the heads");
 }
 
@@ -242,21 +242,21 @@ static enum tide_err source_changes(void *context, const struct tide_select *sel
                                     const struct tide_query_limits *limits,
                                     const struct tide_changes_sink *sink, struct tide_diag *diag)
 {
-    struct tide_pinned cover;
-    enum tide_err err = pin(context, select, limits, &cover, diag);
+    struct tide_pinned pinned;
+    enum tide_err err = pin(context, select, limits, &pinned, diag);
 
     if (err != TIDE_OK)
         return err;
-    for (size_t i = 0; i < cover.count; i++) {
-        const struct tenant *tenant = tide_pinned_head(&cover, i);
+    for (size_t i = 0; i < pinned.count; i++) {
+        const struct tenant *tenant = tide_pinned_head(&pinned, i);
 
         /* A tenant that is not there has changed if it was there before. */
-        if (tide_pinned_changed(&cover, i, since))
+        if (tide_pinned_changed(&pinned, i, since))
             sink->take(sink->context, select->mint_ms, select->maxt_ms);
         else if (tenant != NULL)
             tide_head_changes(tenant->head, since, select->mint_ms, select->maxt_ms, sink);
     }
-    tide_pinned_release(&cover);
+    tide_pinned_release(&pinned);
     return TIDE_OK;
 }
 

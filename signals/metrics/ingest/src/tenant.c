@@ -21,7 +21,7 @@ struct tenant *tide__tenant_alloc(const struct tide_head_owner *owner)
     tenant->ingest = owner->context;
     tenant->name = owner->tenant;
     tenant->ref_base = owner->ref_base;
-    tenant->tables[TABLE_MERGED].type = &tide__ha_series_type;
+    tenant->tables[TABLE_HA].type = &tide__ha_series_type;
     tenant->tables[TABLE_DELTAS].type = &tide__deltas_type;
     tenant->tables[TABLE_IDLE].type = &tide__idle_type;
     return tenant;

@@ -11,16 +11,16 @@
 
 #include <stdio.h>
 
-int64_t archive_now_ms;
+int64_t flush_now_ms;
 
-int archive_setup(void **state)
+int flush_setup(void **state)
 {
-    static struct archived a;
+    static struct flush_store a;
     struct tide_objects_options options = {.url = a.objects_dir};
     struct tide_diag diag = {{0}};
 
-    archive_now_ms = tide_clock_wall_ms();
-    archive_now_ms += 2 * HOUR_MS - archive_now_ms % HOUR_MS;
+    flush_now_ms = tide_clock_wall_ms();
+    flush_now_ms += 2 * HOUR_MS - flush_now_ms % HOUR_MS;
     store_init(&a.store);
     snprintf(a.objects_dir, sizeof(a.objects_dir), "%s/objects", a.store.dir);
     assert_int_equal(tide_objects_open(&options, &a.objects, &diag), TIDE_OK);
@@ -31,9 +31,9 @@ int archive_setup(void **state)
     return 0;
 }
 
-int archive_teardown(void **state)
+int flush_teardown(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     store_close(&a->store);
     tide_objects_close(a->objects);
@@ -41,7 +41,7 @@ int archive_teardown(void **state)
     return 0;
 }
 
-enum tide_err archive_all(struct archived *a)
+enum tide_err flush_all(struct flush_store *a)
 {
     struct tide_diag diag = {{0}};
     enum tide_err err = TIDE_OK;
@@ -68,7 +68,7 @@ static void add_block(void *context, uint64_t applied)
     pthread_rwlock_unlock(&adding->state->lock);
 }
 
-void archive_add_block(struct archived *a, const char *tenant, int64_t min_ms, int64_t max_ms)
+void flush_add_block(struct flush_store *a, const char *tenant, int64_t min_ms, int64_t max_ms)
 {
     struct tide_shard *shard = tide__shard_use(a->store.ingester, 0);
     struct adding adding = {.state = shard->state,

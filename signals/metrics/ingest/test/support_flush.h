@@ -7,21 +7,21 @@
 #define MINUTE_MS ((int64_t)60 * 1000)
 #define HOUR_MS (60 * MINUTE_MS)
 
-struct archived {
+struct flush_store {
     struct store store;
     char objects_dir[96];
     struct tide_objects *objects;
 };
 
 /* A full hour ahead of the clock, so that telling shards the time changes nothing. */
-extern int64_t archive_now_ms;
+extern int64_t flush_now_ms;
 
 /* For cmocka: *state becomes an open struct archived. */
-int archive_setup(void **state);
-int archive_teardown(void **state);
+int flush_setup(void **state);
+int flush_teardown(void **state);
 /* Moves all samples into blocks. Returns the first error. */
-enum tide_err archive_all(struct archived *a);
+enum tide_err flush_all(struct flush_store *a);
 /* Lists a block for a tenant in shard 0, as if it came from a backup. There is no such object. */
-void archive_add_block(struct archived *a, const char *tenant, int64_t min_ms, int64_t max_ms);
+void flush_add_block(struct flush_store *a, const char *tenant, int64_t min_ms, int64_t max_ms);
 
 #endif

@@ -14,7 +14,7 @@
 
 static int64_t minute_ms(int minute)
 {
-    return archive_now_ms - (MINUTES - minute) * MINUTE_MS;
+    return flush_now_ms - (MINUTES - minute) * MINUTE_MS;
 }
 
 struct changed_minutes {
@@ -34,13 +34,13 @@ static void take(void *context, int64_t min_ms, int64_t max_ms)
     }
 }
 
-static const struct changed_minutes *changes_since(struct archived *a, const char *tenant,
+static const struct changed_minutes *changes_since(struct flush_store *a, const char *tenant,
                                                    uint64_t since)
 {
     static struct changed_minutes changes;
     const struct tide_source *source = tide_ingest_source(a->store.ingester);
     const struct tide_select select = {
-        .tenant = tide_slice_str(tenant), .mint_ms = minute_ms(0), .maxt_ms = archive_now_ms};
+        .tenant = tide_slice_str(tenant), .mint_ms = minute_ms(0), .maxt_ms = flush_now_ms};
     struct tide_diag diag = {{0}};
 
     changes = (struct changed_minutes){.count = 0};
@@ -50,12 +50,12 @@ static const struct changed_minutes *changes_since(struct archived *a, const cha
     return &changes;
 }
 
-static void write_at(struct archived *a, const char *name, int minute, double value)
+static void write_at(struct flush_store *a, const char *name, int minute, double value)
 {
     write_one(&a->store, "t", name, 1, minute_ms(minute), value);
 }
 
-static void delete_name(struct archived *a, const char *name, int from, int to)
+static void delete_name(struct flush_store *a, const char *name, int from, int to)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher matcher;
@@ -79,7 +79,7 @@ static void delete_name(struct archived *a, const char *name, int from, int to)
 
 static void test_changes__samples_of_any_age_are_noted(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct request request;
     struct outcome out;
     uint64_t since;
@@ -100,7 +100,7 @@ static void test_changes__samples_of_any_age_are_noted(void **state)
     request_histogram(&request, "h", 1, minute_ms(90), 1, 2);
     request_sample(&request, "x", 1, minute_ms(200), 200);  /* It is there. */
     request_sample(&request, "x", 1, minute_ms(201), 1234); /* Refused. */
-    request_send(&request, archive_now_ms, &out);
+    request_send(&request, flush_now_ms, &out);
     request_deinit(&request);
     assert_int_equal(out.reject_count, 1);
     assert_int_equal(changes_since(a, "t", since)->count, 2);
@@ -110,7 +110,7 @@ static void test_changes__samples_of_any_age_are_noted(void **state)
 
 static void test_changes__deletions_are_noted(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     uint64_t since;
 
     for (int minute = 0; minute < MINUTES; minute += 10)
@@ -132,13 +132,13 @@ static void test_changes__deletions_are_noted(void **state)
 
 static void test_changes__blocks_and_tombstones_are_noted(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     uint64_t since;
 
     for (int minute = 0; minute < MINUTES; minute += 10)
         write_at(a, "x", minute, minute);
     since = tide_epoch_end();
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_string_equal(read_all(&a->store, "t", "x"), "");
     assert_true(changes_since(a, "t", since)->minutes[0]);
     assert_true(changes_since(a, "t", since)->minutes[MINUTES - 10]);
@@ -158,7 +158,7 @@ static void test_changes__blocks_and_tombstones_are_noted(void **state)
 
 static void test_changes__blocks_that_go_are_noted(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_catalog *catalog = tide_ingester_catalog(a->store.ingester);
     struct tide_shard *shard;
     Store__Replace change = STORE__REPLACE__INIT;
@@ -167,7 +167,7 @@ static void test_changes__blocks_that_go_are_noted(void **state)
     uint32_t id = 0;
 
     write_at(a, "x", 50, 1);
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     shard = tide__shard_use(a->store.ingester, id);
     while (shard->state->blocks.count == 0) {
         tide__shard_release(shard);
@@ -187,11 +187,11 @@ static void test_changes__blocks_that_go_are_noted(void **state)
 
 static void test_changes__blocks_of_a_tenant_without_pushes_are_noted(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     uint64_t since = tide_epoch_end();
 
     assert_int_equal(changes_since(a, "restored", since)->count, 0);
-    archive_add_block(a, "restored", minute_ms(50), minute_ms(60));
+    flush_add_block(a, "restored", minute_ms(50), minute_ms(60));
     assert_true(changes_since(a, "restored", since)->minutes[50]);
 }
 
@@ -213,7 +213,7 @@ static void replace_state(void *context, uint64_t applied)
 /* Another replica's checkpoint is read before it replaces the state. */
 static void test_changes__another_state_has_changed_everywhere(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct shard_state *prepared[STORE_SHARDS];
     struct head *head;
     uint64_t since;
@@ -237,7 +237,7 @@ static void test_changes__another_state_has_changed_everywhere(void **state)
     assert_int_equal(changes_since(a, "t", since)->count, MINUTES);
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, archive_setup, archive_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, flush_setup, flush_teardown)
 
 int main(void)
 {

@@ -15,11 +15,11 @@
 #define SECOND_MS INT64_C(1000)
 
 /* Moves all samples into blocks, and starts again from a checkpoint. */
-static void flush_and_restart(struct archived *a)
+static void flush_and_restart(struct flush_store *a)
 {
     struct tide_diag diag = {{0}};
 
-    assert_int_equal(archive_all(a), TIDE_OK);
+    assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(tide_ingester_checkpoint(a->store.ingester, &diag), TIDE_OK);
     store_close(&a->store);
     store_open(&a->store);
@@ -55,7 +55,7 @@ static enum tide_err send_one(struct request *request)
 {
     struct outcome out;
 
-    request_send(request, archive_now_ms, &out);
+    request_send(request, flush_now_ms, &out);
     request_deinit(request);
     assert_int_equal(out.err, TIDE_OK);
     assert_in_range(out.reject_count, 0, 1);
@@ -84,58 +84,58 @@ static enum tide_err write_limited(struct store *store, int n, int64_t ts_ms)
 }
 
 /* Fills a limit of three series, whose samples then go into blocks. */
-static void fill_and_flush(struct archived *a, struct tide_tenant_limits limits)
+static void fill_and_flush(struct flush_store *a, struct tide_tenant_limits limits)
 {
     store_close(&a->store);
     a->store.options.limits.others = limits;
     store_open(&a->store);
-    store_clock_set(&a->store, archive_now_ms);
+    store_clock_set(&a->store, flush_now_ms);
     for (int n = 0; n < 3; n++)
-        assert_int_equal(write_limited(&a->store, n, archive_now_ms - MINUTE_MS), TIDE_OK);
+        assert_int_equal(write_limited(&a->store, n, flush_now_ms - MINUTE_MS), TIDE_OK);
     flush_and_restart(a);
     assert_string_equal(read_all(&a->store, "t", "x"), "");
 }
 
 static void test_idle__series_keep_their_places_in_a_limit(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
-    assert_int_equal(archive_all(a), TIDE_OK);
-    assert_int_equal(write_limited(&a->store, 3, archive_now_ms), TIDE_ERR_SERIES_LIMIT);
+    assert_int_equal(flush_all(a), TIDE_OK);
+    assert_int_equal(write_limited(&a->store, 3, flush_now_ms), TIDE_ERR_SERIES_LIMIT);
     for (int n = 0; n < 3; n++)
-        assert_int_equal(write_limited(&a->store, n, archive_now_ms), TIDE_OK);
+        assert_int_equal(write_limited(&a->store, n, flush_now_ms), TIDE_OK);
 }
 
 static void test_idle__series_keep_their_places_in_the_limit_of_a_metric(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill_and_flush(a, (struct tide_tenant_limits){.series_per_metric_max = 3});
-    assert_int_equal(write_limited(&a->store, 3, archive_now_ms), TIDE_ERR_METRIC_LIMIT);
-    assert_int_equal(write_limited(&a->store, 2, archive_now_ms), TIDE_OK);
+    assert_int_equal(write_limited(&a->store, 3, flush_now_ms), TIDE_ERR_METRIC_LIMIT);
+    assert_int_equal(write_limited(&a->store, 2, flush_now_ms), TIDE_OK);
 }
 
 static void test_idle__series_expire_unless_they_are_written(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
-    store_clock_set(&a->store, archive_now_ms + HOUR_MS + 30 * MINUTE_MS);
+    store_clock_set(&a->store, flush_now_ms + HOUR_MS + 30 * MINUTE_MS);
     assert_int_equal(series_in_heads(&a->store, "t"), 3);
-    assert_int_equal(write_limited(&a->store, 1, archive_now_ms + 4 * HOUR_MS), TIDE_OK);
-    store_clock_set(&a->store, archive_now_ms + 4 * HOUR_MS);
+    assert_int_equal(write_limited(&a->store, 1, flush_now_ms + 4 * HOUR_MS), TIDE_OK);
+    store_clock_set(&a->store, flush_now_ms + 4 * HOUR_MS);
     assert_int_equal(series_in_heads(&a->store, "t"), 1);
 }
 
 static void test_idle__deleted_series_free_their_places(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
-    delete_range(&a->store, 0, archive_now_ms - HOUR_MS);
+    delete_range(&a->store, 0, flush_now_ms - HOUR_MS);
     assert_int_equal(series_in_heads(&a->store, "t"), 3);
-    delete_range(&a->store, 0, archive_now_ms);
+    delete_range(&a->store, 0, flush_now_ms);
     assert_int_equal(series_in_heads(&a->store, "t"), 0);
 }
 
@@ -148,7 +148,7 @@ static bool count_answer(void *count, const union tide_source_response *answer)
 
 static void test_idle__heads_list_no_labels_of_idle_series(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_source_request question = {
         .kind = TIDE_REQUEST_LABELS,
         .name = TIDE_SLICE("n"),
@@ -158,7 +158,7 @@ static void test_idle__heads_list_no_labels_of_idle_series(void **state)
     size_t count = 0;
 
     fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
-    assert_int_equal(write_limited(&a->store, 1, archive_now_ms), TIDE_OK);
+    assert_int_equal(write_limited(&a->store, 1, flush_now_ms), TIDE_OK);
     source = tide_ingest_source(a->store.ingester);
     assert_int_equal(source->request(source->context, &question, &limits,
                                      (struct tide_response_sink){&count, count_answer}, NULL),
@@ -195,7 +195,7 @@ static enum tide_err send_histogram_delta(struct store *store, int64_t ts_ms, do
 
 static void test_idle__sums_of_deltas_go_on(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct store *store = &a->store;
 
     assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
@@ -218,7 +218,7 @@ static void test_idle__sums_of_deltas_go_on(void **state)
 
 static void test_idle__a_long_push_of_deltas_counts_once_in_any_order(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     for (int tries = 0; tries < 2; tries++) {
         struct request request;
@@ -247,7 +247,7 @@ static void send_as(struct store *store, const char *replica, int64_t ts_ms)
 }
 
 /* The first replica scrapes every ten seconds, with two gaps. Then all is flushed. */
-static void write_with_gaps(struct archived *a)
+static void write_with_gaps(struct flush_store *a)
 {
     static const int64_t seconds[] = {10, 20, 30, 40, 70, 80, 90, 100, 130, 140};
 
@@ -258,7 +258,7 @@ static void write_with_gaps(struct archived *a)
 
 static void test_idle__a_replica_fills_only_the_gaps_in_blocks(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     write_with_gaps(a);
     for (int64_t second = 12; second < 150; second += 10)
@@ -268,7 +268,7 @@ static void test_idle__a_replica_fills_only_the_gaps_in_blocks(void **state)
 
 static void test_idle__a_replica_fills_what_was_deleted(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
 
     write_with_gaps(a);
     delete_range(&a->store, 0, 35 * SECOND_MS);
@@ -337,7 +337,7 @@ static void test_idle__short_memory_evicts_series_that_are_no_longer_written(voi
     assert_int_equal(series_in_heads(store, "t"), 0);
 }
 
-#define ARCHIVED(test) cmocka_unit_test_setup_teardown(test, archive_setup, archive_teardown)
+#define ARCHIVED(test) cmocka_unit_test_setup_teardown(test, flush_setup, flush_teardown)
 
 int main(void)
 {

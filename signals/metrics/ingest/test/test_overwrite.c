@@ -114,19 +114,19 @@ static void write_once(struct store *store, int64_t ts_ms, double value, uint32_
 
     begin(&request, store);
     request_sample(&request, "x", 1, ts_ms, value);
-    send(&request, archive_now_ms, rejects);
+    send(&request, flush_now_ms, rejects);
 }
 
 static void test_overwrite__samples_in_blocks_stay(void **state)
 {
-    struct archived *a = *state;
-    const int64_t old_ms = archive_now_ms - 24 * HOUR_MS;
+    struct flush_store *a = *state;
+    const int64_t old_ms = flush_now_ms - 24 * HOUR_MS;
 
     write_once(&a->store, old_ms, 1, 0);
     write_once(&a->store, old_ms, 2, 0);
-    assert_int_equal(archive_all(a), TIDE_OK);
-    write_once(&a->store, archive_now_ms, 3, 0);
-    write_once(&a->store, archive_now_ms, 4, 0);
+    assert_int_equal(flush_all(a), TIDE_OK);
+    write_once(&a->store, flush_now_ms, 3, 0);
+    write_once(&a->store, flush_now_ms, 4, 0);
     write_once(&a->store, old_ms, 5, 1); /* It is stored beside the other one, */
     write_once(&a->store, old_ms, 6, 1); /* but this one is not. */
 }
@@ -141,7 +141,7 @@ static void test_overwrite__samples_in_blocks_stay(void **state)
 struct results {
     int values[RESULTS][MOMENTS];
     int64_t first_ms;
-    struct archived *a;
+    struct flush_store *a;
     struct tide_storage *tier;
 };
 
@@ -165,7 +165,7 @@ static void write_between(const struct results *r)
     for (int n = 0; n < RESULTS; n++)
         for (int m = 0; m < MOMENTS; m++)
             request_sample(&request, "x", n, r->first_ms + m * MINUTE_MS + BETWEEN_MS, m);
-    request_send(&request, archive_now_ms, &out);
+    request_send(&request, flush_now_ms, &out);
     assert_int_equal(out.reject_count, 0);
     request_deinit(&request);
 }
@@ -192,7 +192,7 @@ static enum tide_err write_span(struct results *r, int first, int last)
             if (values[n][m] > 0)
                 request_sample(&request, "x", n, r->first_ms + m * MINUTE_MS, values[n][m]);
         }
-    request_send(&request, archive_now_ms, &out);
+    request_send(&request, flush_now_ms, &out);
     assert_int_equal(out.reject_count, 0);
     request_deinit(&request);
     if (out.err == TIDE_OK)
@@ -223,7 +223,7 @@ static void compare_results(const struct results *r)
 
 static void test_overwrite__a_span_replaces_those_in_blocks(void **state)
 {
-    struct results r = {.a = *state, .first_ms = archive_now_ms - 4 * HOUR_MS};
+    struct results r = {.a = *state, .first_ms = flush_now_ms - 4 * HOUR_MS};
 
     srand(1);
     open_tier(&r);
@@ -233,7 +233,7 @@ static void test_overwrite__a_span_replaces_those_in_blocks(void **state)
 
         assert_int_equal(write_span(&r, first, first + rand() % (MOMENTS - first)), TIDE_OK);
         if (rand() % 4 == 0)
-            assert_int_equal(archive_all(r.a), TIDE_OK);
+            assert_int_equal(flush_all(r.a), TIDE_OK);
         if (step % 20 == 19) { /* From a checkpoint. */
             tide_storage_free(r.tier);
             store_close(&r.a->store);
@@ -305,7 +305,7 @@ static void write_all(struct results *r, int value)
         request.builders[i].rule_range = &span;
     for (int m = 0; m < MOMENTS; m++)
         request_sample(&request, "x", 1, r->first_ms + m * MINUTE_MS, value);
-    request_send(&request, archive_now_ms, &out);
+    request_send(&request, flush_now_ms, &out);
     assert_int_equal(out.err, TIDE_OK);
     assert_int_equal(out.reject_count, 0);
     request_deinit(&request);
@@ -313,7 +313,7 @@ static void write_all(struct results *r, int value)
 
 static void test_overwrite__readers_always_find_one(void **state)
 {
-    struct results r = {.a = *state, .first_ms = archive_now_ms - 4 * HOUR_MS};
+    struct results r = {.a = *state, .first_ms = flush_now_ms - 4 * HOUR_MS};
     static struct watcher watcher;
     pthread_t thread;
 
@@ -326,7 +326,7 @@ static void test_overwrite__readers_always_find_one(void **state)
 
         write_all(&r, round % 2 == 0 ? 1000 - round : round);
         /* If not, the head has no such series. */
-        assert_int_equal(archive_all(r.a), TIDE_OK);
+        assert_int_equal(flush_all(r.a), TIDE_OK);
         while (atomic_load(&watcher.reads) == before)
             sched_yield();
     }
@@ -339,7 +339,7 @@ static void test_overwrite__readers_always_find_one(void **state)
 /* Blocks are being built, and may get old results or new ones. */
 static void test_overwrite__a_span_waits_until_blocks_are_there(void **state)
 {
-    struct results r = {.a = *state, .first_ms = archive_now_ms - 4 * HOUR_MS};
+    struct results r = {.a = *state, .first_ms = flush_now_ms - 4 * HOUR_MS};
 
     open_tier(&r);
     write_between(&r);
@@ -361,14 +361,14 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_overwrite__the_last_value_counts, store_setup,
                                         store_teardown),
-        cmocka_unit_test_setup_teardown(test_overwrite__samples_in_blocks_stay, archive_setup,
-                                        archive_teardown),
+        cmocka_unit_test_setup_teardown(test_overwrite__samples_in_blocks_stay, flush_setup,
+                                        flush_teardown),
         cmocka_unit_test_setup_teardown(test_overwrite__a_span_replaces_those_in_blocks,
-                                        archive_setup, archive_teardown),
-        cmocka_unit_test_setup_teardown(test_overwrite__readers_always_find_one, archive_setup,
-                                        archive_teardown),
+                                        flush_setup, flush_teardown),
+        cmocka_unit_test_setup_teardown(test_overwrite__readers_always_find_one, flush_setup,
+                                        flush_teardown),
         cmocka_unit_test_setup_teardown(test_overwrite__a_span_waits_until_blocks_are_there,
-                                        archive_setup, archive_teardown),
+                                        flush_setup, flush_teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -49,7 +49,7 @@ static void setting_deinit(struct setting *s)
 }
 
 /* Puts the first count selectors in force for all tenants. */
-static void selectors_set(struct archived *a, const struct setting *s, size_t count)
+static void selectors_set(struct flush_store *a, const struct setting *s, size_t count)
 {
     a->store.options.selectors = (struct tide_selectors){s->list, count};
     store_reload(&a->store);
@@ -258,8 +258,8 @@ static void check(const struct model *m, const struct tide_source *source)
 {
     const int64_t span_ms = 20 * 24 * HOUR_MS;
     struct tide_select select = {.tenant = TIDE_SLICE("t"),
-                                 .mint_ms = archive_now_ms - span_ms,
-                                 .maxt_ms = archive_now_ms + span_ms};
+                                 .mint_ms = flush_now_ms - span_ms,
+                                 .maxt_ms = flush_now_ms + span_ms};
 
     check_samples(m, source, &select);
     check_lists(m, source, &select);
@@ -271,7 +271,7 @@ static void check(const struct model *m, const struct tide_source *source)
 
 /* ---- Tests ---- */
 
-static void write_some(struct archived *a, struct model *m, int count)
+static void write_some(struct flush_store *a, struct model *m, int count)
 {
     struct request request;
     struct outcome out;
@@ -294,14 +294,14 @@ static void write_some(struct archived *a, struct model *m, int count)
 /* Random writes, moves into blocks, settings and restarts, while the time goes on. */
 static void test_retention_selectors__no_answer_has_samples_past_their_retention(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     static struct model m;
     struct setting settings[2];
 
     srand(11);
     setting_init(&settings[0], 3 * 24 * HOUR_MS, 24 * HOUR_MS);
     setting_init(&settings[1], 2 * HOUR_MS, 5 * 24 * HOUR_MS);
-    m = (struct model){.now_ms = archive_now_ms, .setting = &settings[0]};
+    m = (struct model){.now_ms = flush_now_ms, .setting = &settings[0]};
     store_clock_set(&a->store, m.now_ms);
     for (int round = 0; round < 60; round++) {
         const struct tide_storage_options options = {
@@ -319,7 +319,7 @@ static void test_retention_selectors__no_answer_has_samples_past_their_retention
         tide_storage_free(tier);
         switch (rand() % 5) {
         case 0:
-            assert_int_equal(archive_all(a), TIDE_OK);
+            assert_int_equal(flush_all(a), TIDE_OK);
             break;
         case 1:
             m.now_ms += rand() % (int)(5 * HOUR_MS);
@@ -352,12 +352,12 @@ static void add_range(void *context, int64_t min_ms, int64_t max_ms)
 }
 
 /* Gets the times that have changed since the moment. */
-static void changed_since(struct archived *a, uint64_t since, int64_t range[2])
+static void changed_since(struct flush_store *a, uint64_t since, int64_t range[2])
 {
     const struct tide_source *source = tide_ingest_source(a->store.ingester);
     const struct tide_select select = {.tenant = TIDE_SLICE("t"),
-                                       .mint_ms = archive_now_ms - 100 * HOUR_MS,
-                                       .maxt_ms = archive_now_ms};
+                                       .mint_ms = flush_now_ms - 100 * HOUR_MS,
+                                       .maxt_ms = flush_now_ms};
     struct tide_diag diag = {{0}};
 
     range[0] = INT64_MAX;
@@ -369,30 +369,30 @@ static void changed_since(struct archived *a, uint64_t since, int64_t range[2])
 
 static void test_retention_selectors__results_count_as_old_when_samples_disappear(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct setting setting;
     int64_t range[2], hidden_ms;
     uint64_t since;
 
     setting_init(&setting, 50 * HOUR_MS, HOUR_MS);
     for (int n = 0; n < 20; n++) /* In each shard. */
-        write_one(&a->store, "t", "debug_a", n, archive_now_ms - 49 * HOUR_MS, 1);
-    store_clock_set(&a->store, archive_now_ms);
-    assert_int_equal(archive_all(a), TIDE_OK); /* Else they would move at some time below. */
+        write_one(&a->store, "t", "debug_a", n, flush_now_ms - 49 * HOUR_MS, 1);
+    store_clock_set(&a->store, flush_now_ms);
+    assert_int_equal(flush_all(a), TIDE_OK); /* Else they would move at some time below. */
     since = tide_epoch_end();
     selectors_set(a, &setting, 1);
     changed_since(a, since, range);
-    assert_int_equal(range[0], archive_now_ms - 100 * HOUR_MS);
-    assert_int_equal(range[1], archive_now_ms);
+    assert_int_equal(range[0], flush_now_ms - 100 * HOUR_MS);
+    assert_int_equal(range[1], flush_now_ms);
     /* The same again changes nothing. */
     since = tide_epoch_end();
     selectors_set(a, &setting, 1);
     changed_since(a, since, range);
     assert_true(range[0] > range[1]);
     /* The time goes on: what disappears has changed, and not much else. */
-    store_clock_set(&a->store, archive_now_ms + 2 * HOUR_MS);
+    store_clock_set(&a->store, flush_now_ms + 2 * HOUR_MS);
     changed_since(a, since, range);
-    hidden_ms = archive_now_ms - 49 * HOUR_MS;
+    hidden_ms = flush_now_ms - 49 * HOUR_MS;
     assert_true(range[0] <= hidden_ms && range[1] >= hidden_ms);
     assert_true(range[0] > hidden_ms - 4 * HOUR_MS && range[1] < hidden_ms + 4 * HOUR_MS);
     setting_deinit(&setting);
@@ -402,21 +402,21 @@ static void test_retention_selectors__results_count_as_old_when_samples_disappea
 static void
 test_retention_selectors__results_of_a_tenant_that_has_only_blocks_count_as_old(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct setting setting;
     int64_t range[2];
     uint64_t since;
 
     setting_init(&setting, 50 * HOUR_MS, HOUR_MS);
-    archive_add_block(a, "t", archive_now_ms - 49 * HOUR_MS, archive_now_ms - 48 * HOUR_MS);
-    store_clock_set(&a->store, archive_now_ms);
+    flush_add_block(a, "t", flush_now_ms - 49 * HOUR_MS, flush_now_ms - 48 * HOUR_MS);
+    store_clock_set(&a->store, flush_now_ms);
     selectors_set(a, &setting, 1);
     since = tide_epoch_end();
     changed_since(a, since, range);
     assert_true(range[0] > range[1]);
-    store_clock_set(&a->store, archive_now_ms + 2 * HOUR_MS);
+    store_clock_set(&a->store, flush_now_ms + 2 * HOUR_MS);
     changed_since(a, since, range);
-    assert_true(range[0] <= archive_now_ms - 49 * HOUR_MS);
+    assert_true(range[0] <= flush_now_ms - 49 * HOUR_MS);
     setting_deinit(&setting);
     a->store.options.selectors = (struct tide_selectors){.list = NULL};
 }
@@ -424,7 +424,7 @@ test_retention_selectors__results_of_a_tenant_that_has_only_blocks_count_as_old(
 /* A tenant with selectors of its own, or with none, has none of the others. */
 static void test_retention_selectors__tenants_may_have_their_own(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     struct setting setting;
     struct tide_tenant_retention own[2] = {{.tenant = TIDE_SLICE("more")},
                                            {.tenant = TIDE_SLICE("none")}};
@@ -433,12 +433,12 @@ static void test_retention_selectors__tenants_may_have_their_own(void **state)
     own[0].selectors = (struct tide_selectors){&setting.list[1], 1};
     a->store.options.tenants = own;
     a->store.options.tenant_count = 2;
-    store_clock_set(&a->store, archive_now_ms);
+    store_clock_set(&a->store, flush_now_ms);
     for (int i = 0; i < 3; i++) {
         static const char *const tenants[] = {"more", "none", "others"};
 
-        write_one(&a->store, tenants[i], "debug_a", 1, archive_now_ms - 9 * HOUR_MS, 1);
-        write_one(&a->store, tenants[i], "debug_a", 2, archive_now_ms - 9 * HOUR_MS, 1);
+        write_one(&a->store, tenants[i], "debug_a", 1, flush_now_ms - 9 * HOUR_MS, 1);
+        write_one(&a->store, tenants[i], "debug_a", 2, flush_now_ms - 9 * HOUR_MS, 1);
     }
     selectors_set(a, &setting, 1);
     assert_null(strstr(read_all(&a->store, "more", "debug_a"), "n=\"1\"} 1"));
@@ -449,7 +449,7 @@ static void test_retention_selectors__tenants_may_have_their_own(void **state)
     a->store.options = (struct tide_ingester_options){.tenants = NULL};
 }
 
-#define TEST(name) cmocka_unit_test_setup_teardown(name, archive_setup, archive_teardown)
+#define TEST(name) cmocka_unit_test_setup_teardown(name, flush_setup, flush_teardown)
 
 int main(void)
 {

@@ -42,7 +42,7 @@ static uint64_t samples_in_blocks(struct store *store)
     return samples;
 }
 
-static void expect_records(struct archived *a, size_t in_heads, size_t in_blocks)
+static void expect_records(struct flush_store *a, size_t in_heads, size_t in_blocks)
 {
     struct toy_contents contents = {.blocks = 0};
 
@@ -52,7 +52,7 @@ static void expect_records(struct archived *a, size_t in_heads, size_t in_blocks
     toy_contents_deinit(&contents);
 }
 
-static void write_both(struct archived *a, int64_t time_ms)
+static void write_both(struct flush_store *a, int64_t time_ms)
 {
     for (int n = 0; n < 10; n++)
         write_one(&a->store, "t", "x", n, time_ms, n);
@@ -62,22 +62,22 @@ static void write_both(struct archived *a, int64_t time_ms)
 
 static void test_signal__two_signals_share_a_shard(void **state)
 {
-    struct archived *a = *state;
+    struct flush_store *a = *state;
     const struct tide_tombstone all = {
         .signal = TOY_SIGNAL, .tenant = TIDE_SLICE("t"), .max_ms = INT64_MAX};
     struct tide_diag diag;
     char *before;
 
     assert_int_equal(
-        toy_push(a->store.ingester, 0, "t", &(struct toy_record){1, archive_now_ms, 2}, 1),
+        toy_push(a->store.ingester, 0, "t", &(struct toy_record){1, flush_now_ms, 2}, 1),
         TIDE_ERR_NEWER);
     store_close(&a->store);
     a->store.options.signals.of[TOY_SIGNAL] = &toy_signal;
     a->store.options.tenants_max = 1; /* It counts for each signal. */
     store_open(&a->store);
-    write_both(a, archive_now_ms);
-    assert_int_equal(archive_all(a), TIDE_OK);
-    write_both(a, archive_now_ms + 1);
+    write_both(a, flush_now_ms);
+    assert_int_equal(flush_all(a), TIDE_OK);
+    write_both(a, flush_now_ms + 1);
     before = strdup(read_all(&a->store, "t", "x"));
     store_close(&a->store);
 
@@ -192,8 +192,8 @@ static void test_signal__a_head_is_split_at_a_key(void **state)
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test_setup_teardown(test_signal__two_signals_share_a_shard, archive_setup,
-                                        archive_teardown),
+        cmocka_unit_test_setup_teardown(test_signal__two_signals_share_a_shard, flush_setup,
+                                        flush_teardown),
         cmocka_unit_test_setup_teardown(test_signal__a_head_is_split_at_a_key, store_setup,
                                         store_teardown),
     };
