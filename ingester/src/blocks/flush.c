@@ -3,6 +3,7 @@
  * several at once. It costs a few percent of the CPU time that taking the samples in has cost. */
 #include "blocks_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -118,6 +119,7 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, b
     if (tide_clock_mono_ms() - started_ms > TIDE_BLOCK_PUBLISH_MS)
         return tide_diag_err(diag, TIDE_ERR_TIMEOUT,
                              "putting the blocks into the store took too long");
+    TIDE_ASSERT(seal > 0);
     publish.seal = seal;
     publish.evicts = evicts;
     publish.keeps_idle = true;
@@ -153,6 +155,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct tide_shard *sha
         err = propose_seal(shard, signal->id, cut_ms, &seal);
     if (err != TIDE_OK)
         return err;
+    TIDE_ASSERT(cut_ms != INT64_MIN); /* That would have ended the seal. */
     m.state = tide__shard_state(shard);
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
     err = tide__flush_upload(&m, diag);

@@ -2,6 +2,7 @@
  * published. Also finds blocks that a shard names and the store lacks. */
 #include "blocks_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -124,9 +125,10 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
 
     if (tide_ingester_pin(ingester, &select, NULL, &pinned, NULL) != TIDE_OK)
         return 0;
-    if (c->whole && pinned.count == 1)
+    TIDE_ASSERT(pinned.count == 1); /* Nothing is deleted without the catalog of the shard. */
+    if (c->whole)
         lacks = count_missing(ingester, shard, pinned.pins[0].state, c);
-    for (size_t i = 0; i < c->count && pinned.count == 1; i++) {
+    for (size_t i = 0; i < c->count; i++) {
         const int64_t now_ms =
             atomic_load_explicit(&pinned.pins[0].state->now_ms, memory_order_relaxed);
         const char *name = c->list[i].name;

@@ -6,6 +6,7 @@
  * block was replaced, nobody reads it. */
 #include "blocks_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
@@ -145,6 +146,7 @@ static bool is_due(struct tide_ingester *ingester, const struct candidate *block
 /* Moves the first blocks of a list to another, which is empty. */
 static void take(struct candidates *from, size_t count, struct candidates *to)
 {
+    TIDE_ASSERT(count <= from->count && to->count == 0);
     to->list = tide_mem_array(count, sizeof(*to->list));
     if (count == 0)
         return;

@@ -289,7 +289,7 @@ static void divide(struct division *division, uint32_t shards)
 {
     const int64_t now_ms = tide_clock_mono_ms();
     const uint64_t needed = sum_needed(division, shards);
-    uint64_t sum = 0, left, each, for_needs, so_far = 0;
+    uint64_t sum = 0, left, each, for_needs, so_far = 0, all_given = 0;
     bool is_held = false;
 
     for (uint32_t s = 0; s < shards; s++) {
@@ -312,9 +312,11 @@ static void divide(struct division *division, uint32_t shards)
         given = needed == 0 ? 0 : (uint32_t)(so_far * for_needs / needed - before);
         part->given = given + (uint32_t)each;
         part->held = given + (part->held > 0 ? part->max - part->used : 0);
+        all_given += part->given;
         part->until_ms = given > 0 ? now_ms + HOLD_MS : part->until_ms;
         part->needed = 0;
     }
+    TIDE_ASSERT(all_given <= left); /* Else the quotas together would exceed the limit. */
 }
 
 /* Returns a number that is higher than that of all known rounds, and that no other process uses. */
@@ -334,6 +336,7 @@ static enum tide_err run(struct round *round, struct tide_arena *arena)
     enum tide_err err;
 
     round->number = rounds->round = next_number(round->ingester);
+    TIDE_ASSERT(round->count > 0 && round->answers == 0);
     err = send(round, STORE__QUOTAS__STEP__TAKE, arena);
     if (err != TIDE_OK)
         return err;

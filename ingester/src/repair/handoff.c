@@ -2,6 +2,7 @@
  * nodes which blocks this one has. */
 #include "repair_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -149,6 +150,7 @@ bool tide__handoff(struct repair *repair, struct files *files)
             v->files[j] = (struct tide_block_file){first[j].name, first[j].bytes};
         ask(repair, first->shard, v, n);
         for (size_t j = 0; j < n; j++) {
+            TIDE_ASSERT(!v->removable[j] || !v->needed[j]);
             if (v->removable[j])
                 remove_moved(repair, first->shard, first[j].name);
             kept += v->needed[j];

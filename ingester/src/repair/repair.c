@@ -1,5 +1,6 @@
 #include "repair_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -174,6 +175,7 @@ void tide__repair_copy_done(struct repair *repair, uint32_t shard, size_t at, bo
 {
     struct repair_list *repairs = &repair->repairs[shard];
 
+    TIDE_ASSERT(at < repairs->count);
     if (copied) {
         repairs->count--;
         memmove(&repairs->list[at], &repairs->list[at + 1],

@@ -5,6 +5,7 @@
  * the checkpoint, the shard uses that state. */
 #include "replica_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/file.h"
 #include "tide/base/log.h"
 
@@ -41,6 +42,7 @@ void tide__shard_fetch_cancel(struct tide_shard *shard)
     struct replicas *replicas = shard->ingester->replicas;
 
     pthread_mutex_lock(&replicas->fetch_lock);
+    TIDE_ASSERT(replicas->fetches_wanted > 0 || !shard->fetch_wanted);
     replicas->fetches_wanted -= shard->fetch_wanted;
     shard->fetch_wanted = false;
     atomic_store_explicit(&shard->fetch_stop, true, memory_order_relaxed);
@@ -53,6 +55,7 @@ static void prepare(struct tide_shard *shard, const struct fetch *fetch, uint32_
     struct shard_state *before;
 
     pthread_mutex_lock(&shard->files_lock);
+    TIDE_ASSERT(state->next_index == fetch->index + 1);
     before = shard->prepared;
     shard->prepared = state;
     shard->prepared_index = fetch->index;
@@ -159,6 +162,7 @@ int64_t tide__fetch_turn(void *context)
         return LOOK_AGAIN_MS;
     fetch_one(shard, &fetch);
     pthread_mutex_lock(&replicas->fetch_lock);
+    TIDE_ASSERT(shard->fetch_runs);
     shard->fetch_runs = false;
     pthread_mutex_unlock(&replicas->fetch_lock);
     tide__shard_release(shard);

@@ -119,6 +119,8 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     char dir[4096];
     enum tide_err err;
 
+    TIDE_ASSERT(TIDE_RAFT_NODE_OF(replica) == ingester->replicas->cluster.node);
+    TIDE_ASSERT(!slot->open && slot->dying == NULL);
     /* An empty voter could vote for a leader that lacks entries which this replica has
      * acknowledged. The reports tell the cluster to replace it. */
     if (slot->held == 0 && wanted_state(slot, replica) == TIDE_REPLICA_VOTER) {
@@ -246,6 +248,8 @@ static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id
 
     if (err != TIDE_OK)
         return err;
+    TIDE_ASSERT(replica == slot->held && replica == shard->replica);
+    TIDE_ASSERT(!slot->open && atomic_load(&shard->refs) == 0); /* Nobody uses what is destroyed. */
     if (replica == slot->unknown)
         tide_raft_group_abandon(shard->group);
     tide_raft_group_stats(shard->group, &stats);
@@ -352,6 +356,8 @@ static int64_t open_or_destroy(void *context)
         tide_worker_wake(replicas->fetchers); /* The replica may have asked for a checkpoint before
                                                  it could be used. */
     pthread_mutex_lock(&replicas->lock);
+    TIDE_ASSERT(slot->busy);
+    TIDE_ASSERT(!copy.open || (copy.checked && copy.held != 0));
     slot->checked = copy.checked;
     slot->held = copy.held;
     slot->open = copy.open;

@@ -3,6 +3,7 @@
  * change at a time. */
 #include "replica_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/log.h"
@@ -87,6 +88,8 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
         stale = err != TIDE_OK; /* Replicas that are here already are opened all the same. */
     }
     pthread_mutex_lock(&replicas->lock);
+    TIDE_ASSERT(map->version >= replicas->map_version);
+    TIDE_ASSERT(first != NULL || map->shard_count == atomic_load(&ingester->shard_count));
     if (first != NULL) {
         replicas->slots = first;
         ingester->sink.shard_count = map->shard_count;
@@ -238,6 +241,9 @@ static bool shard_lead(struct replicas *replicas, struct tide_shard *shard, uint
         tide__membership_step(replicas->map, shard->id, &members, shard->replica, stats.last_index);
     if (!step.some)
         return step.wait;
+    /* A leader transfers its leadership before another one removes it. */
+    TIDE_ASSERT(step.replica != shard->replica ||
+                (step.change != TIDE_RAFT_REMOVE && step.change != TIDE_RAFT_TRANSFER));
     if (step.by_preference && tide_clock_mono_ms() < transfer->led_ms + LED_MS_MIN)
         return true;
     if (step.change != TIDE_RAFT_TRANSFER || transfer_begin(transfer, transfers))

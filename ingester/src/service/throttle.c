@@ -7,6 +7,7 @@
  * of one that others use, too. */
 #include "service_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -123,6 +124,7 @@ static void answered(void *context, const struct tide_push_result *result)
     held->done(held->done_context, result);
     tide_mem_free(held);
     pthread_mutex_lock(&throttle->lock);
+    TIDE_ASSERT(throttle->released > 0);
     if (--throttle->released == 0) {
         const int64_t now_ns = tide_clock_mono_ns();
         const int64_t pause_ns = PAUSE_TIMES * (now_ns - throttle->begun_ns);
@@ -151,6 +153,7 @@ static struct held *take(struct throttle *throttle, int64_t now_ns)
     throttle->first = *end;
     if (throttle->first == NULL)
         throttle->end = &throttle->first;
+    TIDE_ASSERT(throttle->bytes >= bytes);
     throttle->bytes -= bytes;
     *end = NULL;
     return first;

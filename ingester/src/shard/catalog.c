@@ -1,5 +1,6 @@
 #include "catalog_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -76,6 +77,7 @@ static bool is_at(const struct catalog *blocks, size_t i, struct tide_slice name
 
 const struct tide_block_entry *tide__catalog_at(const struct catalog *blocks, size_t i)
 {
+    TIDE_ASSERT(i < blocks->count);
     return &blocks->list[i]->entry;
 }
 
@@ -118,6 +120,7 @@ bool tide__catalog_use_index(const struct catalog *blocks, struct tide_slice ten
 
 uint64_t tide__catalog_next_index(struct catalog *blocks)
 {
+    TIDE_ASSERT(blocks->last % 2 == 0); /* Odd indexes are for compactions. */
     return blocks->last += 2;
 }
 
@@ -128,6 +131,8 @@ enum tide_err tide__catalog_add(struct catalog *blocks, const struct tide_block_
     uint8_t *text;
     enum tide_err err;
 
+    TIDE_ASSERT(entry->name.len > 0);
+    TIDE_ASSERT(entry->signal < TIDE_SIGNALS);
     if (is_at(blocks, place, entry->name))
         return TIDE_ERR_EXISTS;
     err = tide_mem_grow((void **)&blocks->list, &blocks->capacity, blocks->count + 1,
@@ -207,6 +212,7 @@ void tide__catalog_replace(struct catalog *blocks, struct tide_slice name)
     }
     memmove(&blocks->list[kept], &blocks->list[end],
             (blocks->count - end) * sizeof(struct block *));
+    TIDE_ASSERT(kept < end); /* At least the block itself is gone. */
     blocks->count -= end - kept;
     block_free(blocks, gone);
 }
@@ -439,6 +445,7 @@ void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *s
         const struct policy previous =
             expiry->previous == NULL ? p : policy_at(blocks, first, expiry->previous, expiry);
 
+        TIDE_ASSERT(p.count > 0 && previous.count == p.count);
         mark_expired(&p, &previous, expiry);
         first += p.count;
     }

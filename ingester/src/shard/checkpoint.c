@@ -67,7 +67,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     int64_t published_ms[TIDE_SIGNALS];
     bool told = arena != NULL &&
                 tide__kv_to_messages(&state->kv, arena, &message.documents, &message.n_documents);
-
+    TIDE_ASSERT((state->seal.index == 0) == (state->blocks.reserved_index == 0));
     message.shard = shard;
     message.index = index;
     message.settings =
@@ -194,6 +194,7 @@ static enum tide_err adopt(struct tide_shard *shard, uint64_t index,
     enum tide_err err;
     bool sweep;
 
+    TIDE_ASSERT(index > 0 && manifest->bytes > 0); /* The log is about to be cut at this file. */
     tide_proto_write(manifest, &bytes);
     err = tide_buf_ok(&bytes);
     if (err == TIDE_OK)

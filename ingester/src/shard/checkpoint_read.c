@@ -1,6 +1,7 @@
 /* Reads checkpoint files, and removes those that are no longer needed. */
 #include "shard_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/log.h"
 #include "tide/base/number.h"
 
@@ -36,7 +37,8 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
     enum tide_err err;
 
     if (message->settings == NULL || message->n_ref_bases != TIDE__HEAD_BUCKETS ||
-        (message->seal == 0) != (message->seal_blocks == 0) || message->seal_signal >= TIDE_SIGNALS)
+        (message->seal == 0) != (message->seal_blocks == 0) ||
+        message->seal_signal >= TIDE_SIGNALS || message->blocks_last % 2 != 0)
         return TIDE_ERR_CORRUPT;
     state->next_index = message->index + 1;
     for (size_t i = 0; i < TIDE__HEAD_BUCKETS; i++) {
@@ -240,6 +242,7 @@ enum tide_err tide__checkpoint_restore(void *context, uint64_t index, struct tid
     err = find_state(shard, index, &manifest, path, &state, diag);
     if (err != TIDE_OK)
         return err;
+    TIDE_ASSERT(state->next_index == index + 1); /* The log continues after the checkpoint. */
     tide__shard_state_set(shard, state);
     pthread_mutex_lock(&shard->files_lock);
     shard->leftovers = shard->leftovers || shard->unsure || shard->checkpoint_index != 0;

@@ -1,5 +1,6 @@
 #include "shard_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/ingester/kv.h"
 
@@ -74,6 +75,8 @@ static enum tide_err insert(struct kv *kv, size_t at, struct kv_entry *kv_entry)
 
 static void take_out(struct kv *kv, size_t at)
 {
+    TIDE_ASSERT(at < kv->count);
+    TIDE_ASSERT(kv->bytes >= bytes_of(kv->list[at]));
     kv->bytes -= bytes_of(kv->list[at]);
     tide_mem_free(kv->list[at]);
     kv->count--;
@@ -88,6 +91,8 @@ static enum tide_err replace(struct kv *kv, size_t at, bool there, uint64_t inde
     struct kv_entry *kv_entry;
     enum tide_err err;
 
+    TIDE_ASSERT(index > 0); /* Version 0 means that there is no entry. */
+    TIDE_ASSERT(!there || kv->list[at]->version <= index);
     if (put->remove) {
         take_out(kv, at);
         return TIDE_OK;

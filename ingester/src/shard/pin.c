@@ -52,6 +52,7 @@ static void proven(void *context, enum tide_err err, uint64_t applied)
     (void)applied;
     pthread_mutex_lock(&confirmations->lock);
     confirmation->err = err;
+    TIDE_ASSERT(confirmations->waiting > 0); /* Each shard responds once. */
     confirmations->waiting--;
     if (confirmations->waiting == 0)
         pthread_cond_signal(&confirmations->all);
@@ -298,6 +299,7 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
         err = pin_relaxed(ingester, select, count, limits, out, diag);
     else
         err = pin_confirmed(ingester, select, count, limits, out, diag);
+    TIDE_ASSERT(out->count <= count);
     if (err != TIDE_OK)
         tide_pinned_release(out);
     for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++)

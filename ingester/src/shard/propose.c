@@ -1,6 +1,7 @@
 /* Encodes items, appends them to the Raft log of a shard, and delivers their results. */
 #include "shard_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 /* The caller that waits for the result of an item of the Raft log. */
@@ -68,6 +69,7 @@ void tide__proposal_done(struct push_token *token, uint64_t index,
 {
     if (token == NULL)
         return; /* No caller waits: the item is replayed, or another process has proposed it. */
+    TIDE_ASSERT(result->err != TIDE_OK || index > 0); /* Only what is in the log is acknowledged. */
     if (token->index != NULL)
         *token->index = index;
     token->done(token->context, result);

@@ -1,5 +1,6 @@
 #include "shard_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 /* Quotas of metrics are only added to the list while it is shorter than this. */
@@ -113,6 +114,7 @@ static enum tide_err insert(struct quotas *quotas, const struct quota_key *key, 
 
 static void take_out(struct quotas *quotas, size_t at)
 {
+    TIDE_ASSERT(at < quotas->count);
     tide_mem_free(quotas->list[at]);
     quotas->count--;
     memmove(quotas->list + at, quotas->list + at + 1,
@@ -186,6 +188,7 @@ static uint32_t part_of(const struct tide_shard *shard, const struct quota_key *
 {
     const uint32_t shards = shard->ingester->shard_count;
 
+    TIDE_ASSERT(shard->id < shards);
     return shard->state->quotas.listed && key->name.len == 0
                ? 0
                : limit / shards + (shard->id < limit % shards);

@@ -3,6 +3,8 @@
  */
 #include "shard_private.h"
 
+#include "tide/base/assert.h"
+
 uint64_t tide__readers_begin(struct readers *readers)
 {
     for (;;) {
@@ -17,6 +19,7 @@ uint64_t tide__readers_begin(struct readers *readers)
 
 void tide__readers_end(struct readers *readers, uint64_t epoch)
 {
+    TIDE_ASSERT(atomic_load(&readers->counts[epoch % 2]) > 0);
     atomic_fetch_sub(&readers->counts[epoch % 2], 1);
 }
 

@@ -5,6 +5,7 @@
  */
 #include "shard_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
@@ -109,6 +110,7 @@ static void report(struct tide_shard *shard)
 /* Ends the grace period. The caller holds lock for writing. */
 static void end_locked(struct shard_state *state)
 {
+    TIDE_ASSERT(state->grace.active);
     if (state->settings.selectors.count > 0) /* They may hide more now. */
         atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
     tide__shard_settings_deinit(&state->grace.previous);
@@ -153,6 +155,8 @@ static enum tide_err settings_replace(struct tide_shard *shard,
      * it. */
     if (deletes && tide__shard_settings_keep_less(&before, settings))
         tide__time_pause(&state->time);
+    TIDE_ASSERT(!begins ||
+                state->time.pause_ms > 0); /* Else data is deleted without a grace period. */
     grace->reported = false;
     pthread_rwlock_wrlock(&state->lock);
     state->settings = *settings;

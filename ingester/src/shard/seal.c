@@ -153,6 +153,7 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
     tide__catalog_note_change(shard);
     if (err == TIDE_OK)
         err = commit_heads(state, publish);
+    TIDE_ASSERT(state->seal.cut_ms != INT64_MIN);
     unseal(state);
     atomic_store_explicit(&state->published_ms[state->seal.signal], state->time.now_ms,
                           memory_order_relaxed);

@@ -1,6 +1,7 @@
 /* Applies a push to the head of its tenant. */
 #include "ingest_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -298,6 +299,8 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     struct tide_push_result *result = &apply->result;
     struct tide__resolved refs;
     enum tide_err err;
+
+    TIDE_ASSERT(tide_slice_eq(tenant->name, push->tenant));
 
     if (apply->is_new_head && apply->has_client)
         tide__watch_new_head(applier, tenant);
