@@ -6,3 +6,6 @@ foreach(test admission checkpoint cluster digest dirty flush flush_policy format
         retention_grace throttle unreadable)
     target_link_libraries(ingester_test_${test} PRIVATE tide_ingest_support)
 endforeach()
+
+add_test(NAME ingester/test_folders COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/test/test_folders.py)
+set_tests_properties(ingester/test_folders PROPERTIES LABELS unit)

@@ -1,3 +1,5 @@
+/* Opens and closes the ingester, and runs its background worker: clocks, settings and checkpoints.
+ */
 #include "service/service_private.h"
 
 #include "tide/base/clock.h"

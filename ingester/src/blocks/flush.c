@@ -1,6 +1,6 @@
-/* Moves old samples from the heads into blocks, for the shards that this node leads, and removes
- * unused objects from the store. One worker does it, one shard after another; requests flush
- * several at once. It costs a few percent of the CPU time that taking the samples in has cost. */
+/* Flushes heads to blocks, for the shards that this node leads, and runs garbage collection. One
+ * worker does it, one shard after another; requests flush several at once. It costs a few percent
+ * of the CPU time that ingesting the samples has cost. */
 #include "blocks_private.h"
 
 #include "tide/base/assert.h"
@@ -225,7 +225,7 @@ static enum tide_err flush_due(struct flusher *flusher)
         if (soon && !atomic_load_explicit(&flusher->stop, memory_order_relaxed) &&
             tide_raft_node_health(ingester->node) == TIDE_OK)
             err = flush_signals(flusher, shard, &soon, &cause);
-        /* Look at this shard again in the next turn, even if it rests. */
+        /* Look at this shard again in the next turn, even if it is quiescent. */
         if (soon && !tide__shard_is_empty(shard))
             flusher->dirty.seen[id] = 0;
         tide__shard_release(shard);

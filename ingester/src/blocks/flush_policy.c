@@ -1,4 +1,4 @@
-/* Decides when the old samples of a shard go into blocks, and which. Only the leader does, so it
+/* Decides when the heads of a shard are flushed, and up to which time. Only the leader does, so it
  * may use its own clock and memory. */
 #include "blocks_private.h"
 

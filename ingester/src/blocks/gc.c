@@ -1,5 +1,6 @@
-/* Removes objects that no shard names: sources of compactions, and blocks that were never
- * published. Also finds blocks that a shard names and the store lacks. */
+/* Garbage collection: deletes objects that no catalog lists, which are the inputs of compactions
+ * and blocks that were never published. Also finds listed blocks that are missing from the object
+ * store. */
 #include "blocks_private.h"
 
 #include "tide/base/assert.h"

@@ -1,9 +1,6 @@
-/* Removes the blocks that compactions have replaced, as soon as no query reads them.
- *
- * A query reads the blocks that were valid when it selected its series, and its selection stays
- * open at the leader of the shard until it ends. Each selection belongs to an epoch. The next epoch
- * begins only when all selections of the one before the current have ended. So two epochs after a
- * block was replaced, nobody reads it. */
+/* Deletes the blocks that compactions have replaced, as soon as no query reads them. A query reads
+ * the blocks that were listed when it pinned its shards, and shard/readers.c knows when it has
+ * ended. */
 #include "blocks_private.h"
 
 #include "tide/base/assert.h"

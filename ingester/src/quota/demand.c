@@ -1,5 +1,5 @@
-/* Which shards of this node have rejected series because their quota is used up. A thread asks the
- * leader of shard 0 for more places. */
+/* Collects which shards of this node have exceeded a quota, and asks the leader of shard 0 for
+ * more. */
 #include "quota_private.h"
 
 #include "tide/base/clock.h"

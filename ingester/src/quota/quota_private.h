@@ -1,22 +1,22 @@
-/* Limits of series that hold exactly for the whole cluster, though each shard decides alone which
+/* Series limits that hold exactly for the whole cluster, although each shard decides alone which
  * series it creates.
  *
  * A limit is divided among the shards. At first each shard has an equal part, which is its quota.
  * Series are spread evenly, so nothing else happens until a tenant is close to its limit. Then a
- * shard lacks a place. It rejects the series for now, and asks the leader of shard 0, which divides
- * what is left in a round of two steps:
+ * shard exceeds its quota. It rejects the series for now, and reports its demand to the leader of
+ * shard 0, which rebalances the quotas in a round of two steps:
  *
- *   TAKE  Each shard lowers its quota to the series that it has, and tells their number.
- *   GIVE  The places that are left over go to the shards that need them.
+ *   TAKE  Each shard lowers its quota to the series that it has, and reports their number.
+ *   GIVE  The rest of the limit goes to the shards that need it.
  *
- * Both are items of the shards' logs. A shard accepts only the GIVE of the last round that it has
- * seen, and rounds have rising numbers. So the quotas together never exceed the limit, whoever
- * fails, and even if two nodes divide at the same time: whoever gives has lowered the quotas of all
- * shards before. If no place is left anywhere, the shards are told, and reject series for good.
+ * Both are commands in the shards' Raft logs. A shard accepts only the GIVE of the last round that
+ * it has seen, and rounds have increasing numbers. So the quotas together never exceed the limit,
+ * whoever fails, and even if two nodes rebalance at the same time: whoever gives has lowered the
+ * quotas of all shards before. If nothing is left, the shards are told, and reject new series as
+ * over the limit.
  *
- * quota.c has the quotas of a shard, which its log makes. demand.c knows what the shards of
- * this node lack, rebalance.c divides, and rpc.c connects them.
- */
+ * shard/quota.c has the replicated quotas of a shard. demand.c knows what the shards of this node
+ * need, rebalance.c runs the rounds, and rpc.c connects them. */
 #ifndef TIDE_INGESTER_QUOTA_QUOTA_PRIVATE_H
 #define TIDE_INGESTER_QUOTA_QUOTA_PRIVATE_H
 

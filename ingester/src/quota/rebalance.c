@@ -1,4 +1,4 @@
-/* Divides limits of series among the shards of the cluster. The node that leads shard 0 does it;
+/* Divides series limits into quotas for the shards. The node that leads shard 0 does it;
  * quota_private.h says why it is safe if two nodes do. */
 #include "quota_private.h"
 

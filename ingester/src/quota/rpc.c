@@ -1,4 +1,4 @@
-/* Calls between the node that divides limits of series and the leaders of the shards. */
+/* The calls between the node that rebalances quotas and the leaders of the shards. */
 #include "quota_private.h"
 
 #include "tide/base/cond.h"

@@ -1,4 +1,4 @@
-/* Frees the disk of this node after the blocks of the cluster were copied into another store. */
+/* Deletes the local blocks after the cluster has migrated to another object store. */
 #include "repair_private.h"
 
 #include "tide/base/clock.h"

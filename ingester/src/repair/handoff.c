@@ -1,5 +1,5 @@
-/* Keeps the blocks of shards that have moved away until all new replicas have them, and tells other
- * nodes which blocks this one has. */
+/* Hands off the blocks of shards that have moved away: they stay until all new replicas have them.
+ * Also tells other nodes which blocks this one has. */
 #include "repair_private.h"
 
 #include "tide/base/assert.h"

@@ -1,3 +1,4 @@
+/* The repair worker. It compares the catalog of each shard with the blocks on this node's disk. */
 #include "repair_private.h"
 
 #include "tide/base/assert.h"

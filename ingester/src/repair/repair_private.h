@@ -1,7 +1,7 @@
-/* The repair worker: it looks after the blocks on the disk of this node. One worker compares the
- * list of blocks of each shard with the folder (repair.c), copies what is missing from other nodes
- * (copy.c), reads what is there to find corruption (scrub.c), and keeps blocks of shards
- * that have moved away until their new replicas have them (handoff.c). */
+/* Repair of the blocks on this node's disk. One worker compares each shard's catalog with the
+ * folder (repair.c), copies missing blocks from other nodes (copy.c), verifies those that are there
+ * (scrub.c), and keeps the blocks of moved shards until their new replicas have them (handoff.c).
+ */
 #ifndef TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
 #define TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
 

@@ -1,5 +1,5 @@
-/* Reads the blocks on the disk of this node again and again, so that corruption is found while
- * other nodes still have good copies. */
+/* The scrubber verifies the blocks on this node's disk in a cycle, so that corruption is found
+ * while other nodes still have intact copies. */
 #include "repair_private.h"
 
 #include "tide/base/clock.h"

@@ -1,4 +1,4 @@
-/* Giving up leadership before this node stops, so that writers wait for a message instead of an
+/* Transfers leadership before this node stops, so that writers wait for one message instead of an
  * election. */
 #include "replica_private.h"
 

@@ -1,6 +1,6 @@
-/* The thread that follows the cluster map. It notes which replicas the map wants on this node, and
- * changes the members of the groups that this node leads until they are those of the map, one
- * change at a time. */
+/* The reconciler follows the cluster map. It notes which replicas the map wants on this node, and
+ * changes the members of the groups that this node leads until they match the map, one at a time.
+ */
 #include "replica_private.h"
 
 #include "tide/base/assert.h"
@@ -263,7 +263,7 @@ static bool lead_all(struct tide_ingester *ingester)
 
         transfers += transfer->start_ms != 0 && now_ms - transfer->start_ms < TRANSFER_TIME_MS;
     }
-    /* The leaders of resting groups use these clocks, too. */
+    /* The leaders of quiescent groups use these clocks, too. */
     if (tide__clocks_were_set(replicas))
         replicas->dirty.all_ms = 0;
     tide__dirty_begin(&replicas->dirty);

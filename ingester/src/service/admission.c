@@ -1,6 +1,6 @@
-/* Decides which pushes are accepted while memory is short. New series are rejected first, since
- * they take the most memory and stay; then the largest tenants, which fill most of it. Samples of
- * known series are accepted as long as possible, while older ones move into blocks. */
+/* Admission control while memory is low. New series are rejected first, since they take the most
+ * memory and stay; then the largest tenants, which fill most of it. Samples of existing series are
+ * accepted as long as possible, while older ones are flushed. */
 #include "service_private.h"
 
 #include "tide/base/clock.h"

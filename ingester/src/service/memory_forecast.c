@@ -1,3 +1,4 @@
+/* Predicts when memory will be full, for a process without an object store. */
 #include "service_private.h"
 
 #include "tide/base/clock.h"

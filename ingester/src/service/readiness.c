@@ -1,3 +1,4 @@
+/* Rejects pushes until the ingester is open. */
 #include "tide/ingester/readiness.h"
 
 #include "tide/cluster/map.h"

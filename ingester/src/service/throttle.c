@@ -1,10 +1,10 @@
-/* Makes pushes of old samples wait while queries run. Nobody waits for the samples of an import, or
- * of a sender that was away for hours, but somebody waits for each query. So their senders get
- * their answers later, and send less.
+/* Throttles backfills while queries run. Nobody waits for the samples of an import, or of a client
+ * that was away for hours, but somebody waits for each query. So those clients get their responses
+ * later, and send less.
  *
- * The pushes that wait go to their shards in batches. After each batch there is a pause, which is a
- * multiple of the time that the batch took. So old samples get the same share of a fast machine and
- * of one that others use, too. */
+ * Throttled pushes go to their shards in batches. Each batch is followed by a pause that is a
+ * multiple of its duration. So backfills get the same share of an idle machine and of a busy one.
+ */
 #include "service_private.h"
 
 #include "tide/base/assert.h"

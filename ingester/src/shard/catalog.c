@@ -1,3 +1,4 @@
+/* The catalog of a shard: its blocks and tombstones, and which of them retention removes. */
 #include "catalog_private.h"
 
 #include "tide/base/assert.h"

@@ -8,8 +8,8 @@
 #include "tide/base/log.h"
 
 #define TELL_MS 60000
-/* The same for a shard without samples in memory, so that its group can rest. Retention deletes
- * blocks in steps of this length anyway. */
+/* The same for a shard without samples in memory, so that its group can become quiescent. Retention
+ * deletes blocks in steps of this length anyway. */
 #define TELL_EMPTY_MS ((int64_t)TIDE__RETENTION_STEP_MS)
 /* Smallest jump of the wall clock that is logged. */
 #define JUMP_MS 60000

@@ -1,4 +1,4 @@
-/* The small text files of a data directory: docs/format/store.md. */
+/* The small text files of the data directory: docs/format/store.md. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"

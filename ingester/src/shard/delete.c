@@ -1,9 +1,8 @@
-/* Deletions. An item of the Raft log deletes the samples that exist at its index: those in memory
- * leave the heads, and a tombstone hides those in blocks until a compaction erases them. Samples
- * that come later stay.
+/* Deletions. A command deletes the items that exist at its index: those in memory leave the heads,
+ * and a tombstone hides those in blocks until a compaction erases them. Later items stay.
  *
- * The loop thread of a shard works for all tenants. So the leader cuts a deletion with much work in
- * memory into parts, each an item of its own, and items of others come between them. */
+ * The applier of a shard works for all tenants. So the signal cuts a long deletion into steps on
+ * the leader. Each is a command of its own, and other items of the log come between them. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"

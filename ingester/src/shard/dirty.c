@@ -1,6 +1,6 @@
-/* Workers look at all shards again and again, once a second or more often. On a node with many
- * shards most of them rest, and nothing about them changes. So every change gives a shard a new
- * number, and a worker skips the shards whose number it has seen. */
+/* Tracks which shards are dirty. Workers scan all shards once a second or more often, but on a node
+ * with many shards most are quiescent. So every change gives a shard a new sequence number, and a
+ * worker skips the shards whose number it has seen. */
 #include "shard_private.h"
 
 #include "tide/base/clock.h"
@@ -31,7 +31,7 @@ void tide__shard_changed(struct tide_shard *shard)
     struct changes *changes = &shard->ingester->changes;
     uint32_t before = atomic_load_explicit(&changes->numbers[shard->id], memory_order_relaxed);
 
-    /* Release like above. A group that does not rest keeps its 0. */
+    /* Release like above. A group that is not quiescent keeps its 0. */
     while (before != 0 && !atomic_compare_exchange_weak_explicit(
                               &changes->numbers[shard->id], &before, next_number(changes),
                               memory_order_release, memory_order_relaxed))

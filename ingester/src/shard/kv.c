@@ -1,3 +1,4 @@
+/* The KV store of a shard: a sorted array in its replicated state. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"

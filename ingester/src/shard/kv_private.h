@@ -1,5 +1,5 @@
-/* KV entries: bytes that services of the cluster keep in a shard under a key. They are part of the
- * state that the log makes. */
+/* The KV store: bytes that services of the cluster keep in a shard under a key. It is part of the
+ * replicated state. */
 #ifndef TIDE_INGESTER_SHARD_KV_PRIVATE_H
 #define TIDE_INGESTER_SHARD_KV_PRIVATE_H
 

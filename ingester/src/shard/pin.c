@@ -1,4 +1,5 @@
-/* Finds the shards that a query reads, and proves that this node may answer for them. */
+/* Pins the shards that a query reads, after confirming that their replicas here are recent enough.
+ */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"

@@ -1,3 +1,4 @@
+/* The series quotas of one shard, and the commands that change them. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"

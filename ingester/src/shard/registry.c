@@ -1,4 +1,4 @@
-/* Keeps the shards that are on this node, and counts their users. */
+/* The table of the shards on this node, with a reference count for each. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"

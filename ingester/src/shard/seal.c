@@ -1,16 +1,13 @@
-/* Moves samples from a shard's heads into blocks, with two items of its log:
+/* The replicated part of a flush, which takes two commands:
  *
- *   SEAL     has a time. Samples before it that come from now on are stored in the head, and copied
- *            to a separate head as well. So blocks can be built from the head without a copy of it,
- *            however long that takes.
- *   PUBLISH  has the new blocks. They join the list of blocks, the head drops all samples before
- *            that time, and the copied ones are put back. A sample that is in a block too counts
- *            once.
+ *   SEAL     has a signal and a time, the cut. From now on the signal remembers the items before
+ * the cut that still arrive, which are called deferred. So blocks can be built from the live heads,
+ * however long that takes. PUBLISH  has the new blocks. They join the catalog, and the heads drop
+ * all items before the cut except the deferred ones. An item that is in a block too counts once.
  *
  * A SEAL replaces the one before, and a PUBLISH is valid only for the last SEAL. So a new leader
- * can begin again, whatever the old one has done. The SEAL reserves an index for the blocks. So
- * deletions that come while the blocks are being built apply to them, too. For changes by
- * compactions see catalog_replace.c, for deletions delete.c. */
+ * can start over, whatever the old one has done. The SEAL reserves a catalog index for the blocks,
+ * so deletions during the flush apply to them, too. For compactions see catalog_replace.c. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"

@@ -1,3 +1,4 @@
+/* Compares and encodes the settings of a shard. */
 #include "settings_private.h"
 
 #include "tide/base/hash.h"

@@ -1,5 +1,5 @@
-/* Keeps the settings that the options ask for, which may change while the process runs. The
- * settings in force are in the log of each shard. */
+/* The settings that the configuration asks for, which may be reloaded. Those in force are in the
+ * Raft log of each shard. */
 #include "shard_private.h"
 
 #include "tide/base/slice.h"

@@ -1,4 +1,4 @@
-/* Combines two sets of retention settings into one that keeps whatever either of them keeps. */
+/* Combines two retention settings into one that keeps whatever either of them keeps. */
 #include "settings_private.h"
 
 #include <stdlib.h>

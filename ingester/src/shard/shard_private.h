@@ -36,7 +36,7 @@ struct head {
     bool has_blocks;   /* For tide__state_prune(). */
 };
 
-/* Samples that are on their way into blocks. */
+/* A flush that has begun; see seal.c. */
 struct seal {
     uint64_t index;             /* Log index of the seal; 0: there is none. */
     enum tide_signal_id signal; /* One signal is flushed at a time. */
@@ -204,10 +204,11 @@ struct tide_shard {
     bool fetch_wanted, fetch_runs;
 };
 
-/* Numbers the changes of shards; see dirty.c. */
+/* The sequence numbers of the shards' changes; see dirty.c. */
 struct changes {
     _Atomic uint32_t last;
-    /* The last change of each shard; 0: its group does not rest, so it may change at any time. */
+    /* The last change of each shard; 0: its group is not quiescent, so it may change at any time.
+     */
     _Atomic uint32_t numbers[TIDE_CLUSTER_SHARDS_MAX];
 };
 
@@ -219,7 +220,7 @@ struct dirty_tracker {
     uint32_t seen[TIDE_CLUSTER_SHARDS_MAX];
 };
 
-/* Counts the selections that may read blocks; see gc_replaced.c. */
+/* Counts the selections that may read blocks; see readers.c. */
 struct readers {
     _Atomic uint64_t epoch;
     _Atomic uint64_t counts[2]; /* For the epochs with even and odd numbers. */
@@ -303,7 +304,7 @@ static inline bool tide__shard_proposes(const struct tide_shard *shard)
            atomic_load_explicit(&shard->leads, memory_order_relaxed);
 }
 
-/* Tells the repair worker that the list of blocks has changed. */
+/* Tells the repair worker that the catalog has changed. */
 static inline void tide__catalog_note_change(struct tide_shard *shard)
 {
     atomic_store_explicit(&shard->blocks_changed, true, memory_order_relaxed);
@@ -372,11 +373,11 @@ void tide__shard_changed(struct tide_shard *shard);
 /* Returns whether a shard may have changed since *seen, and updates that. 0: nothing was seen.
  * context is the ingester. Takes no lock. Threads: any. */
 bool tide__shard_has_changed(void *context, uint32_t id, uint32_t *seen);
-/* Begins a turn of a worker. */
+/* Begins a scan of a worker. */
 void tide__dirty_begin(struct dirty_tracker *dirty);
-/* Returns whether the worker should look at the shard: it may have changed since the last time, or
- * all shards are due. Unless seen[id] is set to 0 afterwards, the worker has done all that it can
- * until the shard changes again. */
+/* Returns whether the worker should examine the shard: it may have changed since the last scan, or
+ * a full scan is due. Set seen[id] to 0 afterwards if work is left although the shard may not
+ * change. */
 bool tide__dirty_check(struct dirty_tracker *dirty, struct tide_ingester *ingester, uint32_t id);
 /* Returns the shard like tide__shard_use(), but NULL also if the worker can skip it. */
 struct tide_shard *tide__dirty_use(struct dirty_tracker *dirty, struct tide_ingester *ingester,
@@ -389,8 +390,8 @@ TIDE_CHECK_RESULT enum tide_err tide__state_new(const struct tide_ingester *inge
                                                 struct shard_state **out);
 struct shard_state *tide__state_ref(struct shard_state *state);
 void tide__state_unref(struct shard_state *state); /* NULL is allowed. */
-/* Removes the tenants that have nothing left, so that others may have their places. For the
- * applier, after the log may have removed the last samples of a tenant. */
+/* Removes the heads that have nothing left, so that they no longer count towards the limit on
+ * tenants. For the applier, after it may have removed the last items of a head. */
 void tide__state_prune(struct shard_state *state);
 /* Adds a head for a tenant that has none of this signal: an empty one, or the one in a checkpoint.
  * The caller checks limits. Errors: those of tide_signal.head_new and .checkpoint_read. */
@@ -510,8 +511,7 @@ TIDE_CHECK_RESULT enum tide_err tide__item_apply(struct tide_shard *shard, uint6
 bool tide__shard_settings_differ(const struct tide_shard *shard);
 /* Writes the settings of the options into the log. They decide about all later pushes. */
 void tide__shard_settings_propose(struct tide_shard *shard);
-/* Sets published_ms of a shard that has samples and no blocks yet: its time begins with the first
- * that it knows. */
+/* Sets published_ms for signals that have heads but no flush yet, once the time is known. */
 void tide__published_begin(struct shard_state *state);
 
 /* ---- clock.c ---- */
@@ -643,7 +643,7 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_deletion(struct tide_shard *shard, u
 void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t first_key,
                           uint32_t last_key, struct tide_buf *item);
 
-/* ---- gc_replaced.c ---- */
+/* ---- readers.c ---- */
 
 /* Counts a selection that may read blocks. Returns its epoch, for tide__readers_end(). */
 uint64_t tide__readers_begin(struct readers *readers);

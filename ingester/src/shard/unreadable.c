@@ -1,6 +1,6 @@
-/* Handles log entries that this replica cannot apply. Before an item of a newer program it stops
- * until the process is upgraded. Broken entries are skipped, as on every replica, and copied to
- * DATA/aside. */
+/* Handles Raft log entries that this replica cannot apply. Before an entry from a newer version it
+ * stops until the process is upgraded. Corrupted entries are skipped, as on every replica, and
+ * saved in DATA/aside. */
 #include "shard_private.h"
 
 #include "tide/base/format.h"

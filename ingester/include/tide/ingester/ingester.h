@@ -1,5 +1,6 @@
-/* The ingester stores shards. A shard is one Raft group. Applying its log creates the heads of the
- * shard's tenants, and checkpoints of the heads limit the length of the log. */
+/* The ingester stores shards. A shard is one Raft group, whose state machine has a head for each
+ * tenant and signal, and the catalog of the shard's blocks. Checkpoints of that state bound the
+ * length of the Raft log. The ingester knows its data only through tide/signal/signal.h. */
 #ifndef TIDE_INGESTER_INGESTER_H
 #define TIDE_INGESTER_INGESTER_H
 
@@ -14,13 +15,13 @@ struct tide_cluster_map;
 struct Cluster__Report;
 struct tide_quotas; /* tide/ingester/quotas.h */
 
-/* How long the samples of a tenant are kept, and how many. */
+/* How long and how much data of a tenant is kept. It applies to all signals. */
 struct tide_retention {
     int64_t time_ms;    /* Older samples are rejected and dropped. 0: kept forever. */
     uint64_t bytes_max; /* Size limit for all its blocks. 0: none. Each shard has an equal share and
                            deletes its oldest blocks first, but keeps the newest. */
-    /* How long downsampled data of each length in tide_resolutions_ms are kept. 0: as long as
-     * samples; TIDE_RETENTION_FOREVER. */
+    /* The retention of downsampled blocks, for each of tide_resolutions_ms. 0: the same as time_ms.
+     * May be TIDE_RETENTION_FOREVER. */
     int64_t rows_ms[TIDE_RESOLUTIONS];
 };
 #define TIDE_RETENTION_FOREVER INT64_MAX
@@ -30,7 +31,7 @@ struct tide_selector_retention {
     size_t matcher_count;
     int64_t time_ms; /* Above 0. No query sees older samples, and compactions erase them. */
 };
-/* Several of them. The shortest time applies to a series that several match. */
+/* If several selectors match a series, the shortest time applies. */
 struct tide_selectors {
     const struct tide_selector_retention *list;
     size_t count;
@@ -41,7 +42,8 @@ struct tide_tenant_retention {
     struct tide_selectors selectors;
 };
 
-/* Returns the retention of tenant; others if it is not in the list, which is sorted by name. */
+/* Returns the retention of a tenant, or `others` if it is not in the list, which is sorted by name.
+ */
 struct tide_retention tide_retention_of(const struct tide_tenant_retention *tenants,
                                         size_t tenant_count, struct tide_retention others,
                                         struct tide_slice tenant);
@@ -51,11 +53,11 @@ struct tide_block_file {
     const char *name;
     uint64_t bytes;
 };
-/* Most blocks that one question is about. */
+/* Most blocks in one call of tide_ingester_blocks_status(). */
 #define TIDE_BLOCKS_STATUS_MAX 1000u
-/* How a replica stands to such a block. */
+/* Whether a replica has a block. */
 enum tide_block_presence {
-    TIDE_BLOCK_MISSING, /* Its shard has the block, and its node lacks it. */
+    TIDE_BLOCK_MISSING, /* The catalog lists it, but the node has no such file. */
     TIDE_BLOCK_PRESENT, /* Its node has a file of this name and size. */
     TIDE_BLOCK_UNLISTED /* Neither. */
 };
@@ -77,12 +79,11 @@ struct tide_ingester_cluster {
     enum tide_err (*blocks_status)(void *context, uint32_t node, uint32_t shard,
                                    const struct tide_block_file *files, size_t count,
                                    enum tide_block_presence *claims, struct tide_diag *diag);
-    /* Gets what the wall clock of a node shows now, also for this node. Returns false if it is not
-     * known. Threads: any. */
+    /* Gets the current wall clock time of a node, which may be this one. Returns false if it is
+     * unknown. Threads: any. */
     bool (*clock_of)(void *context, uint32_t node, int64_t *clock_ms);
-    /* Gets the ownership marker of the object store that the cluster uses (tide/object/owner.h). If
-     * the cluster has used none yet, the mark is 0, or becomes proposed if that is not 0. Blocks.
-     */
+    /* Gets the ownership marker of the cluster's object store (tide/object/owner.h). If there is
+     * none yet, `proposed` becomes the marker; it may be 0. Blocks. */
     enum tide_err (*store_mark)(void *context, uint64_t proposed, uint64_t *mark,
                                 struct tide_diag *diag);
     /* Returns the node that leads a shard; 0: it is not known. Threads: any. */
@@ -95,8 +96,8 @@ struct tide_ingester_cluster {
     /* Called when this node begins to lead a shard, or no longer leads it. Runs on a loop thread
      * and must not block. */
     void (*led)(void *context, uint32_t shard, uint64_t term, bool leads);
-    /* Called by a loop thread when it may have answered pushes, so that the answers for a process
-     * are sent together. Must not block. May be NULL. */
+    /* Called by a loop thread after it may have completed pushes, so that the responses for one
+     * process are sent together. Must not block. May be NULL. */
     void (*answered)(void *context);
 };
 
@@ -108,7 +109,7 @@ struct tide_ingester_options {
                               later. Ignored in a cluster, whose map has the number. */
     uint32_t loop_threads; /* For the Raft groups. */
     struct tide_retention retention;             /* For tenants that are not in the list below. */
-    const struct tide_tenant_retention *tenants; /* By rising name, each once. Copied. */
+    const struct tide_tenant_retention *tenants; /* Sorted by name, each once. Copied. */
     size_t tenant_count;
     struct tide_selectors selectors; /* For tenants that are not in the list. Copied. */
     /* Compactors create downsampled blocks. If those are kept for longer than samples, samples stay
@@ -123,20 +124,18 @@ struct tide_ingester_options {
     int64_t ahead_max_ms;      /* Samples further ahead of the clock are rejected. 0: none are. */
     int64_t (*clock_ms)(void); /* Without a cluster: the wall clock. NULL: tide_clock_wall_ms(). */
     struct tide_limits_table limits; /* Limits on series of each tenant. Copied. */
-    uint32_t exemplars_max;          /* Limit for each tenant, divided among the shards. */
-    struct tide_objects *objects;    /* The object store, borrowed; the same for all nodes of a
-                                        cluster. NULL: all samples stay in memory. */
-    int64_t flush_delay_ms; /* Samples older than this go into blocks once the two hours that they
-                                 belong to are over. */
-    uint64_t copy_bytes_per_s; /* Limit for copying blocks from other nodes, and for reading
-                                       those of this node to find corruption. 0: 32 MiB. */
+    uint32_t exemplars_max;       /* For the metrics signal: limit for each tenant in all shards. */
+    struct tide_objects *objects; /* The object store, borrowed; the same for all nodes of a
+                                     cluster. NULL: all samples stay in memory. */
+    int64_t flush_delay_ms;       /* A partition of a signal is flushed this long after its end. */
+    uint64_t copy_bytes_per_s;    /* Rate limit for repair and scrubbing. 0: 32 MiB. */
     /* Returns how much of the memory is in use, in percent. From 75 on, samples of any age go into
      * blocks. NULL: memory has no limit. Threads: any. */
     uint32_t (*memory_percent)(void);
     /* Returns how many more bytes may be used. NULL: it is not known. Threads: any. */
     uint64_t (*memory_room)(void);
-    /* Without a cluster: called when the previous store of a pair (tide/object/migration.h) is no
-     * longer needed, with its mark. It may block. NULL: nobody wants to know. */
+    /* Without a cluster: called with the ownership marker of the previous object store when its
+     * migration (tide/object/migration.h) is complete. It may block. May be NULL. */
     void (*store_copied)(void *context, uint64_t mark);
     void *store_context;
 };
@@ -155,12 +154,11 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_open(const struct tide_ingester_op
 TIDE_CHECK_RESULT enum tide_err
 tide_ingester_settings_set(struct tide_ingester *ingester,
                            const struct tide_ingester_options *options);
-/* Takes a checkpoint of each shard, so that the next start has nothing to replay, and closes. All
- * pushes must have been answered, and all sets of the source freed. */
+/* Takes a checkpoint of each shard, so that the next start has nothing to replay, and closes the
+ * ingester. All pushes must have completed, and no shard may be pinned. NULL is allowed. */
 void tide_ingester_close(struct tide_ingester *ingester);
 
-/* Returns the seed of all series identities in the directory: a random number, drawn when the
- * directory was made. */
+/* Returns the seed for hashing series: a random number that is fixed when the store is created. */
 uint64_t tide_ingester_identity_seed(const struct tide_ingester *ingester);
 /* Returns the ownership marker of the object store that a process without a cluster uses, or 0 if
  * it has used none. Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_IO. */
@@ -169,7 +167,7 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_store_mark(const struct tide_inges
 /* Returns the sink for the pushes of all signals, which lives as long as the ingester. In a cluster
  * it fails with TIDE_ERR_NOT_LEADER for a shard that another node leads. Threads: any. */
 const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *ingester);
-/* Passes the votes of all replicas on this node to sink, with the number of the shard as group. */
+/* Passes the read votes of all replicas on this node to sink, with the shard's number as group. */
 void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_read_vote_sink sink);
 /* Returns TIDE_OK if writes are accepted, else the reason why they are rejected. Cheap. */
 enum tide_err tide_ingester_health(const struct tide_ingester *ingester);
@@ -179,14 +177,14 @@ uint32_t tide_ingester_stopped_shards(struct tide_ingester *ingester);
 TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint(struct tide_ingester *ingester,
                                                          struct tide_diag *diag);
 
-/* Moves all samples that a shard has in memory into blocks, and waits for it. Errors:
- * TIDE_ERR_NOT_LEADER: another node leads the shard; TIDE_ERR_UNSUPPORTED: there is no object
- * store; errors of the store and of the log. */
+/* Flushes all heads of a shard to blocks, and waits for it. Errors with diag: TIDE_ERR_NOT_LEADER;
+ * TIDE_ERR_UNSUPPORTED if there is no object store; those of the object store and the Raft log. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t shard,
                                                     struct tide_diag *diag);
-/* Deletes samples that a shard has now. No query sees them once this returns; compactions erase
- * those in blocks later. Errors with diag: TIDE_ERR_NOT_LEADER; TIDE_ERR_LIMIT: too many deletions
- * wait for a compaction; errors of the log. */
+/* Deletes data of the tombstone's signal and tenant that a shard has now. No query sees it once
+ * this returns; compactions erase it from blocks later. Errors with diag: TIDE_ERR_NOT_LEADER;
+ * TIDE_ERR_INVALID; TIDE_ERR_LIMIT if too many tombstones wait for compaction; those of the Raft
+ * log. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t shard,
                                                      const struct tide_tombstone *tombstone,
                                                      struct tide_diag *diag);
@@ -218,18 +216,18 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_report(struct tide_ingester *inges
 TIDE_CHECK_RESULT enum tide_err tide_ingester_checkpoint_file(struct tide_ingester *ingester,
                                                               uint32_t shard, const char *name,
                                                               int *fd, uint64_t *size);
-/* Tells for each of these blocks whether the replica of the shard on this node needs or has it.
- * Errors with diag: TIDE_ERR_UNAVAILABLE, there is no replica here, or it is not up to date. */
+/* Gets for each of these blocks whether the shard's replica on this node has or needs it. Errors
+ * with diag: TIDE_ERR_UNAVAILABLE if there is no up-to-date replica here. */
 TIDE_CHECK_RESULT enum tide_err
 tide_ingester_blocks_status(struct tide_ingester *ingester, uint32_t shard,
                             const struct tide_block_file *files, size_t count,
                             enum tide_block_presence *claims, struct tide_diag *diag);
-/* Tells that a reader has found this block of the node corrupted. It is checked at once, and copied
- * again from another node if that is true. Threads: any. */
+/* Reports that a reader has found a local block corrupted. It is scrubbed at once, and copied from
+ * another node if that confirms it. Threads: any. */
 void tide_ingester_block_suspect(struct tide_ingester *ingester, const char *name);
-/* Puts a mark into the log of a shard that this node leads. Each replica then computes the digest
- * of its whole state at that index, logs it, and keeps it for tide_ingester_digest(). For tests and
- * operators: it reads all samples in memory. */
+/* Appends a digest request to the Raft log of a shard that this node leads, and gets its index.
+ * Each replica then hashes its whole state at that index, logs the digest, and keeps it for
+ * tide_ingester_digest(). For tests and operators: it reads all data in memory. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_digest_request(struct tide_ingester *ingester,
                                                              uint32_t shard, uint64_t *index);
 /* Gets the last digest of a shard and its index in the log. TIDE_ERR_NOT_FOUND: there is none. */

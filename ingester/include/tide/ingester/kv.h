@@ -1,4 +1,4 @@
-/* The KV entries that services keep in the shards of this node (tide/signal/kv.h). */
+/* The KV store that services have in the shards of this node (tide/signal/kv.h). */
 #ifndef TIDE_INGESTER_KV_H
 #define TIDE_INGESTER_KV_H
 
@@ -7,14 +7,14 @@
 struct Store__KvEntry; /* proto/store.proto */
 struct Store__Put;
 
-/* Writes or removes a KV entry, and waits for it. *version is set to its new version. Errors with
- * diag: those of tide_kv.put; TIDE_ERR_NOT_LEADER. */
+/* Writes or removes an entry, waits for it, and gets its new version. Errors with diag: those of
+ * tide_kv.put; TIDE_ERR_NOT_LEADER. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_kv_put(struct tide_ingester *ingester, uint32_t shard,
                                                      const struct Store__Put *put,
                                                      uint64_t *version, struct tide_diag *diag);
-/* Gets the KV entries whose keys begin with `prefix`, by rising key, into memory of arena. Those up
- * to the key `after` are left out. If there are many, it gets only some: call it again with the
- * last key, until there are no more. Errors: TIDE_ERR_NOT_LEADER, TIDE_ERR_NO_MEMORY. */
+/* Gets a page of the entries whose keys begin with `prefix` and sort after `after`, in order and
+ * allocated in arena. Call it again with the last key until the page is empty. Errors:
+ * TIDE_ERR_NOT_LEADER, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester,
                                                       uint32_t shard, struct tide_slice prefix,
                                                       struct tide_slice after,

@@ -1,5 +1,5 @@
-/* Calls by which the nodes of a cluster divide limits of series among the shards. The process that
- * divides makes them; src/quota/quota_private.h explains how. */
+/* The calls by which the nodes of a cluster divide series limits into quotas for the shards.
+ * src/quota/quota_private.h has the protocol. */
 #ifndef TIDE_INGESTER_QUOTAS_H
 #define TIDE_INGESTER_QUOTAS_H
 
@@ -14,15 +14,15 @@ struct tide_quotas {
     size_t count;
 };
 
-/* Takes or gives quotas in the shards of request that this node leads, and waits for it. answer
- * gets what these shards have then, in memory of arena; others are left out. Errors with diag:
- * TIDE_ERR_NO_MEMORY; those of the log. */
+/* Lowers or raises the quotas of the requested shards that this node leads, and waits for it. The
+ * response has their resulting quotas, allocated in arena; other shards are omitted. Errors with
+ * diag: TIDE_ERR_NO_MEMORY; those of the Raft log. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_quotas_update(struct tide_ingester *ingester,
                                                             const struct tide_quotas *request,
                                                             struct tide_arena *arena,
                                                             struct tide_quotas *answer,
                                                             struct tide_diag *diag);
-/* Notes that shards need more than their quotas. Only for the node that leads shard 0. Errors:
+/* Reports that shards need larger quotas. Only for the node that leads shard 0. Errors:
  * TIDE_ERR_NOT_LEADER, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_quotas_demand(struct tide_ingester *ingester,
                                                             const struct tide_quotas *request);

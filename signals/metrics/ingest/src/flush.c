@@ -1,5 +1,4 @@
-/* Makes blocks of the samples that the heads of a shard hold before a seal: one for each tenant, or
- * more if the samples lie far apart. */
+/* Writes the samples of a head before a cut into a block, or into several if they lie far apart. */
 #include "ingest_private.h"
 
 #include "tide/block/block.h"

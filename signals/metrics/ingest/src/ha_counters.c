@@ -1,4 +1,4 @@
-/* Counts the samples that were taken from each replica, for /metrics. */
+/* Counts the samples that were accepted from each HA replica, for /metrics. */
 #include "ha_private.h"
 
 #include "tide/base/mem.h"

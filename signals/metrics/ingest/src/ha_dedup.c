@@ -1,4 +1,4 @@
-/* Leaves out of a push what another replica of the same series has written already. */
+/* HA deduplication: drops from a push what another replica of Prometheus has written already. */
 #include "ha_private.h"
 
 #include "tide/base/mem.h"

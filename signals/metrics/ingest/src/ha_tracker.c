@@ -1,4 +1,4 @@
-/* Decides which samples of a series with several replicas are stored: see ha_private.h. */
+/* Decides for one series which HA replica's samples are accepted: see ha_private.h. */
 #include "ha_private.h"
 
 #include "tide/base/assert.h"

@@ -1,6 +1,6 @@
-/* Checks pushes from other processes before the leader proposes them. Every replica must be able to
- * apply what is committed, now and at each start. So the leader decodes the push, and limits what
- * else could stop a replica or the archive. */
+/* Validates pushes from other processes before the leader proposes them. Every replica must be able
+ * to apply what is committed, now and at each start. So the leader decodes the push, and limits
+ * what else could stop a replica or a flush. */
 #include "ingest_private.h"
 
 static enum tide_err broken(struct tide_diag *diag, const char *what)

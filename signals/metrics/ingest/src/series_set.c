@@ -1,3 +1,5 @@
+/* Concatenates the series sets of several shards, and keeps the shards pinned while they are read.
+ */
 #include "ingest_private.h"
 
 #include "tide/base/mem.h"

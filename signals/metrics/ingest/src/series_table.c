@@ -1,3 +1,4 @@
+/* A sparse array with state for some series of a head. */
 #include "series_table_private.h"
 
 #include "tide/base/mem.h"
