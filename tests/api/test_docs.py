@@ -79,7 +79,7 @@ class Docs(unittest.TestCase):
 
     def test_every_metric_of_metrics_md_is_there(self):
         names = set(re.findall(r"^# TYPE (\S+) ", self.exposition, re.M))
-        table = page("metrics.md").split("## Worth an alert")[0]
+        table = page("metrics.md").split("## Metrics of clusters")[0]
         written = {name for row in re.findall(r"^\|(.*?)\|", table, re.M)
                    for name in re.findall(r"`((?:tide|process)_\w+)`", row)}
         # Builds with sanitizers do not use jemalloc.
