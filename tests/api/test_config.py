@@ -180,8 +180,8 @@ class Config(unittest.TestCase):
 
     def test_spans_go_to_a_url(self):
         self.assert_refused("tracing: {endpoint: 'localhost:4318'}", "tracing.endpoint", "http://HOST:4318")
-        self.assert_refused("tracing: {sample_percent: 101}", "tracing.sample_percent", "100")
-        self.assertEqual(check("tracing: {endpoint: 'https://a:4318/x', sample_percent: 0}")[0], 0)
+        self.assert_refused("tracing: {sampling_fraction: 1.01}", "tracing.sampling_fraction", "from 0 to 1")
+        self.assertEqual(check("tracing: {endpoint: 'https://a:4318/x', sampling_fraction: 0}")[0], 0)
 
     def test_a_retention_in_minutes_is_probably_meant_as_months(self):
         for config in ("retention: %s", "blocks: {retention_1h: %s}", "limits: {tenants: [{name: a, retention: %s}]}",

@@ -47,7 +47,7 @@ class Docs(unittest.TestCase):
         with Tidemark() as tide:
             text = tide.get("/metrics").body.decode()
         cls.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=1, replication=1,
-                              more="tracing: {endpoint: 'http://127.0.0.1:9', sample_percent: 0}\n"
+                              more="tracing: {endpoint: 'http://127.0.0.1:9', sampling_fraction: 0}\n"
                                    "limits: {max_global_series_per_user: 100000, ingestion_rate: 100000, max_total_query_length: 30d}\n"
                                    "ruler: {rule_files: ['%s'], tenant: _tidemark}" % (ROOT / "docs/alerts.yaml"))
         cls.addClassCleanup(cls.cluster.close)

@@ -92,7 +92,7 @@ struct config {
 
     int64_t metrics_interval_ms;
     const char *tracing_endpoint;
-    uint64_t tracing_sample_percent;
+    double tracing_sampling_fraction;
 
     uint64_t checkpoint_log_bytes, disk_free_bytes_min, memory_bytes_max, copy_bytes_per_s;
 

@@ -12,6 +12,7 @@
 #define IN(type, member) offsetof(struct type, member), sizeof(((struct type *)NULL)->member)
 #define AT(member) IN(config, member)
 #define LIMIT(member) AT(defaults.limits.member)
+#define LIST(member) offsetof(struct config, member), sizeof(void *)
 #define NO_MEMBER 0, 0
 #define CHOICES(...) ((const char *const[]){__VA_ARGS__, NULL})
 #define COUNT(keys) (sizeof(keys) / sizeof((keys)[0]))
@@ -93,7 +94,7 @@ static const struct config_key keys[] = {
     {"retention_size", CONFIG_SIZE, AT(defaults.retention.bytes_max), "0", SHARED,
      .help = "If a tenant's blocks exceed this size, the oldest are deleted. 0 means no limit.",
      .tenant = "retention_size", .also_known_as = "retention_bytes"},
-    {"retention_selectors", CONFIG_LIST, AT(defaults.retention_selectors), NULL, SHARED,
+    {"retention_selectors", CONFIG_LIST, LIST(defaults.retention_selectors), NULL, SHARED,
      .help = "Series that are kept for a shorter or longer time than the others. A tenant's list "
              "replaces the global one.",
      .tenant = "retention_selectors", .items = &selectors, .max = CONFIG_SELECTORS_MAX},
@@ -101,7 +102,7 @@ static const struct config_key keys[] = {
      .help = "After an upgrade, new storage formats are written once all processes have run the "
              "new version for this long. Until then the upgrade can be rolled back.",
      .also_known_as = "format_after"},
-    {"write_relabel_configs", CONFIG_LIST, AT(defaults.relabel_configs), NULL, CONFIG_RELOADS,
+    {"write_relabel_configs", CONFIG_LIST, LIST(defaults.relabel_configs), NULL, CONFIG_RELOADS,
      .help = "Relabeling rules that are applied to series before they are stored, as in "
              "Prometheus' `remote_write`. A tenant's rules run after the global ones.",
      .tenant = "write_relabel_configs", .items = &relabel_rules, .max = 1000,
@@ -322,7 +323,7 @@ static const struct config_key keys[] = {
     {"limits.max_total_query_length", CONFIG_DURATION, LIMIT(query_range_max_ms), "0s", SHARED,
      .help = "The longest time range that a query may read, such as `90d`. 0 means no limit.",
      .tenant = "max_total_query_length", .also_known_as = "query_range_max max_query_length"},
-    {"limits.blocked_queries", CONFIG_LIST, AT(defaults.blocked_queries), NULL, SHARED,
+    {"limits.blocked_queries", CONFIG_LIST, LIST(defaults.blocked_queries), NULL, SHARED,
      .help = "Queries that are rejected. A tenant's list replaces the global one.",
      .tenant = "blocked_queries", .items = &blocked_queries, .max = 256},
     {"limits.max_global_exemplars_per_user", CONFIG_INTEGER, AT(exemplars_per_tenant_max), "100000",
@@ -333,7 +334,7 @@ static const struct config_key keys[] = {
      .help = "Samples further in the future are rejected. 0 means no limit.",
      .also_known_as = "ahead_max creation_grace_period"},
     /* When one tenant changes, all of them are written to the Raft log of every shard. */
-    {"limits.tenants", CONFIG_LIST, AT(tenant_overrides), NULL, SHARED,
+    {"limits.tenants", CONFIG_LIST, LIST(tenant_overrides), NULL, SHARED,
      .help = "Per-tenant overrides.",
      .items = &config_tenant_table, .max = 10000, .also_known_as = "overrides"},
 
@@ -347,9 +348,9 @@ static const struct config_key keys[] = {
      .help = "The URL of an OTLP/HTTP collector that receives spans of writes and queries, such as "
              "`http://localhost:4318`.",
      .max = 1000},
-    {"tracing.sample_percent", CONFIG_INTEGER, AT(tracing_sample_percent), "1", 0,
-     .help = "The percentage of requests without a `traceparent` header that start a trace.",
-     .max = 100, .also_known_as = "sampling_fraction"},
+    {"tracing.sampling_fraction", CONFIG_FRACTION, AT(tracing_sampling_fraction), "0.01", 0,
+     .help = "The fraction of requests without a `traceparent` header that start a trace.",
+     .also_known_as = "sample_percent"},
 
     /* ---- storage ---- */
 

@@ -18,6 +18,7 @@ enum config_type {
     CONFIG_ENUM,      /* int: an index into choices. */
     CONFIG_BOOL,      /* bool */
     CONFIG_INTEGER,   /* uint32_t or uint64_t */
+    CONFIG_FRACTION,  /* double, from 0 to 1. */
     CONFIG_SIZE,      /* uint64_t, in bytes. */
     CONFIG_DURATION,  /* int64_t, in milliseconds. */
     CONFIG_RETENTION, /* The same, but "13m" is rejected, because months are probably meant. */
@@ -42,7 +43,8 @@ enum config_property {
 struct config_key {
     const char *name; /* With its sections, such as "query.timeout". NULL: only tenants have it. */
     enum config_type type;
-    size_t offset, size; /* Of the member. */
+    uint32_t offset; /* Of the member, as is size. */
+    size_t size;
     /* The default. NULL: none, or config.c computes it and default_help describes it. */
     const char *fallback;
     unsigned properties;

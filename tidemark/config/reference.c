@@ -51,13 +51,19 @@ static size_t first_part(const char *name)
 
 static void write_type(const struct config_key *key, struct tide_buf *out)
 {
-    static const char *const names[] = {
-        [CONFIG_STRING] = "string",      [CONFIG_PATH] = "path",
-        [CONFIG_ADDRESS] = "address",    [CONFIG_ENUM] = "",
-        [CONFIG_BOOL] = "boolean",       [CONFIG_INTEGER] = "integer",
-        [CONFIG_SIZE] = "size",          [CONFIG_DURATION] = "duration",
-        [CONFIG_RETENTION] = "duration", [CONFIG_STRINGS] = "list of strings",
-        [CONFIG_LIST] = "list",          [CONFIG_YAML] = "YAML"};
+    static const char *const names[] = {[CONFIG_STRING] = "string",
+                                        [CONFIG_PATH] = "path",
+                                        [CONFIG_ADDRESS] = "address",
+                                        [CONFIG_ENUM] = "",
+                                        [CONFIG_BOOL] = "boolean",
+                                        [CONFIG_INTEGER] = "integer",
+                                        [CONFIG_SIZE] = "size",
+                                        [CONFIG_DURATION] = "duration",
+                                        [CONFIG_RETENTION] = "duration",
+                                        [CONFIG_STRINGS] = "list of strings",
+                                        [CONFIG_LIST] = "list",
+                                        [CONFIG_YAML] = "YAML",
+                                        [CONFIG_FRACTION] = "number, 0 to 1"};
 
     tide_buf_str(out, names[key->type]);
     for (size_t i = 0; key->choices != NULL && key->choices[i] != NULL; i++)
@@ -169,6 +175,9 @@ static void write_schema_of(const struct config_key *key, int depth, struct tide
                         "{\"type\": [\"integer\", \"string\"], \"pattern\": \"^[0-9]+$\", "
                         "\"minimum\": %" PRIu64 ", \"maximum\": %" PRIu64 "}",
                         key->min, config_key_max(key));
+        break;
+    case CONFIG_FRACTION:
+        tide_buf_str(out, "{\"type\": [\"number\", \"string\"], \"minimum\": 0, \"maximum\": 1}");
         break;
     case CONFIG_SIZE:
         tide_buf_printf(out,

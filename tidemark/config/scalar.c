@@ -134,6 +134,18 @@ static enum tide_err parse_duration(struct config_value *value, struct tide_diag
     return TIDE_OK;
 }
 
+static enum tide_err parse_fraction(struct config_value *value, struct tide_diag *diag)
+{
+    double fraction;
+
+    if (!tide_number_parse(tide_slice_str(value->text), &fraction) ||
+        !(fraction >= 0 && fraction <= 1))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "\"%s\" is not a number from 0 to 1",
+                             value->text);
+    memcpy(&value->number, &fraction, sizeof(fraction));
+    return TIDE_OK;
+}
+
 /* ---- Words ---- */
 
 static enum tide_err parse_choice(struct config_value *value, const char *const *choices,
@@ -194,6 +206,8 @@ enum tide_err config_scalar_parse(struct config_value *value, struct tide_diag *
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "\"%s\" is not a number from %" PRIu64 " to %" PRIu64, value->text,
                              key->min, config_key_max(key));
+    case CONFIG_FRACTION:
+        return parse_fraction(value, diag);
     case CONFIG_SIZE:
         if (parse_size(value->text, &value->number) && value->number >= key->min)
             return TIDE_OK;

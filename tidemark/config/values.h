@@ -10,7 +10,7 @@ struct config_value {
     struct config_value *next;
     const char *origin; /* "FILE:LINE:COLUMN", a flag, or NULL. */
     const char *text;   /* A scalar as it was written. */
-    uint64_t number;    /* Its value, unless it is a string. */
+    uint64_t number;    /* Its value, unless it is a string. Of a fraction: its bits. */
     struct config_strings strings;
     struct config_values *items; /* Of a CONFIG_LIST. */
     size_t count, capacity;

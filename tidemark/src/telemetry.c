@@ -50,8 +50,7 @@ enum tide_err process_start_telemetry(struct process *process)
                                                      .context = process};
     const struct tide_tracing_options tracing = {.endpoint = c->tracing_endpoint,
                                                  .instance = instance,
-                                                 .sample_percent =
-                                                     (uint32_t)c->tracing_sample_percent};
+                                                 .sampling_fraction = c->tracing_sampling_fraction};
     enum tide_err err = TIDE_OK;
 
     instance_write(process, instance, sizeof(instance));

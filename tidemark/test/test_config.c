@@ -31,6 +31,7 @@ static bool member_fits(const struct config_key *key)
         return key->size == sizeof(uint32_t) && key->choices != NULL;
     case CONFIG_INTEGER:
         return key->size == 8 || (key->size == 4 && config_key_max(key) <= UINT32_MAX);
+    case CONFIG_FRACTION:
     case CONFIG_SIZE:
     case CONFIG_DURATION:
     case CONFIG_RETENTION:
@@ -112,6 +113,7 @@ static void test_tenants_inherit_and_override(void **state)
     assert_int_equal(tide_limits_find(&c.limits, TIDE_SLICE("b"))->series_max, 9);
     assert_int_equal(tide_limits_find(&c.limits, TIDE_SLICE("_tidemark"))->series_max, 0);
     assert_int_equal(c.http_threads, 1);
+    assert_true(c.tracing_sampling_fraction == 0.01);
     config_deinit(&c);
 }
 

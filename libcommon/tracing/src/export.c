@@ -169,7 +169,7 @@ enum tide_err tide_tracing_start(const struct tide_tracing_options *options)
         tide_buf_ok(&exporter.resource) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     tide_metrics_register("tide_tracing_");
-    tide__spans_setup(options->sample_percent, seed);
+    tide__spans_setup(options->sampling_fraction, seed);
     err = tide_worker_new(turn, NULL, 1, &exporter.worker);
     atomic_store(&tide__tracing, err == TIDE_OK);
     return err;

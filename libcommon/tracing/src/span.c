@@ -8,13 +8,13 @@
 atomic_bool tide__tracing;
 
 /* Set before tide__tracing. */
-static uint32_t percent;
+static double fraction;
 static uint64_t seeds[2];
 static atomic_uint_fast64_t drawn; /* Relaxed: each value is used once, in any order. */
 
-void tide__spans_setup(uint32_t sample_percent, const uint64_t seed[2])
+void tide__spans_setup(double sampling_fraction, const uint64_t seed[2])
 {
-    percent = sample_percent;
+    fraction = sampling_fraction;
     seeds[0] = seed[0];
     seeds[1] = seed[1];
 }
@@ -81,7 +81,7 @@ void tide__span_of_request(struct tide_trace_span *span, struct tide_slice trace
             tide__span_of_parent(span, &parent);
         return;
     }
-    if (draw() % 100 >= percent)
+    if ((double)(draw() >> 11) * 0x1p-53 >= fraction)
         return;
     parent = (struct tide_trace_context){.id = {draw(), draw()}};
     tide__span_of_parent(span, &parent);

@@ -6,7 +6,7 @@
 #include "tide/tracing/trace.h"
 
 /* Sets the share of requests that begin a trace, and the seed of all ids. */
-void tide__spans_setup(uint32_t sample_percent, const uint64_t seed[2]);
+void tide__spans_setup(double sampling_fraction, const uint64_t seed[2]);
 /* Queues a span in the JSON of OTLP, or drops it. */
 void tide__span_export(struct tide_slice json);
 

@@ -71,7 +71,7 @@ static void test_tracing__drops_spans_if_the_collector_hangs(void **state)
     const int fd = socket(AF_INET, SOCK_STREAM, 0);
     char endpoint[64];
     struct tide_tracing_options options = {
-        .endpoint = endpoint, .instance = "a:1", .sample_percent = 100};
+        .endpoint = endpoint, .instance = "a:1", .sampling_fraction = 1};
     struct tide_trace_span span, child;
 
     (void)state;

@@ -52,7 +52,7 @@ void tide_trace_end(const struct tide_trace_span *span, const char *name, enum t
 struct tide_tracing_options {
     const char *endpoint; /* Base URL of a collector with OTLP/HTTP. Copied, like the next one. */
     const char *instance; /* Names this process. */
-    uint32_t sample_percent; /* How many requests without a trace begin one: 0 to 100. */
+    double sampling_fraction; /* Of the requests without a trace that start one: 0 to 1. */
 };
 
 /* Starts the exporter. It sends spans every second and tries each only once. Spans that do not fit
