@@ -1,4 +1,4 @@
-/* Questions to the HTTP API of a store: its metrics and PromQL. */
+/* Requests to the HTTP API of a store: its metrics, and PromQL queries. */
 #ifndef TIDEMARK_API_H
 #define TIDEMARK_API_H
 
@@ -20,12 +20,12 @@ TIDE_CHECK_RESULT enum tide_err api_open(const struct http_client_options *optio
                                          struct tide_diag *diag);
 void api_close(struct api *api); /* Also after a failed api_open(), or if zeroed. */
 
-/* Gets what stands at a path into api->answer. Errors, with diag: those of http_client_get();
- * TIDE_ERR_NOT_FOUND for any status that is no success. */
+/* Gets the body at a path into api->answer. Errors, with diag: those of http_client_get();
+ * TIDE_ERR_NOT_FOUND for any status other than 2xx. */
 TIDE_CHECK_RESULT enum tide_err api_get(struct api *api, const char *path, struct tide_diag *diag);
 
 /* Sends a POST request without a body, and gets the answer into api->answer. Errors, with diag:
- * those of http_client_post(); TIDE_ERR_EXECUTION for any status that is no success. */
+ * those of http_client_post(); TIDE_ERR_EXECUTION for any status other than 2xx. */
 TIDE_CHECK_RESULT enum tide_err api_post(struct api *api, const char *path, struct tide_diag *diag);
 /* Appends a text with all bytes percent-encoded. */
 void api_escape(struct tide_buf *out, const char *text);
@@ -34,9 +34,9 @@ void api_escape(struct tide_buf *out, const char *text);
 struct api_range {
     double start_s, end_s, step_s;
 };
-/* Sends a query. Its result stays in api->answer as text. Caches of results are not used if
+/* Sends a query. Its result stays in api->answer as text. The results cache is bypassed if
  * `fresh` is set. Errors, with diag: those of http_client_post(); TIDE_ERR_EXECUTION for any status
- * that is no success. */
+ * other than 2xx. */
 TIDE_CHECK_RESULT enum tide_err api_query(struct api *api, const char *query,
                                           const struct api_range *range, bool fresh,
                                           struct tide_diag *diag);

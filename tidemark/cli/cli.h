@@ -1,4 +1,4 @@
-/* Commands that look at a Tidemark or at its files. argv[0] is the command. Each returns the exit
+/* The commands other than `run`. argv[0] is the command. Each returns the exit
  * code of the process: 0 done; 1 failed; 2 wrong usage; 3 as below. */
 #ifndef TIDEMARK_CLI_H
 #define TIDEMARK_CLI_H
@@ -10,19 +10,19 @@
 int check_config_cli(int argc, char **argv);
 /* tidemark config-reference: prints all configuration keys. */
 int config_reference_cli(int argc, char **argv);
-/* tidemark cluster: looks at a cluster and gives it orders. Returns 3 if the cluster is not as it
- * should be (status, digest), or not in time (--wait). */
+/* tidemark cluster: inspects and administers a cluster. Returns 3 if the cluster is unhealthy
+ * (status, digest), or if --wait times out. */
 int cluster_cli(int argc, char **argv);
-/* tidemark bench: finds out how much load a store bears. Returns 3 if acknowledged samples are
- * missing, or if the store has not recovered from too much load. */
+/* tidemark bench: load-tests a store. Returns 3 if acknowledged samples are
+ * missing, or if the store has not recovered from overload. */
 int bench_cli(int argc, char **argv);
-/* tidemark block: shows what is in block files and checks them. */
+/* tidemark block: inspects and verifies block files. */
 int block_cli(int argc, char **argv);
-/* tidemark capacity: says what a Tidemark needs for a load. */
+/* tidemark capacity: estimates the machines for a workload. */
 int capacity_cli(int argc, char **argv);
-/* tidemark export: writes samples of a Tidemark as blocks of Prometheus. */
+/* tidemark export: exports samples as Prometheus blocks. */
 int export_cli(int argc, char **argv);
-/* tidemark import: writes blocks of Prometheus to a Tidemark. Returns 3 if some samples were
+/* tidemark import: imports Prometheus blocks. Returns 3 if some samples were
  * refused. */
 int import_cli(int argc, char **argv);
 /* tidemark backup: copies what a Tidemark has to another place. Returns 3 if blocks are damaged,
@@ -32,10 +32,10 @@ int backup_cli(int argc, char **argv);
 int restore_cli(int argc, char **argv);
 /* tidemark test-rules: runs unit tests of rules. Returns 1 also if a test fails. */
 int test_rules_cli(int argc, char **argv);
-/* tidemark backfill-rules: fills the past of recording rules. Returns 3 if evaluations failed, or
+/* tidemark backfill-rules: backfills recording rules. Returns 3 if evaluations failed, or
  * results were refused. */
 int backfill_rules_cli(int argc, char **argv);
-/* tidemark slo: prints the rules that a file of objectives becomes. */
+/* tidemark slo: prints the rules that are generated from a file of objectives. */
 int slo_cli(int argc, char **argv);
 
 /* Prints what the relabelling rules make of a series such as x{a="b"}: its new labels, or

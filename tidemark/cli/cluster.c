@@ -13,7 +13,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-/* Timeout for one answer of the cluster. */
+/* Timeout for one request to the cluster. */
 #define ASK_MS 10000
 #define POLL_MS 200
 
@@ -143,9 +143,9 @@ static int run_status(struct cli *cli)
     }
 }
 
-/* ---- Orders ---- */
+/* ---- Commands ---- */
 
-/* Returns whether the cluster's state shows that the order has been carried out. */
+/* Returns whether the cluster's state shows that the command has completed. */
 static bool is_command_done(const struct tide_cluster_command *order,
                             const struct tide_cluster_status *status)
 {

@@ -20,7 +20,7 @@ struct cluster_settings {
 
     pthread_mutex_t locations_lock; /* Guards the next two fields, which a cluster does not need. */
     struct store_locations locations;
-    uint64_t changes; /* How often there was a former store. */
+    uint64_t changes; /* The number of migrations so far. */
 
     pthread_mutex_t lock;  /* Guards the rest. The ingester's and the store's are taken under it. */
     struct config now;     /* Its shared settings apply. */
@@ -50,8 +50,8 @@ static bool same_store(const struct config *a, const struct config *b)
            same_text(a->s3.secret_key, b->s3.secret_key);
 }
 
-/* Uses the store of c, and the former store in the settings previous_store; previous_store_mark is
- * 0 if there is none. own may have the keys of both. */
+/* Uses the store of c, and the previous store in the settings previous_store; previous_store_mark
+ * is 0 if there is none. own may have the credentials of both. */
 static enum tide_err store_set(struct cluster_settings *cluster_settings, const struct config *own,
                                const struct config *c, struct tide_slice previous_store,
                                uint64_t previous_store_mark, struct tide_diag *diag)
@@ -75,8 +75,8 @@ static enum tide_err store_set(struct cluster_settings *cluster_settings, const 
 
 /* ---- Without a cluster ---- */
 
-/* Uses the stores in places. Their marks are equal, since no other process can write to the former
- * one. So a new number names each change. */
+/* Opens the stores in locations. Their marks are equal, since no other process can write to the
+ * previous one, so a counter identifies each migration. */
 static enum tide_err locations_open_locked(struct cluster_settings *cluster_settings,
                                            const struct config *config, struct tide_diag *diag)
 {
@@ -215,7 +215,7 @@ static void log_mismatches_locked(struct cluster_settings *cluster_settings)
     tide_buf_deinit(&text);
 }
 
-/* ---- Following ---- */
+/* ---- Applying ---- */
 
 /* Applies the retention and limits of next and takes ownership of it. */
 static enum tide_err take_locked(struct cluster_settings *cluster_settings, struct config *next)
@@ -350,7 +350,7 @@ enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
     return err;
 }
 
-/* ---- Looking ---- */
+/* ---- Accessors ---- */
 
 struct tide_objects *cluster_settings_objects(const struct cluster_settings *cluster_settings)
 {
@@ -413,7 +413,7 @@ uint32_t cluster_settings_mismatches(struct cluster_settings *cluster_settings)
     return count;
 }
 
-/* ---- Life ---- */
+/* ---- Lifecycle ---- */
 
 enum tide_err cluster_settings_new(const struct config *own, struct cluster_settings **out)
 {

@@ -21,25 +21,27 @@ void cluster_settings_free(struct cluster_settings *cluster_settings); /* NULL i
  * not block. */
 void cluster_settings_apply_map(struct cluster_settings *cluster_settings,
                                 const struct tide_cluster_map *map);
-/* Sets the ingester that is told of changes; NULL: none. Without a cluster, the store of blocks is
+/* Sets the ingester that is notified of changes; NULL: none. Without a cluster, the block store is
  * used from then on, and this may block for some seconds. */
 void cluster_settings_ingester_set(struct cluster_settings *cluster_settings,
                                    struct tide_ingester *ingester);
 /* Takes ownership of next, the configuration as it was read again. Without a cluster its retention,
- * limits and store of blocks apply from now on. In a cluster the cluster's still apply, and the
+ * limits and block store apply from now on. In a cluster the cluster's still apply, and the
  * differences are logged again. Errors: TIDE_ERR_NO_MEMORY, nothing has changed. */
 TIDE_CHECK_RESULT enum tide_err cluster_settings_reload(struct cluster_settings *cluster_settings,
                                                         struct config *next);
 
-/* Implements tide_ingester_options.store_copied; context is common. */
+/* Implements tide_ingester_options.store_copied; context is the cluster_settings. */
 void cluster_settings_store_migrated(void *context, uint64_t mark);
 
-/* Returns the store of blocks. It follows blocks.store, and may be unreachable. Lives as long as
- * common. */
+/* Returns the block store. It follows blocks.store, and may be unreachable. Lives as long as
+ * cluster_settings. */
 struct tide_objects *cluster_settings_objects(const struct cluster_settings *cluster_settings);
-/* Returns the limits of each tenant. They follow the settings and live as long as common. */
+/* Returns the limits of each tenant. They follow the settings and live as long as cluster_settings.
+ */
 struct tide_limits *cluster_settings_limits(const struct cluster_settings *cluster_settings);
-/* Return what tide_compactor_options asks for by the same names. context is common. */
+/* Implement the callbacks of tide_compactor_options with the same names. context is the
+ * cluster_settings. */
 uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant);
 bool cluster_settings_downsamples(void *context);
 /* Returns own with the settings that apply now; the caller calls config_deinit(). Errors with diag:

@@ -19,12 +19,12 @@ TIDE_CHECK_RESULT enum tide_err node_open(const struct config *config,
                                           struct tide_rpc_env *env, struct tide_cluster_view *view,
                                           struct tide_peerstore *blocks, const _Atomic bool *stop,
                                           struct node **out, struct tide_diag *diag);
-/* Hands the shards that it leads to other nodes, then stops. node_map_changed() must not be called
- * any more. NULL is allowed. */
+/* Transfers the leadership of its shards to other nodes, then stops. node_map_changed() must not be
+ * called any more. NULL is allowed. */
 void node_close(struct node *self);
 
-/* Return the gate of its shards, and the source that also evaluates parts of queries. A distributor
- * or querier of the same process uses them without RPC. */
+/* Return the gate of its shards, and the source that also evaluates pushed-down subexpressions. A
+ * distributor or querier of the same process uses them without RPC. */
 const struct tide_ingester_readiness *node_gate(const struct node *self);
 const struct tide_source *node_source(const struct node *self);
 const struct tide_identity *node_identity(const struct node *self);

@@ -14,7 +14,7 @@
 #include <string.h>
 #include <unistd.h>
 
-/* How long one wait for a map takes, between looks at whether to stop. */
+/* How long one wait for a map takes, between checks of the stop flag. */
 #define WAIT_MS 500
 /* How long the last writes may take when the process stops. */
 #define END_MS 1000
@@ -121,7 +121,7 @@ static enum tide_err open_view(struct member *member, struct tide_diag *diag)
     return err;
 }
 
-/* Opens the store of blocks on the disks of the ingesters. */
+/* Opens the block store on the disks of the ingesters. */
 static enum tide_err open_blocks(struct member *member, struct tide_diag *diag)
 {
     const struct config *c = member->config;
@@ -273,7 +273,7 @@ void member_close(struct member *member)
     tide_mem_free(member);
 }
 
-/* ---- Looking ---- */
+/* ---- Accessors ---- */
 
 const struct tide_push_sink *member_sink(const struct member *member)
 {

@@ -18,13 +18,13 @@ TIDE_CHECK_RESULT enum tide_err member_open(const struct config *config,
                                             struct cluster_settings *cluster_settings,
                                             const _Atomic bool *stop, struct member **out,
                                             struct tide_diag *diag);
-/* Tells the cluster how many settings differ here, after the configuration was read again. */
+/* Reports the number of mismatched settings to the cluster, after a reload. */
 void member_report_mismatches(struct member *member);
-/* Writes where people find a listener: HOST:PORT, with the machine's name in place of "all
- * addresses". */
+/* Writes the HOST:PORT at which users reach a listener. The host name replaces a wildcard address.
+ */
 void member_address_write(const char *listen, char out[TIDE_CLUSTER_ADDRESS_BYTES]);
-/* Has writes wait for a leader no longer than a second. Call it when the answers to all requests
- * are sent. NULL is allowed. */
+/* Limits to one second how long writes wait for a leader. Call it once all responses are sent. NULL
+ * is allowed. */
 void member_end_writes(struct member *member);
 /* Closes the member. All HTTP requests must have been answered. An ingester first transfers its
  * leadership to other nodes, so that writers need not wait for an election. NULL is allowed. */

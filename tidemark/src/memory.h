@@ -15,19 +15,20 @@ void memory_prepare(char **argv);
  * that has a limit. Adds the memory metrics. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err memory_watch_start(uint64_t bytes_max);
 void memory_watch_stop(void);
-/* Changes the bound. Threads: any. */
+/* Changes the limit. Threads: any. */
 void memory_limit_set(uint64_t bytes_max);
-/* Has a function called every second while memory is nearly full. It frees caches. At most four can
- * be set; further ones are not called. Threads: any. */
+/* Registers a callback that frees caches. It is called every second while memory is nearly full. At
+ * most four can be registered; further ones are ignored. Threads: any. */
 void memory_reclaimer_add(void (*relieve)(void *context), void *context);
-/* Ends that. No call with this context is in progress when it returns. NULL is allowed. */
+/* Unregisters a callback. No call with this context is in progress when it returns. NULL is
+ * allowed. */
 void memory_reclaimer_remove(const void *context);
-/* Returns TIDE_ERR_UNAVAILABLE, and the reason, while more memory is in use than the bound allows.
+/* Returns TIDE_ERR_UNAVAILABLE, and the reason, while more memory is in use than the limit allows.
  * Cheap. */
 enum tide_err memory_admit(struct tide_diag *diag);
-/* Returns the memory in use, in percent of the bound. Cheap. */
+/* Returns the memory in use, in percent of the limit. Cheap. */
 uint32_t memory_percent(void);
-/* Returns the bytes up to the bound that are not in use. Cheap. */
+/* Returns the bytes that are left below the limit. Cheap. */
 uint64_t memory_available(void);
 
 #endif

@@ -1,5 +1,5 @@
-/* Evaluates parts of queries in an ingester of a cluster, over its heads and the blocks of its
- * shards. */
+/* Evaluates pushed-down subexpressions in an ingester of a cluster, over its heads and the blocks
+ * of its shards. */
 #ifndef TIDE_TIDEMARK_PUSHDOWN_H
 #define TIDE_TIDEMARK_PUSHDOWN_H
 
@@ -15,7 +15,7 @@ TIDE_CHECK_RESULT enum tide_err pushdown_open(const struct config *config,
                                               const struct tide_source *heads,
                                               struct pushdown **out);
 void pushdown_close(struct pushdown *pushdown); /* NULL is allowed. */
-/* Returns a source that answers questions for parts, and passes everything else to the heads. */
+/* Returns a source that handles pushdown requests, and forwards everything else to the heads. */
 const struct tide_source *pushdown_source(const struct pushdown *pushdown);
 
 #endif

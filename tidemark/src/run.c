@@ -168,7 +168,7 @@ struct grace {
     int64_t end_ms;
 };
 
-/* Cancels what waits for the store of blocks when the grace is over. */
+/* Cancels what waits for the block store when the grace is over. */
 static int64_t grace_tick(void *context)
 {
     const struct grace *grace = context;

@@ -91,7 +91,7 @@ enum tide_err store_prepare(const struct config *own, struct tide_slice settings
                                           cause.text[0] != '\0' ? cause.text : tide_err_text(err));
 }
 
-/* Makes the old store the former one. now and wanted are the settings of the old and of the new
+/* Starts a migration from the old store. now and wanted are the settings of the old and of the new
  * store. */
 static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice now,
                            struct tide_slice wanted, struct tide_cluster_map *next,
@@ -108,7 +108,7 @@ static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice
     next->previous_store.len = 0;
     tide_buf_slice(&next->previous_store, now);
     next->previous_store_mark = map->store_mark;
-    /* The former store lacks the new mark, unless both addresses lead to the same store. */
+    /* The previous store lacks the new mark, unless both addresses lead to the same store. */
     next->store_mark = 0;
     while (next->store_mark == 0) {
         const enum tide_err err =
@@ -142,7 +142,7 @@ enum tide_err store_migration_plan(const struct config *own, const struct tide_c
         if (err == TIDE_OK && store.len > 0) {
             const struct tide_objects_owner owner = {next->identity_seed, next->store_mark};
 
-            /* After other errors the order would be tried again. */
+            /* After other errors the command would be retried. */
             if (store_prepare(own, tide_buf_view(&next->settings), &owner, diag) != TIDE_OK)
                 err = TIDE_ERR_INVALID;
         }

@@ -1,5 +1,5 @@
-/* Decides what an order to use another store of blocks does. Ingesters then copy the blocks from
- * the former store into the new one (ingester/src/blocks/migration.c), while all processes read
+/* Plans the migration when a command changes the block store. Ingesters then copy the blocks from
+ * the previous store into the new one (ingester/src/blocks/migration.c), while all processes read
  * from both (tide/object/migration.h). */
 #ifndef TIDE_TIDEMARK_STORE_MIGRATION_H
 #define TIDE_TIDEMARK_STORE_MIGRATION_H
@@ -9,20 +9,20 @@
 #include "tide/cluster/map.h"
 #include "tide/object/owner.h"
 
-/* Completes next, the map that an order makes of map. If its settings name another store of blocks,
- * the old one becomes the former store, and the new one is marked as the cluster's own. With force
- * the blocks in the old store are given up. own is the configuration of this process, which may
- * have the keys of the store. Errors with diag: TIDE_ERR_INVALID, there are blocks and no new store
- * for them, the last change is not complete, or the new store cannot be used or belongs to another
- * Tidemark. Blocks for some seconds if the store does not answer. */
+/* Completes next, the map that results from applying a command to map. If its settings name another
+ * block store, the old one becomes the previous store, and the new one is marked as the cluster's
+ * own. With force the blocks in the old store are abandoned. own is the configuration of this
+ * process, which may have the credentials of the store. Errors with diag: TIDE_ERR_INVALID, there
+ * are blocks and no new store for them, the last change is not complete, or the new store cannot be
+ * used or belongs to another Tidemark. Blocks for some seconds if the store does not answer. */
 TIDE_CHECK_RESULT enum tide_err store_migration_plan(const struct config *own,
                                                      const struct tide_cluster_map *map, bool force,
                                                      struct tide_cluster_map *next,
                                                      struct tide_diag *diag);
 /* Checks that the store in settings does not belong to another Tidemark, and puts the owner's mark
- * there, unless that is 0: then the store need not be available. own may have the keys of the
- * store. Errors with diag: TIDE_ERR_EXISTS, the store belongs to another Tidemark; errors of the
- * store. Blocks for some seconds if the store does not answer. */
+ * there, unless that is 0: then the store need not be available. own may have the credentials of
+ * the store. Errors with diag: TIDE_ERR_EXISTS, the store belongs to another Tidemark; errors of
+ * the store. Blocks for some seconds if the store does not answer. */
 TIDE_CHECK_RESULT enum tide_err store_prepare(const struct config *own, struct tide_slice settings,
                                               const struct tide_objects_owner *owner,
                                               struct tide_diag *diag);

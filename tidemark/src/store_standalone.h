@@ -10,11 +10,11 @@
 /* Both are settings for config_with_settings(). */
 struct store_locations {
     struct tide_buf store;  /* Empty: there is no store. */
-    struct tide_buf former; /* Blocks are being copied from there. Empty: there is no former one. */
+    struct tide_buf former; /* The source of a migration. Empty: there is none. */
 };
 void store_locations_deinit(struct store_locations *locations);
 
-/* Chooses the stores that config asks for, and remembers them. identity and mark are those of the
+/* Selects the stores that config names, and persists them. identity and mark are those of the
  * store in use; mark is 0 if there is none. If the store of config cannot be used, this returns an
  * error with diag, and *out has the stores that were used before. The caller frees *out in any
  * case. Blocks for some seconds if a new store does not answer. */
@@ -22,7 +22,7 @@ TIDE_CHECK_RESULT enum tide_err store_standalone_select(const struct config *con
                                                         uint64_t identity, uint64_t mark,
                                                         struct store_locations *out,
                                                         struct tide_diag *diag);
-/* Forgets the former store. */
+/* Records that the migration is complete. */
 TIDE_CHECK_RESULT enum tide_err store_standalone_migrated(const char *data_dir,
                                                           struct store_locations *locations,
                                                           struct tide_diag *diag);

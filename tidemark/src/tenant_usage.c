@@ -1,6 +1,6 @@
-/* Counts how much of their limits tenants use. In a cluster, each process tells that to the leader
- * of shard 0 every second. It learns how much other processes receive from the same tenants, and
- * thus its part of their limits of samples per second. */
+/* Counts how much of their limits tenants use. In a cluster, each process reports that to the
+ * leader of shard 0 every second. It learns how much other processes receive from the same tenants,
+ * and thus its share of their ingestion rate limits. */
 #include "process.h"
 
 #include "tide/base/clock.h"
@@ -89,7 +89,7 @@ static enum tide_err gather_all(const struct process *process, struct tide_slice
     return out->failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-/* Asks the leader of shard 0. id: 0, this only asks about the tenants. */
+/* Sends a report to the leader of shard 0. With id 0, it only requests the usage of the tenants. */
 static enum tide_err ask(const struct process *process, uint64_t id, Shard__Usage **list,
                          size_t count, struct tide_arena *arena, Shard__Response **out,
                          struct tide_diag *diag)
@@ -128,7 +128,7 @@ static int64_t turn(void *context)
     Shard__Response *response = NULL;
     struct gathered own;
 
-    /* After a failure the shares stay, and the next turn tells again. */
+    /* After a failure the shares stay, and the next report is the retry. */
     if (arena != NULL &&
         gather_all(process, (struct tide_slice){NULL, 0}, arena, &own) == TIDE_OK &&
         own.count > 0 &&
@@ -210,10 +210,10 @@ static void collect(void *context, struct tide_buf *out)
     }
 }
 
-/* ---- For people ---- */
+/* ---- The limits API ---- */
 
-/* Gets the number of series of a tenant in memory, in all shards, and whether they go by the limit
- * max already. */
+/* Gets the number of series of a tenant in memory, in all shards, and whether all shards have
+ * applied the limit max. */
 static enum tide_err count_series(const struct process *process, struct tide_slice tenant,
                                   uint32_t max, struct tide_arena *arena, uint64_t *series,
                                   bool *in_force, struct tide_diag *diag)
@@ -302,7 +302,7 @@ enum tide_err process_limits_show(const struct process *process, struct tide_sli
     return err;
 }
 
-/* ---- Life ---- */
+/* ---- Lifecycle ---- */
 
 enum tide_err process_usage_start(struct process *process, struct tide_diag *diag)
 {
