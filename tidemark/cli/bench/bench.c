@@ -182,7 +182,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         return err;
     if (rest_count != 1 || strstr(argv[1], "://") == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "name one store, such as http://localhost:9090");
+                             "expected one URL, such as http://localhost:9090");
     o->store.client.url = argv[1];
     if (o->grow <= 1)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--grow must be above 1");

@@ -148,7 +148,7 @@ static bool judge(struct run *run, const struct load *load)
     char lost[32];
 
     if (load->sent.lost_samples > 0) {
-        (void)snprintf(text, sizeof(text), "%s samples were refused for good",
+        (void)snprintf(text, sizeof(text), "%s samples were permanently rejected",
                        number_text((double)load->sent.lost_samples, lost));
         set_broke(run, load, "lost_samples", (double)load->sent.lost_samples, 0, text);
     } else if (o->memory_bytes > 0 && load->used.rss_bytes_max > (double)o->memory_bytes) {

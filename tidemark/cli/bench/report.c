@@ -669,7 +669,7 @@ enum tide_err report_write(const json_t *profiles, double wanted, struct tide_bu
     best = find_best(entries, count, wanted);
     tide_buf_str(out, "<!doctype html>\n<html lang=en><meta charset=utf-8>"
                       "<meta name=viewport content='width=device-width,initial-scale=1'>"
-                      "<title>How much load a store bears</title>\n");
+                      "<title>Tidemark load test report</title>\n");
     tide_buf_str(out, style);
     if (has_steps) {
         put_answer(out, entries, count, best, wanted);

@@ -146,7 +146,7 @@ static enum tide_err add_mimir(struct server *server, struct sums *sums, struct 
     json_decref(stats);
     return good ? TIDE_OK
                 : tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                                "Mimir does not tell its load at /api/v1/user_stats; name a "
+                                "Mimir does not report its load at /api/v1/user_stats; name a "
                                 "querier or a single process, and a tenant");
 }
 
