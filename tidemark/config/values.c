@@ -71,6 +71,7 @@ enum tide_err config_fail(const struct config_values *values, const char *name,
     va_list arguments;
 
     va_start(arguments, format);
+    /* NOLINTNEXTLINE(clang-analyzer-valist.Uninitialized): it is started above. */
     (void)vsnprintf(message, sizeof(message), format, arguments);
     va_end(arguments);
     return tide_diag_err(diag, TIDE_ERR_INVALID, "%s%s%s%s: %s", origin != NULL ? origin : "",
