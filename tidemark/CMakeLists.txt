@@ -1,5 +1,4 @@
 pkg_check_modules(pkg_jansson REQUIRED IMPORTED_TARGET jansson)
-pkg_check_modules(pkg_curl REQUIRED IMPORTED_TARGET libcurl)
 find_library(TIDE_JEMALLOC jemalloc REQUIRED)
 
 file(GLOB_RECURSE sources CONFIGURE_DEPENDS src/*.c cli/*.c config/*.c)
@@ -10,7 +9,7 @@ add_custom_target(build_info BYPRODUCTS ${CMAKE_CURRENT_BINARY_DIR}/build_info.c
     COMMAND ${CMAKE_COMMAND} -DSOURCE_DIR=${CMAKE_SOURCE_DIR} -DOUTPUT=${CMAKE_CURRENT_BINARY_DIR}/build_info.c -P ${CMAKE_SOURCE_DIR}/cmake/build_info.cmake)
 add_dependencies(tidemark build_info)
 target_compile_definitions(tidemark PRIVATE TIDE_VERSION="${PROJECT_VERSION}")
-target_link_libraries(tidemark PRIVATE tide_auth tide_codec tide_distributor tide_ingester tide_ingest tide_maintenance tide_querier tide_ruler tide_web tide_object tide_source tide_compactor tide_rpc tide_cluster tide_shardrpc tide_tracing tide_formats tide_loadgen PkgConfig::pkg_curl PkgConfig::pkg_jansson Threads::Threads m)
+target_link_libraries(tidemark PRIVATE tide_auth tide_codec tide_distributor tide_ingester tide_ingest tide_maintenance tide_querier tide_ruler tide_web tide_object tide_source tide_compactor tide_rpc tide_cluster tide_shardrpc tide_tracing tide_formats tide_loadgen PkgConfig::pkg_jansson Threads::Threads m)
 # The sanitizers bring an allocator of their own.
 if(NOT TIDE_SANITIZE)
     target_compile_definitions(tidemark PRIVATE TIDE_JEMALLOC)

@@ -1,4 +1,4 @@
-tide_library(http DEPS base codec tenant auth PACKAGES libevent_core libnghttp2 libisal libzstd openssl)
+tide_library(http DEPS base codec tenant auth PACKAGES libcurl libevent_core libnghttp2 libisal libzstd openssl)
 
 # Not a test: what a request and an idle connection cost. Build it by name.
 add_executable(http_bench EXCLUDE_FROM_ALL bench/http_bench.c)

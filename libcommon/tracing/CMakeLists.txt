@@ -1,1 +1,1 @@
-tide_library(tracing DEPS base codec labels PACKAGES libcurl)
+tide_library(tracing DEPS base codec labels http)

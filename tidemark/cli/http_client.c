@@ -1,110 +1,72 @@
+/* What the commands add to tide/http/client.h: the base URL, the tenant, the user's credentials,
+ * and errors of the API as one line for a terminal. */
 #include "http_client.h"
 
-#include "http_login.h"
-
-#include "tide/base/clock.h"
+#include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/http/client.h"
 
-#include <curl/curl.h>
 #include <jansson.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
-#define CONNECT_TIMEOUT_S 10L
+#define CONNECT_TIMEOUT_MS 10000
 /* A query may take two minutes before its first byte. */
-#define SILENCE_S 300L
-#define PAUSE_MS_FIRST 200
-#define PAUSE_MS_MAX 10000
+#define IDLE_TIMEOUT_MS 300000
+#define CONFIG_BYTES_MAX 65536u
 
 struct http_client {
     struct http_client_options options;
-    struct http_login login;
-    CURL *curl;
-    struct curl_slist *headers;
-    char curl_text[CURL_ERROR_SIZE];
+    struct tide_http_client *http;
+    struct tide_http_client_config config;
+    struct tide_arena *arena; /* Holds the texts of the config. */
+    char tenant_header[256];
 
-    /* These belong to the current request. */
+    /* For the current request. */
     const struct http_sink *sink;
-    struct http_answer *answer;
-    enum tide_err sink_err;
-    struct tide_diag *diag;
+    bool has_retried;
 };
 
-/* ---- Life ---- */
+/* ---- Credentials ---- */
 
-static bool add_header(struct http_client *client, const char *line)
+static enum tide_err read_config_file(struct http_client *client, struct tide_diag *diag)
 {
-    struct curl_slist *list = curl_slist_append(client->headers, line);
+    static const struct tide_yaml_key keys[] = {{"basic_auth", tide_http_yaml_basic_auth, 0},
+                                                {"authorization", tide_http_yaml_authorization, 0},
+                                                {"tls_config", tide_http_yaml_tls_config, 0}};
+    struct tide_diag cause = {""};
+    struct tide_yaml yaml = {.arena = client->arena, .path = client->options.login, .diag = &cause};
+    const struct yaml_node_s *root;
+    struct tide_buf text = {0};
+    enum tide_err err = tide_file_read(yaml.path, CONFIG_BYTES_MAX, &text, diag);
 
-    if (list != NULL)
-        client->headers = list;
-    return list != NULL;
+    if (err == TIDE_OK)
+        err = tide_yaml_open(&yaml, tide_buf_view(&text), &root);
+    if (err == TIDE_OK)
+        err = tide_yaml_keys(&yaml, root, keys, sizeof(keys) / sizeof(keys[0]), &client->config);
+    if (err == TIDE_OK)
+        err = tide_http_client_config_validate(&yaml, root, &client->config);
+    if (err == TIDE_OK)
+        err = tide_http_client_config_load(&client->config, client->arena, &cause);
+    tide_yaml_close(&yaml);
+    tide_buf_deinit(&text);
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s: %s", yaml.path, cause.text);
 }
 
-static bool add_headers(struct http_client *client)
+static struct tide_slice variable(const char *name)
 {
-    char tenant[256];
+    const char *value = getenv(name);
 
-    if (client->options.tenant != NULL) {
-        snprintf(tenant, sizeof(tenant), "X-Scope-OrgID: %s", client->options.tenant);
-        if (!add_header(client, tenant))
-            return false;
-    }
-    if (client->login.authorization != NULL && !add_header(client, client->login.authorization))
-        return false;
-    if (client->options.body == HTTP_BODY_FORM)
-        return add_header(client, "Expect:");
-    if (client->options.body == HTTP_BODY_FILE)
-        return add_header(client, "Content-Type: application/octet-stream") &&
-               add_header(client, "Expect:");
-    return add_header(client, "Content-Type: application/x-protobuf") &&
-           add_header(client, "Content-Encoding: snappy") &&
-           add_header(client, "Expect:"); /* Removes it, so the body is sent at once. */
+    return tide_slice_str(value != NULL ? value : "");
 }
 
-static size_t take_body(char *bytes, size_t size, size_t count, void *context)
+static void read_environment(struct tide_http_client_config *config)
 {
-    struct http_client *client = context;
-    struct http_answer *answer = client->answer;
-    const size_t len = size * count, kept = strlen(answer->text);
-    const size_t room = sizeof(answer->text) - 1 - kept;
-    long status = 0;
-
-    curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &status);
-    if (status >= 300) {
-        memcpy(answer->text + kept, bytes, len < room ? len : room);
-        answer->text[kept + (len < room ? len : room)] = '\0';
-    } else if (client->sink != NULL) {
-        client->sink_err = client->sink->take(
-            client->sink->context, (struct tide_slice){(const uint8_t *)bytes, len}, client->diag);
-    }
-    return client->sink_err == TIDE_OK ? len : 0;
-}
-
-static int stop_if_canceled(void *context, curl_off_t down_total, curl_off_t down,
-                            curl_off_t up_total, curl_off_t up)
-{
-    (void)down_total, (void)down, (void)up_total, (void)up;
-    return atomic_load((const atomic_bool *)context) ? 1 : 0;
-}
-
-static void set_login(struct http_client *client)
-{
-    const struct http_login *login = &client->login;
-
-    if (login->username != NULL) {
-        curl_easy_setopt(client->curl, CURLOPT_USERNAME, login->username);
-        curl_easy_setopt(client->curl, CURLOPT_PASSWORD, login->password);
-    }
-    if (login->ca_file != NULL)
-        curl_easy_setopt(client->curl, CURLOPT_CAINFO, login->ca_file);
-    curl_easy_setopt(client->curl, CURLOPT_SSLCERT, login->cert_file);
-    curl_easy_setopt(client->curl, CURLOPT_SSLKEY, login->key_file);
-    if (login->skips_verification) {
-        curl_easy_setopt(client->curl, CURLOPT_SSL_VERIFYPEER, 0L);
-        curl_easy_setopt(client->curl, CURLOPT_SSL_VERIFYHOST, 0L);
+    config->credentials.text = variable("TIDEMARK_TOKEN");
+    if (config->credentials.text.len == 0) {
+        config->username.text = variable("TIDEMARK_USER");
+        config->password.text = variable("TIDEMARK_PASSWORD");
     }
 }
 
@@ -112,7 +74,6 @@ enum tide_err http_client_new(const struct http_client_options *options, struct 
                               struct tide_diag *diag)
 {
     struct http_client *client;
-    CURL *curl;
     enum tide_err err;
 
     if (strncmp(options->url, "http://", 7) != 0 && strncmp(options->url, "https://", 8) != 0)
@@ -125,32 +86,19 @@ enum tide_err http_client_new(const struct http_client_options *options, struct 
     if (client == NULL)
         return TIDE_ERR_NO_MEMORY;
     client->options = *options;
-    err = options->is_anonymous ? TIDE_OK : http_login_read(options->login, &client->login, diag);
+    if (options->tenant != NULL)
+        snprintf(client->tenant_header, sizeof(client->tenant_header), "X-Scope-OrgID: %s",
+                 options->tenant);
+    client->arena = tide_arena_new(0);
+    err = client->arena == NULL ? TIDE_ERR_NO_MEMORY : tide_http_client_new(&client->http);
+    if (err == TIDE_OK && !options->is_anonymous && options->login != NULL)
+        err = read_config_file(client, diag);
+    else if (!options->is_anonymous)
+        read_environment(&client->config);
     if (err != TIDE_OK) {
         http_client_free(client);
         return err;
     }
-    client->curl = curl = curl_global_init(CURL_GLOBAL_DEFAULT) == 0 ? curl_easy_init() : NULL;
-    if (curl == NULL || !add_headers(client)) {
-        http_client_free(client);
-        return TIDE_ERR_NO_MEMORY;
-    }
-    set_login(client);
-    curl_easy_setopt(curl, CURLOPT_HTTPHEADER, client->headers);
-    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(curl, CURLOPT_CONNECTTIMEOUT, CONNECT_TIMEOUT_S);
-    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)options->timeout_ms);
-    if (options->canceled != NULL) {
-        curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
-        curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, stop_if_canceled);
-        curl_easy_setopt(curl, CURLOPT_XFERINFODATA, options->canceled);
-    }
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_LIMIT, 1L);
-    curl_easy_setopt(curl, CURLOPT_LOW_SPEED_TIME, SILENCE_S);
-    curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, client->curl_text);
-    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, take_body);
-    curl_easy_setopt(curl, CURLOPT_WRITEDATA, client);
     *out = client;
     return TIDE_OK;
 }
@@ -159,22 +107,12 @@ void http_client_free(struct http_client *client)
 {
     if (client == NULL)
         return;
-    curl_easy_cleanup(client->curl);
-    curl_slist_free_all(client->headers);
-    http_login_deinit(&client->login);
+    tide_http_client_free(client->http);
+    tide_arena_free(client->arena);
     tide_mem_free(client);
 }
 
-/* ---- Requests ---- */
-
-static uint64_t header_number(const struct http_client *client, const char *name)
-{
-    struct curl_header *header;
-
-    if (curl_easy_header(client->curl, name, 0, CURLH_HEADER, -1, &header) != CURLHE_OK)
-        return 0;
-    return strtoull(header->value, NULL, 10);
-}
+/* ---- Responses ---- */
 
 /* Cuts text after its first line and replaces bytes that could confuse a terminal. */
 static void clean(char *text)
@@ -187,130 +125,130 @@ static void clean(char *text)
             *c = '?';
 }
 
-/* Replaces an error of the API by its text. */
-static void explain(struct http_answer *answer)
+static bool is_unavailable(int status)
 {
-    json_t *root = json_loads(answer->text, 0, NULL);
-    const char *text = json_string_value(json_object_get(root, "error"));
+    return status == 429 || status >= 500;
+}
 
-    if (text != NULL) /* It is shorter than the JSON around it. */
-        snprintf(answer->text, sizeof(answer->text), "%s", text);
+/* Sets out->text from the body of an error response, or from the reason why there was none. */
+static void describe(int status, struct tide_slice why, struct http_answer *out)
+{
+    json_t *root = why.len > 0 ? json_loadb((const char *)why.ptr, why.len, 0, NULL) : NULL;
+    const char *error = json_string_value(json_object_get(root, "error"));
+    const int at =
+        is_unavailable(status) ? snprintf(out->text, sizeof(out->text), "status %d: ", status) : 0;
+    const struct tide_slice text = tide_slice_cut_utf8(error != NULL ? tide_slice_str(error) : why,
+                                                       sizeof(out->text) - 1 - (size_t)at);
+
+    if (text.len > 0)
+        memcpy(out->text + at, text.ptr, text.len);
+    out->text[(size_t)at + text.len] = '\0';
+    clean(out->text);
     json_decref(root);
 }
 
-/* Returns TIDE_ERR_UNAVAILABLE after putting the status into answer->text. */
-static enum tide_err not_now(struct http_answer *answer)
+static uint64_t header_number(const struct http_client *client, const char *name)
 {
-    char text[sizeof(answer->text)];
-
-    memcpy(text, answer->text, sizeof(text));
-    snprintf(answer->text, sizeof(answer->text), "status %ld: %.400s", answer->status, text);
-    return TIDE_ERR_UNAVAILABLE;
+    return strtoull(tide_http_client_header(client->http, name), NULL, 10);
 }
 
-/* Sends the request once. Returns TIDE_ERR_UNAVAILABLE if another try may succeed;
- * client->answer->text then says why this one failed. */
-static enum tide_err try_once(struct http_client *client)
-{
-    struct http_answer *answer = client->answer;
-    curl_off_t retry_after_s = 0;
-    CURLcode code;
+/* ---- Requests ---- */
 
-    *answer = (struct http_answer){.status = 0};
-    client->curl_text[0] = '\0';
-    client->sink_err = TIDE_OK;
-    if (client->sink != NULL)
-        client->sink_err = client->sink->begin(client->sink->context, client->diag);
-    if (client->sink_err != TIDE_OK)
-        return client->sink_err;
-    code = curl_easy_perform(client->curl);
-    if (client->sink_err != TIDE_OK)
-        return client->sink_err;
-    if (code == CURLE_ABORTED_BY_CALLBACK)
-        return TIDE_ERR_CANCELED;
-    if (code == CURLE_OUT_OF_MEMORY)
-        return TIDE_ERR_NO_MEMORY;
-    if (code != CURLE_OK) {
-        snprintf(answer->text, sizeof(answer->text), "%s",
-                 client->curl_text[0] != '\0' ? client->curl_text : curl_easy_strerror(code));
-        return TIDE_ERR_UNAVAILABLE;
+static enum tide_err begin_body(const struct http_client *client, struct tide_diag *diag)
+{
+    return client->sink == NULL ? TIDE_OK : client->sink->begin(client->sink->context, diag);
+}
+
+static enum tide_err on_body(void *context, struct tide_slice bytes, struct tide_diag *diag)
+{
+    const struct http_sink *sink = ((const struct http_client *)context)->sink;
+
+    return sink == NULL ? TIDE_OK : sink->take(sink->context, bytes, diag);
+}
+
+static enum tide_err on_retry(void *context, int status, struct tide_slice why,
+                              struct tide_diag *diag)
+{
+    struct http_client *client = context;
+    struct http_answer answer;
+
+    if (!client->has_retried) {
+        describe(status, why, &answer);
+        fprintf(stderr, "tidemark %s: %s; trying again\n", client->options.command, answer.text);
     }
-    curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &answer->status);
-    curl_easy_getinfo(client->curl, CURLINFO_RETRY_AFTER, &retry_after_s);
-    answer->retry_after_s = retry_after_s;
-    explain(answer);
-    clean(answer->text);
-    answer->written = header_number(client, "X-Prometheus-Remote-Write-Samples-Written") +
-                      header_number(client, "X-Prometheus-Remote-Write-Histograms-Written");
-    return answer->status == 429 || answer->status >= 500 ? not_now(answer) : TIDE_OK;
+    client->has_retried = true;
+    return begin_body(client, diag);
 }
 
-static void pause_ms(int64_t ms)
+static enum tide_err check_canceled(void *context, bool has_progressed)
 {
-    const struct timespec time = {.tv_sec = (time_t)(ms / 1000),
-                                  .tv_nsec = (long)(ms % 1000) * 1000000};
+    const atomic_bool *canceled = ((const struct http_client *)context)->options.canceled;
 
-    nanosleep(&time, NULL);
+    (void)has_progressed;
+    return canceled != NULL && atomic_load(canceled) ? TIDE_ERR_CANCELED : TIDE_OK;
 }
 
-/* Sends a POST request with the body, or a GET request if body is NULL. */
-static enum tide_err request(struct http_client *client, const char *path,
-                             const struct tide_slice *body, const struct http_sink *sink,
-                             struct http_answer *out, struct tide_diag *diag)
+static enum tide_err send_request(struct http_client *client, const char *method, const char *path,
+                                  struct tide_slice body, const struct http_sink *sink,
+                                  struct http_answer *out, struct tide_diag *diag)
 {
-    const int64_t deadline = tide_clock_mono_ms() + client->options.retry_for_ms;
-    const size_t url_len = strlen(client->options.url);
-    const bool has_slash = client->options.url[url_len - 1] == '/';
-    int64_t pause = PAUSE_MS_FIRST;
+    const struct http_client_options *options = &client->options;
+    const char *const headers[] = {
+        client->tenant_header,
+        options->body == HTTP_BODY_FILE      ? "Content-Type: application/octet-stream"
+        : options->body == HTTP_BODY_SAMPLES ? "Content-Type: application/x-protobuf"
+                                             : NULL,
+        options->body == HTTP_BODY_SAMPLES ? "Content-Encoding: snappy" : NULL};
+    struct tide_http_client_request request = {.method = method,
+                                               .headers = headers,
+                                               .header_count = sizeof(headers) / sizeof(headers[0]),
+                                               .body = body,
+                                               .config = &client->config,
+                                               .timeout_ms = options->timeout_ms,
+                                               .connect_timeout_ms = CONNECT_TIMEOUT_MS,
+                                               .idle_timeout_ms = IDLE_TIMEOUT_MS,
+                                               .on_body = on_body,
+                                               .check = check_canceled,
+                                               .retry_for_ms = options->retry_for_ms,
+                                               .on_retry = on_retry,
+                                               .context = client};
+    const size_t url_len = strlen(options->url);
+    struct tide_http_client_response response = {.status = 0};
+    struct tide_diag why = {""};
     struct tide_buf url = {0};
     enum tide_err err;
 
-    tide_buf_printf(&url, "%.*s%s", (int)(url_len - has_slash), client->options.url, path);
-    tide_buf_byte(&url, 0);
-    err = tide_buf_ok(&url);
-    if (err == TIDE_OK) {
-        curl_easy_setopt(client->curl, CURLOPT_URL, (const char *)url.ptr);
-        if (body == NULL) {
-            curl_easy_setopt(client->curl, CURLOPT_HTTPGET, 1L);
-        } else {
-            curl_easy_setopt(client->curl, CURLOPT_POST, 1L);
-            curl_easy_setopt(client->curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)body->len);
-            curl_easy_setopt(client->curl, CURLOPT_POSTFIELDS, (const char *)body->ptr);
-        }
-        client->sink = sink;
-        client->answer = out;
-        client->diag = diag;
-        err = try_once(client);
-    }
-    while (err == TIDE_ERR_UNAVAILABLE && client->sink_err == TIDE_OK) {
-        int64_t wait = pause;
-
-        if (out->retry_after_s > 0 && out->retry_after_s < INT32_MAX)
-            wait = out->retry_after_s * 1000;
-        if (tide_clock_mono_ms() + wait > deadline) {
-            err = tide_diag_err(diag, err, "%s: %s", tide_log_url(client->options.url), out->text);
-            break;
-        }
-        if (pause == PAUSE_MS_FIRST)
-            fprintf(stderr, "tidemark %s: %s; trying again\n", client->options.command, out->text);
-        pause = pause < PAUSE_MS_MAX / 2 ? pause * 2 : PAUSE_MS_MAX;
-        pause_ms(wait);
-        err = try_once(client);
-    }
+    client->sink = sink;
+    client->has_retried = false;
+    tide_buf_printf(&url, "%.*s%s%c", (int)(url_len - (options->url[url_len - 1] == '/')),
+                    options->url, path, '\0');
+    request.url = (const char *)url.ptr;
+    err = url.failed ? TIDE_ERR_NO_MEMORY : begin_body(client, &why);
+    if (err == TIDE_OK)
+        err = tide_http_client_do(client->http, &request, &response, &why);
     tide_buf_deinit(&url);
-    return err;
+    *out = (struct http_answer){.status = response.status,
+                                .retry_after_s = response.retry_after_ms / 1000};
+    describe(response.status, err == TIDE_OK ? response.error_body : tide_slice_str(why.text), out);
+    if (err == TIDE_OK)
+        out->written = header_number(client, "X-Prometheus-Remote-Write-Samples-Written") +
+                       header_number(client, "X-Prometheus-Remote-Write-Histograms-Written");
+    if (err == TIDE_OK ? is_unavailable(response.status) : response.is_transport_error)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s: %s", tide_log_url(options->url),
+                             out->text);
+    return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
 }
 
 enum tide_err http_client_post(struct http_client *client, const char *path, struct tide_slice body,
                                const struct http_sink *sink, struct http_answer *out,
                                struct tide_diag *diag)
 {
-    return request(client, path, &body, sink, out, diag);
+    return send_request(client, "POST", path, body, sink, out, diag);
 }
 
 enum tide_err http_client_get(struct http_client *client, const char *path,
                               const struct http_sink *sink, struct http_answer *out,
                               struct tide_diag *diag)
 {
-    return request(client, path, NULL, sink, out, diag);
+    return send_request(client, "GET", path, (struct tide_slice){0}, sink, out, diag);
 }

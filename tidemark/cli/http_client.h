@@ -20,7 +20,10 @@ struct http_client_options {
     const char *command; /* For messages: "import". */
     const char *url;     /* http://HOST:PORT, perhaps with user:password@ and a prefix. */
     const char *tenant;  /* NULL: requests name no tenant. */
-    const char *login;   /* File for http_login_read(); NULL: the environment. */
+    /* A file in the format of promtool's --http.config.file: basic_auth, authorization and
+     * tls_config. NULL: credentials come from TIDEMARK_TOKEN, or TIDEMARK_USER and
+     * TIDEMARK_PASSWORD. */
+    const char *login;
     enum http_body body;
     bool is_anonymous;           /* Requests have no credentials, whatever login says. */
     int64_t retry_for_ms;        /* How long a request is tried before it has failed. 0: once. */

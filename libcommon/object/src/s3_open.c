@@ -5,7 +5,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
-#include <curl/curl.h>
 #include <stdlib.h>
 
 #define DEADLINE_MS 60000
@@ -165,7 +164,7 @@ static enum tide_err set_all(struct tide__s3 *s3, const struct tide_objects_opti
 void tide__s3_free(struct tide__s3 *s3)
 {
     for (size_t i = 0; i < s3->idle_count; i++)
-        curl_easy_cleanup(s3->idle[i]);
+        tide_http_client_free(s3->idle[i]);
     if (s3->keys != NULL)
         tide__s3_credentials_release(s3, s3->keys);
     pthread_cond_destroy(&s3->keys_fetched);
@@ -177,21 +176,14 @@ void tide__s3_free(struct tide__s3 *s3)
     tide_mem_free(s3);
 }
 
-static void start_curl(void)
-{
-    curl_global_init(CURL_GLOBAL_DEFAULT);
-}
-
 enum tide_err tide__s3_open(const struct tide_objects_options *options, struct tide_objects **out,
                             struct tide_diag *diag)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
     struct tide__s3 *s3 = tide_mem_new(sizeof(*s3));
     enum tide_err err;
 
     if (s3 == NULL)
         return TIDE_ERR_NO_MEMORY;
-    pthread_once(&once, start_curl);
     s3->objects.kind = &tide__s3_backend;
     pthread_mutex_init(&s3->lock, NULL);
     tide_cond_init(&s3->idle_more);

@@ -4,6 +4,8 @@
 
 #include "object_private.h"
 
+#include "tide/http/client.h"
+
 #include <pthread.h>
 #include <stdatomic.h>
 
@@ -35,17 +37,17 @@ struct tide__s3 {
     const char *place;          /* "s3://BUCKET/" and the prefix, for errors. */
     const char *prefix;         /* Precedes each name: "" or a text with a slash at its end. */
     const char *region;
-    const char *signing; /* Value of CURLOPT_AWS_SIGV4. */
+    const char *signing; /* The scope of signatures: "aws:amz:REGION:s3". */
     const char *ca_file; /* NULL for the system's authorities. */
     int64_t deadline_ms, stall_ms;
     size_t part_bytes, handles_max;
 
-    /* Each curl handle keeps its connection open, and is used by one thread at a time. */
+    /* Each client keeps its connection open, and is used by one thread at a time. */
     /* Guards the following fields. No other lock is taken while it is held. */
     pthread_mutex_t lock;
-    pthread_cond_t idle_more; /* Signalled when a handle becomes idle. */
+    pthread_cond_t idle_more; /* Signalled when a client becomes idle. */
     pthread_cond_t stopping;  /* Signalled when canceled is set. */
-    void *idle[TIDE__S3_CONNECTIONS_MAX];
+    struct tide_http_client *idle[TIDE__S3_CONNECTIONS_MAX];
     size_t idle_count, handle_count;
     /* Relaxed: checked often and without the lock, while data is transferred. */
     atomic_bool canceled;

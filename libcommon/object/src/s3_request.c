@@ -1,72 +1,50 @@
-/* Sends requests to S3: signs them with curl, repeats them when that can help, and interprets
- * failures. */
+/* Sends signed requests to S3, interprets its errors, and retries those that are transient. */
 #include "s3_private.h"
 
+#include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
-#include "tide/base/hash.h"
+#include "tide/base/hex.h"
 #include "tide/base/metrics.h"
 #include "tide/base/waiter.h"
 
-#include <curl/curl.h>
-#include <errno.h>
 #include <openssl/evp.h>
 #include <stdio.h>
-#include <strings.h>
 
-/* Waiting time between tries, which doubles from MIN to MAX. Half of it is random, so that clients
- * that failed together do not return together. */
-#define WAIT_MIN_MS 100
-#define WAIT_MAX_MS 5000
+#define BACKOFF_MS_MIN 100
+#define BACKOFF_MS_MAX 5000
 #define CONNECT_MS 5000
 /* After a request has found the server stalled, others know it at once for this long. */
 #define STALLED_MS 5000
 /* The slowest connection with which a part can still be sent before its deadline. */
 #define SENT_BYTES_PER_MS_MIN 128u
-#define ERROR_BYTES_MAX 65536u
 
 TIDE_COUNTER(requests_ok, "tide_object_s3_requests_total", "outcome=\"ok\"", "Requests to S3.");
 TIDE_COUNTER(requests_failed, "tide_object_s3_requests_total", "outcome=\"failed\"",
              "Requests to S3.");
-TIDE_COUNTER(retries, "tide_object_s3_retries_total", "", "Requests to S3 that were sent again.");
+TIDE_COUNTER(retries, "tide_object_s3_retries_total", "", "Requests to S3 that were retried.");
 TIDE_COUNTER(sent_bytes, "tide_object_s3_sent_bytes_total", "", "Bytes of bodies sent to S3.");
 TIDE_COUNTER(received_bytes, "tide_object_s3_received_bytes_total", "",
              "Bytes of bodies received from S3.");
 TIDE_HISTOGRAM_SECONDS(request_seconds, "tide_object_s3_request_duration_seconds", "",
-                       "From sending a request to S3 to the last byte of its answer.");
+                       "From sending a request to S3 to the last byte of its response.");
 
-/* The parts that all tries share. */
+/* What all attempts of a request share. */
 struct prepared {
-    struct tide_buf url;
-    struct curl_slist *headers;
-    int64_t begin_ms, deadline_ms; /* On the monotonic clock. */
-};
-
-/* One try of a request. */
-struct transfer {
     struct tide__s3 *s3;
     const struct tide__s3_request *request;
-    const struct prepared *prepared;
-    struct tide__s3_response *response;
-    CURL *handle;
-    struct tide__s3_credentials *keys;
-    struct curl_slist token; /* Header with the session token, which precedes the other headers. */
-    size_t sent;             /* Bytes of the request's body sent so far. */
-    size_t into_len_before;  /* Length of request->into before this try. */
-    struct tide_buf error;   /* Body of an answer whose status is not 2xx. */
-    curl_off_t moved;        /* Bytes in both directions at the last progress report. */
-    enum tide_err aborted;   /* Why the progress callback has ended the try. */
-    bool too_long;
-    char range[64]; /* Expected beginning of the Content-Range header, such as "bytes 0-9/". */
-    bool range_seen;
-    bool other_size; /* That header contradicts object_bytes of the request. */
+    struct tide_buf url;
+    /* Header lines. Those that the request does not have are empty. */
+    char sha256[96], md5[48], range[64], if_match[16 + TIDE__S3_ETAG_BYTES_MAX];
+    int64_t begin_ms, deadline_ms; /* On the monotonic clock. */
 };
 
 /* ---- Connections ---- */
 
-static bool canceled(struct tide__s3 *s3, const struct tide__s3_request *request)
+static bool is_canceled(const struct prepared *prepared)
 {
-    return !request->even_canceled && atomic_load_explicit(&s3->canceled, memory_order_relaxed);
+    return !prepared->request->even_canceled &&
+           atomic_load_explicit(&prepared->s3->canceled, memory_order_relaxed);
 }
 
 static void note_response(struct tide__s3 *s3)
@@ -77,40 +55,39 @@ static void note_response(struct tide__s3 *s3)
 
 /* Returns TIDE_OK if the request may go on waiting. Errors: TIDE_ERR_CANCELED, and those of
  * tide_waiter_check(). The caller holds no lock. */
-static enum tide_err may_wait(struct tide__s3 *s3, const struct tide__s3_request *request,
-                              const struct prepared *prepared)
+static enum tide_err may_wait(const struct prepared *prepared)
 {
+    struct tide__s3 *s3 = prepared->s3;
     const int64_t now_ms = tide_clock_mono_ms();
     const int64_t answered_ms = atomic_load_explicit(&s3->answered_ms, memory_order_relaxed);
 
     if (now_ms - prepared->begin_ms >= TIDE_WAITER_STALL_MS &&
         now_ms - answered_ms >= TIDE_WAITER_STALL_MS)
         atomic_store_explicit(&s3->stalled_until_ms, now_ms + STALLED_MS, memory_order_relaxed);
-    return canceled(s3, request)
+    return is_canceled(prepared)
                ? TIDE_ERR_CANCELED
                : tide_waiter_check(
                      now_ms < atomic_load_explicit(&s3->stalled_until_ms, memory_order_relaxed));
 }
 
-/* Takes the idle handle that was used last, because its connection is probably still open. Errors:
+/* Takes the idle client that was used last, because its connection is probably still open. Errors:
  * TIDE_ERR_UNAVAILABLE, none became idle in time; TIDE_ERR_NO_MEMORY; those of may_wait(). */
-static enum tide_err take_handle(struct tide__s3 *s3, const struct tide__s3_request *request,
-                                 const struct prepared *prepared, CURL **out,
-                                 struct tide_diag *diag)
+static enum tide_err acquire_client(const struct prepared *prepared, struct tide_http_client **out,
+                                    struct tide_diag *diag)
 {
+    struct tide__s3 *s3 = prepared->s3;
     enum tide_err err;
 
     *out = NULL;
-    while (*out == NULL && (err = may_wait(s3, request, prepared)) == TIDE_OK) {
+    while (*out == NULL && (err = may_wait(prepared)) == TIDE_OK) {
         const int64_t now_ms = tide_clock_mono_ms();
 
         pthread_mutex_lock(&s3->lock);
         if (s3->idle_count > 0) {
             *out = s3->idle[--s3->idle_count];
         } else if (s3->handle_count < s3->handles_max) {
-            *out = curl_easy_init();
-            s3->handle_count += *out != NULL;
-            err = *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+            err = tide_http_client_new(out);
+            s3->handle_count += err == TIDE_OK;
         } else if (now_ms < prepared->deadline_ms) {
             tide_cond_wait_until(&s3->idle_more, &s3->lock, now_ms + TIDE_WAITER_POLL_MS);
         } else {
@@ -123,129 +100,22 @@ static enum tide_err take_handle(struct tide__s3 *s3, const struct tide__s3_requ
     return err;
 }
 
-static void give_handle(struct tide__s3 *s3, CURL *handle)
+static void release_client(struct tide__s3 *s3, struct tide_http_client *client)
 {
-    curl_easy_reset(handle); /* Clears all options, but keeps the connection. */
     pthread_mutex_lock(&s3->lock);
-    s3->idle[s3->idle_count++] = handle;
+    s3->idle[s3->idle_count++] = client;
     pthread_cond_signal(&s3->idle_more);
     pthread_mutex_unlock(&s3->lock);
 }
 
-/* ---- Callbacks of curl ---- */
-
-static size_t on_send(char *out, size_t one, size_t room, void *context)
+/* Implements tide_http_client_request.check. */
+static enum tide_err check_transfer(void *context, bool has_progressed)
 {
-    struct transfer *transfer = context;
-    struct tide_slice body = transfer->request->body;
-    size_t len = body.len - transfer->sent;
+    const struct prepared *prepared = context;
 
-    if (len > one * room)
-        len = one * room;
-    if (len > 0)
-        memcpy(out, body.ptr + transfer->sent, len);
-    transfer->sent += len;
-    tide_metric_add(&sent_bytes, (int64_t)len);
-    return len;
-}
-
-/* Called when the connection was closed and curl must send the body again on another one. */
-static int on_seek(void *context, curl_off_t offset, int origin)
-{
-    struct transfer *transfer = context;
-
-    if (origin != SEEK_SET || offset < 0 || (uint64_t)offset > transfer->request->body.len)
-        return CURL_SEEKFUNC_FAIL;
-    transfer->sent = (size_t)offset;
-    return CURL_SEEKFUNC_OK;
-}
-
-static bool is_header(struct tide_slice line, const char *name, struct tide_slice *value)
-{
-    size_t len = strlen(name);
-
-    if (line.len <= len || line.ptr[len] != ':' ||
-        strncasecmp((const char *)line.ptr, name, len) != 0)
-        return false;
-    line = (struct tide_slice){line.ptr + len + 1, line.len - len - 1};
-    while (line.len > 0 && line.ptr[0] <= ' ')
-        line = (struct tide_slice){line.ptr + 1, line.len - 1};
-    while (line.len > 0 && line.ptr[line.len - 1] <= ' ')
-        line.len--;
-    *value = line;
-    return true;
-}
-
-static size_t on_header(char *bytes, size_t one, size_t count, void *context)
-{
-    struct transfer *transfer = context;
-    struct tide__s3_response *response = transfer->response;
-    const struct tide_slice line = {(const uint8_t *)bytes, one * count};
-    struct tide_slice value;
-
-    /* The final status line, or one after "100 Continue". */
-    if (tide_slice_starts(line, TIDE_SLICE("HTTP/"))) {
-        response->etag[0] = '\0';
-        response->etag_is_digest = true;
-    } else if (is_header(line, "ETag", &value) && value.len <= TIDE__S3_ETAG_BYTES_MAX) {
-        memcpy(response->etag, value.ptr, value.len);
-        response->etag[value.len] = '\0';
-    } else if (is_header(line, "x-amz-server-side-encryption", &value)) {
-        response->etag_is_digest = tide_slice_eq(value, TIDE_SLICE("AES256"));
-    } else if (is_header(line, "Content-Range", &value)) {
-        char size[32];
-
-        snprintf(size, sizeof(size), "/%llu", (unsigned long long)transfer->request->object_bytes);
-        transfer->range_seen = tide_slice_starts(value, tide_slice_str(transfer->range));
-        transfer->other_size = !tide_slice_ends(value, tide_slice_str(size)) &&
-                               !tide_slice_ends(value, TIDE_SLICE("/*"));
-    }
-    return line.len;
-}
-
-static long status_of(CURL *handle)
-{
-    long status = 0;
-
-    curl_easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &status);
-    return status;
-}
-
-static size_t on_body(char *bytes, size_t one, size_t count, void *context)
-{
-    struct transfer *transfer = context;
-    const struct tide__s3_request *request = transfer->request;
-    const struct tide_slice piece = {(const uint8_t *)bytes, one * count};
-    struct tide_buf *into = request->into;
-
-    tide_metric_add(&received_bytes, (int64_t)piece.len);
-    if (status_of(transfer->handle) / 100 != 2) {
-        if (piece.len <= ERROR_BYTES_MAX - transfer->error.len)
-            tide_buf_slice(&transfer->error, piece);
-        return piece.len;
-    }
-    if (into == NULL)
-        return piece.len;
-    if (piece.len > request->into_bytes_max - (into->len - transfer->into_len_before)) {
-        transfer->too_long = true;
-        return 0;
-    }
-    tide_buf_slice(into, piece);
-    return into->failed ? 0 : piece.len;
-}
-
-static int on_progress(void *context, curl_off_t download_total, curl_off_t downloaded,
-                       curl_off_t upload_total, curl_off_t uploaded)
-{
-    struct transfer *transfer = context;
-
-    (void)download_total;
-    (void)upload_total;
-    if (downloaded + uploaded > transfer->moved && transfer->error.len == 0)
-        note_response(transfer->s3);
-    transfer->moved = downloaded + uploaded;
-    transfer->aborted = may_wait(transfer->s3, transfer->request, transfer->prepared);
-    return transfer->aborted != TIDE_OK;
+    if (has_progressed)
+        note_response(prepared->s3);
+    return may_wait(prepared);
 }
 
 /* ---- Preparing a request ---- */
@@ -277,135 +147,41 @@ static enum tide_err make_url(const struct tide__s3 *s3, const struct tide__s3_r
     return tide_buf_ok(out);
 }
 
-/* Adds a short header. If there is no memory, sets *failed and leaves the list unchanged. */
-static void add_header(struct curl_slist **list, bool *failed, const char *name, const char *value)
+/* Writes the headers, including two digests of the body, which S3 compares with what it receives.
+ */
+static enum tide_err make_headers(struct prepared *p, uint8_t md5[16])
 {
-    char line[256 + TIDE__S3_ETAG_BYTES_MAX];
-    struct curl_slist *longer;
-
-    snprintf(line, sizeof(line), "%s: %s", name, value);
-    longer = curl_slist_append(*list, line);
-    if (longer == NULL)
-        *failed = true;
-    else
-        *list = longer;
-}
-
-/* Creates the headers, including two digests of the body, which S3 compares with what it
- * receives. */
-static enum tide_err make_headers(const struct tide__s3_request *request,
-                                  struct tide__s3_response *response, struct curl_slist **out)
-{
-    const char hex[] = "0123456789abcdef";
+    const struct tide__s3_request *request = p->request;
     uint8_t sha[32];
-    char text[80];
-    bool failed = false;
+    char text[2 * sizeof(sha) + 1];
 
     if (EVP_Digest(request->body.ptr, request->body.len, sha, NULL, EVP_sha256(), NULL) != 1 ||
-        EVP_Digest(request->body.ptr, request->body.len, response->md5, NULL, EVP_md5(), NULL) != 1)
+        EVP_Digest(request->body.ptr, request->body.len, md5, NULL, EVP_md5(), NULL) != 1)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < sizeof(sha); i++) {
-        text[2 * i] = hex[sha[i] >> 4];
-        text[2 * i + 1] = hex[sha[i] & 15];
-    }
-    text[2 * sizeof(sha)] = '\0';
-    add_header(out, &failed, "x-amz-content-sha256", text);
+    snprintf(p->sha256, sizeof(p->sha256), "x-amz-content-sha256: %.64s",
+             tide_hex_encode(sha, sizeof(sha), text));
     if (request->body.len > 0) {
-        EVP_EncodeBlock((uint8_t *)text, response->md5, sizeof(response->md5));
-        add_header(out, &failed, "Content-MD5", text);
+        EVP_EncodeBlock((uint8_t *)text, md5, 16);
+        snprintf(p->md5, sizeof(p->md5), "Content-MD5: %.24s", text);
     }
-    if (request->range_bytes > 0) {
-        snprintf(text, sizeof(text), "bytes=%llu-%llu", (unsigned long long)request->offset,
+    if (request->range_bytes > 0)
+        snprintf(p->range, sizeof(p->range), "Range: bytes=%llu-%llu",
+                 (unsigned long long)request->offset,
                  (unsigned long long)(request->offset + request->range_bytes - 1));
-        add_header(out, &failed, "Range", text);
-    }
     if (request->if_match != NULL)
-        add_header(out, &failed, "If-Match", request->if_match);
-    return failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-}
-
-static void set_up(struct transfer *transfer, const struct prepared *prepared, char *reason)
-{
-    const struct tide__s3_credentials *keys = transfer->keys;
-    int64_t left_ms = prepared->deadline_ms - tide_clock_mono_ms();
-    const struct tide__s3 *s3 = transfer->s3;
-    const struct tide__s3_request *request = transfer->request;
-    CURL *h = transfer->handle;
-
-    curl_easy_setopt(h, CURLOPT_URL, (const char *)prepared->url.ptr);
-    curl_easy_setopt(h, CURLOPT_PATH_AS_IS, 1L);
-    curl_easy_setopt(h, CURLOPT_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(h, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
-    curl_easy_setopt(h, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(h, CURLOPT_ERRORBUFFER, reason);
-    curl_easy_setopt(h, CURLOPT_AWS_SIGV4, s3->signing);
-    curl_easy_setopt(h, CURLOPT_USERNAME, keys->access_key);
-    curl_easy_setopt(h, CURLOPT_PASSWORD, keys->secret_key);
-    if (s3->ca_file != NULL)
-        curl_easy_setopt(h, CURLOPT_CAINFO, s3->ca_file);
-    transfer->token = (struct curl_slist){keys->token_header, prepared->headers};
-    curl_easy_setopt(h, CURLOPT_HTTPHEADER,
-                     keys->token_header != NULL ? &transfer->token : prepared->headers);
-    curl_easy_setopt(h, CURLOPT_CONNECTTIMEOUT_MS, (long)CONNECT_MS);
-    /* 0 would mean no limit. */
-    curl_easy_setopt(h, CURLOPT_TIMEOUT_MS, (long)(left_ms > 0 ? left_ms : 1));
-    curl_easy_setopt(h, CURLOPT_LOW_SPEED_LIMIT, 1L);
-    curl_easy_setopt(h, CURLOPT_LOW_SPEED_TIME, (long)((s3->stall_ms + 999) / 1000));
-    curl_easy_setopt(h, CURLOPT_NOPROGRESS, 0L);
-    curl_easy_setopt(h, CURLOPT_XFERINFOFUNCTION, on_progress);
-    curl_easy_setopt(h, CURLOPT_XFERINFODATA, transfer);
-    curl_easy_setopt(h, CURLOPT_HEADERFUNCTION, on_header);
-    curl_easy_setopt(h, CURLOPT_HEADERDATA, transfer);
-    curl_easy_setopt(h, CURLOPT_WRITEFUNCTION, on_body);
-    curl_easy_setopt(h, CURLOPT_WRITEDATA, transfer);
-    if (strcmp(request->method, "HEAD") == 0) {
-        curl_easy_setopt(h, CURLOPT_NOBODY, 1L);
-    } else if (strcmp(request->method, "GET") != 0) {
-        curl_easy_setopt(h, CURLOPT_CUSTOMREQUEST, request->method);
-        if (request->method[0] == 'P') {
-            curl_easy_setopt(h, CURLOPT_UPLOAD, 1L);
-            curl_easy_setopt(h, CURLOPT_INFILESIZE_LARGE, (curl_off_t)request->body.len);
-            curl_easy_setopt(h, CURLOPT_READFUNCTION, on_send);
-            curl_easy_setopt(h, CURLOPT_READDATA, transfer);
-            curl_easy_setopt(h, CURLOPT_SEEKFUNCTION, on_seek);
-            curl_easy_setopt(h, CURLOPT_SEEKDATA, transfer);
-        }
-    }
+        snprintf(p->if_match, sizeof(p->if_match), "If-Match: %s", request->if_match);
+    return TIDE_OK;
 }
 
 /* ---- Interpreting the result ---- */
 
-/* Interprets a failed transfer. Sets *again if the request may be repeated. */
-static enum tide_err judge_failure(const struct transfer *transfer, CURLcode code,
-                                   const char *reason, bool *again, struct tide_diag *diag)
-{
-    switch (code) {
-    case CURLE_OUT_OF_MEMORY:
-        return TIDE_ERR_NO_MEMORY;
-    case CURLE_ABORTED_BY_CALLBACK:
-        return transfer->aborted;
-    case CURLE_WRITE_ERROR:
-        return transfer->too_long ? tide_diag_err(diag, TIDE_ERR_IO, "the answer is too long")
-                                  : TIDE_ERR_NO_MEMORY;
-    case CURLE_URL_MALFORMAT:
-    case CURLE_UNSUPPORTED_PROTOCOL:
-    case CURLE_PEER_FAILED_VERIFICATION:
-    case CURLE_SSL_CACERT_BADFILE:
-        break;
-    default:
-        *again = true;
-    }
-    return tide_diag_err(diag, *again ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_IO, "%s",
-                         reason[0] != '\0' ? reason : curl_easy_strerror(code));
-}
-
-/* Interprets an error answer. Sets *again if the request may be repeated. Source: Amazon S3 API
+/* Interprets an error response. Sets *again if the request may be repeated. Source: Amazon S3 API
  * Reference, "Error responses". */
-static enum tide_err judge_error(long status, struct tide_slice xml, bool *again,
+static enum tide_err judge_error(int status, struct tide_slice xml, bool *again,
                                  struct tide_diag *diag)
 {
     /* After these errors the request may be repeated, whatever the status. */
-    static const char *const passing[] = {
+    static const char *const transient[] = {
         "RequestTimeout",   "SlowDown",      "BadDigest",          "XAmzContentSHA256Mismatch",
         "OperationAborted", "InternalError", "ServiceUnavailable", "IncompleteBody"};
     char code[64] = "";
@@ -414,9 +190,9 @@ static enum tide_err judge_error(long status, struct tide_slice xml, bool *again
 
     tide__s3_read_element(xml, "Error/Code", code, sizeof(code));
     tide__s3_read_element(xml, "Error/Message", message, sizeof(message));
-    *again = status == 408 || status == 429 || (status >= 500 && status != 501);
-    for (size_t i = 0; i < sizeof(passing) / sizeof(passing[0]); i++)
-        *again |= strcmp(code, passing[i]) == 0;
+    *again = tide_http_status_is_retryable(status);
+    for (size_t i = 0; i < sizeof(transient) / sizeof(transient[0]); i++)
+        *again |= strcmp(code, transient[i]) == 0;
     if (*again)
         err = TIDE_ERR_UNAVAILABLE;
     else if (status == 412)
@@ -424,54 +200,61 @@ static enum tide_err judge_error(long status, struct tide_slice xml, bool *again
                              "the object was replaced after it had been opened");
     else if (status == 404 && strcmp(code, "NoSuchBucket") != 0)
         err = TIDE_ERR_NOT_FOUND;
-    return tide_diag_err(diag, err, "HTTP %ld%s%s%s%s", status, code[0] != '\0' ? " " : "", code,
+    return tide_diag_err(diag, err, "HTTP %d%s%s%s%s", status, code[0] != '\0' ? " " : "", code,
                          message[0] != '\0' ? ": " : "", message);
 }
 
-static enum tide_err judge_response(const struct transfer *transfer, bool *again,
+/* Interprets a response. Sets *again if the request may be retried. */
+static enum tide_err judge_response(const struct tide__s3_request *request,
+                                    struct tide_http_client *client,
+                                    const struct tide_http_client_response *http, bool *again,
                                     struct tide_diag *diag)
 {
-    const struct tide__s3_request *request = transfer->request;
-    long status = status_of(transfer->handle);
-    char code[64];
+    const struct tide_slice range =
+        tide_slice_str(tide_http_client_header(client, "Content-Range"));
+    const int status = http->status;
+    char text[64];
 
-    if (request->object_bytes > 0 && (status == 416 || (status == 206 && transfer->other_size))) {
-        *again = false;
+    snprintf(text, sizeof(text), "/%llu", (unsigned long long)request->object_bytes);
+    if (request->object_bytes > 0 &&
+        (status == 416 ||
+         (status == 206 && range.len > 0 && !tide_slice_ends(range, tide_slice_str(text)) &&
+          !tide_slice_ends(range, TIDE_SLICE("/*")))))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
                              "the object does not have the expected %llu bytes",
                              (unsigned long long)request->object_bytes);
-    }
     if (status / 100 != 2)
-        return judge_error(status, tide_buf_view(&transfer->error), again, diag);
+        return judge_error(status, http->error_body, again, diag);
     if (request->range_bytes > 0) {
-        size_t got = request->into->len - transfer->into_len_before;
-
-        *again = got != request->range_bytes ||
-                 (status == 206 ? !transfer->range_seen : request->offset > 0);
+        snprintf(text, sizeof(text), "bytes %llu-%llu/", (unsigned long long)request->offset,
+                 (unsigned long long)(request->offset + request->range_bytes - 1));
+        *again =
+            http->received_bytes != request->range_bytes ||
+            (status == 206 ? !tide_slice_starts(range, tide_slice_str(text)) : request->offset > 0);
         if (*again)
             return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                                 "HTTP %ld with %zu bytes that are not the %zu at %llu", status,
-                                 got, request->range_bytes, (unsigned long long)request->offset);
+                                 "HTTP %d with %llu bytes that are not the %zu at %llu", status,
+                                 (unsigned long long)http->received_bytes, request->range_bytes,
+                                 (unsigned long long)request->offset);
     }
     /* Joining parts may take long, so S3 sends status 200 before it knows the result. */
     if (strcmp(request->method, "POST") == 0 &&
-        tide__s3_read_element(tide_buf_view(request->into), "Error/Code", code, sizeof(code)))
+        tide__s3_read_element(tide_buf_view(request->into), "Error/Code", text, sizeof(text)))
         return judge_error(status, tide_buf_view(request->into), again, diag);
     return TIDE_OK;
 }
 
 /* Returns whether the server refused the keys because they have expired. Source: Amazon S3 API
  * Reference, "Error responses". */
-static bool keys_expired(const struct transfer *transfer)
+static bool keys_expired(const char *method, const struct tide_http_client_response *http)
 {
     static const char *const codes[] = {"ExpiredToken", "ExpiredTokenException", "InvalidToken",
                                         "TokenRefreshRequired", "InvalidAccessKeyId"};
-    const char *method = transfer->request->method;
     char code[64] = "";
 
-    if (strcmp(method, "HEAD") == 0) /* Its answer has no body that could tell the reason. */
-        return status_of(transfer->handle) == 400;
-    tide__s3_read_element(tide_buf_view(&transfer->error), "Error/Code", code, sizeof(code));
+    if (strcmp(method, "HEAD") == 0) /* Its response has no body that could tell the reason. */
+        return http->status == 400;
+    tide__s3_read_element(http->error_body, "Error/Code", code, sizeof(code));
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
         if (strcmp(code, codes[i]) == 0)
             return true;
@@ -479,112 +262,136 @@ static bool keys_expired(const struct transfer *transfer)
     return false;
 }
 
-/* ---- Trying ---- */
+/* ---- Attempts ---- */
 
-static enum tide_err try_once(struct tide__s3 *s3, const struct tide__s3_request *request,
-                              const struct prepared *prepared, struct tide__s3_credentials *keys,
+static enum tide_err transfer(const struct prepared *p, const struct tide__s3_credentials *keys,
+                              struct tide_http_client *client,
+                              struct tide_http_client_response *out, struct tide_diag *diag)
+{
+    const int64_t begin_ns = tide_clock_mono_ns();
+    const int64_t left_ms = p->deadline_ms - begin_ns / 1000000;
+    const char *const headers[] = {keys->token_header, p->sha256, p->md5, p->range, p->if_match};
+    const struct tide_http_client_config config = {
+        .username.text = tide_slice_str(keys->access_key),
+        .password.text = tide_slice_str(keys->secret_key),
+        .ca_bundle_path = p->s3->ca_file,
+        .disable_http2 = true};
+    const struct tide_http_client_request request = {.method = p->request->method,
+                                                     .url = (const char *)p->url.ptr,
+                                                     .headers = headers,
+                                                     .header_count =
+                                                         sizeof(headers) / sizeof(headers[0]),
+                                                     .body = p->request->body,
+                                                     .config = &config,
+                                                     .aws_sigv4 = p->s3->signing,
+                                                     .timeout_ms = left_ms > 0 ? left_ms : 1,
+                                                     .connect_timeout_ms = CONNECT_MS,
+                                                     .idle_timeout_ms = p->s3->stall_ms,
+                                                     .into = p->request->into,
+                                                     .into_bytes_max = p->request->into_bytes_max,
+                                                     .check = check_transfer,
+                                                     .context = (void *)p};
+    const enum tide_err err = tide_http_client_do(client, &request, out, diag);
+
+    tide_metric_observe(&request_seconds, (double)(tide_clock_mono_ns() - begin_ns) / 1e9);
+    tide_metric_add(&sent_bytes, (int64_t)out->sent_bytes);
+    tide_metric_add(&received_bytes, (int64_t)out->received_bytes);
+    return err == TIDE_ERR_TOO_LARGE ? TIDE_ERR_IO : err;
+}
+
+static void read_etag(struct tide_http_client *client, struct tide__s3_response *out)
+{
+    const char *encryption = tide_http_client_header(client, "x-amz-server-side-encryption");
+    const char *etag;
+
+    out->etag_is_digest = encryption[0] == '\0' || strcmp(encryption, "AES256") == 0;
+    etag = tide_http_client_header(client, "ETag");
+    snprintf(out->etag, sizeof(out->etag), "%s", strlen(etag) < sizeof(out->etag) ? etag : "");
+}
+
+static enum tide_err try_once(const struct prepared *prepared, struct tide__s3_credentials *keys,
                               struct tide__s3_response *response, bool *again,
                               struct tide_diag *diag)
 {
-    struct transfer transfer = {
-        .s3 = s3, .request = request, .prepared = prepared, .response = response, .keys = keys};
-    char reason[CURL_ERROR_SIZE] = "";
-    curl_off_t size = -1;
-    enum tide_err err;
-    int64_t begin_ns;
-    CURLcode code;
+    const struct tide__s3_request *request = prepared->request;
+    const size_t len_before = request->into != NULL ? request->into->len : 0;
+    struct tide_http_client_response http;
+    struct tide_http_client *client;
+    enum tide_err err = acquire_client(prepared, &client, diag);
 
-    *again = false;
-    err = take_handle(s3, request, prepared, &transfer.handle, diag);
     if (err != TIDE_OK)
         return err;
-    if (request->into != NULL)
-        transfer.into_len_before = request->into->len;
-    if (request->range_bytes > 0)
-        snprintf(transfer.range, sizeof(transfer.range), "bytes %llu-%llu/",
-                 (unsigned long long)request->offset,
-                 (unsigned long long)(request->offset + request->range_bytes - 1));
-    begin_ns = tide_clock_mono_ns();
-    set_up(&transfer, prepared, reason);
-    code = curl_easy_perform(transfer.handle);
-    tide_metric_observe(&request_seconds, (double)(tide_clock_mono_ns() - begin_ns) / 1e9);
-    if (code == CURLE_OK) {
-        curl_easy_getinfo(transfer.handle, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &size);
-        err = judge_response(&transfer, again, diag);
-        if (err == TIDE_ERR_IO && keys_expired(&transfer))
-            *again = tide__s3_credentials_refused(s3, keys);
+    err = transfer(prepared, keys, client, &http, diag);
+    *again = http.is_retryable && err != TIDE_OK;
+    response->size = http.content_length;
+    if (err == TIDE_OK) {
+        read_etag(client, response);
+        err = judge_response(request, client, &http, again, diag);
+        if (err == TIDE_ERR_IO && keys_expired(request->method, &http))
+            *again = tide__s3_credentials_refused(prepared->s3, keys);
         if (!*again)
-            note_response(s3);
-    } else {
-        err = judge_failure(&transfer, code, reason, again, diag);
+            note_response(prepared->s3);
     }
-    response->size = size < 0 ? UINT64_MAX : (uint64_t)size;
     tide_metric_add(err == TIDE_OK ? &requests_ok : &requests_failed, 1);
     if (err != TIDE_OK && request->into != NULL)
-        request->into->len = transfer.into_len_before;
-    tide_buf_deinit(&transfer.error);
-    give_handle(s3, transfer.handle);
+        request->into->len = len_before;
+    release_client(prepared->s3, client);
     return err;
 }
 
-static enum tide_err try_with_keys(struct tide__s3 *s3, const struct tide__s3_request *request,
-                                   const struct prepared *prepared,
+static enum tide_err try_with_keys(const struct prepared *prepared,
                                    struct tide__s3_response *response, bool *again,
                                    struct tide_diag *diag)
 {
+    struct tide__s3 *s3 = prepared->s3;
     struct tide__s3_credentials *keys = NULL;
     enum tide_err err = tide__s3_credentials_get(s3, prepared->deadline_ms, &keys, diag);
 
     /* Without keys the call fails at once, so that a process without them starts quickly. */
     *again = false;
     if (err != TIDE_OK)
-        return canceled(s3, request) ? TIDE_ERR_CANCELED : err;
-    err = try_once(s3, request, prepared, keys, response, again, diag);
+        return is_canceled(prepared) ? TIDE_ERR_CANCELED : err;
+    err = try_once(prepared, keys, response, again, diag);
     tide__s3_credentials_release(s3, keys);
     return err;
 }
 
 /* Waits for wait_ms / 2 to wait_ms. Errors: those of may_wait(). */
-static enum tide_err rest(struct tide__s3 *s3, const struct tide__s3_request *request,
-                          const struct prepared *prepared, int64_t wait_ms)
+static enum tide_err back_off(const struct prepared *prepared, int64_t wait_ms)
 {
-    int64_t now_ns = tide_clock_mono_ns();
-    uint64_t chance = tide_hash64((struct tide_slice){(const uint8_t *)&now_ns, sizeof(now_ns)},
-                                  (uintptr_t)request);
-    int64_t until_ms =
-        now_ns / 1000000 + wait_ms / 2 + (int64_t)(chance % (uint64_t)(wait_ms / 2 + 1));
+    struct tide__s3 *s3 = prepared->s3;
+    const int64_t until_ms = tide_clock_mono_ms() + tide_backoff_jitter_ms(wait_ms);
     enum tide_err err;
 
-    while ((err = may_wait(s3, request, prepared)) == TIDE_OK && tide_clock_mono_ms() < until_ms) {
+    while ((err = may_wait(prepared)) == TIDE_OK && tide_clock_mono_ms() < until_ms) {
         const int64_t soon_ms = tide_clock_mono_ms() + TIDE_WAITER_POLL_MS;
 
         pthread_mutex_lock(&s3->lock);
-        if (!canceled(s3, request))
+        if (!is_canceled(prepared))
             tide_cond_wait_until(&s3->stopping, &s3->lock, soon_ms < until_ms ? soon_ms : until_ms);
         pthread_mutex_unlock(&s3->lock);
     }
     return err;
 }
 
-static enum tide_err try_until_answered(struct tide__s3 *s3, const struct tide__s3_request *request,
-                                        const struct prepared *prepared,
-                                        struct tide__s3_response *response, struct tide_diag *diag)
+static enum tide_err try_with_retries(const struct prepared *prepared,
+                                      struct tide__s3_response *response, struct tide_diag *diag)
 {
+    const struct tide__s3 *s3 = prepared->s3;
     /* A waiter is told by its own error that its time is over, and so does not try again. */
     const bool is_waiters = tide_waiter_deadline(INT64_MAX) == prepared->deadline_ms;
-    int64_t wait_ms = WAIT_MIN_MS;
 
-    for (int tries = 1;; tries++) {
+    for (uint32_t tries = 1;; tries++) {
+        const int64_t wait_ms = tide_backoff_ms(tries - 1, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
         struct tide_diag why = {""};
         char effort[48] = "";
         bool again;
-        enum tide_err err = try_with_keys(s3, request, prepared, response, &again, &why);
+        enum tide_err err = try_with_keys(prepared, response, &again, &why);
 
         if (err == TIDE_OK)
             return TIDE_OK;
         if (again && (is_waiters || tide_clock_mono_ms() + wait_ms < prepared->deadline_ms)) {
-            err = rest(s3, request, prepared, wait_ms);
-            wait_ms = wait_ms * 2 < WAIT_MAX_MS ? wait_ms * 2 : WAIT_MAX_MS;
+            err = back_off(prepared, wait_ms);
             response->repeated = true;
         }
         if (err == TIDE_OK) {
@@ -592,10 +399,10 @@ static enum tide_err try_until_answered(struct tide__s3 *s3, const struct tide__
             continue;
         }
         if (tries > 1)
-            snprintf(effort, sizeof(effort), " (%d tries in %.1f s)", tries,
+            snprintf(effort, sizeof(effort), " (%u tries in %.1f s)", tries,
                      (double)(tide_clock_mono_ms() - prepared->begin_ms) / 1000);
         return tide_diag_err(diag, err, "%s%s: %s%s", s3->place,
-                             request->name != NULL ? request->name : "",
+                             prepared->request->name != NULL ? prepared->request->name : "",
                              why.text[0] != '\0' ? why.text : tide_err_text(err), effort);
     }
 }
@@ -606,6 +413,8 @@ enum tide_err tide__s3_send(struct tide__s3 *s3, const struct tide__s3_request *
     int64_t wait_ms = request->deadline_ms > 0 ? request->deadline_ms : s3->deadline_ms;
     const int64_t now_ms = tide_clock_mono_ms();
     struct prepared prepared = {
+        .s3 = s3,
+        .request = request,
         .begin_ms = now_ms,
         .deadline_ms = tide_waiter_deadline(now_ms + wait_ms +
                                             (int64_t)(request->body.len / SENT_BYTES_PER_MS_MIN))};
@@ -613,10 +422,9 @@ enum tide_err tide__s3_send(struct tide__s3 *s3, const struct tide__s3_request *
 
     *response = (struct tide__s3_response){0};
     if (err == TIDE_OK)
-        err = make_headers(request, response, &prepared.headers);
+        err = make_headers(&prepared, response->md5);
     if (err == TIDE_OK)
-        err = try_until_answered(s3, request, &prepared, response, diag);
-    curl_slist_free_all(prepared.headers);
+        err = try_with_retries(&prepared, response, diag);
     tide_buf_deinit(&prepared.url);
     return err;
 }

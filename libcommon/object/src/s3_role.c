@@ -8,7 +8,6 @@
 #include "tide/base/file.h"
 #include "tide/base/log.h"
 
-#include <curl/curl.h>
 #include <jansson.h>
 #include <stdlib.h>
 #include <strings.h>
@@ -63,118 +62,80 @@ enum tide__s3_role tide__s3_find_role(const struct tide__s3 *s3)
     return TIDE__S3_ROLE_NONE;
 }
 
-/* ---- Asking ---- */
+/* ---- Requests ---- */
 
-struct asking {
+struct fetch {
     struct tide__s3 *s3;
+    struct tide_http_client *client;
     int64_t deadline_ms;      /* For all requests together. */
     struct tide_buf url;      /* NUL-terminated. */
     struct tide_buf header;   /* Empty, or one header, NUL-terminated. */
-    struct tide_buf form;     /* Body of a POST. If it is empty, the method is GET. */
-    struct tide_buf response; /* NUL-terminated after ask(). */
+    struct tide_buf form;     /* Body of a POST. */
+    struct tide_buf response; /* NUL-terminated after call(). */
 };
 
-static void deinit(struct asking *asking)
+static void deinit(struct fetch *fetch)
 {
-    tide_buf_deinit(&asking->url);
-    tide_buf_deinit(&asking->header);
-    tide_buf_deinit(&asking->form);
-    tide_buf_deinit(&asking->response);
+    tide_http_client_free(fetch->client);
+    tide_buf_deinit(&fetch->url);
+    tide_buf_deinit(&fetch->header);
+    tide_buf_deinit(&fetch->form);
+    tide_buf_deinit(&fetch->response);
 }
 
-static size_t on_response(char *bytes, size_t one, size_t count, void *context)
-{
-    struct tide_buf *response = context;
-    const size_t len = one * count;
-
-    if (len > RESPONSE_BYTES_MAX - response->len)
-        return 0;
-    tide_buf_add(response, bytes, len);
-    return response->failed ? 0 : len;
-}
-
-static int on_progress(void *context, curl_off_t download_total, curl_off_t downloaded,
-                       curl_off_t upload_total, curl_off_t uploaded)
+static enum tide_err check_canceled(void *context, bool has_progressed)
 {
     const struct tide__s3 *s3 = context;
 
-    (void)download_total;
-    (void)downloaded;
-    (void)upload_total;
-    (void)uploaded;
-    return atomic_load_explicit(&s3->canceled, memory_order_relaxed);
+    (void)has_progressed;
+    return atomic_load_explicit(&s3->canceled, memory_order_relaxed) ? TIDE_ERR_CANCELED : TIDE_OK;
 }
 
-static CURLcode perform(struct asking *asking, CURL *h, const char *method, char *reason)
+/* Sends a request and receives its response. Errors name the URL, but only the error code of the
+ * response, because it may contain secrets. */
+static enum tide_err call(struct fetch *fetch, const char *method, struct tide_diag *diag)
 {
-    const int64_t left_ms = asking->deadline_ms - tide_clock_mono_ms();
-    const bool is_sts = asking->s3->role == TIDE__S3_ROLE_WEB_IDENTITY;
-    struct curl_slist header = {(char *)asking->header.ptr, NULL};
-
-    curl_easy_setopt(h, CURLOPT_URL, (const char *)asking->url.ptr);
-    curl_easy_setopt(h, CURLOPT_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(h, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(h, CURLOPT_ERRORBUFFER, reason);
-    if (method != NULL)
-        curl_easy_setopt(h, CURLOPT_CUSTOMREQUEST, method);
-    if (asking->header.len > 0)
-        curl_easy_setopt(h, CURLOPT_HTTPHEADER, &header);
-    if (asking->form.len > 0) {
-        curl_easy_setopt(h, CURLOPT_POSTFIELDSIZE, (long)asking->form.len);
-        curl_easy_setopt(h, CURLOPT_POSTFIELDS, (const char *)asking->form.ptr);
-    }
-    if (!is_sts) {
-        /* Other services are on this machine, and a proxy must not see their secrets. */
-        curl_easy_setopt(h, CURLOPT_NOPROXY, "*");
-        curl_easy_setopt(h, CURLOPT_CONNECTTIMEOUT_MS, (long)METADATA_CONNECT_MS);
-    }
-    if (asking->s3->ca_file != NULL)
-        curl_easy_setopt(h, CURLOPT_CAINFO, asking->s3->ca_file);
-    curl_easy_setopt(h, CURLOPT_TIMEOUT_MS, (long)(left_ms > 0 ? left_ms : 1));
-    curl_easy_setopt(h, CURLOPT_NOPROGRESS, 0L);
-    curl_easy_setopt(h, CURLOPT_XFERINFOFUNCTION, on_progress);
-    curl_easy_setopt(h, CURLOPT_XFERINFODATA, asking->s3);
-    curl_easy_setopt(h, CURLOPT_WRITEFUNCTION, on_response);
-    curl_easy_setopt(h, CURLOPT_WRITEDATA, &asking->response);
-    return curl_easy_perform(h);
-}
-
-/* Sends a request and gets its answer. method is NULL for the usual one. Errors name the URL but
- * repeat nothing of the answer except the code of an error, because it may have secrets. */
-static enum tide_err ask(struct asking *asking, const char *method, struct tide_diag *diag)
-{
-    CURL *handle = curl_easy_init();
-    char reason[CURL_ERROR_SIZE] = "";
+    const int64_t left_ms = fetch->deadline_ms - tide_clock_mono_ms();
+    /* Services other than STS are on this machine, and a proxy must not see their secrets. */
+    const bool is_local = fetch->s3->role != TIDE__S3_ROLE_WEB_IDENTITY;
+    const struct tide_http_client_config config = {.ca_bundle_path = fetch->s3->ca_file,
+                                                   .ignore_proxy_environment = is_local};
+    const char *header = (const char *)fetch->header.ptr;
+    const struct tide_http_client_request request = {.method = method,
+                                                     .url = (const char *)fetch->url.ptr,
+                                                     .headers = &header,
+                                                     .header_count = 1,
+                                                     .body = tide_buf_view(&fetch->form),
+                                                     .config = &config,
+                                                     .timeout_ms = left_ms > 0 ? left_ms : 1,
+                                                     .connect_timeout_ms =
+                                                         is_local ? METADATA_CONNECT_MS : 0,
+                                                     .into = &fetch->response,
+                                                     .into_bytes_max = RESPONSE_BYTES_MAX,
+                                                     .check = check_canceled,
+                                                     .context = fetch->s3};
+    struct tide_http_client_response response;
+    struct tide_diag why = {""};
     char code[64] = "";
-    long status = 0;
-    CURLcode result;
+    enum tide_err err;
 
-    asking->response.len = 0;
-    if (handle == NULL || tide_buf_ok(&asking->url) != TIDE_OK ||
-        tide_buf_ok(&asking->header) != TIDE_OK || tide_buf_ok(&asking->form) != TIDE_OK) {
-        curl_easy_cleanup(handle);
+    if (fetch->url.failed || fetch->header.failed || fetch->form.failed)
         return TIDE_ERR_NO_MEMORY;
+    fetch->response.len = 0;
+    err = tide_http_client_do(fetch->client, &request, &response, &why);
+    if (err == TIDE_ERR_NO_MEMORY)
+        return err;
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s: %s", tide_log_url(request.url),
+                             why.text[0] != '\0' ? why.text : tide_err_text(err));
+    if (response.status != 200) {
+        tide__s3_read_element(response.error_body, "ErrorResponse/Error/Code", code, sizeof(code));
+        err = tide_http_status_is_retryable(response.status) ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_IO;
+        return tide_diag_err(diag, err, "%s: HTTP %d%s%s", tide_log_url(request.url),
+                             response.status, code[0] != '\0' ? " " : "", code);
     }
-    result = perform(asking, handle, method, reason);
-    curl_easy_getinfo(handle, CURLINFO_RESPONSE_CODE, &status);
-    curl_easy_cleanup(handle);
-    if (result == CURLE_OUT_OF_MEMORY || asking->response.failed)
-        return TIDE_ERR_NO_MEMORY;
-    if (result != CURLE_OK)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "%s: %s",
-                             tide_log_url((const char *)asking->url.ptr),
-                             reason[0] != '\0' ? reason : curl_easy_strerror(result));
-    if (status != 200) {
-        tide__s3_read_element(tide_buf_view(&asking->response), "ErrorResponse/Error/Code", code,
-                              sizeof(code));
-        return tide_diag_err(diag,
-                             status >= 500 || status == 429 || status == 408 ? TIDE_ERR_UNAVAILABLE
-                                                                             : TIDE_ERR_IO,
-                             "%s: HTTP %ld%s%s", tide_log_url((const char *)asking->url.ptr),
-                             status, code[0] != '\0' ? " " : "", code);
-    }
-    tide_buf_byte(&asking->response, '\0');
-    return tide_buf_ok(&asking->response);
+    tide_buf_byte(&fetch->response, '\0');
+    return tide_buf_ok(&fetch->response);
 }
 
 /* Joins two texts. If the first one ends with a slash and the second begins with one, it keeps
@@ -229,16 +190,16 @@ static enum tide_err read_token(const char *path, struct tide_buf *out, struct t
                : tide_diag_err(diag, TIDE_ERR_IO, "%s: this file has no token", path);
 }
 
-static enum tide_err make_keys(const struct asking *asking, const char *access_key,
+static enum tide_err make_keys(const struct fetch *fetch, const char *access_key,
                                const char *secret_key, const char *token, const char *expires,
                                struct tide__s3_credentials **out, struct tide_diag *diag)
 {
-    const char *url = tide_log_url((const char *)asking->url.ptr);
+    const char *url = tide_log_url((const char *)fetch->url.ptr);
     int64_t expires_ms, left_ms;
 
     if (!is_plain(access_key) || !is_plain(secret_key) || !is_plain(token) || expires == NULL ||
         !tide__s3_read_time(tide_slice_str(expires), &expires_ms))
-        return tide_diag_err(diag, TIDE_ERR_IO, "%s: the answer has no valid keys", url);
+        return tide_diag_err(diag, TIDE_ERR_IO, "%s: the response has no valid keys", url);
     left_ms = expires_ms - tide_clock_wall_ms();
     if (left_ms <= 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
@@ -251,12 +212,12 @@ static enum tide_err make_keys(const struct asking *asking, const char *access_k
 }
 
 /* Reads keys as containers and machines get them. */
-static enum tide_err read_json(const struct asking *asking, struct tide__s3_credentials **out,
+static enum tide_err read_json(const struct fetch *fetch, struct tide__s3_credentials **out,
                                struct tide_diag *diag)
 {
-    json_t *json = json_loads((const char *)asking->response.ptr, JSON_REJECT_DUPLICATES, NULL);
+    json_t *json = json_loads((const char *)fetch->response.ptr, JSON_REJECT_DUPLICATES, NULL);
     enum tide_err err =
-        make_keys(asking, json_string_value(json_object_get(json, "AccessKeyId")),
+        make_keys(fetch, json_string_value(json_object_get(json, "AccessKeyId")),
                   json_string_value(json_object_get(json, "SecretAccessKey")),
                   json_string_value(json_object_get(json, "Token")),
                   json_string_value(json_object_get(json, "Expiration")), out, diag);
@@ -267,8 +228,8 @@ static enum tide_err read_json(const struct asking *asking, struct tide__s3_cred
 
 /* ---- The services ---- */
 
-static enum tide_err ask_sts(struct asking *asking, struct tide__s3_credentials **out,
-                             struct tide_diag *diag)
+static enum tide_err call_sts(struct fetch *fetch, struct tide__s3_credentials **out,
+                              struct tide_diag *diag)
 {
 #define CREDENTIALS "AssumeRoleWithWebIdentityResponse/AssumeRoleWithWebIdentityResult/Credentials/"
     const char *arn = variable("AWS_ROLE_ARN");
@@ -281,30 +242,30 @@ static enum tide_err ask_sts(struct asking *asking, struct tide__s3_credentials 
     if (endpoint == NULL)
         endpoint = variable("AWS_ENDPOINT_URL");
     if (endpoint != NULL) {
-        set_text(&asking->url, endpoint, "");
+        set_text(&fetch->url, endpoint, "");
     } else {
-        tide_buf_printf(&asking->url, "https://sts.%s.amazonaws.com/", asking->s3->region);
-        tide_buf_byte(&asking->url, '\0');
+        tide_buf_printf(&fetch->url, "https://sts.%s.amazonaws.com/", fetch->s3->region);
+        tide_buf_byte(&fetch->url, '\0');
     }
     if (err == TIDE_OK) {
-        tide_buf_str(&asking->form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=");
-        tide__s3_encode(&asking->form, arn, false);
-        tide_buf_str(&asking->form, "&RoleSessionName=");
-        tide__s3_encode(&asking->form, session != NULL ? session : "tidemark", false);
-        tide_buf_str(&asking->form, "&WebIdentityToken=");
-        tide__s3_encode(&asking->form, (const char *)token.ptr, false);
-        err = ask(asking, NULL, diag);
+        tide_buf_str(&fetch->form, "Action=AssumeRoleWithWebIdentity&Version=2011-06-15&RoleArn=");
+        tide__s3_encode(&fetch->form, arn, false);
+        tide_buf_str(&fetch->form, "&RoleSessionName=");
+        tide__s3_encode(&fetch->form, session != NULL ? session : "tidemark", false);
+        tide_buf_str(&fetch->form, "&WebIdentityToken=");
+        tide__s3_encode(&fetch->form, (const char *)token.ptr, false);
+        err = call(fetch, "POST", diag);
     }
     tide_buf_deinit(&token);
     if (err == TIDE_OK) {
-        const struct tide_slice xml = {asking->response.ptr, asking->response.len - 1};
+        const struct tide_slice xml = {fetch->response.ptr, fetch->response.len - 1};
 
         tide__s3_read_element(xml, CREDENTIALS "AccessKeyId", access_key, sizeof(access_key));
         tide__s3_read_element(xml, CREDENTIALS "SecretAccessKey", secret_key, sizeof(secret_key));
         tide__s3_read_element(xml, CREDENTIALS "SessionToken", session_token,
                               sizeof(session_token));
         tide__s3_read_element(xml, CREDENTIALS "Expiration", expires, sizeof(expires));
-        err = make_keys(asking, access_key, secret_key, session_token, expires, out, diag);
+        err = make_keys(fetch, access_key, secret_key, session_token, expires, out, diag);
     }
     return err;
 #undef CREDENTIALS
@@ -329,8 +290,8 @@ static bool is_safe(const char *url)
     return false;
 }
 
-static enum tide_err ask_container(struct asking *asking, struct tide__s3_credentials **out,
-                                   struct tide_diag *diag)
+static enum tide_err call_container(struct fetch *fetch, struct tide__s3_credentials **out,
+                                    struct tide_diag *diag)
 {
     const char *path = variable("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI");
     const char *token = variable("AWS_CONTAINER_AUTHORIZATION_TOKEN");
@@ -338,9 +299,9 @@ static enum tide_err ask_container(struct asking *asking, struct tide__s3_creden
     struct tide_buf content = {0};
     enum tide_err err = TIDE_OK;
 
-    set_text(&asking->url, path != NULL ? CONTAINER_URL : "",
+    set_text(&fetch->url, path != NULL ? CONTAINER_URL : "",
              path != NULL ? path : variable("AWS_CONTAINER_CREDENTIALS_FULL_URI"));
-    if (tide_buf_ok(&asking->url) == TIDE_OK && !is_safe((const char *)asking->url.ptr))
+    if (tide_buf_ok(&fetch->url) == TIDE_OK && !is_safe((const char *)fetch->url.ptr))
         return tide_diag_err(diag, TIDE_ERR_IO,
                              "AWS_CONTAINER_CREDENTIALS_FULL_URI must begin with https://, or name "
                              "this machine");
@@ -352,68 +313,70 @@ static enum tide_err ask_container(struct asking *asking, struct tide__s3_creden
         if (strpbrk(token, "\r\n") != NULL)
             err = tide_diag_err(diag, TIDE_ERR_IO,
                                 "AWS_CONTAINER_AUTHORIZATION_TOKEN has several lines");
-        set_text(&asking->header, "Authorization: ", token);
+        set_text(&fetch->header, "Authorization: ", token);
     }
     tide_buf_deinit(&content);
     if (err == TIDE_OK)
-        err = ask(asking, NULL, diag);
-    return err == TIDE_OK ? read_json(asking, out, diag) : err;
+        err = call(fetch, "GET", diag);
+    return err == TIDE_OK ? read_json(fetch, out, diag) : err;
 }
 
-/* Gets an answer that is one word, which ends with the answer's NUL. what names it in errors. */
-static enum tide_err ask_word(struct asking *asking, const char *method, const char *what,
-                              struct tide_diag *diag)
+/* Gets a response that is one word, NUL-terminated. what names it in errors. */
+static enum tide_err call_word(struct fetch *fetch, const char *method, const char *what,
+                               struct tide_diag *diag)
 {
-    enum tide_err err = ask(asking, method, diag);
+    enum tide_err err = call(fetch, method, diag);
 
     if (err != TIDE_OK)
         return err;
-    trim((char *)asking->response.ptr);
-    return is_plain((const char *)asking->response.ptr)
+    trim((char *)fetch->response.ptr);
+    return is_plain((const char *)fetch->response.ptr)
                ? TIDE_OK
-               : tide_diag_err(diag, TIDE_ERR_IO, "%s: the answer is not %s",
-                               tide_log_url((const char *)asking->url.ptr), what);
+               : tide_diag_err(diag, TIDE_ERR_IO, "%s: the response is not %s",
+                               tide_log_url((const char *)fetch->url.ptr), what);
 }
 
-static enum tide_err ask_machine(struct asking *asking, struct tide__s3_credentials **out,
-                                 struct tide_diag *diag)
+static enum tide_err call_machine(struct fetch *fetch, struct tide__s3_credentials **out,
+                                  struct tide_diag *diag)
 {
     const char *endpoint = variable("AWS_EC2_METADATA_SERVICE_ENDPOINT");
     enum tide_err err;
 
     if (endpoint == NULL)
         endpoint = IMDS_URL;
-    set_text(&asking->url, endpoint, "/latest/api/token");
-    set_text(&asking->header, "X-aws-ec2-metadata-token-ttl-seconds: ", "60");
-    err = ask_word(asking, "PUT", "a token", diag);
+    set_text(&fetch->url, endpoint, "/latest/api/token");
+    set_text(&fetch->header, "X-aws-ec2-metadata-token-ttl-seconds: ", "60");
+    err = call_word(fetch, "PUT", "a token", diag);
     if (err != TIDE_OK)
         return err;
-    set_text(&asking->url, endpoint, "/latest/meta-data/iam/security-credentials/");
-    set_text(&asking->header, "X-aws-ec2-metadata-token: ", (const char *)asking->response.ptr);
-    err = ask_word(asking, NULL, "the name of a role", diag);
+    set_text(&fetch->url, endpoint, "/latest/meta-data/iam/security-credentials/");
+    set_text(&fetch->header, "X-aws-ec2-metadata-token: ", (const char *)fetch->response.ptr);
+    err = call_word(fetch, "GET", "the name of a role", diag);
     if (err != TIDE_OK)
         return err;
-    asking->url.len--; /* The name follows in place of the NUL. */
-    tide__s3_encode(&asking->url, (const char *)asking->response.ptr, false);
-    tide_buf_byte(&asking->url, '\0');
-    err = ask(asking, NULL, diag);
-    return err == TIDE_OK ? read_json(asking, out, diag) : err;
+    fetch->url.len--; /* The name follows in place of the NUL. */
+    tide__s3_encode(&fetch->url, (const char *)fetch->response.ptr, false);
+    tide_buf_byte(&fetch->url, '\0');
+    err = call(fetch, "GET", diag);
+    return err == TIDE_OK ? read_json(fetch, out, diag) : err;
 }
 
 enum tide_err tide__s3_fetch_credentials(struct tide__s3 *s3, struct tide__s3_credentials **out,
                                          struct tide_diag *diag)
 {
-    struct asking asking = {.s3 = s3};
-    enum tide_err err;
+    struct fetch fetch = {.s3 = s3};
+    enum tide_err err = tide_http_client_new(&fetch.client);
 
-    asking.deadline_ms =
+    if (err != TIDE_OK)
+        return err;
+    fetch.deadline_ms =
         tide_clock_mono_ms() + (s3->role == TIDE__S3_ROLE_WEB_IDENTITY ? STS_MS : METADATA_MS);
     if (s3->role == TIDE__S3_ROLE_WEB_IDENTITY)
-        err = ask_sts(&asking, out, diag);
+        err = call_sts(&fetch, out, diag);
     else if (s3->role == TIDE__S3_ROLE_CONTAINER)
-        err = ask_container(&asking, out, diag);
+        err = call_container(&fetch, out, diag);
     else
-        err = ask_machine(&asking, out, diag);
-    deinit(&asking);
+        err = call_machine(&fetch, out, diag);
+    deinit(&fetch);
     return err;
 }

@@ -1,9 +1,10 @@
 /* Reads S3's XML with Expat. All sizes are limited, because the server is not trusted. */
 #include "s3_private.h"
 
+#include "tide/base/number.h"
+
 #include "tide/base/mem.h"
 
-#include <curl/curl.h>
 #include <expat.h>
 #include <limits.h>
 #include <stdio.h>
@@ -149,16 +150,12 @@ struct page_reading {
 
 bool tide__s3_read_time(struct tide_slice text, int64_t *out_ms)
 {
-    const char *at = (const char *)text.ptr;
-    char plain[20]; /* "20260301 12:00:00" */
-    time_t seconds;
+    char seconds[sizeof("2026-03-01T12:00:00Z")];
 
-    if (text.len < 19 || at[10] != 'T')
+    if (text.len < 19 || text.ptr[10] != 'T')
         return false;
-    snprintf(plain, sizeof(plain), "%.4s%.2s%.2s %.8s", at, at + 5, at + 8, at + 11);
-    seconds = curl_getdate(plain, NULL);
-    *out_ms = (int64_t)seconds * 1000;
-    return seconds != -1;
+    snprintf(seconds, sizeof(seconds), "%.19sZ", (const char *)text.ptr);
+    return tide_time_parse(tide_slice_str(seconds), out_ms);
 }
 
 static bool read_size(const struct tide_buf *text, uint64_t *out)

@@ -6,8 +6,8 @@
 #include "tide/base/metrics.h"
 #include "tide/base/random.h"
 #include "tide/base/worker.h"
+#include "tide/http/client.h"
 
-#include <curl/curl.h>
 #include <pthread.h>
 #include <stdio.h>
 
@@ -26,8 +26,7 @@ TIDE_COUNTER(spans_dropped, "tide_tracing_spans_total", "outcome=\"dropped\"",
 static struct {
     char url[1024];
     struct tide_buf resource; /* The beginning of each request. */
-    struct curl_slist *headers;
-    CURL *curl;
+    struct tide_http_client *client;
     struct tide_worker *worker;
     bool failing;             /* The last request has failed. Only the worker uses it. */
     _Atomic int64_t until_ms; /* On the monotonic clock: requests end by then. 0: no such time. */
@@ -56,59 +55,38 @@ void tide__span_export(struct tide_slice json)
 
 /* ---- Requests ---- */
 
-static size_t ignore_body(char *bytes, size_t size, size_t count, void *context)
-{
-    (void)bytes;
-    (void)context;
-    return size * count;
-}
-
-/* Called by curl several times a second. Returns 1 to give up. */
-static int watch(void *context, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+static enum tide_err check_stopped(void *context, bool has_progressed)
 {
     const int64_t until_ms = atomic_load(&exporter.until_ms);
-    const bool is_over = until_ms > 0 && tide_clock_mono_ms() > until_ms;
 
     (void)context;
-    (void)a;
-    (void)b;
-    (void)c;
-    (void)d;
-    if (is_over) /* Else curl would wait for a name server that does not answer. */
-        curl_easy_setopt(exporter.curl, CURLOPT_QUICK_EXIT, 1L);
-    return is_over;
+    (void)has_progressed;
+    return until_ms > 0 && tide_clock_mono_ms() > until_ms ? TIDE_ERR_CANCELED : TIDE_OK;
 }
 
-/* Sends a body once. Returns whether the collector took it. */
+/* Sends a body once. Returns whether the collector accepted it. */
 static bool post(struct tide_slice body)
 {
-    CURL *curl = exporter.curl;
-    char reason[CURL_ERROR_SIZE] = "";
-    long status = 0;
-    CURLcode code;
+    static const char *const content_type = "Content-Type: application/json";
+    const struct tide_http_client_request request = {.method = "POST",
+                                                     .url = exporter.url,
+                                                     .headers = &content_type,
+                                                     .header_count = 1,
+                                                     .body = body,
+                                                     .timeout_ms = REQUEST_MS,
+                                                     .check = check_stopped};
+    struct tide_http_client_response response;
+    struct tide_diag why = {""};
+    const bool failed =
+        tide_http_client_do(exporter.client, &request, &response, &why) != TIDE_OK ||
+        response.status / 100 != 2;
 
-    curl_easy_setopt(curl, CURLOPT_URL, exporter.url);
-    curl_easy_setopt(curl, CURLOPT_HTTPHEADER, exporter.headers);
-    curl_easy_setopt(curl, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)body.len);
-    curl_easy_setopt(curl, CURLOPT_POSTFIELDS, (const char *)body.ptr);
-    curl_easy_setopt(curl, CURLOPT_PROTOCOLS_STR, "http,https");
-    curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
-    curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)REQUEST_MS);
-    curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, ignore_body);
-    curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
-    curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, watch);
-    curl_easy_setopt(curl, CURLOPT_USERAGENT, "tidemark");
-    curl_easy_setopt(curl, CURLOPT_ERRORBUFFER, reason);
-    code = curl_easy_perform(curl);
-    if (code == CURLE_OK)
-        curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
-    if (status / 100 != 2 && !exporter.failing)
-        tide_log(TIDE_LOG_WARN, "trace", "the collector takes no spans, dropping them",
-                 "url=%s status=%ld error=%s", tide_log_url(exporter.url), status,
-                 reason[0] != '\0' || code == CURLE_OK ? reason : curl_easy_strerror(code));
-    exporter.failing = status / 100 != 2;
-    curl_easy_reset(curl); /* It points to `reason`. Connections stay open. */
-    return !exporter.failing;
+    if (failed && !exporter.failing)
+        tide_log(TIDE_LOG_WARN, "trace", "failed to export spans; dropping them",
+                 "url=%s status=%d error=%s", tide_log_url(exporter.url), response.status,
+                 why.text);
+    exporter.failing = failed;
+    return !failed;
 }
 
 static int64_t turn(void *context)
@@ -160,12 +138,9 @@ enum tide_err tide_tracing_start(const struct tide_tracing_options *options)
 
     if (err != TIDE_OK)
         return err;
-    curl_global_init(CURL_GLOBAL_DEFAULT);
     snprintf(exporter.url, sizeof(exporter.url), "%s%sv1/traces", options->endpoint, slash);
     write_resource(options->instance, &exporter.resource);
-    exporter.headers = curl_slist_append(NULL, "Content-Type: application/json");
-    exporter.curl = curl_easy_init();
-    if (exporter.headers == NULL || exporter.curl == NULL ||
+    if (tide_http_client_new(&exporter.client) != TIDE_OK ||
         tide_buf_ok(&exporter.resource) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     tide_metrics_register("tide_tracing_");
@@ -182,10 +157,8 @@ void tide_tracing_stop(void)
     tide_worker_wake(exporter.worker);
     tide_worker_free(exporter.worker);
     exporter.worker = NULL;
-    curl_easy_cleanup(exporter.curl);
-    exporter.curl = NULL;
-    curl_slist_free_all(exporter.headers);
-    exporter.headers = NULL;
+    tide_http_client_free(exporter.client);
+    exporter.client = NULL;
     tide_buf_deinit(&exporter.resource);
     pthread_mutex_lock(&exporter.lock);
     tide_buf_deinit(&exporter.queue);

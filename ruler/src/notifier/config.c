@@ -108,86 +108,20 @@ static enum tide_err read_files(struct tide_yaml *yaml, const yaml_node_t *node,
 struct config_node {
     struct tide__alertmanager_config config;
     struct tide_slice api_version;
-    bool follow_redirects, http2;
+    bool http2, proxy_from_environment;
     const yaml_node_t *files, *dns;
 };
 
 #define AT(member) offsetof(struct tide__alertmanager_config, member)
 
-static enum tide_err read_basic_auth(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
-{
-    static const struct tide_yaml_key keys[] = {
-        {"username", tide_yaml_string, AT(username.text)},
-        {"username_file", tide_yaml_path, AT(username.path)},
-        {"password", tide_yaml_string, AT(password.text)},
-        {"password_file", tide_yaml_path, AT(password.path)},
-    };
-
-    return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
-}
-
-static enum tide_err read_authorization(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
-{
-    static const struct tide_yaml_key keys[] = {
-        {"type", tide_yaml_string, AT(credentials_type)},
-        {"credentials", tide_yaml_string, AT(credentials.text)},
-        {"credentials_file", tide_yaml_path, AT(credentials.path)},
-    };
-
-    return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
-}
-
-static enum tide_err read_tls_version(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
-{
-    static const char *const versions[] = {"TLS10", "TLS11", "TLS12", "TLS13"};
-    struct tide_slice *text = out;
-    enum tide_err err = tide_yaml_string(yaml, node, out);
-
-    for (size_t i = 0; i < sizeof(versions) / sizeof(versions[0]) && err == TIDE_OK; i++)
-        if (tide_slice_eq(*text, tide_slice_str(versions[i])))
-            return TIDE_OK;
-    return err == TIDE_OK ? tide_yaml_fail(yaml, node, "expected TLS10, TLS11, TLS12 or TLS13")
-                          : err;
-}
-
-static enum tide_err read_tls(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
-{
-    static const struct tide_yaml_key keys[] = {
-        {"ca", tide_yaml_string, AT(ca.text)},
-        {"ca_file", tide_yaml_path, AT(ca.path)},
-        {"cert", tide_yaml_string, AT(certificate.text)},
-        {"cert_file", tide_yaml_path, AT(certificate.path)},
-        {"key", tide_yaml_string, AT(key.text)},
-        {"key_file", tide_yaml_path, AT(key.path)},
-        {"server_name", tide_yaml_string, AT(server_name)},
-        {"insecure_skip_verify", tide_yaml_bool, AT(insecure)},
-        {"min_version", read_tls_version, AT(tls_min)},
-        {"max_version", read_tls_version, AT(tls_max)},
-    };
-
-    return tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
-}
-
-static bool is_given(const struct tide__secret *material)
-{
-    return material->text.len > 0 || material->path.len > 0;
-}
-
 static enum tide_err check_config(struct tide_yaml *yaml, const yaml_node_t *node,
                                   const struct config_node *from)
 {
     const struct tide__alertmanager_config *c = &from->config;
-    const struct {
-        const char *name;
-        const struct tide__secret *material;
-    } materials[] = {{"username", &c->username},       {"password", &c->password},
-                     {"credentials", &c->credentials}, {"ca", &c->ca},
-                     {"cert", &c->certificate},        {"key", &c->key}};
+    const enum tide_err err = tide_http_client_config_validate(yaml, node, &c->http);
 
-    for (size_t i = 0; i < sizeof(materials) / sizeof(materials[0]); i++)
-        if (materials[i].material->text.len > 0 && materials[i].material->path.len > 0)
-            return tide_yaml_fail(yaml, node, "only one of %s and %s_file may be set",
-                                  materials[i].name, materials[i].name);
+    if (err != TIDE_OK)
+        return err;
     if (!tide_slice_eq(c->scheme, TIDE_SLICE("http")) &&
         !tide_slice_eq(c->scheme, TIDE_SLICE("https")))
         return tide_yaml_fail(yaml, node, "the scheme must be http or https");
@@ -195,10 +129,6 @@ static enum tide_err check_config(struct tide_yaml *yaml, const yaml_node_t *nod
         return tide_yaml_fail(yaml, node, "only api_version v2 is supported");
     if (c->timeout_ms <= 0)
         return tide_yaml_fail(yaml, node, "the timeout must be above 0");
-    if (is_given(&c->username) && is_given(&c->credentials))
-        return tide_yaml_fail(yaml, node, "only one of basic_auth and authorization may be set");
-    if (is_given(&c->certificate) != is_given(&c->key))
-        return tide_yaml_fail(yaml, node, "cert and key must be set together");
     if (c->static_configs.count == 0 && c->lookup_count == 0)
         return tide_yaml_fail(yaml, node,
                               "there are no addresses: set static_configs, dns_sd_configs or "
@@ -243,19 +173,19 @@ static enum tide_err read_config(struct tide_yaml *yaml, const yaml_node_t *node
         {"dns_sd_configs", tide_yaml_node, offsetof(struct config_node, dns)},
         {"relabel_configs", tide__yaml_relabel, AT(relabel)},
         {"alert_relabel_configs", tide__yaml_relabel, AT(alert_relabel)},
-        {"basic_auth", read_basic_auth, 0},
-        {"authorization", read_authorization, 0},
-        {"bearer_token", tide_yaml_string, AT(credentials.text)},
-        {"bearer_token_file", tide_yaml_path, AT(credentials.path)},
-        {"tls_config", read_tls, 0},
-        {"follow_redirects", tide_yaml_bool, offsetof(struct config_node, follow_redirects)},
+        {"basic_auth", tide_http_yaml_basic_auth, AT(http)},
+        {"authorization", tide_http_yaml_authorization, AT(http)},
+        {"bearer_token", tide_yaml_string, AT(http.credentials.text)},
+        {"bearer_token_file", tide_yaml_path, AT(http.credentials.path)},
+        {"tls_config", tide_http_yaml_tls_config, AT(http)},
+        {"follow_redirects", tide_yaml_bool, AT(http.follow_redirects)},
         {"enable_http2", tide_yaml_bool, offsetof(struct config_node, http2)},
-        {"proxy_url", tide_yaml_string, AT(proxy_url)},
-        {"no_proxy", tide_yaml_string, AT(no_proxy)},
-        {"proxy_from_environment", tide_yaml_bool, AT(proxy_of_environment)},
+        {"proxy_url", tide_yaml_string, AT(http.proxy_url)},
+        {"no_proxy", tide_yaml_string, AT(http.no_proxy)},
+        {"proxy_from_environment", tide_yaml_bool,
+         offsetof(struct config_node, proxy_from_environment)},
     };
-    struct config_node from = {
-        .config = *out, .api_version = TIDE_SLICE("v2"), .follow_redirects = true, .http2 = true};
+    struct config_node from = {.config = *out, .api_version = TIDE_SLICE("v2"), .http2 = true};
     enum tide_err err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
 
     if (err == TIDE_OK)
@@ -263,8 +193,8 @@ static enum tide_err read_config(struct tide_yaml *yaml, const yaml_node_t *node
     if (err == TIDE_OK)
         err = check_config(yaml, node, &from);
     *out = from.config; /* Its rules are freed after an error, too. */
-    out->no_redirects = !from.follow_redirects;
-    out->no_http2 = !from.http2;
+    out->http.ignore_proxy_environment = !from.proxy_from_environment;
+    out->http.disable_http2 = !from.http2;
     return err;
 }
 
@@ -317,9 +247,10 @@ enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml, const yaml
         const yaml_node_t *item = tide_yaml_item(yaml, node, configs->count);
         struct tide__alertmanager_config *config = &configs->list[configs->count++];
 
-        *config = (struct tide__alertmanager_config){.scheme = TIDE_SLICE("http"),
-                                                     .credentials_type = TIDE_SLICE("Bearer"),
-                                                     .timeout_ms = TIMEOUT_MS_DEFAULT};
+        *config = (struct tide__alertmanager_config){
+            .scheme = TIDE_SLICE("http"),
+            .http = {.follow_redirects = true, .ignore_proxy_environment = true},
+            .timeout_ms = TIMEOUT_MS_DEFAULT};
         err = item->type == YAML_SCALAR_NODE ? read_url(yaml, item, config)
                                              : read_config(yaml, item, config);
     }

@@ -5,13 +5,8 @@
 
 #include "files/fields_private.h"
 
+#include "tide/http/client_config.h"
 #include "tide/relabel/relabel.h"
-
-/* A secret or a certificate: a text, or a file that is read again for each request. */
-struct tide__secret {
-    struct tide_slice text;
-    struct tide_slice path; /* Empty: the text counts. */
-};
 
 /* Addresses (HOST:PORT) that have the same labels. */
 struct tide__target_group {
@@ -42,17 +37,7 @@ struct tide__alertmanager_config {
     struct tide_relabel *alert_relabel; /* For alerts, after those for all Alertmanagers. */
 
     int64_t timeout_ms;
-    struct tide__secret username, password;
-    struct tide_slice credentials_type; /* Such as Bearer. */
-    struct tide__secret credentials;
-    struct tide__secret ca, certificate, key; /* PEM */
-    struct tide_slice server_name;      /* Name in the certificate, if it differs from the host. */
-    struct tide_slice tls_min, tls_max; /* Such as TLS12. */
-    bool insecure;                      /* Any certificate is accepted. */
-    bool no_redirects;
-    bool no_http2;
-    struct tide_slice proxy_url, no_proxy;
-    bool proxy_of_environment;
+    struct tide_http_client_config http;
 };
 
 struct tide__alertmanager_configs {

@@ -1,10 +1,11 @@
 #include "notifier_private.h"
 
-#include "tide/base/clock.h"
+#include "tide/base/backoff.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/worker.h"
+#include "tide/http/client.h"
 
 #include <pthread.h>
 
@@ -50,9 +51,9 @@ struct alertmanager {
     struct tide_hash128 after; /* Key of the alert that is sent next. */
 
     /* For the worker alone. */
-    CURL *curl;
-    int64_t retry_ms;  /* The last pause after a failure; 0: the last request was good. */
-    size_t batch_most; /* Most alerts in the next request. */
+    struct tide_http_client *client;
+    uint32_t failures; /* Consecutive failed requests. */
+    size_t batch_max;  /* Most alerts in the next request. */
     bool refuses;      /* It has refused an alert since the last full batch. */
 };
 
@@ -177,7 +178,7 @@ void tide__notifier_forget(struct tide__notifier *notifier, uint64_t group)
 
 /* Returns whether the Alertmanager will never take these alerts. Other errors pass, such as a proxy
  * without a server or an old password. */
-static bool is_refusal(long status)
+static bool is_refusal(int status)
 {
     return status == 400 || status == 413 || status == 422;
 }
@@ -198,7 +199,7 @@ static void take_batch(struct alertmanager *m, struct batch *batch)
     tide_buf_byte(&batch->body, '[');
     pthread_mutex_lock(&m->lock);
     first = find(m, m->after);
-    for (; batch->count < m->batch_most && batch->count < m->count; batch->count++) {
+    for (; batch->count < m->batch_max && batch->count < m->count; batch->count++) {
         const struct pending *p = &m->list[(first + batch->count) % m->count];
 
         if (batch->count > 0)
@@ -226,68 +227,61 @@ static void forget_batch(struct alertmanager *m, const struct batch *batch)
     pthread_mutex_unlock(&m->lock);
 }
 
-/* Ends a request when the ruler is being stopped. */
-static int on_progress(void *context, curl_off_t a, curl_off_t b, curl_off_t c, curl_off_t d)
+static enum tide_err check_stopping(void *worker, bool has_progressed)
 {
-    const struct alertmanager *m = context;
-
-    (void)a;
-    (void)b;
-    (void)c;
-    (void)d;
-    return tide_worker_stopping(m->worker) ? 1 : 0;
+    (void)has_progressed;
+    return tide_worker_stopping(worker) ? TIDE_ERR_CANCELED : TIDE_OK;
 }
 
-/* Returns the HTTP status, or 0 if there was no answer; `why` has the reason then. */
-static long post(struct alertmanager *m, struct tide_slice body, struct tide_diag *why)
+/* Returns the HTTP status, or 0 with `why` if there was no response. */
+static int post(struct alertmanager *m, struct tide_slice body, struct tide_diag *why)
 {
-    struct tide__alertmanager_target target = {.url = m->url};
-    long status;
+    static const char *const content_type = "Content-Type: application/json";
+    struct tide_http_client_request request = {.method = "POST",
+                                               .url = m->url,
+                                               .headers = &content_type,
+                                               .header_count = 1,
+                                               .body = body,
+                                               .check = check_stopping,
+                                               .context = m->worker};
+    struct tide_http_client_response response;
+    struct tide_ruler_settings *settings;
+    enum tide_err err;
 
-    if (m->curl == NULL)
-        m->curl = curl_easy_init();
-    if (m->curl == NULL)
-        return 0;
     pthread_mutex_lock(&m->lock);
-    target.settings = tide__settings_ref(m->settings);
-    target.config = m->config;
+    settings = tide__settings_ref(m->settings); /* Keeps the config valid during a reload. */
+    request.config = &m->config->http;
+    request.timeout_ms = m->config->timeout_ms;
     pthread_mutex_unlock(&m->lock);
-    curl_easy_setopt(m->curl, CURLOPT_NOPROGRESS, 0L);
-    curl_easy_setopt(m->curl, CURLOPT_XFERINFOFUNCTION, on_progress);
-    curl_easy_setopt(m->curl, CURLOPT_XFERINFODATA, m);
-    status = tide__alerts_post(m->curl, &target, body, why);
-    tide_ruler_settings_free(target.settings);
-    return status;
+    err = tide_http_client_do(m->client, &request, &response, why);
+    tide_ruler_settings_free(settings);
+    return err == TIDE_OK ? response.status : 0;
 }
 
-static int64_t pause_after_failure(struct alertmanager *m, long status, const struct tide_diag *why)
+static void back_off(struct alertmanager *m, int status, const struct tide_diag *why)
 {
-    if (m->retry_ms == 0)
-        tide_log(TIDE_LOG_WARN, "ruler", "an Alertmanager does not take alerts: trying again",
-                 "url=%s status=%ld error=%s", m->url, status, why->text);
-    m->retry_ms = m->retry_ms == 0 ? RETRY_MS_MIN : 2 * m->retry_ms;
-    if (m->retry_ms > RETRY_MS_MAX)
-        m->retry_ms = RETRY_MS_MAX;
+    if (m->failures == 0)
+        tide_log(TIDE_LOG_WARN, "ruler", "failed to send alerts to an Alertmanager; retrying",
+                 "url=%s status=%d error=%s", m->url, status, why->text);
     tide_metric_add(&failed_requests, 1);
-    tide_worker_sleep(m->worker, m->retry_ms);
-    return 0;
+    tide_worker_sleep(m->worker, tide_backoff_ms(m->failures++, RETRY_MS_MIN, RETRY_MS_MAX));
 }
 
 /* An Alertmanager or a proxy refuses a whole request for one bad alert, or for its size. So a batch
  * is sent again in smaller ones, until only those alerts are given up that are refused alone. */
-static void take_refusal(struct alertmanager *m, const struct batch *batch, long status)
+static void take_refusal(struct alertmanager *m, const struct batch *batch, int status)
 {
     if (batch->count > 1) {
         pthread_mutex_lock(&m->lock);
         m->after = batch->keys[0];
         pthread_mutex_unlock(&m->lock);
-        m->batch_most = batch->count / 2;
+        m->batch_max = batch->count / 2;
         return;
     }
     forget_batch(m, batch);
     tide_metric_add(&refused_alerts, 1);
     if (!m->refuses)
-        tide_log(TIDE_LOG_ERROR, "ruler", "an Alertmanager refused an alert", "url=%s status=%ld",
+        tide_log(TIDE_LOG_ERROR, "ruler", "an Alertmanager refused an alert", "url=%s status=%d",
                  m->url, status);
     m->refuses = true;
 }
@@ -298,8 +292,7 @@ static int64_t turn(void *context)
     struct alertmanager *m = context;
     struct batch batch = {.count = 0};
     struct tide_diag why = {{0}};
-    int64_t wait_ms = 0;
-    long status;
+    int status;
 
     take_batch(m, &batch);
     if (batch.count == 0 || tide_worker_stopping(m->worker)) {
@@ -310,17 +303,17 @@ static int64_t turn(void *context)
     if (status / 100 == 2) {
         forget_batch(m, &batch);
         tide_metric_add(&sent_alerts, (int64_t)batch.count);
-        m->refuses = m->refuses && m->batch_most < BATCH;
-        m->batch_most = 2 * m->batch_most < BATCH ? 2 * m->batch_most : BATCH;
-        m->retry_ms = 0;
+        m->refuses = m->refuses && m->batch_max < BATCH;
+        m->batch_max = 2 * m->batch_max < BATCH ? 2 * m->batch_max : BATCH;
+        m->failures = 0;
     } else if (is_refusal(status)) {
         take_refusal(m, &batch, status);
-        m->retry_ms = 0;
+        m->failures = 0;
     } else {
-        wait_ms = pause_after_failure(m, status, &why);
+        back_off(m, status, &why);
     }
     tide_buf_deinit(&batch.body);
-    return wait_ms;
+    return 0;
 }
 
 /* ---- Alertmanagers ---- */
@@ -328,7 +321,7 @@ static int64_t turn(void *context)
 static void alertmanager_free(struct alertmanager *m)
 {
     tide_worker_free(m->worker);
-    curl_easy_cleanup(m->curl);
+    tide_http_client_free(m->client);
     while (m->count > 0)
         tide_mem_free(m->list[--m->count].json);
     tide_mem_free(m->list);
@@ -348,13 +341,15 @@ static enum tide_err alertmanager_new(const struct tide__alertmanager_target *ta
     if (m == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&m->lock, NULL);
-    m->batch_most = BATCH;
+    m->batch_max = BATCH;
     m->settings = tide__settings_ref(target->settings);
     m->config = target->config;
     m->url = tide_mem_alloc(bytes);
     if (m->url != NULL)
         memcpy(m->url, target->url, bytes);
-    err = m->url == NULL ? TIDE_ERR_NO_MEMORY : tide_worker_new(turn, m, 1, &m->worker);
+    err = m->url == NULL ? TIDE_ERR_NO_MEMORY : tide_http_client_new(&m->client);
+    if (err == TIDE_OK)
+        err = tide_worker_new(turn, m, 1, &m->worker);
     if (err != TIDE_OK) {
         alertmanager_free(m);
         return err;
@@ -386,19 +381,12 @@ static struct alertmanager *find_alertmanager(const struct tide__notifier *notif
     return NULL;
 }
 
-static void start_curl(void)
-{
-    curl_global_init(CURL_GLOBAL_DEFAULT);
-}
-
 enum tide_err tide__notifier_new(struct tide__notifier **out)
 {
-    static pthread_once_t once = PTHREAD_ONCE_INIT;
     struct tide__notifier *notifier = tide_mem_new(sizeof(*notifier));
 
     if (notifier == NULL)
         return TIDE_ERR_NO_MEMORY;
-    pthread_once(&once, start_curl);
     pthread_mutex_init(&notifier->lock, NULL);
     *out = notifier;
     return TIDE_OK;

@@ -9,8 +9,6 @@
 #include "tide/base/hash.h"
 #include "tide/codec/json.h"
 
-#include <curl/curl.h>
-
 struct tide__notifier;
 
 /* An Alertmanager, and the settings that say how it is reached. */
@@ -48,13 +46,5 @@ void tide__notifier_add(struct tide__notifier *notifier,
  * again. An Alertmanager that was down would else hear the older state after the newer one.
  * Threads: any. */
 void tide__notifier_forget(struct tide__notifier *notifier, uint64_t group);
-
-/* ---- send.c ---- */
-
-/* Sends alerts to an Alertmanager. `curl` may have options that do not concern the request, such as
- * a progress function. Returns the HTTP status, or 0 if there was no answer; then `why` has the
- * reason. Blocks until the timeout of the configuration. */
-long tide__alerts_post(CURL *curl, const struct tide__alertmanager_target *target,
-                       struct tide_slice body, struct tide_diag *why);
 
 #endif

@@ -1,0 +1,63 @@
+/* Credentials, TLS and proxy settings of outgoing HTTP requests, and their YAML form. Source:
+ * Prometheus documentation, "Configuration", http_config and tls_config. */
+#ifndef TIDE_HTTP_CLIENT_CONFIG_H
+#define TIDE_HTTP_CLIENT_CONFIG_H
+
+#include "tide/codec/yaml.h"
+
+/* A secret or a certificate: inline text, or a file that is read again for each request, so that it
+ * can be rotated. The file is only read if the text is empty. */
+struct tide_http_secret {
+    struct tide_slice text;
+    struct tide_slice path;
+};
+
+static inline bool tide_http_secret_is_set(const struct tide_http_secret *secret)
+{
+    return secret->text.len > 0 || secret->path.len > 0;
+}
+
+/* A zeroed config has no credentials, trusts the system's certificate authorities, follows no
+ * redirects, and uses the proxy that the environment names. All slices are borrowed. */
+struct tide_http_client_config {
+    struct tide_http_secret username, password; /* Basic authentication. */
+    struct tide_slice authorization_type;       /* Empty: Bearer. */
+    struct tide_http_secret credentials;        /* For the Authorization header. */
+
+    struct tide_http_secret ca;        /* PEM. Replaces the system's authorities. */
+    const char *ca_bundle_path;        /* Replaces only the system's bundle file. May be NULL. */
+    struct tide_http_secret cert, key; /* PEM. The client's certificate. */
+    struct tide_slice server_name;     /* The name in the certificate, if it is not the host. */
+    uint32_t tls_min, tls_max;         /* 10 to 13, for TLS 1.0 to 1.3. 0: the default. */
+    bool insecure_skip_verify;
+
+    bool follow_redirects; /* Up to 10. */
+    bool disable_http2;
+    /* Uses the next two fields instead of the environment. An empty proxy_url means no proxy. */
+    bool ignore_proxy_environment;
+    struct tide_slice proxy_url, no_proxy;
+};
+
+/* Reads the files of all secrets into their texts, without the white space around them. Inline
+ * secrets lose trailing line breaks. The texts are in arena. Errors with diag: those of
+ * tide_file_read(). */
+TIDE_CHECK_RESULT enum tide_err tide_http_client_config_load(struct tide_http_client_config *config,
+                                                             struct tide_arena *arena,
+                                                             struct tide_diag *diag);
+
+/* ---- For tide_yaml_key.read. `out` is a struct tide_http_client_config. ---- */
+
+enum tide_err tide_http_yaml_basic_auth(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                        void *out);
+enum tide_err tide_http_yaml_authorization(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                           void *out);
+enum tide_err tide_http_yaml_tls_config(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                        void *out);
+
+/* Checks that the settings read from a node do not contradict each other. Errors with the diag of
+ * yaml: TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err
+tide_http_client_config_validate(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                 const struct tide_http_client_config *config);
+
+#endif

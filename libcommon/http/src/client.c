@@ -1,0 +1,455 @@
+/* The only file that uses libcurl. */
+#include "tide/http/client.h"
+
+#include "tide/base/backoff.h"
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+
+#include <curl/curl.h>
+#include <pthread.h>
+#include <stdio.h>
+
+#define BACKOFF_MS_MIN 200
+#define BACKOFF_MS_MAX 10000
+/* How often `check` is called between two attempts. */
+#define POLL_MS 100
+#define REDIRECTS_MAX 10L
+
+struct tide_http_client {
+    CURL *curl;
+    struct tide_arena *arena; /* Texts of the current attempt. */
+    struct tide_buf error_body;
+    char reason[CURL_ERROR_SIZE];
+};
+
+struct attempt {
+    struct tide_http_client *client;
+    const struct tide_http_client_request *request;
+    struct tide_diag *diag;
+    struct curl_slist *headers; /* Its nodes are in the arena. */
+    size_t uploaded;            /* Position in the request's body. */
+    curl_off_t transferred;     /* Bytes in both directions at the last progress report. */
+    uint64_t received_bytes;
+    enum tide_err err; /* The first error of the preparation or of a callback. */
+};
+
+static void init_curl(void)
+{
+    curl_global_init(CURL_GLOBAL_DEFAULT);
+}
+
+enum tide_err tide_http_client_new(struct tide_http_client **out)
+{
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    struct tide_http_client *client = tide_mem_new(sizeof(*client));
+
+    if (client == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_once(&once, init_curl);
+    client->curl = curl_easy_init();
+    client->arena = tide_arena_new(0);
+    if (client->curl == NULL || client->arena == NULL) {
+        tide_http_client_free(client);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    *out = client;
+    return TIDE_OK;
+}
+
+void tide_http_client_free(struct tide_http_client *client)
+{
+    if (client == NULL)
+        return;
+    curl_easy_cleanup(client->curl);
+    tide_arena_free(client->arena);
+    tide_buf_deinit(&client->error_body);
+    tide_mem_free(client);
+}
+
+/* ---- Callbacks of curl ---- */
+
+static int status_of(CURL *curl)
+{
+    long status = 0;
+
+    curl_easy_getinfo(curl, CURLINFO_RESPONSE_CODE, &status);
+    return (int)status;
+}
+
+static size_t on_upload(char *out, size_t size, size_t count, void *context)
+{
+    struct attempt *a = context;
+    const size_t left = a->request->body.len - a->uploaded;
+    const size_t len = left < size * count ? left : size * count;
+
+    if (len > 0)
+        memcpy(out, a->request->body.ptr + a->uploaded, len);
+    a->uploaded += len;
+    return len;
+}
+
+/* Called if a reused connection was closed, so that the body must be sent again on a new one. */
+static int on_seek(void *context, curl_off_t offset, int origin)
+{
+    struct attempt *a = context;
+
+    if (origin != SEEK_SET || offset < 0 || (uint64_t)offset > a->request->body.len)
+        return CURL_SEEKFUNC_FAIL;
+    a->uploaded = (size_t)offset;
+    return CURL_SEEKFUNC_OK;
+}
+
+static size_t on_download(char *bytes, size_t size, size_t count, void *context)
+{
+    struct attempt *a = context;
+    const struct tide_http_client_request *request = a->request;
+    const struct tide_slice part = {(const uint8_t *)bytes, size * count};
+
+    a->received_bytes += part.len;
+    if (status_of(a->client->curl) / 100 != 2) {
+        const size_t room = TIDE_HTTP_CLIENT_ERROR_BYTES_MAX - a->client->error_body.len;
+
+        tide_buf_add(&a->client->error_body, bytes, part.len < room ? part.len : room);
+    } else if (request->into != NULL && a->received_bytes > request->into_bytes_max) {
+        a->err = tide_diag_err(a->diag, TIDE_ERR_TOO_LARGE, "the response is larger than %zu bytes",
+                               request->into_bytes_max);
+    } else if (request->into != NULL) {
+        tide_buf_slice(request->into, part);
+        a->err = tide_buf_ok(request->into);
+    } else if (request->on_body != NULL) {
+        a->err = request->on_body(request->context, part, a->diag);
+    }
+    return a->err == TIDE_OK ? part.len : CURL_WRITEFUNC_ERROR;
+}
+
+static int on_progress(void *context, curl_off_t download_total, curl_off_t downloaded,
+                       curl_off_t upload_total, curl_off_t uploaded)
+{
+    struct attempt *a = context;
+    const bool has_progressed =
+        downloaded + uploaded > a->transferred && a->client->error_body.len == 0;
+
+    (void)download_total;
+    (void)upload_total;
+    a->transferred = downloaded + uploaded;
+    if (a->err == TIDE_OK)
+        a->err = a->request->check(a->request->context, has_progressed);
+    if (a->err == TIDE_ERR_CANCELED) /* Otherwise curl would wait for a DNS lookup to end. */
+        curl_easy_setopt(a->client->curl, CURLOPT_QUICK_EXIT, 1L);
+    return a->err != TIDE_OK;
+}
+
+/* ---- Options ---- */
+
+/* Remembers the failure of an option. A request is never sent without one of its options. */
+static void check_option(struct attempt *a, CURLcode code)
+{
+    if (code != CURLE_OK && a->err == TIDE_OK)
+        a->err = code == CURLE_OUT_OF_MEMORY
+                     ? TIDE_ERR_NO_MEMORY
+                     : tide_diag_err(a->diag, TIDE_ERR_IO, "failed to prepare the request: %s",
+                                     curl_easy_strerror(code));
+}
+
+#define SET(a, option, value) check_option(a, curl_easy_setopt((a)->client->curl, option, value))
+
+/* Returns a text from the arena, or "" if its allocation has failed. */
+static const char *checked(struct attempt *a, const char *text)
+{
+    check_option(a, text == NULL ? CURLE_OUT_OF_MEMORY : CURLE_OK);
+    return text == NULL ? "" : text;
+}
+
+#define FORMAT(a, ...) checked(a, tide_arena_printf((a)->client->arena, __VA_ARGS__))
+
+static const char *terminated(struct attempt *a, struct tide_slice text)
+{
+    return text.len == 0 ? "" : FORMAT(a, "%.*s", TIDE_SLICE_ARGS(text));
+}
+
+static struct curl_slist *prepend(struct attempt *a, const char *text, struct curl_slist *list)
+{
+    struct curl_slist *node = tide_arena_alloc(a->client->arena, sizeof(*node));
+
+    check_option(a, node == NULL ? CURLE_OUT_OF_MEMORY : CURLE_OK);
+    if (node != NULL)
+        *node = (struct curl_slist){(char *)text, list};
+    return node;
+}
+
+static void add_header(struct attempt *a, const char *line)
+{
+    /* The value may be a secret, so only the name is reported. */
+    if (strpbrk(line, "\r\n") != NULL && a->err == TIDE_OK)
+        a->err = tide_diag_err(a->diag, TIDE_ERR_IO, "the header %.*s has more than one line",
+                               (int)strcspn(line, ":\r\n"), line);
+    a->headers = prepend(a, line, a->headers);
+}
+
+/* curl checks the certificate against the host of the URL. So with a server_name, the URL gets that
+ * name, while the connection and the Host header keep the real address. */
+static void set_url(struct attempt *a, struct tide_slice name)
+{
+    const char *url = a->request->url;
+    const char *host = strstr(url, "://");
+    size_t address_len, host_len;
+
+    if (name.len == 0 || host == NULL) {
+        SET(a, CURLOPT_URL, url);
+        return;
+    }
+    host += 3;
+    address_len = strcspn(host, "/");
+    for (const char *at; (at = memchr(host, '@', address_len)) != NULL; host = at + 1)
+        address_len -= (size_t)(at + 1 - host);
+    host_len = host[0] == '[' ? strcspn(host, "]") + 1 : strcspn(host, ":/");
+    if (host_len > address_len)
+        host_len = address_len;
+    SET(a, CURLOPT_CONNECT_TO,
+        prepend(a, FORMAT(a, "%.*s::%.*s:", TIDE_SLICE_ARGS(name), (int)host_len, host), NULL));
+    SET(a, CURLOPT_URL,
+        FORMAT(a, "%.*s%.*s%s", (int)(host - url), url, TIDE_SLICE_ARGS(name), host + host_len));
+    add_header(a, FORMAT(a, "Host: %.*s", (int)address_len, host));
+}
+
+static void set_credentials(struct attempt *a, const struct tide_http_client_config *c)
+{
+    const struct tide_slice type =
+        c->authorization_type.len > 0 ? c->authorization_type : TIDE_SLICE("Bearer");
+
+    if (tide_http_secret_is_set(&c->username)) {
+        SET(a, CURLOPT_USERNAME, terminated(a, c->username.text));
+        SET(a, CURLOPT_PASSWORD, terminated(a, c->password.text));
+    } else if (tide_http_secret_is_set(&c->credentials)) {
+        add_header(a, FORMAT(a, "Authorization: %.*s %s", TIDE_SLICE_ARGS(type),
+                             terminated(a, c->credentials.text)));
+    }
+    if (a->request->aws_sigv4 != NULL) {
+        SET(a, CURLOPT_AWS_SIGV4, a->request->aws_sigv4);
+        SET(a, CURLOPT_PATH_AS_IS, 1L); /* A ".." in the path is part of an object's name. */
+    }
+}
+
+static void set_pem(struct attempt *a, CURLoption option, const struct tide_http_secret *secret)
+{
+    struct curl_blob blob = {(void *)secret->text.ptr, secret->text.len, CURL_BLOB_COPY};
+
+    if (tide_http_secret_is_set(secret))
+        SET(a, option, &blob);
+}
+
+static long tls_version(uint32_t version)
+{
+    return version == 0 ? CURL_SSLVERSION_DEFAULT : CURL_SSLVERSION_TLSv1_0 + (long)version - 10;
+}
+
+static void set_tls(struct attempt *a, const struct tide_http_client_config *c)
+{
+    if (c->insecure_skip_verify) {
+        SET(a, CURLOPT_SSL_VERIFYPEER, 0L);
+        SET(a, CURLOPT_SSL_VERIFYHOST, 0L);
+    }
+    if (tide_http_secret_is_set(&c->ca)) {
+        SET(a, CURLOPT_CAINFO, NULL);
+        SET(a, CURLOPT_CAPATH, NULL);
+    } else if (c->ca_bundle_path != NULL) {
+        SET(a, CURLOPT_CAINFO, c->ca_bundle_path);
+    }
+    SET(a, CURLOPT_SSLVERSION, tls_version(c->tls_min) | tls_version(c->tls_max) << 16);
+    set_pem(a, CURLOPT_CAINFO_BLOB, &c->ca);
+    set_pem(a, CURLOPT_SSLCERT_BLOB, &c->cert);
+    set_pem(a, CURLOPT_SSLKEY_BLOB, &c->key);
+}
+
+static void set_connection(struct attempt *a, const struct tide_http_client_config *c)
+{
+    const struct tide_http_client_request *request = a->request;
+
+    SET(a, CURLOPT_PROTOCOLS_STR, "http,https");
+    SET(a, CURLOPT_NOSIGNAL, 1L);
+    SET(a, CURLOPT_TIMEOUT_MS, (long)request->timeout_ms);
+    SET(a, CURLOPT_CONNECTTIMEOUT_MS, (long)request->connect_timeout_ms);
+    SET(a, CURLOPT_LOW_SPEED_LIMIT, (long)(request->idle_timeout_ms > 0));
+    SET(a, CURLOPT_LOW_SPEED_TIME, (long)((request->idle_timeout_ms + 999) / 1000));
+    if (c->disable_http2)
+        SET(a, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
+    if (c->follow_redirects) {
+        SET(a, CURLOPT_FOLLOWLOCATION, 1L);
+        SET(a, CURLOPT_REDIR_PROTOCOLS_STR, "http,https");
+        SET(a, CURLOPT_MAXREDIRS, REDIRECTS_MAX);
+        SET(a, CURLOPT_POSTREDIR, (long)CURL_REDIR_POST_ALL);
+    }
+    if (c->ignore_proxy_environment) {
+        SET(a, CURLOPT_PROXY, terminated(a, c->proxy_url));
+        SET(a, CURLOPT_NOPROXY, terminated(a, c->no_proxy));
+    }
+}
+
+static void set_method(struct attempt *a)
+{
+    const char *method = a->request->method != NULL ? a->request->method : "GET";
+    const struct tide_slice body = a->request->body;
+
+    if (strcmp(method, "HEAD") == 0) {
+        SET(a, CURLOPT_NOBODY, 1L);
+    } else if (a->request->aws_sigv4 != NULL && method[0] == 'P') {
+        /* An upload has no default Content-Type, which S3 would store with the object. Removing
+         * that header does not work: curl 7.88 would still sign it. */
+        SET(a, CURLOPT_CUSTOMREQUEST, method);
+        SET(a, CURLOPT_UPLOAD, 1L);
+        SET(a, CURLOPT_INFILESIZE_LARGE, (curl_off_t)body.len);
+        SET(a, CURLOPT_READFUNCTION, on_upload);
+        SET(a, CURLOPT_READDATA, a);
+        SET(a, CURLOPT_SEEKFUNCTION, on_seek);
+        SET(a, CURLOPT_SEEKDATA, a);
+    } else if (strcmp(method, "POST") == 0) {
+        SET(a, CURLOPT_POSTFIELDSIZE_LARGE, (curl_off_t)body.len);
+        SET(a, CURLOPT_POSTFIELDS, body.len > 0 ? (const char *)body.ptr : "");
+        add_header(a, "Expect:"); /* Sends a large body without waiting for "100 Continue". */
+    } else if (strcmp(method, "GET") != 0) {
+        SET(a, CURLOPT_CUSTOMREQUEST, method);
+    }
+}
+
+static void prepare(struct attempt *a)
+{
+    const struct tide_http_client_request *request = a->request;
+    struct tide_http_client_config config = {.tls_min = 0};
+
+    if (request->config != NULL)
+        config = *request->config;
+    a->err = tide_http_client_config_load(&config, a->client->arena, a->diag);
+    if (a->err != TIDE_OK)
+        return;
+    for (size_t i = request->header_count; i-- > 0;)
+        if (request->headers[i] != NULL && request->headers[i][0] != '\0')
+            add_header(a, request->headers[i]);
+    set_url(a, config.server_name);
+    set_credentials(a, &config);
+    set_tls(a, &config);
+    set_connection(a, &config);
+    set_method(a);
+    SET(a, CURLOPT_HTTPHEADER, a->headers);
+    SET(a, CURLOPT_USERAGENT, "tidemark");
+    SET(a, CURLOPT_ERRORBUFFER, a->client->reason);
+    SET(a, CURLOPT_WRITEFUNCTION, on_download);
+    SET(a, CURLOPT_WRITEDATA, a);
+    SET(a, CURLOPT_XFERINFOFUNCTION, on_progress);
+    SET(a, CURLOPT_XFERINFODATA, a);
+    SET(a, CURLOPT_NOPROGRESS, (long)(request->check == NULL));
+}
+
+/* ---- Requests ---- */
+
+static enum tide_err transport_error(const struct attempt *a, CURLcode code)
+{
+    const char *reason = a->client->reason;
+    const bool is_permanent = code == CURLE_URL_MALFORMAT || code == CURLE_UNSUPPORTED_PROTOCOL ||
+                              code == CURLE_PEER_FAILED_VERIFICATION ||
+                              code == CURLE_SSL_CACERT_BADFILE;
+
+    if (code == CURLE_OUT_OF_MEMORY)
+        return TIDE_ERR_NO_MEMORY;
+    return tide_diag_err(a->diag, is_permanent ? TIDE_ERR_IO : TIDE_ERR_UNAVAILABLE, "%s",
+                         reason[0] != '\0' ? reason : curl_easy_strerror(code));
+}
+
+static curl_off_t number_of(CURL *curl, CURLINFO info)
+{
+    curl_off_t number = 0;
+
+    curl_easy_getinfo(curl, info, &number);
+    return number;
+}
+
+static enum tide_err send_once(struct tide_http_client *client,
+                               const struct tide_http_client_request *request,
+                               struct tide_http_client_response *out, struct tide_diag *diag)
+{
+    struct attempt a = {.client = client, .request = request, .diag = diag};
+    const size_t len_before = request->into != NULL ? request->into->len : 0;
+    CURL *curl = client->curl;
+    CURLcode code = CURLE_OK;
+
+    curl_easy_reset(curl); /* Keeps the connections. */
+    tide_arena_reset(client->arena);
+    tide_buf_reset(&client->error_body);
+    client->reason[0] = '\0';
+    prepare(&a);
+    if (a.err == TIDE_OK)
+        code = curl_easy_perform(curl);
+    curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 1L); /* The attempt is about to go out of scope. */
+    *out = (struct tide_http_client_response){.content_length = UINT64_MAX,
+                                              .sent_bytes =
+                                                  (uint64_t)number_of(curl, CURLINFO_SIZE_UPLOAD_T),
+                                              .received_bytes = a.received_bytes};
+    if (a.err == TIDE_OK && code != CURLE_OK) {
+        a.err = transport_error(&a, code);
+        out->is_transport_error = a.err != TIDE_ERR_NO_MEMORY;
+        out->is_retryable = a.err == TIDE_ERR_UNAVAILABLE;
+    }
+    if (a.err == TIDE_OK) {
+        const curl_off_t length = number_of(curl, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T);
+        const curl_off_t after_s = number_of(curl, CURLINFO_RETRY_AFTER);
+
+        out->status = status_of(curl);
+        out->error_body = tide_buf_view(&client->error_body);
+        out->content_length = length < 0 ? UINT64_MAX : (uint64_t)length;
+        out->retry_after_ms = after_s > 0 && after_s < INT32_MAX ? after_s * 1000 : 0;
+        out->is_retryable = tide_http_status_is_retryable(out->status);
+    } else if (request->into != NULL) {
+        request->into->len = len_before;
+    }
+    return a.err;
+}
+
+static enum tide_err sleep_until(const struct tide_http_client_request *request, int64_t until_ms)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (int64_t left_ms; err == TIDE_OK && (left_ms = until_ms - tide_clock_mono_ms()) > 0;) {
+        tide_clock_sleep_ms(left_ms < POLL_MS ? left_ms : POLL_MS);
+        if (request->check != NULL)
+            err = request->check(request->context, false);
+    }
+    return err;
+}
+
+enum tide_err tide_http_client_do(struct tide_http_client *client,
+                                  const struct tide_http_client_request *request,
+                                  struct tide_http_client_response *out, struct tide_diag *diag)
+{
+    const int64_t deadline_ms = tide_clock_mono_ms() + request->retry_for_ms;
+
+    for (uint32_t failures = 0;; failures++) {
+        struct tide_diag why = {""};
+        enum tide_err err = send_once(client, request, out, &why);
+        const int64_t next_ms =
+            tide_clock_mono_ms() +
+            (out->retry_after_ms > 0 ? out->retry_after_ms
+                                     : tide_backoff_ms(failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX));
+
+        if (!out->is_retryable || next_ms > deadline_ms)
+            return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", why.text);
+        err = request->on_retry == NULL
+                  ? TIDE_OK
+                  : request->on_retry(request->context, out->status,
+                                      err == TIDE_OK ? out->error_body : tide_slice_str(why.text),
+                                      diag);
+        if (err == TIDE_OK)
+            err = sleep_until(request, next_ms);
+        if (err != TIDE_OK) {
+            *out = (struct tide_http_client_response){.content_length = UINT64_MAX};
+            return err;
+        }
+    }
+}
+
+const char *tide_http_client_header(struct tide_http_client *client, const char *name)
+{
+    struct curl_header *header;
+
+    return curl_easy_header(client->curl, name, 0, CURLH_HEADER, -1, &header) == CURLHE_OK
+               ? header->value
+               : "";
+}
