@@ -40,9 +40,9 @@ static void respond(struct tide_http_exchange *x, enum tide_err err, const struc
         err = tide_buf_ok(body);
     if (err != TIDE_OK) {
         tide_buf_deinit(body);
-        tide_querier_error_body(tide_err_http_status(err),
-                                diag->text[0] != '\0' ? diag->text : tide_err_text(err), body,
-                                &content_type);
+        tide_http_api_error_body(tide_err_http_status(err),
+                                 diag->text[0] != '\0' ? diag->text : tide_err_text(err), body,
+                                 &content_type);
     }
     tide_http_respond(x,
                       err != TIDE_OK  ? tide_err_http_status(err)

@@ -84,25 +84,6 @@ enum tide_err tide__param_query(struct call *call, struct tide_promql *out)
     return err;
 }
 
-enum tide_err tide__param_limit(struct call *call, const char *name, uint64_t *out)
-{
-    struct tide_slice text = {NULL, 0};
-    int64_t limit;
-
-    *out = 0;
-    if (!tide_http_param(call->x, name, &text) || text.len == 0)
-        return TIDE_OK;
-    if (!tide_number_parse_i64(text, &limit))
-        return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
-                             "invalid parameter \"%s\": cannot parse \"%.*s\" to a number", name,
-                             (int)(text.len > 100 ? 100 : text.len), (const char *)text.ptr);
-    if (limit < 0)
-        return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
-                             "invalid parameter \"%s\": limit must be non-negative", name);
-    *out = (uint64_t)limit;
-    return TIDE_OK;
-}
-
 enum tide_err tide__param_range(struct call *call, bool ordered, int64_t *start_ms, int64_t *end_ms)
 {
     enum tide_err err = tide__param_time(call, "start", false, -TIDE_TIME_MS_MAX, start_ms);
@@ -120,29 +101,4 @@ enum tide_err tide__param_range(struct call *call, bool ordered, int64_t *start_
         *end_ms = later_ms;
     }
     return err;
-}
-
-bool tide__bool_parse(struct tide_slice text, bool *out)
-{
-    static const char *const words[] = {"1", "t", "T", "TRUE",  "true",  "True",
-                                        "0", "f", "F", "FALSE", "false", "False"};
-    const size_t count = sizeof(words) / sizeof(words[0]);
-
-    for (size_t i = 0; i < count; i++) {
-        if (!tide_slice_eq(text, tide_slice_str(words[i])))
-            continue;
-        *out = i < count / 2;
-        return true;
-    }
-    return false;
-}
-
-enum tide_err tide__param_bool(struct call *call, const char *name, bool *out)
-{
-    struct tide_slice text;
-
-    if (!tide_http_param(call->x, name, &text) || text.len == 0 || tide__bool_parse(text, out))
-        return TIDE_OK;
-    return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
-                         "invalid parameter \"%s\": neither true nor false", name);
 }

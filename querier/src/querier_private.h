@@ -204,13 +204,6 @@ TIDE_CHECK_RESULT enum tide_err tide__param_duration(struct call *call, const ch
 /* Parses the query, which the caller releases even after an error. Errors: those of
  * tide_promql_parse_within(), explained in call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__param_query(struct call *call, struct tide_promql *out);
-/* Reads a limit. 0 or absent: no limit. */
-TIDE_CHECK_RESULT enum tide_err tide__param_limit(struct call *call, const char *name,
-                                                  uint64_t *out);
-/* Reads a boolean like Go's strconv.ParseBool. Returns false if it is none. */
-bool tide__bool_parse(struct tide_slice text, bool *out);
-/* Does the same for a parameter. If it is absent, *out stays as it is. */
-TIDE_CHECK_RESULT enum tide_err tide__param_bool(struct call *call, const char *name, bool *out);
 /* Reads start and end of a call over series or labels. If they are absent, the range is all time.
  * An end before the start is an error if ordered is set; otherwise they are exchanged, as in
  * Prometheus. */
@@ -331,10 +324,7 @@ void tide__handle_top_queries(void *context, struct tide_http_exchange *x);
 void tide__handle_cancel(void *context, struct tide_http_exchange *x);
 void tide__handle_unused_metrics(void *context, struct tide_http_exchange *x);
 void tide__handle_tsdb(void *context, struct tide_http_exchange *x);
-void tide__handle_rules(void *context, struct tide_http_exchange *x);
-void tide__handle_alerts(void *context, struct tide_http_exchange *x);
 void tide__handle_slos(void *context, struct tide_http_exchange *x);
-void tide__handle_alertmanagers(void *context, struct tide_http_exchange *x);
 void tide__handle_targets_metadata(void *context, struct tide_http_exchange *x);
 void tide__handle_unused(void *context, struct tide_http_exchange *x);
 void tide__handle_unsupported(void *context, struct tide_http_exchange *x);

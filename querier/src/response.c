@@ -16,75 +16,11 @@ TIDE_COUNTER(responses_failed, "tide_querier_requests_total", "outcome=\"failed\
 
 /* ---- Errors ---- */
 
-struct error_kind {
-    const char *type; /* errorType of the API. */
-    int status;
-};
-
-static struct error_kind kind_of(enum tide_err err)
-{
-    switch (err) {
-    case TIDE_ERR_INVALID:
-    case TIDE_ERR_TOO_LARGE:
-        return (struct error_kind){"bad_data", 400};
-    case TIDE_ERR_FORBIDDEN:
-        return (struct error_kind){"bad_data", 403};
-    case TIDE_ERR_EXECUTION:
-    case TIDE_ERR_UNSUPPORTED:
-    case TIDE_ERR_EXISTS:
-    case TIDE_ERR_LIMIT:
-        return (struct error_kind){"execution", 422};
-    case TIDE_ERR_TIMEOUT:
-        return (struct error_kind){"timeout", 503};
-    case TIDE_ERR_CANCELED:
-        return (struct error_kind){"canceled", 503};
-    case TIDE_ERR_NOT_FOUND:
-        return (struct error_kind){"not_found", 404};
-    case TIDE_ERR_NO_MEMORY:
-    case TIDE_ERR_UNAVAILABLE:
-    case TIDE_ERR_NOT_LEADER:
-    case TIDE_ERR_DISK_FULL:
-    case TIDE_ERR_BUSY:
-    case TIDE_ERR_NEWER:
-        return (struct error_kind){"unavailable", 503};
-    default:
-        return (struct error_kind){"internal", 500};
-    }
-}
-
-static void write_error(struct tide_buf *out, const char *type, const char *message)
-{
-    struct tide_json json = tide_json(out);
-
-    tide_json_object_begin(&json);
-    tide_json_field_str(&json, "status", "error");
-    tide_json_field_str(&json, "errorType", type);
-    tide_json_field_str(&json, "error", message);
-    tide_json_object_end(&json);
-}
-
-void tide_querier_error_body(int status, const char *message, struct tide_buf *out,
-                             const char **content_type)
-{
-    write_error(out,
-                status == 404                   ? "not_found"
-                : status >= 400 && status < 500 ? "bad_data"
-                : status == 503                 ? "unavailable"
-                                                : "internal",
-                message);
-    *content_type = JSON_TYPE;
-}
-
 void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const char *message)
 {
-    const struct error_kind kind = kind_of(err);
-    struct tide_buf body = {0};
-
-    write_error(&body, kind.type, message[0] != '\0' ? message : tide_err_text(err));
-    tide_metric_add(kind.status < 500 ? &responses_bad : &responses_failed, 1);
-    if (kind.status == 503)
-        tide_http_add_header(x, "Retry-After", "1");
-    tide_http_respond(x, kind.status, JSON_TYPE, &body);
+    /* Counted first, so that the client finds its request in the metrics. */
+    tide_metric_add(tide_http_api_status(err) < 500 ? &responses_bad : &responses_failed, 1);
+    tide_http_api_respond_error(x, err, message);
 }
 
 void tide__call_fail(struct call *call, enum tide_err err)

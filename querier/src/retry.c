@@ -99,7 +99,8 @@ static void note_missing(void *context, uint32_t shard, enum tide_err why, const
 
 enum tide_err tide__call_partial(struct call *call)
 {
-    enum tide_err err = tide__param_bool(call, "partial_response", &call->partial);
+    enum tide_err err =
+        tide_http_api_param_bool(call->x, "partial_response", &call->partial, &call->diag);
 
     if (err != TIDE_OK || !call->partial)
         return err;

@@ -249,7 +249,7 @@ void service_start(struct service *service, struct memory_source *memory,
                                      .request_timeout_s = 60,
                                      .bodies_bytes_max = 1 << 20,
                                      .routes = routes,
-                                     .error_body = tide_querier_error_body};
+                                     .error_body = tide_http_api_error_body};
 
     *service = (struct service){.memory = memory};
     assert_int_equal(tide_engine_new(&engine, &service->engine), TIDE_OK);

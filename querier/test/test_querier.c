@@ -354,11 +354,6 @@ static void test_status__tells_what_clients_ask_for(void **state)
     service_expect_part(s, "/api/v1/status/buildinfo", 200,
                         "\"buildDate\":\"2026-01-31T12:00:00Z\"");
     service_expect_part(s, "/api/v1/status/runtimeinfo", 200, "\"startTime\":\"20");
-    service_expect(s, "/api/v1/rules", 200, "{\"status\":\"success\",\"data\":{\"groups\":[]}}");
-    service_expect(s, "/api/v1/alerts", 200, "{\"status\":\"success\",\"data\":{\"alerts\":[]}}");
-    service_expect(s, "/api/v1/alertmanagers", 200,
-                   "{\"status\":\"success\",\"data\":{\"activeAlertmanagers\":[],"
-                   "\"droppedAlertmanagers\":[]}}");
     service_expect(s, "/api/v1/targets?state=active", 200,
                    "{\"status\":\"success\",\"data\":{\"activeTargets\":[],"
                    "\"droppedTargets\":[],\"droppedTargetCounts\":{}}}");
@@ -427,7 +422,7 @@ static void test_error_body__has_the_kind_of_its_status(void **state)
         const char *type = "";
         char expected[128];
 
-        tide_querier_error_body(cases[i].status, "why \"not\"", &body, &type);
+        tide_http_api_error_body(cases[i].status, "why \"not\"", &body, &type);
         tide_buf_byte(&body, 0);
         snprintf(expected, sizeof(expected),
                  "{\"status\":\"error\",\"errorType\":\"%s\",\"error\":\"why \\\"not\\\"\"}",
@@ -438,22 +433,12 @@ static void test_error_body__has_the_kind_of_its_status(void **state)
     }
 }
 
-static void test_rules__mistakes_in_parameters_are_told(void **state)
+static void test_status__checks_its_parameters(void **state)
 {
     struct service *s = &((struct fixture *)*state)->service;
 
-    service_expect(s,
-                   "/api/v1/rules?type=alert&exclude_alerts=true&group_limit=5&group_next_token=a"
-                   "&rule_name[]=b&match[]=x",
-                   200, "{\"status\":\"success\",\"data\":{\"groups\":[]}}");
-    service_expect_part(s, "/api/v1/rules?type=other", 400, "not supported value \\\"other\\\"");
-    service_expect_part(s, "/api/v1/rules?exclude_alerts=perhaps", 400, "exclude_alerts");
-    service_expect_part(s, "/api/v1/rules?group_next_token=a", 400, "group_limit");
-    service_expect_part(s, "/api/v1/rules?group_limit=a", 400, "group_limit");
-    service_expect_part(s, "/api/v1/rules?group_limit=0", 400, "greater than 0");
     service_expect_part(s, "/api/v1/status/tsdb?limit=0", 400, "positive");
     service_expect(s, "/api/v1/notifications", 200, "{\"status\":\"success\",\"data\":[]}");
-    service_expect_part(s, "/api/v1/rules?match[]=1", 400, "match[]");
 }
 
 static void test_features__tell_what_is_there(void **state)
@@ -486,7 +471,7 @@ int main(void)
         TEST(format_query__prints_the_canonical_text),
         TEST(status__counts_over_all_shards),
         TEST(status__tells_what_clients_ask_for),
-        TEST(rules__mistakes_in_parameters_are_told),
+        TEST(status__checks_its_parameters),
         TEST(features__tell_what_is_there),
         TEST_SMALL(limits__an_answer_larger_than_its_memory_is_refused),
         TEST_FEW(limits__samples_read_are_bounded),

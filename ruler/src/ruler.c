@@ -652,7 +652,7 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     ruler->options = *options;
     if (options->tenant_memory_bytes_max < TENANT_MEMORY_BYTES_MIN)
         ruler->options.tenant_memory_bytes_max = TENANT_MEMORY_BYTES_MIN;
-    ruler->calls = tide__ruler_calls(ruler);
+    ruler->api_budget.memory_bytes_max = options->query_memory_bytes_max;
     ruler->started_ms = tide_clock_mono_ms();
     ruler->budget.memory_bytes_max = options->query_memory_bytes_max;
     pthread_mutex_init(&ruler->apply_lock, NULL);
@@ -735,9 +735,4 @@ void tide_ruler_free(struct tide_ruler *ruler)
     pthread_mutex_destroy(&ruler->lock);
     pthread_mutex_destroy(&ruler->apply_lock);
     tide_mem_free(ruler);
-}
-
-const struct tide_querier_rules *tide_ruler_calls(const struct tide_ruler *ruler)
-{
-    return &ruler->calls;
 }

@@ -81,7 +81,6 @@ struct tide__run {
 
 struct tide_ruler {
     struct tide_ruler_options options;
-    struct tide_querier_rules calls;
     struct tide__notifier *notifier;
     struct tide__discovery *discovery;
     struct tide__arrival_trackers *trackers;
@@ -93,7 +92,8 @@ struct tide_ruler {
     struct tide__orphans *orphans;
     struct tide_query_limits backfills; /* Canceling these ends all calls that backfill. */
     struct tide_query_budget budget;
-    uint64_t id; /* Random: tells whose documents are ours. */
+    struct tide_query_budget api_budget; /* For large responses that are being sent. */
+    uint64_t id;                         /* Random: tells whose documents are ours. */
     _Atomic bool stop;
     _Atomic bool has_suspect;   /* A group with an unfinished evaluation is being evaluated. */
     int64_t started_ms;         /* Monotonic clock. */
@@ -123,6 +123,7 @@ struct tide_ruler {
     bool paused;              /* The set is being changed. */
     uint64_t peers[256];      /* Other rulers of the cluster that are alive. */
     size_t peer_count;
+    struct tide__quotas api_quotas; /* The tenants' shares of api_budget. */
 };
 
 /* Returns the environment of the ruler within a tenant's quota, which may be NULL. */
@@ -228,18 +229,6 @@ TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
                                                    const struct tide__eval_context *env, size_t i,
                                                    int64_t data_ms, bool *holds);
 
-/* ---- api.c: fills the past of recording rules on request ---- */
-
-/* Handlers of HTTP calls, whose context is the ruler: docs/api.md, "Backfilling rules". */
-void tide__backfill_list(void *context, struct tide_http_exchange *x);
-void tide__backfill_step(void *context, struct tide_http_exchange *x);
-
-/* ---- config.c ---- */
-
-/* Answers with an error in plain text. */
-void tide__respond_text_error(struct tide_http_exchange *x, enum tide_err err,
-                              const struct tide_diag *diag);
-
 /* ---- quarantine.c: groups whose evaluation has ended or stalled a ruler ---- */
 
 /* Reads which group has crashed the previous process, if any. */
@@ -314,9 +303,10 @@ TIDE_CHECK_RESULT enum tide_err tide__managed_list(struct tide_ruler *ruler,
                                                    struct tide__managed_groups *out,
                                                    struct tide_diag *diag);
 
-/* ---- rules.c ---- */
+/* ---- notifier/alert_json.c ---- */
 
-struct tide_querier_rules tide__ruler_calls(struct tide_ruler *ruler);
+/* Writes a field with a time in RFC 3339. 0 becomes Go's zero time. */
+void tide__json_field_time(struct tide_json *json, const char *key, int64_t ns);
 /* Appends an alert as Alertmanagers want it. Returns false if alert_relabel_configs drop it.
  *
  * config  Its alert_relabel_configs are applied, too. May be NULL.

@@ -9,9 +9,10 @@
 
 #include <cmocka.h>
 
-#include "ruler_private.h"
+#include "api/api_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/http/client.h"
 
 #include <stdio.h>
 #include <time.h>
@@ -469,7 +470,6 @@ static void test_ruler__shows_alerts_without_the_states_of_others(void **state)
                                .idle = PTHREAD_COND_INITIALIZER,
                                .options = {.documents = &documents},
                                .set = {.groups = groups, .group_count = 2}};
-    const struct tide_querier_rules calls = tide__ruler_calls(&ruler);
     char key[TIDE__STATE_KEY_BYTES];
     struct tide_buf text = {0};
     struct tide_json json = tide_json(&text);
@@ -478,22 +478,21 @@ static void test_ruler__shows_alerts_without_the_states_of_others(void **state)
     (void)state;
     tide__state_key(&other, key);
     assert_int_equal(put(&w, tide_slice_str(key), TIDE_SLICE("\xff"), 0, &version, NULL), TIDE_OK);
-    assert_int_equal(calls.alerts(calls.context, TIDE_SLICE("a"), &json, NULL), TIDE_OK);
-    assert_int_not_equal(calls.alerts(calls.context, TIDE_SLICE("b"), &json, NULL), TIDE_OK);
+    assert_int_equal(tide__alerts_write_json(&ruler, TIDE_SLICE("a"), &json, NULL), TIDE_OK);
+    assert_int_not_equal(tide__alerts_write_json(&ruler, TIDE_SLICE("b"), &json, NULL), TIDE_OK);
     tide_buf_deinit(&text);
     free_documents(&w);
 }
 
 static bool shows(struct tide_ruler *ruler, const char *text)
 {
-    const struct tide_querier_rules calls = tide__ruler_calls(ruler);
-    const struct tide_rules_filter all = {
+    const struct tide__rules_filter all = {
         .tenant = TIDE_SLICE("a"), .alerting = true, .recording = true};
     struct tide_buf body = {0};
     struct tide_json json = tide_json(&body);
     bool found;
 
-    assert_int_equal(calls.groups(calls.context, &all, &json, NULL), TIDE_OK);
+    assert_int_equal(tide__rules_write_json(ruler, &all, &json, NULL), TIDE_OK);
     found = tide_slice_find(tide_buf_view(&body), tide_slice_str(text)) != SIZE_MAX;
     tide_buf_deinit(&body);
     return found;
@@ -524,6 +523,123 @@ static void test_ruler__shows_that_no_ruler_is_running(void **state)
     assert_true(shows(&ruler, "\"health\":\"unknown\""));
 }
 
+/* ---- The HTTP API ---- */
+
+static enum tide_err tenant_a(const struct tide_http_exchange *x, struct tide_slice *out,
+                              struct tide_diag *diag)
+{
+    (void)x;
+    (void)diag;
+    *out = TIDE_SLICE("a");
+    return TIDE_OK;
+}
+
+/* Checks the status of a GET request. The body must be `text` if that is 200, or else contain it.
+ */
+static void expect(const struct tide_http_server *server, const char *path, int status,
+                   const char *text)
+{
+    const struct tide_http_client_config direct = {.ignore_proxy_environment = true};
+    char url[256];
+    struct tide_buf body = {0};
+    const struct tide_http_client_request request = {
+        .url = url, .config = &direct, .into = &body, .into_bytes_max = SIZE_MAX};
+    struct tide_http_client_response response;
+    struct tide_http_client *client;
+
+    (void)snprintf(url, sizeof(url), "http://127.0.0.1:%u%s", tide_http_server_port(server), path);
+    assert_int_equal(tide_http_client_new(&client), TIDE_OK);
+    assert_int_equal(tide_http_client_do(client, &request, &response, NULL), TIDE_OK);
+    assert_int_equal(response.status, status);
+    if (status != 200)
+        assert_int_not_equal(tide_slice_find(response.error_body, tide_slice_str(text)), SIZE_MAX);
+    else if (text != NULL)
+        assert_true(tide_slice_eq(tide_buf_view(&body), tide_slice_str(text)));
+    tide_http_client_free(client);
+    tide_buf_deinit(&body);
+}
+
+static struct tide_http_server *serve(struct tide_ruler *ruler,
+                                      struct tide_http_route routes[TIDE_RULER_ROUTES_MAX])
+{
+    const struct tide_http_options options = {.listen = "127.0.0.1:0",
+                                              .loop_threads = 1,
+                                              .pool_threads = {1, 1, 1, 1},
+                                              .pool_queue_max = {4, 4, 4, 4},
+                                              .connections_max = 16,
+                                              .idle_timeout_s = 600,
+                                              .request_timeout_s = 600,
+                                              .bodies_bytes_max = 16 << 20,
+                                              .routes = routes,
+                                              .route_count = tide_ruler_routes(ruler, routes)};
+    struct tide_http_server *server;
+
+    ruler->options.tenant = tenant_a;
+    assert_int_equal(tide_http_server_start(&options, &server, NULL), TIDE_OK);
+    return server;
+}
+
+static void check_parameters(struct world *w, struct tide_ruler *ruler)
+{
+    static const char no_groups[] = "{\"status\":\"success\",\"data\":{\"groups\":[]}}";
+    struct tide_http_route routes[TIDE_RULER_ROUTES_MAX];
+    struct tide_http_server *s = serve(ruler, routes);
+
+    (void)w;
+    expect(s, "/api/v1/rules", 200, no_groups);
+    expect(s, "/api/v1/alerts", 200, "{\"status\":\"success\",\"data\":{\"alerts\":[]}}");
+    expect(s, "/api/v1/alertmanagers", 200,
+           "{\"status\":\"success\",\"data\":{\"activeAlertmanagers\":[],"
+           "\"droppedAlertmanagers\":[]}}");
+    expect(s, "/api/v1/rules?type=alert&exclude_alerts=true&group_limit=5&rule_name[]=b&match[]=x",
+           200, no_groups);
+    expect(s, "/api/v1/rules?group_limit=5&group_next_token=a", 400, "no such group");
+    expect(s, "/api/v1/rules?type=other", 400, "not supported value \\\"other\\\"");
+    expect(s, "/api/v1/rules?exclude_alerts=perhaps", 400, "exclude_alerts");
+    expect(s, "/api/v1/rules?group_next_token=a", 400, "group_limit");
+    expect(s, "/api/v1/rules?group_limit=a", 400, "group_limit");
+    expect(s, "/api/v1/rules?group_limit=0", 400, "greater than 0");
+    expect(s, "/api/v1/rules?match[]=1", 400, "match[]");
+    tide_http_server_stop(s, 0);
+}
+
+static void test_api__checks_parameters(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                             .changed = PTHREAD_COND_INITIALIZER};
+
+    (void)state;
+    run(&w, "", check_parameters);
+}
+
+static void test_api__large_responses_count_against_the_tenant(void **state)
+{
+    static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    static uint8_t expr[300000];
+    const struct tide_kv documents = {.context = &w, .list = list};
+    struct tide__rule rule = {.name = TIDE_SLICE("r"), .expr = {expr, sizeof(expr)}};
+    struct tide__group group = {
+        .tenant = TIDE_SLICE("a"), .name = TIDE_SLICE("g"), .rules = &rule, .rule_count = 1};
+    struct tide__group *groups[] = {&group};
+
+    (void)state;
+    memset(expr, 'm', sizeof(expr));
+    for (int fits = 0; fits <= 1; fits++) {
+        /* A tenant may use three quarters of the budget. */
+        struct tide_ruler ruler = {.lock = PTHREAD_MUTEX_INITIALIZER,
+                                   .idle = PTHREAD_COND_INITIALIZER,
+                                   .options = {.documents = &documents, .query_timeout_ms = 600000},
+                                   .api_budget = {.memory_bytes_max = fits ? 450000 : 350000},
+                                   .set = {.groups = groups, .group_count = 1}};
+        struct tide_http_route routes[TIDE_RULER_ROUTES_MAX];
+        struct tide_http_server *s = serve(&ruler, routes);
+
+        expect(s, "/api/v1/rules", fits ? 200 : 422, fits ? NULL : "needs more memory");
+        tide_http_server_stop(s, 0);
+        assert_int_equal(ruler.api_budget.memory_bytes, 0);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -537,6 +653,8 @@ int main(void)
         cmocka_unit_test(test_ruler__states_of_a_tenant_leave_room_for_others),
         cmocka_unit_test(test_ruler__shows_alerts_without_the_states_of_others),
         cmocka_unit_test(test_ruler__shows_that_no_ruler_is_running),
+        cmocka_unit_test(test_api__checks_parameters),
+        cmocka_unit_test(test_api__large_responses_count_against_the_tenant),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -291,7 +291,6 @@ static enum tide_err make_querier(struct process *process)
         .revision = build_revision,
         .build_date = build_date,
         .admin = process->admin == NULL ? NULL : tide_admin_api(process->admin),
-        .rules = process->ruler == NULL ? NULL : tide_ruler_calls(process->ruler),
         .usage = process->usage,
         .others = process_peers(process)};
 
@@ -315,7 +314,7 @@ static enum tide_err make_backup(struct process *process)
     return tide_backup_new(&options, &process->backup);
 }
 
-/* Makes what evaluates queries, and the ruler, which also tells queriers about rules. */
+/* Makes what evaluates queries, and the ruler, which also serves the rules API on queriers. */
 static enum tide_err make_reader(struct process *process, struct tide_diag *diag)
 {
     enum tide_err err = make_tier(process);

@@ -123,9 +123,9 @@ static void respond_json(struct tide_http_exchange *x, enum tide_err err,
         return;
     }
     tide_buf_deinit(body);
-    tide_querier_error_body(tide_err_http_status(err),
-                            diag->text[0] != '\0' ? diag->text : tide_err_text(err), body,
-                            &content_type);
+    tide_http_api_error_body(tide_err_http_status(err),
+                             diag->text[0] != '\0' ? diag->text : tide_err_text(err), body,
+                             &content_type);
     tide_http_respond(x, tide_err_http_status(err), content_type, body);
 }
 
@@ -418,7 +418,7 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         .tenant_required = c->http_tenant_required,
         .origins = c->http_cors_origins,
         .not_found = others == NULL ? NULL : not_found.text,
-        .error_body = tide_querier_error_body};
+        .error_body = tide_http_api_error_body};
 
     if (others != NULL)
         tide_diag_set(&not_found, "not found: this process only has the role %s. Send %s",

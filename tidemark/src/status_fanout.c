@@ -99,9 +99,9 @@ void process_handle_ha_status(void *context, struct tide_http_exchange *x)
     }
     if (err != TIDE_OK) {
         tide_buf_deinit(&own);
-        tide_querier_error_body(tide_err_http_status(err),
-                                diag.text[0] != '\0' ? diag.text : tide_err_text(err), &own,
-                                &content_type);
+        tide_http_api_error_body(tide_err_http_status(err),
+                                 diag.text[0] != '\0' ? diag.text : tide_err_text(err), &own,
+                                 &content_type);
         tide_http_respond(x, tide_err_http_status(err), content_type, &own);
     } else {
         request_from_peers(process, x, &question, &own);

@@ -42,7 +42,7 @@ void tide__handle_compact(void *context, struct tide_http_exchange *x)
     if (!begin(&call, context, x))
         return;
     admin = call.querier->options.admin;
-    if (tide_http_param(x, "wait", &text) && !tide__bool_parse(text, &wait))
+    if (tide_http_param(x, "wait", &text) && !tide_http_api_parse_bool(text, &wait))
         err = tide_diag_err(&call.diag, TIDE_ERR_INVALID, "invalid parameter \"wait\": \"%.*s\"",
                             TIDE_SLICE_ARGS(text));
     if (err == TIDE_OK)

@@ -60,7 +60,7 @@ void tide__handle_targets_metadata(void *context, struct tide_http_exchange *x)
 
     if (tide__call_begin(&call, context, x) != TIDE_OK)
         return;
-    err = tide__param_limit(&call, "limit", &limit);
+    err = tide_http_api_param_limit(x, "limit", &limit, &call.diag);
     if (err == TIDE_OK)
         respond_json(&call, "[]");
     else

@@ -68,9 +68,9 @@ void tide__handle_metadata(void *context, struct tide_http_exchange *x)
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
     question.select.tenant = call.tenant;
-    err = tide__param_limit(&call, "limit", &limit);
+    err = tide_http_api_param_limit(x, "limit", &limit, &call.diag);
     if (err == TIDE_OK)
-        err = tide__param_limit(&call, "limit_per_metric", &per_metric);
+        err = tide_http_api_param_limit(x, "limit_per_metric", &per_metric, &call.diag);
     if (err == TIDE_OK && !tide_http_param(x, "metric", &question.name))
         question.name = (struct tide_slice){NULL, 0};
     if (err == TIDE_OK) {

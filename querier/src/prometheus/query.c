@@ -213,7 +213,7 @@ static enum tide_err source_resolution(struct call *call, int64_t *resolution_ma
 static enum tide_err common_params(struct call *call, struct run *run)
 {
     struct tide_engine_params *params = &run->params;
-    enum tide_err err = tide__param_limit(call, "limit", &run->limit);
+    enum tide_err err = tide_http_api_param_limit(call->x, "limit", &run->limit, &call->diag);
 
     run->queue_ns = tide_http_waited_ms(call->x) * 1000000;
     params->wants_sample_stats = tide__stats_wanted(call);
@@ -226,9 +226,9 @@ static enum tide_err common_params(struct call *call, struct run *run)
     if (err == TIDE_OK)
         err = source_resolution(call, &params->resolution_max_ms);
     if (err == TIDE_OK)
-        err = tide__param_bool(call, "nocache", &params->no_cache);
+        err = tide_http_api_param_bool(call->x, "nocache", &params->no_cache, &call->diag);
     if (err == TIDE_OK)
-        err = tide__param_bool(call, "browse", &params->is_exploratory);
+        err = tide_http_api_param_bool(call->x, "browse", &params->is_exploratory, &call->diag);
     if (params->lookback_ms <= 0)
         params->lookback_ms = call->bounds.lookback_ms;
     if (err == TIDE_OK && !tide_http_param(call->x, "query", &params->expr))

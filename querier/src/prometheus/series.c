@@ -112,7 +112,7 @@ void tide__handle_series(void *context, struct tide_http_exchange *x)
         return;
     err = tide__param_range(&call, false, &start_ms, &end_ms);
     if (err == TIDE_OK)
-        err = tide__param_limit(&call, "limit", &limit);
+        err = tide_http_api_param_limit(x, "limit", &limit, &call.diag);
     if (err == TIDE_OK)
         err = tide__call_partial(&call);
     if (err == TIDE_OK) {
@@ -182,7 +182,7 @@ static void respond_strings(struct call *call, struct tide_slice name)
     enum tide_err err = tide__param_range(call, false, &start_ms, &end_ms);
 
     if (err == TIDE_OK)
-        err = tide__param_limit(call, "limit", &limit);
+        err = tide_http_api_param_limit(call->x, "limit", &limit, &call->diag);
     if (err == TIDE_OK)
         err = tide__call_partial(call);
     if (err == TIDE_OK) {

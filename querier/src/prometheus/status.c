@@ -225,7 +225,7 @@ void tide__handle_tsdb(void *context, struct tide_http_exchange *x)
 
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
-    err = tide__param_limit(&call, "limit", &limit);
+    err = tide_http_api_param_limit(x, "limit", &limit, &call.diag);
     if (err == TIDE_OK && limit == 0 && tide_http_param(x, "limit", &text) && text.len > 0)
         err = tide_diag_err(&call.diag, TIDE_ERR_INVALID, "limit must be a positive number");
     if (err == TIDE_OK) {
@@ -249,9 +249,8 @@ static void write_buildinfo(const struct tide_querier *querier, struct tide_json
     tide_json_field_str(json, "buildUser", "");
     tide_json_field_str(json, "buildDate", querier->options.build_date);
     tide_json_field_str(json, "goVersion", "");
-    if (querier->options.rules == NULL)
-        return;
-    /* Grafana offers to edit rules if it finds this. All values must be texts. */
+    /* Grafana offers to edit rules if it finds this. Every querier process also serves the routes
+     * of the ruler. All values must be strings. */
     tide_json_field_object(json, "features");
     tide_json_field_str(json, "ruler_config_api", "true");
     tide_json_field_str(json, "alertmanager_config_api", "false");

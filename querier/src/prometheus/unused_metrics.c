@@ -220,7 +220,7 @@ void tide__handle_unused_metrics(void *context, struct tide_http_exchange *x)
 
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
-    err = tide__param_limit(&call, "limit", &limit);
+    err = tide_http_api_param_limit(x, "limit", &limit, &call.diag);
     if (err == TIDE_OK) {
         do
             err = gather(&call, &metrics, &since_ms);

@@ -1,13 +1,11 @@
 /* The HTTP API by which Grafana, mimirtool and others manage groups of rules. Like Mimir's, it
  * answers errors in plain text. Sources: Mimir's documentation, "HTTP API"; clients find out by the
  * text "group does not exist" that there is such an API. */
+#include "api_private.h"
 #include "config_yaml_private.h"
-#include "ruler_private.h"
 
 #include "tide/proto/proto.h"
 
-/* Room for a group, and for the request around it. */
-#define BODY_BYTES_MAX ((size_t)2 << 20)
 #define YAML_TYPE "application/yaml"
 #define TEXT_TYPE "text/plain; charset=utf-8"
 
@@ -93,7 +91,7 @@ static void respond_to_change(struct tide_http_exchange *x, enum tide_err err, s
 
 /* ---- Calls ---- */
 
-static void handle_get(void *context, struct tide_http_exchange *x)
+void tide__handle_groups_get(void *context, struct tide_http_exchange *x)
 {
     struct tide_ruler *ruler = context;
     struct tide_arena *arena = tide_arena_new(0);
@@ -120,7 +118,7 @@ static void handle_get(void *context, struct tide_http_exchange *x)
     tide_arena_free(arena);
 }
 
-static void handle_post(void *context, struct tide_http_exchange *x)
+void tide__handle_group_post(void *context, struct tide_http_exchange *x)
 {
     struct tide_ruler *ruler = context;
     struct names names = {.file = {0}};
@@ -131,7 +129,7 @@ static void handle_post(void *context, struct tide_http_exchange *x)
     respond_to_change(x, err, &names);
 }
 
-static void handle_delete(void *context, struct tide_http_exchange *x)
+void tide__handle_groups_delete(void *context, struct tide_http_exchange *x)
 {
     struct tide_ruler *ruler = context;
     struct names names = {.file = {0}};
@@ -140,40 +138,4 @@ static void handle_delete(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK)
         err = tide__managed_remove(ruler, names.tenant, names.file, names.name, &names.diag);
     respond_to_change(x, err, &names);
-}
-
-size_t tide_ruler_routes(struct tide_ruler *ruler,
-                         struct tide_http_route routes[TIDE_RULER_ROUTES_MAX])
-{
-    /* Changes do not use the pool for queries, so that pages of other sites cannot make them. */
-    static const struct tide_http_route table[TIDE_RULER_ROUTES_MAX] = {
-        {"GET", "/config/v1/rules", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
-        {"GET", "/config/v1/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
-        {"POST", "/config/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE,
-         BODY_BYTES_MAX, handle_post, NULL},
-        {"DELETE", "/config/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0,
-         handle_delete, NULL},
-        {"GET", "/rules", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
-        {"GET", "/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
-        {"POST", "/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, BODY_BYTES_MAX,
-         handle_post, NULL},
-        {"DELETE", "/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0, handle_delete,
-         NULL},
-        /* GET /api/v1/rules is a call of Prometheus, with another answer. */
-        {"GET", "/api/v1/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, handle_get, NULL},
-        {"POST", "/api/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, BODY_BYTES_MAX,
-         handle_post, NULL},
-        {"DELETE", "/api/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0,
-         handle_delete, NULL},
-        {"GET", "/api/v1/ruler/backfill", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_QUERY, 0,
-         tide__backfill_list, NULL},
-        {"POST", "/api/v1/ruler/backfill", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_ADMIN, 0,
-         tide__backfill_step, NULL},
-    };
-
-    for (size_t i = 0; i < TIDE_RULER_ROUTES_MAX; i++) {
-        routes[i] = table[i];
-        routes[i].context = ruler;
-    }
-    return TIDE_RULER_ROUTES_MAX;
 }

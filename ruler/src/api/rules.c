@@ -1,7 +1,6 @@
-/* Shows groups, rules and alerts, to clients of the API and to Alertmanagers. The states come from
- * the documents, so every ruler can show those of all. */
-#include "labels_private.h"
-#include "ruler_private.h"
+/* Writes groups, rules and alerts for the API. Their states come from the KV store, so every
+ * process can list those of all rulers. */
+#include "api_private.h"
 
 #include "tide/base/number.h"
 #include "tide/promql/parse.h"
@@ -9,52 +8,13 @@
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 /* ---- Parts ---- */
-
-/* Appends a time by RFC 3339, with as many decimals as it needs. 0 is shown as Go's zero time. */
-static void write_time(int64_t ns, struct tide_buf *out)
-{
-    const time_t seconds = (time_t)(ns / 1000000000);
-    char decimals[16];
-    int len = snprintf(decimals, sizeof(decimals), ".%09lld", (long long)(ns % 1000000000));
-    struct tm tm;
-
-    if (ns <= 0 || gmtime_r(&seconds, &tm) == NULL) {
-        tide_buf_str(out, "0001-01-01T00:00:00Z");
-        return;
-    }
-    while (len > 0 && (decimals[len - 1] == '0' || decimals[len - 1] == '.'))
-        len--;
-    tide_buf_printf(out, "%04d-%02d-%02dT%02d:%02d:%02d%.*sZ", tm.tm_year + 1900, tm.tm_mon + 1,
-                    tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, len, decimals);
-}
-
-static void field_time(struct tide_json *json, const char *key, int64_t ns)
-{
-    struct tide_buf text = {0};
-
-    write_time(ns, &text);
-    tide_json_field_string(json, key, tide_buf_view(&text));
-    json->out->failed = json->out->failed || text.failed;
-    tide_buf_deinit(&text);
-}
 
 static void field_seconds(struct tide_json *json, const char *key, double seconds)
 {
     tide_json_key_str(json, key);
     tide_json_number(json, seconds);
-}
-
-static void field_labels(struct tide_json *json, const char *key, struct tide_labels labels)
-{
-    tide_json_field_object(json, key);
-    for (size_t i = 0; i < labels.count; i++) {
-        tide_json_key(json, labels.pairs[i].name);
-        tide_json_string(json, labels.pairs[i].value);
-    }
-    tide_json_object_end(json);
 }
 
 static void field_texts(struct tide_json *json, const char *key,
@@ -96,9 +56,9 @@ static void write_alert(struct tide_json *json, const Ruler__Alert *alert)
     field_pairs(json, "labels", alert->labels, alert->n_labels);
     field_pairs(json, "annotations", alert->annotations, alert->n_annotations);
     tide_json_field_str(json, "state", state_name(alert->state));
-    field_time(json, "activeAt", alert->active_ns);
+    tide__json_field_time(json, "activeAt", alert->active_ns);
     if (alert->keep_since_ns != 0)
-        field_time(json, "keepFiringSince", alert->keep_since_ns);
+        tide__json_field_time(json, "keepFiringSince", alert->keep_since_ns);
     tide_json_field_string(
         json, "value",
         (struct tide_slice){(const uint8_t *)value, tide_number_format_e(alert->value, value)});
@@ -237,7 +197,7 @@ static void write_rule(struct tide_json *json, const struct tide__rule *rule,
                                is_missing ? TIDE_SLICE("no process with the role ruler is running")
                                           : tide_proto_slice(state->error));
     field_seconds(json, "evaluationTime", evaluated ? (double)state->took_ns / 1e9 : 0);
-    field_time(json, "lastEvaluation", evaluated ? state->evaluated_ns : 0);
+    tide__json_field_time(json, "lastEvaluation", evaluated ? state->evaluated_ns : 0);
     tide_json_field_str(json, "type", rule->alerts ? "alerting" : "recording");
     tide_json_object_end(json);
 }
@@ -254,7 +214,7 @@ static bool is_among(struct tide_slice text, const struct tide_slice *list, size
 
 /* Returns whether one of the selectors matches the labels of a rule. Labels that are templates have
  * no value yet. */
-static bool selects(const struct tide_rules_filter *filter, const struct tide__rule *rule,
+static bool selects(const struct tide__rules_filter *filter, const struct tide__rule *rule,
                     struct tide_arena *arena)
 {
     struct tide_label *pairs = tide_arena_new_array(arena, rule->label_count + 1, sizeof(*pairs));
@@ -275,14 +235,14 @@ static bool selects(const struct tide_rules_filter *filter, const struct tide__r
     return false;
 }
 
-static bool shows_rule(const struct tide_rules_filter *filter, const struct tide__rule *rule,
+static bool shows_rule(const struct tide__rules_filter *filter, const struct tide__rule *rule,
                        struct tide_arena *arena)
 {
     return (rule->alerts ? filter->alerting : filter->recording) &&
            is_among(rule->name, filter->names, filter->name_count) && selects(filter, rule, arena);
 }
 
-static bool shows_group(const struct tide_rules_filter *filter, const struct tide__group *group,
+static bool shows_group(const struct tide__rules_filter *filter, const struct tide__group *group,
                         struct tide_arena *arena)
 {
     if (!tide_slice_eq(group->tenant, filter->tenant) ||
@@ -298,7 +258,7 @@ static bool shows_group(const struct tide_rules_filter *filter, const struct tid
 }
 
 static void write_group(struct tide_json *json, const struct state_entry *entry,
-                        const struct tide_rules_filter *filter, const struct states *states)
+                        const struct tide__rules_filter *filter, const struct states *states)
 {
     const struct tide__group *group = entry->group;
 
@@ -315,11 +275,12 @@ static void write_group(struct tide_json *json, const struct state_entry *entry,
     tide_json_field_u64(json, "limit", group->limit);
     field_seconds(json, "evaluationTime",
                   entry->state == NULL ? 0 : (double)entry->state->took_ns / 1e9);
-    field_time(json, "lastEvaluation", entry->state == NULL ? 0 : entry->state->evaluated_ns);
+    tide__json_field_time(json, "lastEvaluation",
+                          entry->state == NULL ? 0 : entry->state->evaluated_ns);
     tide_json_object_end(json);
 }
 
-/* ---- Calls ---- */
+/* ---- Pages ---- */
 
 /* Writes the token that continues a list after this group. */
 static void token_of(const struct tide__group *group, char token[TIDE__STATE_KEY_BYTES])
@@ -346,7 +307,7 @@ static size_t page_start(const struct states *states, struct tide_slice token)
 }
 
 static enum tide_err write_groups(struct tide_json *json, const struct states *states,
-                                  const struct tide_rules_filter *filter, struct tide_diag *diag)
+                                  const struct tide__rules_filter *filter, struct tide_diag *diag)
 {
     const struct tide__group *last = NULL;
     uint64_t shown = 0;
@@ -381,10 +342,10 @@ static enum tide_err write_groups(struct tide_json *json, const struct states *s
     return tide_buf_ok(json->out);
 }
 
-static enum tide_err call_groups(void *context, const struct tide_rules_filter *filter,
-                                 struct tide_json *json, struct tide_diag *diag)
+enum tide_err tide__rules_write_json(struct tide_ruler *ruler,
+                                     const struct tide__rules_filter *filter,
+                                     struct tide_json *json, struct tide_diag *diag)
 {
-    struct tide_ruler *ruler = context;
     struct tide_arena *arena = tide_arena_new(0);
     struct states states;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
@@ -399,10 +360,9 @@ static enum tide_err call_groups(void *context, const struct tide_rules_filter *
     return err;
 }
 
-static enum tide_err call_alerts(void *context, struct tide_slice tenant, struct tide_json *json,
-                                 struct tide_diag *diag)
+enum tide_err tide__alerts_write_json(struct tide_ruler *ruler, struct tide_slice tenant,
+                                      struct tide_json *json, struct tide_diag *diag)
 {
-    struct tide_ruler *ruler = context;
     struct tide_arena *arena = tide_arena_new(0);
     struct states states;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
@@ -426,110 +386,4 @@ static enum tide_err call_alerts(void *context, struct tide_slice tenant, struct
     tide__ruler_read_end(ruler);
     tide_arena_free(arena);
     return err;
-}
-
-static enum tide_err call_alertmanagers(void *context, struct tide_json *json,
-                                        struct tide_diag *diag)
-{
-    struct tide_ruler *ruler = context;
-
-    (void)diag;
-    tide_json_object_begin(json);
-    tide__discovery_write_json(ruler->discovery, json);
-    tide_json_object_end(json);
-    return tide_buf_ok(json->out);
-}
-
-struct tide_querier_rules tide__ruler_calls(struct tide_ruler *ruler)
-{
-    return (struct tide_querier_rules){ruler, call_groups, call_alerts, call_alertmanagers};
-}
-
-/* ---- For Alertmanagers ---- */
-
-/* The label by which alert_relabel_configs can tell tenants apart. It is not sent. */
-#define TENANT_LABEL "__tenant_id__"
-
-/* Appends the address of the page that shows an expression. */
-static void write_link(const struct tide_ruler_settings *settings, struct tide_slice expr,
-                       struct tide_buf *out)
-{
-    tide_buf_slice(out, settings->external_url);
-    tide_buf_str(out, "/graph?g0.expr=");
-    for (size_t i = 0; i < expr.len; i++) {
-        const uint8_t c = expr.ptr[i];
-
-        if ((c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-            (c != 0 && strchr("-_.~", c) != NULL))
-            tide_buf_byte(out, c);
-        else if (c == ' ')
-            tide_buf_byte(out, '+');
-        else
-            tide_buf_printf(out, "%%%02X", c);
-    }
-    tide_buf_str(out, "&g0.tab=1");
-}
-
-/* Makes the labels with which an alert is sent: with external labels where it has none of this
- * name, and after alert_relabel_configs, which see the tenant, too. */
-static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
-                                 const struct tide__alertmanager_config *config,
-                                 struct tide_slice tenant, struct tide_labels labels,
-                                 struct tide_arena *arena, struct tide_labels *out)
-{
-    const struct tide_relabel *relabels[] = {settings->relabel,
-                                             config == NULL ? NULL : config->alert_relabel};
-    const struct tide_labels more = settings->external_labels;
-    struct tide__label_edit edit;
-
-    if (!tide__labels_edit(labels, more.count + 1, arena, &edit))
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < more.count; i++)
-        if (tide_labels_get(labels, more.pairs[i].name).len == 0)
-            tide__label_set(&edit, more.pairs[i].name, more.pairs[i].value);
-    tide__label_set(&edit, TIDE_SLICE(TENANT_LABEL), tenant);
-    *out = (struct tide_labels){edit.pairs, edit.count};
-    for (size_t i = 0; i < 2; i++) {
-        enum tide_err err =
-            relabels[i] == NULL ? TIDE_OK : tide_relabel_apply(relabels[i], *out, arena, out);
-
-        if (err != TIDE_OK)
-            return err;
-    }
-    if (!tide__labels_edit(*out, 1, arena, &edit))
-        return TIDE_ERR_NO_MEMORY;
-    tide__label_set(&edit, TIDE_SLICE(TENANT_LABEL), (struct tide_slice){0});
-    *out = (struct tide_labels){edit.pairs, edit.count};
-    return TIDE_OK;
-}
-
-bool tide__alert_write(const struct tide_ruler_settings *settings,
-                       const struct tide__alertmanager_config *config, struct tide_slice tenant,
-                       const struct tide__rule *rule, const struct tide__alert *alert,
-                       struct tide_buf *out, struct tide_hash128 *key)
-{
-    struct tide_arena *arena = tide_arena_new(0);
-    struct tide_json json = tide_json(out);
-    struct tide_buf link = {0};
-    struct tide_labels labels;
-
-    if (arena == NULL ||
-        sent_labels(settings, config, tenant, alert->labels, arena, &labels) != TIDE_OK ||
-        labels.count == 0) {
-        tide_arena_free(arena);
-        return false;
-    }
-    *key = tide_labels_identity(tenant, labels, 0);
-    write_link(settings, rule->expr, &link);
-    tide_json_object_begin(&json);
-    field_labels(&json, "labels", labels);
-    field_labels(&json, "annotations", alert->annotations);
-    field_time(&json, "startsAt", alert->fired_ns);
-    field_time(&json, "endsAt", alert->resolved_ns != 0 ? alert->resolved_ns : alert->valid_ns);
-    tide_json_field_string(&json, "generatorURL", tide_buf_view(&link));
-    tide_json_object_end(&json);
-    out->failed = out->failed || link.failed;
-    tide_buf_deinit(&link);
-    tide_arena_free(arena);
-    return true;
 }

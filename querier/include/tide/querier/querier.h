@@ -3,7 +3,7 @@
 #ifndef TIDE_QUERIER_QUERIER_H
 #define TIDE_QUERIER_QUERIER_H
 
-#include "tide/http/server.h"
+#include "tide/http/api.h"
 #include "tide/model/source.h"
 #include "tide/promql/engine.h"
 #include "tide/querier/metric_usage.h"
@@ -27,37 +27,7 @@ struct tide_querier_admin {
     enum tide_err (*clean_tombstones)(void *context, int64_t deadline_ms, struct tide_diag *diag);
 };
 
-/* The groups and rules that a client wants to see. Empty lists select everything. */
-struct tide_rules_filter {
-    struct tide_slice tenant;
-    bool alerting, recording; /* The kinds of rules. */
-    bool exclude_alerts;
-    const struct tide_slice *names; /* Names of rules. */
-    size_t name_count;
-    const struct tide_slice *groups;
-    size_t group_count;
-    const struct tide_slice *files;
-    size_t file_count;
-    const struct tide_promql *selectors; /* One of them must match the labels of the rule. */
-    size_t selector_count;
-    uint64_t groups_max;          /* 0: all. */
-    struct tide_slice next_token; /* The last answer ended here. Empty: the list begins. */
-};
-
 struct tide_json;
-struct tide_promql;
-
-/* Answers questions about rules: each call writes the value of "data" as Prometheus has it. All of
- * them block. */
-struct tide_querier_rules {
-    void *context;
-    /* Errors with diag: TIDE_ERR_INVALID, next_token is unknown. */
-    enum tide_err (*groups)(void *context, const struct tide_rules_filter *filter,
-                            struct tide_json *json, struct tide_diag *diag);
-    enum tide_err (*alerts)(void *context, struct tide_slice tenant, struct tide_json *json,
-                            struct tide_diag *diag);
-    enum tide_err (*alertmanagers)(void *context, struct tide_json *json, struct tide_diag *diag);
-};
 
 /* A question to one querier about the queries of a tenant. */
 struct tide_querier_list_request {
@@ -111,7 +81,6 @@ struct tide_querier_options {
     const char *revision;              /* The commit. */
     const char *build_date;
     const struct tide_querier_admin *admin;  /* Borrowed until free. NULL: there are no blocks. */
-    const struct tide_querier_rules *rules;  /* Borrowed until free. NULL: there are no rules. */
     struct tide_metric_usage *usage;         /* Borrowed until free. */
     const struct tide_querier_peers *others; /* Borrowed until free. NULL: there are none. */
 };
@@ -155,9 +124,5 @@ struct tide_querier_lists {
 /* Answers a request with the items of all arrays, and warns of what is missing. */
 void tide_querier_lists_respond(struct tide_http_exchange *x,
                                 const struct tide_querier_lists *lists);
-
-/* Writes the error envelope of the API, for errors that the HTTP server itself answers. */
-void tide_querier_error_body(int status, const char *message, struct tide_buf *out,
-                             const char **content_type);
 
 #endif

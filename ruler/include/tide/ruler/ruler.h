@@ -4,10 +4,10 @@
 #ifndef TIDE_RULER_RULER_H
 #define TIDE_RULER_RULER_H
 
+#include "tide/http/server.h"
 #include "tide/model/push.h"
 #include "tide/model/source.h"
 #include "tide/promql/engine.h"
-#include "tide/querier/querier.h"
 #include "tide/signal/kv.h"
 
 /* The section `ruler` of a configuration file: docs/configuration-reference.md. */
@@ -111,18 +111,15 @@ TIDE_CHECK_RESULT enum tide_err tide_ruler_reload(struct tide_ruler *ruler,
 void tide_ruler_stop(struct tide_ruler *ruler); /* NULL is allowed. */
 void tide_ruler_free(struct tide_ruler *ruler); /* NULL is allowed. */
 
-/* Returns the calls by which a querier answers questions about rules. */
-const struct tide_querier_rules *tide_ruler_calls(const struct tide_ruler *ruler);
-
 /* Keys of the documents with groups that clients manage begin with this and the tenant. Each value
  * is a message Managed of proto/ruler.proto. */
 #define TIDE_RULER_MANAGED_KEYS "ruler/managed/"
 /* The same for the states of all groups. Each value is a ruler.Group. */
 #define TIDE_RULER_STATE_KEYS "ruler/state/"
 
-#define TIDE_RULER_ROUTES_MAX 13
-/* Writes the routes by which clients manage and backfill rules, and returns their number. Source:
- * Mimir's HTTP API, "Ruler". */
+#define TIDE_RULER_ROUTES_MAX 16
+/* Writes the routes that list rules and alerts, manage rule groups and backfill rules, and returns
+ * their number. Sources: Prometheus' HTTP API; Mimir's HTTP API, "Ruler". */
 size_t tide_ruler_routes(struct tide_ruler *ruler,
                          struct tide_http_route routes[TIDE_RULER_ROUTES_MAX]);
 

@@ -1,0 +1,60 @@
+/* The ruler's HTTP API. routes.c has the table of routes. The context of each handler is the ruler.
+ */
+#ifndef TIDE_RULER_API_API_PRIVATE_H
+#define TIDE_RULER_API_API_PRIVATE_H
+
+#include "ruler_private.h"
+
+#include "tide/promql/parse.h"
+
+/* ---- prometheus.c: /api/v1/rules, /api/v1/alerts and /api/v1/alertmanagers ---- */
+
+void tide__handle_rules(void *context, struct tide_http_exchange *x);
+void tide__handle_alerts(void *context, struct tide_http_exchange *x);
+void tide__handle_alertmanagers(void *context, struct tide_http_exchange *x);
+
+/* ---- rules.c: the data of those responses ---- */
+
+/* The groups and rules that a client selects. Empty lists select everything. */
+struct tide__rules_filter {
+    struct tide_slice tenant;
+    bool alerting, recording; /* The kinds of rules. */
+    bool exclude_alerts;
+    const struct tide_slice *names; /* Names of rules. */
+    size_t name_count;
+    const struct tide_slice *groups;
+    size_t group_count;
+    const struct tide_slice *files;
+    size_t file_count;
+    struct tide_promql *selectors; /* One of them must match the labels of the rule. */
+    size_t selector_count;
+    uint64_t groups_max;          /* 0: all. */
+    struct tide_slice next_token; /* The previous page ended here. Empty: the first page. */
+};
+
+/* Both write the value of "data", and block while they read the KV store. Errors with diag: those
+ * of the KV store; TIDE_ERR_INVALID, next_token is unknown. */
+TIDE_CHECK_RESULT enum tide_err tide__rules_write_json(struct tide_ruler *ruler,
+                                                       const struct tide__rules_filter *filter,
+                                                       struct tide_json *json,
+                                                       struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__alerts_write_json(struct tide_ruler *ruler,
+                                                        struct tide_slice tenant,
+                                                        struct tide_json *json,
+                                                        struct tide_diag *diag);
+
+/* ---- config.c: Mimir's API for managing rule groups ---- */
+
+void tide__handle_groups_get(void *context, struct tide_http_exchange *x);
+void tide__handle_group_post(void *context, struct tide_http_exchange *x);
+void tide__handle_groups_delete(void *context, struct tide_http_exchange *x);
+/* Responds with an error in plain text. */
+void tide__respond_text_error(struct tide_http_exchange *x, enum tide_err err,
+                              const struct tide_diag *diag);
+
+/* ---- backfill/api.c: docs/api.md, "Backfilling rules" ---- */
+
+void tide__backfill_list(void *context, struct tide_http_exchange *x);
+void tide__backfill_step(void *context, struct tide_http_exchange *x);
+
+#endif

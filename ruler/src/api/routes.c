@@ -1,0 +1,48 @@
+#include "api_private.h"
+
+/* Room for a group, and for the request around it. */
+#define BODY_BYTES_MAX ((size_t)2 << 20)
+
+size_t tide_ruler_routes(struct tide_ruler *ruler,
+                         struct tide_http_route routes[TIDE_RULER_ROUTES_MAX])
+{
+    /* Changes do not use the pool for queries, so that pages of other sites cannot make them. */
+    static const struct tide_http_route table[TIDE_RULER_ROUTES_MAX] = {
+        {"GET", "/config/v1/rules", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0,
+         tide__handle_groups_get, NULL},
+        {"GET", "/config/v1/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0,
+         tide__handle_groups_get, NULL},
+        {"POST", "/config/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE,
+         BODY_BYTES_MAX, tide__handle_group_post, NULL},
+        {"DELETE", "/config/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0,
+         tide__handle_groups_delete, NULL},
+        {"GET", "/rules", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, tide__handle_groups_get, NULL},
+        {"GET", "/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, tide__handle_groups_get,
+         NULL},
+        {"POST", "/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, BODY_BYTES_MAX,
+         tide__handle_group_post, NULL},
+        {"DELETE", "/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0,
+         tide__handle_groups_delete, NULL},
+        {"GET", "/api/v1/rules", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, tide__handle_rules, NULL},
+        {"GET", "/api/v1/alerts", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0, tide__handle_alerts,
+         NULL},
+        {"GET", "/api/v1/alertmanagers", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_ADMIN, 0,
+         tide__handle_alertmanagers, NULL},
+        {"GET", "/api/v1/rules/**", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, 0,
+         tide__handle_groups_get, NULL},
+        {"POST", "/api/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, BODY_BYTES_MAX,
+         tide__handle_group_post, NULL},
+        {"DELETE", "/api/v1/rules/**", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_WRITE, 0,
+         tide__handle_groups_delete, NULL},
+        {"GET", "/api/v1/ruler/backfill", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_QUERY, 0,
+         tide__backfill_list, NULL},
+        {"POST", "/api/v1/ruler/backfill", TIDE_HTTP_CHANGE_RULES, TIDE_HTTP_POOL_ADMIN, 0,
+         tide__backfill_step, NULL},
+    };
+
+    for (size_t i = 0; i < TIDE_RULER_ROUTES_MAX; i++) {
+        routes[i] = table[i];
+        routes[i].context = ruler;
+    }
+    return TIDE_RULER_ROUTES_MAX;
+}

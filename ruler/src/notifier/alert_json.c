@@ -1,0 +1,132 @@
+/* Writes an alert as Alertmanagers receive it. Source: Alertmanager API v2, postableAlert. */
+#include "labels_private.h"
+#include "ruler_private.h"
+
+#include <stdio.h>
+#include <time.h>
+
+/* Appends a time by RFC 3339, with as many decimals as it needs. 0 is shown as Go's zero time. */
+static void write_time(int64_t ns, struct tide_buf *out)
+{
+    const time_t seconds = (time_t)(ns / 1000000000);
+    char decimals[16];
+    int len = snprintf(decimals, sizeof(decimals), ".%09lld", (long long)(ns % 1000000000));
+    struct tm tm;
+
+    if (ns <= 0 || gmtime_r(&seconds, &tm) == NULL) {
+        tide_buf_str(out, "0001-01-01T00:00:00Z");
+        return;
+    }
+    while (len > 0 && (decimals[len - 1] == '0' || decimals[len - 1] == '.'))
+        len--;
+    tide_buf_printf(out, "%04d-%02d-%02dT%02d:%02d:%02d%.*sZ", tm.tm_year + 1900, tm.tm_mon + 1,
+                    tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, len, decimals);
+}
+
+void tide__json_field_time(struct tide_json *json, const char *key, int64_t ns)
+{
+    struct tide_buf text = {0};
+
+    write_time(ns, &text);
+    tide_json_field_string(json, key, tide_buf_view(&text));
+    json->out->failed = json->out->failed || text.failed;
+    tide_buf_deinit(&text);
+}
+
+static void field_labels(struct tide_json *json, const char *key, struct tide_labels labels)
+{
+    tide_json_field_object(json, key);
+    for (size_t i = 0; i < labels.count; i++) {
+        tide_json_key(json, labels.pairs[i].name);
+        tide_json_string(json, labels.pairs[i].value);
+    }
+    tide_json_object_end(json);
+}
+
+/* The label by which alert_relabel_configs can tell tenants apart. It is not sent. */
+#define TENANT_LABEL "__tenant_id__"
+
+/* Appends the address of the page that shows an expression. */
+static void write_link(const struct tide_ruler_settings *settings, struct tide_slice expr,
+                       struct tide_buf *out)
+{
+    tide_buf_slice(out, settings->external_url);
+    tide_buf_str(out, "/graph?g0.expr=");
+    for (size_t i = 0; i < expr.len; i++) {
+        const uint8_t c = expr.ptr[i];
+
+        if ((c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
+            (c != 0 && strchr("-_.~", c) != NULL))
+            tide_buf_byte(out, c);
+        else if (c == ' ')
+            tide_buf_byte(out, '+');
+        else
+            tide_buf_printf(out, "%%%02X", c);
+    }
+    tide_buf_str(out, "&g0.tab=1");
+}
+
+/* Makes the labels with which an alert is sent: with external labels where it has none of this
+ * name, and after alert_relabel_configs, which see the tenant, too. */
+static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
+                                 const struct tide__alertmanager_config *config,
+                                 struct tide_slice tenant, struct tide_labels labels,
+                                 struct tide_arena *arena, struct tide_labels *out)
+{
+    const struct tide_relabel *relabels[] = {settings->relabel,
+                                             config == NULL ? NULL : config->alert_relabel};
+    const struct tide_labels more = settings->external_labels;
+    struct tide__label_edit edit;
+
+    if (!tide__labels_edit(labels, more.count + 1, arena, &edit))
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < more.count; i++)
+        if (tide_labels_get(labels, more.pairs[i].name).len == 0)
+            tide__label_set(&edit, more.pairs[i].name, more.pairs[i].value);
+    tide__label_set(&edit, TIDE_SLICE(TENANT_LABEL), tenant);
+    *out = (struct tide_labels){edit.pairs, edit.count};
+    for (size_t i = 0; i < 2; i++) {
+        enum tide_err err =
+            relabels[i] == NULL ? TIDE_OK : tide_relabel_apply(relabels[i], *out, arena, out);
+
+        if (err != TIDE_OK)
+            return err;
+    }
+    if (!tide__labels_edit(*out, 1, arena, &edit))
+        return TIDE_ERR_NO_MEMORY;
+    tide__label_set(&edit, TIDE_SLICE(TENANT_LABEL), (struct tide_slice){0});
+    *out = (struct tide_labels){edit.pairs, edit.count};
+    return TIDE_OK;
+}
+
+bool tide__alert_write(const struct tide_ruler_settings *settings,
+                       const struct tide__alertmanager_config *config, struct tide_slice tenant,
+                       const struct tide__rule *rule, const struct tide__alert *alert,
+                       struct tide_buf *out, struct tide_hash128 *key)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_json json = tide_json(out);
+    struct tide_buf link = {0};
+    struct tide_labels labels;
+
+    if (arena == NULL ||
+        sent_labels(settings, config, tenant, alert->labels, arena, &labels) != TIDE_OK ||
+        labels.count == 0) {
+        tide_arena_free(arena);
+        return false;
+    }
+    *key = tide_labels_identity(tenant, labels, 0);
+    write_link(settings, rule->expr, &link);
+    tide_json_object_begin(&json);
+    field_labels(&json, "labels", labels);
+    field_labels(&json, "annotations", alert->annotations);
+    tide__json_field_time(&json, "startsAt", alert->fired_ns);
+    tide__json_field_time(&json, "endsAt",
+                          alert->resolved_ns != 0 ? alert->resolved_ns : alert->valid_ns);
+    tide_json_field_string(&json, "generatorURL", tide_buf_view(&link));
+    tide_json_object_end(&json);
+    out->failed = out->failed || link.failed;
+    tide_buf_deinit(&link);
+    tide_arena_free(arena);
+    return true;
+}
