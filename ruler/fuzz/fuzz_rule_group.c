@@ -1,11 +1,11 @@
 /* Any text that a client sends as a group of rules has an error with a message, or its templates
  * run, and what the client gets back is a group with as many rules. It needs little stack, time and
  * memory. */
-#include "api/config_yaml_private.h"
+#include "files/rules_private.h"
 #include "fuzz_limits.h"
 
 #include "tide/base/clock.h"
-#include "tide/proto/proto.h"
+#include "tide/codec/yaml_writer.h"
 
 /* For all templates together, as in a ruler. */
 #define TIMEOUT_MS 500
@@ -38,21 +38,22 @@ static void run_templates(const struct tide__named_text *texts, size_t count,
     }
 }
 
-static void check_answer(struct tide_slice text, const struct tide__group *group)
+static void check_response(struct tide_slice text, const struct tide__group *group)
 {
-    Ruler__Managed stored = RULER__MANAGED__INIT;
     struct tide__rule_file again;
-    struct tide_buf answer = {0};
+    struct tide_buf response = {0};
+    struct tide_yaml_writer *writer = tide_yaml_writer_begin(&response);
     enum tide_err err;
 
-    stored.text = tide_proto_bytes(text);
-    err = tide__managed_yaml_write_group(&stored, &answer);
+    TIDE_ASSERT(writer != NULL);
+    tide_yaml_write_document(writer, text);
+    err = tide_yaml_writer_end(writer);
     TIDE_ASSERT(err == TIDE_OK);
     /* It may be too large with its aliases written out. */
-    if (read_group(tide_buf_view(&answer), &again) == TIDE_OK)
+    if (read_group(tide_buf_view(&response), &again) == TIDE_OK)
         TIDE_ASSERT(again.groups->rule_count == group->rule_count);
     tide__rule_file_deinit(&again);
-    tide_buf_deinit(&answer);
+    tide_buf_deinit(&response);
 }
 
 static void check(struct tide_slice text)
@@ -69,7 +70,7 @@ static void check(struct tide_slice text)
             run_templates(rule->labels, rule->label_count, &data);
             run_templates(rule->annotations, rule->annotation_count, &data);
         }
-        check_answer(text, file.groups);
+        check_response(text, file.groups);
     }
     tide__rule_file_deinit(&file);
 }

@@ -24,7 +24,7 @@
 struct section {
     struct tide_slice tenant, external_url;
     struct tide_yaml_strings rule_files, slo_files;
-    const yaml_node_t *alertmanagers, *relabel;
+    const struct yaml_node_s *alertmanagers, *relabel;
     int64_t interval_ms, offset_ms, resend_ms, wait_ms, backfill_window_ms, grace_ms;
     struct tide_labels external_labels;
 };
@@ -41,7 +41,7 @@ static struct tide_slice without_slash(struct tide_slice url)
 /* A mapping with keys of the section, and its document. */
 struct layer {
     struct tide_yaml yaml;
-    const yaml_node_t *node; /* NULL: there is none. */
+    const struct yaml_node_s *node; /* NULL: there is none. */
 };
 
 /* The keys of flags override those of file. */
@@ -54,12 +54,12 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
         {"slo_files", tide_yaml_globs, offsetof(struct section, slo_files)},
         {"alertmanagers", tide_yaml_node, offsetof(struct section, alertmanagers)},
         {"alert_relabel_configs", tide_yaml_node, offsetof(struct section, relabel)},
-        {"evaluation_interval", tide__yaml_duration, offsetof(struct section, interval_ms)},
-        {"query_offset", tide__yaml_duration, offsetof(struct section, offset_ms)},
-        {"resend_delay", tide__yaml_duration, offsetof(struct section, resend_ms)},
-        {"max_ingestion_wait", tide__yaml_duration, offsetof(struct section, wait_ms)},
-        {"backfill_window", tide__yaml_duration, offsetof(struct section, backfill_window_ms)},
-        {"outage_grace_period", tide__yaml_duration, offsetof(struct section, grace_ms)},
+        {"evaluation_interval", tide_yaml_duration, offsetof(struct section, interval_ms)},
+        {"query_offset", tide_yaml_duration, offsetof(struct section, offset_ms)},
+        {"resend_delay", tide_yaml_duration, offsetof(struct section, resend_ms)},
+        {"max_ingestion_wait", tide_yaml_duration, offsetof(struct section, wait_ms)},
+        {"backfill_window", tide_yaml_duration, offsetof(struct section, backfill_window_ms)},
+        {"outage_grace_period", tide_yaml_duration, offsetof(struct section, grace_ms)},
         {"external_url", tide_yaml_string, offsetof(struct section, external_url)},
         {"external_labels", tide__yaml_labels, offsetof(struct section, external_labels)},
     };
@@ -71,7 +71,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
     const size_t key_count = sizeof(keys) / sizeof(keys[0]);
     struct layer *last = flags->node != NULL ? flags : file; /* Errors of values point there. */
     struct tide_yaml *yaml = &last->yaml;
-    const yaml_node_t *node = last->node;
+    const struct yaml_node_s *node = last->node;
     struct tide_diag why = {{0}};
     enum tide_err err = tide_yaml_keys(&file->yaml, file->node, keys, key_count, &from);
     const struct section in_file = from;
@@ -120,7 +120,7 @@ static enum tide_err read_settings(struct tide_slice text,
                                   .diag = file_diag,
                                   .where = "ruler: "}};
     struct layer flags = {.yaml = {.diag = flags_diag, .where = "ruler: "}};
-    const yaml_node_t *root = NULL;
+    const struct yaml_node_s *root = NULL;
     enum tide_err err;
 
     if (settings == NULL)

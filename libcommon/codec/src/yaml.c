@@ -12,6 +12,7 @@
 /* Most times that a text may have "%TAG". Libyaml compares each such directive with all others
  * before it reports the first. */
 #define TAGS_MAX 1000
+#define YEAR_MS (INT64_C(365) * 86400 * 1000)
 
 /* ---- Documents ---- */
 
@@ -128,6 +129,13 @@ enum tide_err tide_yaml_key_name(struct tide_yaml *yaml, const yaml_node_t *key,
         return tide_yaml_fail(yaml, key, "expected the name of a key");
     *out = (struct tide_slice){key->data.scalar.value, key->data.scalar.length};
     return TIDE_OK;
+}
+
+bool tide_yaml_scalar(const yaml_node_t *node, struct tide_slice *text)
+{
+    if (node->type == YAML_SCALAR_NODE && text != NULL)
+        *text = (struct tide_slice){node->data.scalar.value, node->data.scalar.length};
+    return node->type == YAML_SCALAR_NODE;
 }
 
 static const yaml_node_t *node_at(struct tide_yaml *yaml, int index)
@@ -367,6 +375,31 @@ enum tide_err tide_yaml_number(struct tide_yaml *yaml, const yaml_node_t *node, 
         return tide_yaml_fail(yaml, node, "expected a number from 0 to %u", UINT32_MAX);
     *(uint32_t *)out = (uint32_t)value;
     return err;
+}
+
+static enum tide_err read_duration(struct tide_yaml *yaml, const yaml_node_t *node, int64_t max_ms,
+                                   int64_t *out)
+{
+    struct tide_slice text = {0};
+    enum tide_err err = tide_yaml_string(yaml, node, &text);
+
+    if (err == TIDE_OK && text.len > 0 && !tide_duration_parse(text, out))
+        return tide_yaml_fail(yaml, node, "not a valid duration string: \"%.*s\"",
+                              TIDE_SLICE_ARGS(text));
+    if (err == TIDE_OK && text.len > 0 && *out > max_ms)
+        return tide_yaml_fail(yaml, node, "the duration \"%.*s\" is longer than %d years",
+                              TIDE_SLICE_ARGS(text), (int)(max_ms / YEAR_MS));
+    return err;
+}
+
+enum tide_err tide_yaml_duration(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    return read_duration(yaml, node, TIDE_YAML_DURATION_MS_MAX, out);
+}
+
+enum tide_err tide_yaml_long_duration(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+{
+    return read_duration(yaml, node, INT64_MAX / 1000000, out);
 }
 
 enum tide_err tide_yaml_list(struct tide_yaml *yaml, const yaml_node_t *node, void *out)

@@ -2,8 +2,8 @@
  * answers errors in plain text. Sources: Mimir's documentation, "HTTP API"; clients find out by the
  * text "group does not exist" that there is such an API. */
 #include "api_private.h"
-#include "config_yaml_private.h"
 
+#include "tide/codec/yaml_writer.h"
 #include "tide/proto/proto.h"
 
 #define YAML_TYPE "application/yaml"
@@ -59,7 +59,7 @@ static enum tide_err read_names(const struct tide_ruler *ruler, const struct tid
     return err == TIDE_OK ? decode(path, &out->file_text, &out->file, &out->diag) : err;
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 void tide__respond_text_error(struct tide_http_exchange *x, enum tide_err err,
                               const struct tide_diag *diag)
@@ -89,7 +89,43 @@ static void respond_to_change(struct tide_http_exchange *x, enum tide_err err, s
     names_deinit(names);
 }
 
-/* ---- Calls ---- */
+static bool begins_namespace(const struct tide__managed_groups *groups, size_t i)
+{
+    return i == 0 || !tide_slice_eq(tide_proto_slice(groups->list[i]->file),
+                                    tide_proto_slice(groups->list[i - 1]->file));
+}
+
+/* Writes a mapping from namespaces to their groups, which must be sorted by namespace. */
+static void write_namespaces(struct tide_yaml_writer *w, const struct tide__managed_groups *groups)
+{
+    tide_yaml_mapping_begin(w);
+    for (size_t i = 0; i < groups->count; i++) {
+        if (begins_namespace(groups, i)) {
+            tide_yaml_write_string(w, tide_proto_slice(groups->list[i]->file));
+            tide_yaml_sequence_begin(w);
+        }
+        tide_yaml_write_document(w, tide_proto_slice(groups->list[i]->text));
+        if (i + 1 == groups->count || begins_namespace(groups, i + 1))
+            tide_yaml_sequence_end(w);
+    }
+    tide_yaml_mapping_end(w);
+}
+
+static enum tide_err write_groups(const struct tide__managed_groups *groups, bool is_single,
+                                  struct tide_buf *out)
+{
+    struct tide_yaml_writer *w = tide_yaml_writer_begin(out);
+
+    if (w == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    if (is_single)
+        tide_yaml_write_document(w, tide_proto_slice(groups->list[0]->text));
+    else
+        write_namespaces(w, groups);
+    return tide_yaml_writer_end(w);
+}
+
+/* ---- Handlers ---- */
 
 void tide__handle_groups_get(void *context, struct tide_http_exchange *x)
 {
@@ -106,8 +142,7 @@ void tide__handle_groups_get(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK && names.name.len > 0 && groups.count == 0)
         err = tide_diag_err(&names.diag, TIDE_ERR_NOT_FOUND, "group does not exist");
     if (err == TIDE_OK)
-        err = names.name.len > 0 ? tide__managed_yaml_write_group(groups.list[0], &body)
-                                 : tide__managed_yaml_write(&groups, &body);
+        err = write_groups(&groups, names.name.len > 0, &body);
     if (err == TIDE_OK) {
         tide_http_respond(x, 200, YAML_TYPE, &body);
     } else {

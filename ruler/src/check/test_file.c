@@ -145,7 +145,7 @@ static bool read_run(struct tide_slice word, struct tide__value_run *out)
     return tide_yaml_parse_number(word, &out->first);
 }
 
-static enum tide_err read_runs(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_runs(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                struct tide_slice text, struct tide__test_series *out)
 {
     struct tide_slice rest = text;
@@ -176,10 +176,11 @@ static enum tide_err read_runs(struct tide_yaml *yaml, const yaml_node_t *node,
 /* ---- Lists ---- */
 
 /* Reads an item of a list into an element of an array. */
-typedef enum tide_err (*read_item)(struct tide_yaml *yaml, const yaml_node_t *node, void *out);
+typedef enum tide_err (*read_item)(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                   void *out);
 
-static enum tide_err read_items(struct tide_yaml *yaml, const yaml_node_t *node, read_item read,
-                                size_t size, void **out, size_t *out_count)
+static enum tide_err read_items(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                read_item read, size_t size, void **out, size_t *out_count)
 {
     size_t count;
     enum tide_err err = tide_yaml_items(yaml, node, &count);
@@ -195,7 +196,7 @@ static enum tide_err read_items(struct tide_yaml *yaml, const yaml_node_t *node,
     return err;
 }
 
-static enum tide_err parse_labels(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err parse_labels(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                   struct tide_slice text, struct tide_labels *out)
 {
     struct tide_diag why = {{0}};
@@ -210,7 +211,7 @@ struct series_node {
     struct tide_slice series, values;
 };
 
-static enum tide_err read_series(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_series(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"series", tide_yaml_string, offsetof(struct series_node, series)},
@@ -232,7 +233,8 @@ static enum tide_err read_series(struct tide_yaml *yaml, const yaml_node_t *node
 /* ---- Expectations ---- */
 
 /* Unlike other durations, it may be as long as times allow. */
-static enum tide_err read_eval_time(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_eval_time(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                    void *out)
 {
     struct tide_slice text = {0};
     const enum tide_err err = tide_yaml_string(yaml, node, &text);
@@ -276,7 +278,7 @@ struct alert_node {
     struct tide__named_texts labels, annotations;
 };
 
-static enum tide_err read_alert(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_alert(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                 struct tide_slice name, struct tide_slice *out)
 {
     static const struct tide_yaml_key keys[] = {
@@ -314,10 +316,11 @@ static enum tide_err read_alert(struct tide_yaml *yaml, const yaml_node_t *node,
 struct alert_check_node {
     int64_t time_ms;
     struct tide_slice name;
-    const yaml_node_t *alerts;
+    const struct yaml_node_s *alerts;
 };
 
-static enum tide_err read_alert_check(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_alert_check(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                      void *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"eval_time", read_eval_time, offsetof(struct alert_check_node, time_ms)},
@@ -351,7 +354,7 @@ struct sample_node {
     struct tide_slice labels, value, histogram;
 };
 
-static enum tide_err read_sample(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_sample(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"labels", tide_yaml_string, offsetof(struct sample_node, labels)},
@@ -394,10 +397,11 @@ static int compare_samples(const void *a, const void *b)
 struct query_node {
     int64_t time_ms;
     struct tide_slice expr;
-    const yaml_node_t *samples;
+    const struct yaml_node_s *samples;
 };
 
-static enum tide_err read_query_check(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_query_check(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                      void *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"eval_time", read_eval_time, offsetof(struct query_node, time_ms)},
@@ -425,10 +429,10 @@ struct test_node {
     struct tide_slice name, external_url;
     int64_t interval_ms, start_ms;
     struct tide_labels external_labels;
-    const yaml_node_t *series, *alerts, *queries;
+    const struct yaml_node_s *series, *alerts, *queries;
 };
 
-static enum tide_err read_time(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_time(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     struct tide_slice text = {0};
     int64_t *ms = out;
@@ -467,11 +471,11 @@ static void drop_repeated_series(struct tide__unit_test *test)
     test->series_count = kept;
 }
 
-static enum tide_err read_test(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_test(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"name", tide_yaml_string, offsetof(struct test_node, name)},
-        {"interval", tide__yaml_duration, offsetof(struct test_node, interval_ms)},
+        {"interval", tide_yaml_duration, offsetof(struct test_node, interval_ms)},
         {"start_timestamp", read_time, offsetof(struct test_node, start_ms)},
         {"input_series", tide_yaml_node, offsetof(struct test_node, series)},
         {"alert_rule_test", tide_yaml_node, offsetof(struct test_node, alerts)},
@@ -504,17 +508,17 @@ static enum tide_err read_test(struct tide_yaml *yaml, const yaml_node_t *node, 
 
 struct file_node {
     struct tide_yaml_strings rule_files, group_order;
-    const yaml_node_t *tests, *fuzzy;
+    const struct yaml_node_s *tests, *fuzzy;
     int64_t interval_ms;
 };
 
-static enum tide_err read_file(struct tide_yaml *yaml, const yaml_node_t *root,
+static enum tide_err read_file(struct tide_yaml *yaml, const struct yaml_node_s *root,
                                struct tide__test_file *out)
 {
     /* Values may always differ in their last digits, so fuzzy_compare changes nothing. */
     static const struct tide_yaml_key keys[] = {
         {"rule_files", tide_yaml_globs, offsetof(struct file_node, rule_files)},
-        {"evaluation_interval", tide__yaml_duration, offsetof(struct file_node, interval_ms)},
+        {"evaluation_interval", tide_yaml_duration, offsetof(struct file_node, interval_ms)},
         {"group_eval_order", tide_yaml_list, offsetof(struct file_node, group_order)},
         {"fuzzy_compare", tide_yaml_node, offsetof(struct file_node, fuzzy)},
         {"tests", tide_yaml_node, offsetof(struct file_node, tests)},
@@ -547,7 +551,7 @@ enum tide_err tide__test_file_read(struct tide_slice text, const char *path,
                                    struct tide__test_file *out, struct tide_diag *diag)
 {
     struct tide_yaml yaml = {.path = path, .diag = diag, .arena = tide_arena_new(0)};
-    const yaml_node_t *root;
+    const struct yaml_node_s *root;
     enum tide_err err;
 
     *out = (struct tide__test_file){.arena = yaml.arena};

@@ -1,35 +1,6 @@
 #include "fields_private.h"
 
-#include "tide/base/number.h"
-
 #include <stdlib.h>
-
-#define YEAR_MS (INT64_C(365) * 86400 * 1000)
-
-static enum tide_err read_duration(struct tide_yaml *yaml, const yaml_node_t *node, int64_t max_ms,
-                                   int64_t *out)
-{
-    struct tide_slice text = {0};
-    enum tide_err err = tide_yaml_string(yaml, node, &text);
-
-    if (err == TIDE_OK && text.len > 0 && !tide_duration_parse(text, out))
-        return tide_yaml_fail(yaml, node, "not a valid duration string: \"%.*s\"",
-                              TIDE_SLICE_ARGS(text));
-    if (err == TIDE_OK && text.len > 0 && *out > max_ms)
-        return tide_yaml_fail(yaml, node, "the duration \"%.*s\" is longer than %d years",
-                              TIDE_SLICE_ARGS(text), (int)(max_ms / YEAR_MS));
-    return err;
-}
-
-enum tide_err tide__yaml_duration(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
-{
-    return read_duration(yaml, node, TIDE__DURATION_MS_MAX, out);
-}
-
-enum tide_err tide__yaml_long_duration(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
-{
-    return read_duration(yaml, node, INT64_MAX / 1000000, out);
-}
 
 static int compare_texts(const void *a, const void *b)
 {
@@ -37,7 +8,8 @@ static int compare_texts(const void *a, const void *b)
                           ((const struct tide__named_text *)b)->name);
 }
 
-enum tide_err tide__yaml_named_texts(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+enum tide_err tide__yaml_named_texts(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                     void *out)
 {
     struct tide__named_texts *texts = out;
     size_t count;
@@ -49,8 +21,8 @@ enum tide_err tide__yaml_named_texts(struct tide_yaml *yaml, const yaml_node_t *
     if (texts->list == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count; i++) {
-        const yaml_node_t *key;
-        const yaml_node_t *value = tide_yaml_pair(yaml, node, i, &key);
+        const struct yaml_node_s *key;
+        const struct yaml_node_s *value = tide_yaml_pair(yaml, node, i, &key);
         struct tide__named_text *text = &texts->list[texts->count++];
 
         err = tide_yaml_string(yaml, key, &text->name);
@@ -69,7 +41,7 @@ enum tide_err tide__yaml_named_texts(struct tide_yaml *yaml, const yaml_node_t *
     return TIDE_OK;
 }
 
-enum tide_err tide__yaml_labels(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+enum tide_err tide__yaml_labels(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     struct tide__named_texts texts = {.count = 0};
     struct tide_labels *labels = out;

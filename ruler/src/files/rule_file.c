@@ -36,13 +36,13 @@ struct reader {
     size_t memory_bytes_max;
 };
 
-static enum tide_err fail_memory(struct reader *r, const yaml_node_t *node)
+static enum tide_err fail_memory(struct reader *r, const struct yaml_node_s *node)
 {
     return tide_yaml_fail(&r->yaml, node, "the rules need more than %zu MiB of memory",
                           r->memory_bytes_max >> 20);
 }
 
-static enum tide_err check_memory(struct reader *r, const yaml_node_t *node)
+static enum tide_err check_memory(struct reader *r, const struct yaml_node_s *node)
 {
     return tide_arena_bytes(r->yaml.arena) + r->other_bytes > r->memory_bytes_max
                ? fail_memory(r, node)
@@ -51,8 +51,8 @@ static enum tide_err check_memory(struct reader *r, const yaml_node_t *node)
 
 /* ---- Rules ---- */
 
-static enum tide_err parse_templates(struct reader *r, const yaml_node_t *node, const char *kind,
-                                     struct tide__named_texts *texts)
+static enum tide_err parse_templates(struct reader *r, const struct yaml_node_s *node,
+                                     const char *kind, struct tide__named_texts *texts)
 {
     for (size_t i = 0; i < texts->count; i++) {
         struct tide_diag why = {{0}};
@@ -75,7 +75,7 @@ static enum tide_err parse_templates(struct reader *r, const yaml_node_t *node, 
 
 /* Parses the templates of the labels of an alert, which has got those of its group. Each of these
  * is parsed once, for the first alert that does not replace it. */
-static enum tide_err parse_labels(struct reader *r, const yaml_node_t *node,
+static enum tide_err parse_labels(struct reader *r, const struct yaml_node_s *node,
                                   const struct tide__named_texts *of_group,
                                   struct tide__named_texts *labels)
 {
@@ -127,8 +127,8 @@ static size_t parsing_bytes(const struct tide_promql *query)
     return bytes;
 }
 
-static enum tide_err read_expr(struct reader *r, const yaml_node_t *node, struct tide_slice text,
-                               struct tide__rule *out)
+static enum tide_err read_expr(struct reader *r, const struct yaml_node_s *node,
+                               struct tide_slice text, struct tide__rule *out)
 {
     struct tide_promql query = {.root = NULL};
     struct tide_diag why = {{0}};
@@ -154,7 +154,7 @@ static enum tide_err read_expr(struct reader *r, const yaml_node_t *node, struct
     return err;
 }
 
-static enum tide_err check_rule(struct reader *r, const yaml_node_t *node,
+static enum tide_err check_rule(struct reader *r, const struct yaml_node_s *node,
                                 const struct rule_node *from)
 {
     if (from->record.len > 0 && from->alert.len > 0)
@@ -175,15 +175,15 @@ static enum tide_err check_rule(struct reader *r, const yaml_node_t *node,
     return TIDE_OK;
 }
 
-static enum tide_err read_rule(struct reader *r, const yaml_node_t *node,
+static enum tide_err read_rule(struct reader *r, const struct yaml_node_s *node,
                                const struct tide__named_texts *group_labels, struct tide__rule *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"record", tide_yaml_string, offsetof(struct rule_node, record)},
         {"alert", tide_yaml_string, offsetof(struct rule_node, alert)},
         {"expr", tide_yaml_string, offsetof(struct rule_node, expr)},
-        {"for", tide__yaml_long_duration, offsetof(struct rule_node, for_ms)},
-        {"keep_firing_for", tide__yaml_long_duration, offsetof(struct rule_node, keep_firing_ms)},
+        {"for", tide_yaml_long_duration, offsetof(struct rule_node, for_ms)},
+        {"keep_firing_for", tide_yaml_long_duration, offsetof(struct rule_node, keep_firing_ms)},
         {"labels", tide__yaml_named_texts, offsetof(struct rule_node, labels)},
         {"annotations", tide__yaml_named_texts, offsetof(struct rule_node, annotations)},
     };
@@ -230,11 +230,11 @@ struct group_node {
     int64_t interval_ms, offset_ms;
     uint32_t limit;
     struct tide__named_texts labels;
-    const yaml_node_t *rules;
+    const struct yaml_node_s *rules;
 };
 
 /* Prometheus takes any integer, and only a positive one is a limit. */
-static enum tide_err read_limit(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_limit(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     struct tide_slice text = {0};
     double value = 0;
@@ -247,13 +247,14 @@ static enum tide_err read_limit(struct tide_yaml *yaml, const yaml_node_t *node,
     return err;
 }
 
-static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struct tide__group *out)
+static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node,
+                                struct tide__group *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"name", tide_yaml_string, offsetof(struct group_node, name)},
-        {"interval", tide__yaml_duration, offsetof(struct group_node, interval_ms)},
-        {"query_offset", tide__yaml_duration, offsetof(struct group_node, offset_ms)},
-        {"evaluation_delay", tide__yaml_duration, offsetof(struct group_node, offset_ms)},
+        {"interval", tide_yaml_duration, offsetof(struct group_node, interval_ms)},
+        {"query_offset", tide_yaml_duration, offsetof(struct group_node, offset_ms)},
+        {"evaluation_delay", tide_yaml_duration, offsetof(struct group_node, offset_ms)},
         {"limit", read_limit, offsetof(struct group_node, limit)},
         {"labels", tide__yaml_named_texts, offsetof(struct group_node, labels)},
         {"rules", tide_yaml_node, offsetof(struct group_node, rules)},
@@ -286,7 +287,7 @@ static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struc
     if (err == TIDE_OK && out->rules == NULL)
         err = TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
-        const yaml_node_t *item = tide_yaml_item(&r->yaml, from.rules, i);
+        const struct yaml_node_s *item = tide_yaml_item(&r->yaml, from.rules, i);
 
         if (tide_yaml_is_null(item))
             continue;
@@ -299,7 +300,7 @@ static enum tide_err read_group(struct reader *r, const yaml_node_t *node, struc
     return err;
 }
 
-static enum tide_err check_names(struct reader *r, const yaml_node_t *node,
+static enum tide_err check_names(struct reader *r, const struct yaml_node_s *node,
                                  const struct tide__rule_file *file)
 {
     struct tide_slice *names =
@@ -318,11 +319,11 @@ static enum tide_err check_names(struct reader *r, const yaml_node_t *node,
     return TIDE_OK;
 }
 
-static enum tide_err read_groups(struct reader *r, const yaml_node_t *root,
+static enum tide_err read_groups(struct reader *r, const struct yaml_node_s *root,
                                  struct tide__rule_file *out)
 {
     static const struct tide_yaml_key keys[] = {{"groups", tide_yaml_node, 0}};
-    const yaml_node_t *groups = NULL;
+    const struct yaml_node_s *groups = NULL;
     size_t count = 0;
     enum tide_err err;
 
@@ -337,7 +338,7 @@ static enum tide_err read_groups(struct reader *r, const yaml_node_t *root,
     if (err == TIDE_OK && out->groups == NULL)
         err = TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
-        const yaml_node_t *item = tide_yaml_item(&r->yaml, groups, i);
+        const struct yaml_node_s *item = tide_yaml_item(&r->yaml, groups, i);
 
         if (!tide_yaml_is_null(item))
             err = read_group(r, item, &out->groups[out->group_count++]);
@@ -346,7 +347,7 @@ static enum tide_err read_groups(struct reader *r, const yaml_node_t *root,
 }
 
 /* Reads a text that is a single group. */
-static enum tide_err read_managed(struct reader *r, const yaml_node_t *root,
+static enum tide_err read_managed(struct reader *r, const struct yaml_node_s *root,
                                   struct tide__rule_file *out)
 {
     if (root == NULL)
@@ -364,7 +365,7 @@ enum tide_err tide__rule_file_read(struct tide_slice text,
 {
     struct reader r = {.defaults = defaults, .yaml = {.diag = diag, .arena = tide_arena_new(0)}};
     const uint64_t text_hash = tide_hash64(text, 0);
-    const yaml_node_t *root = NULL;
+    const struct yaml_node_s *root = NULL;
     enum tide_err err;
 
     *out = (struct tide__rule_file){.arena = r.yaml.arena};

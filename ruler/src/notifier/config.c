@@ -9,7 +9,7 @@
 /* ---- Addresses ---- */
 
 /* Fails because an address has the wrong form. One with a password is not repeated. */
-static enum tide_err bad_address(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err bad_address(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                  struct tide_slice text, const char *form)
 {
     if (text.len > 0 && memchr(text.ptr, '@', text.len) != NULL)
@@ -18,7 +18,7 @@ static enum tide_err bad_address(struct tide_yaml *yaml, const yaml_node_t *node
     return tide_yaml_fail(yaml, node, "\"%.*s\" is not %s", TIDE_SLICE_ARGS(text), form);
 }
 
-static enum tide_err read_target_group(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_target_group(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                        struct tide__target_group *out)
 {
     static const struct tide_yaml_key keys[] = {
@@ -37,7 +37,8 @@ static enum tide_err read_target_group(struct tide_yaml *yaml, const yaml_node_t
     return err;
 }
 
-enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                       void *out)
 {
     struct tide__target_groups *groups = out;
     size_t count = 0;
@@ -56,14 +57,14 @@ enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const yaml_node_t
 
 /* ---- Lookups ---- */
 
-static enum tide_err read_dns(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_dns(struct tide_yaml *yaml, const struct yaml_node_s *node,
                               struct tide__sd_config *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"names", tide_yaml_list, offsetof(struct tide__sd_config, names)},
         {"type", tide_yaml_string, offsetof(struct tide__sd_config, type)},
         {"port", tide_yaml_number, offsetof(struct tide__sd_config, port)},
-        {"refresh_interval", tide__yaml_duration, offsetof(struct tide__sd_config, refresh_ms)},
+        {"refresh_interval", tide_yaml_duration, offsetof(struct tide__sd_config, refresh_ms)},
     };
     enum tide_err err;
 
@@ -84,12 +85,12 @@ static enum tide_err read_dns(struct tide_yaml *yaml, const yaml_node_t *node,
     return TIDE_OK;
 }
 
-static enum tide_err read_files(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_files(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                 struct tide__sd_config *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"files", tide_yaml_globs, offsetof(struct tide__sd_config, files)},
-        {"refresh_interval", tide__yaml_duration, offsetof(struct tide__sd_config, refresh_ms)},
+        {"refresh_interval", tide_yaml_duration, offsetof(struct tide__sd_config, refresh_ms)},
     };
     enum tide_err err;
 
@@ -109,12 +110,12 @@ struct config_node {
     struct tide__alertmanager_config config;
     struct tide_slice api_version;
     bool http2, proxy_from_environment;
-    const yaml_node_t *files, *dns;
+    const struct yaml_node_s *files, *dns;
 };
 
 #define AT(member) offsetof(struct tide__alertmanager_config, member)
 
-static enum tide_err check_config(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err check_config(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                   const struct config_node *from)
 {
     const struct tide__alertmanager_config *c = &from->config;
@@ -160,13 +161,13 @@ static enum tide_err read_lookups(struct tide_yaml *yaml, struct config_node *fr
     return err;
 }
 
-static enum tide_err read_config(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_config(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                  struct tide__alertmanager_config *out)
 {
     static const struct tide_yaml_key keys[] = {
         {"scheme", tide_yaml_string, AT(scheme)},
         {"path_prefix", tide_yaml_string, AT(path_prefix)},
-        {"timeout", tide__yaml_duration, AT(timeout_ms)},
+        {"timeout", tide_yaml_duration, AT(timeout_ms)},
         {"api_version", tide_yaml_string, offsetof(struct config_node, api_version)},
         {"static_configs", tide__target_groups_read, AT(static_configs)},
         {"file_sd_configs", tide_yaml_node, offsetof(struct config_node, files)},
@@ -199,7 +200,7 @@ static enum tide_err read_config(struct tide_yaml *yaml, const yaml_node_t *node
 }
 
 /* Reads the short form, which is a URL without the path of the API. */
-static enum tide_err read_url(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_url(struct tide_yaml *yaml, const struct yaml_node_s *node,
                               struct tide__alertmanager_config *out)
 {
     struct tide__target_group *group = tide_arena_new_array(yaml->arena, 1, sizeof(*group));
@@ -231,8 +232,8 @@ static enum tide_err read_url(struct tide_yaml *yaml, const yaml_node_t *node,
 
 /* ---- All Alertmanagers ---- */
 
-enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml, const yaml_node_t *node,
-                                              void *out)
+enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml,
+                                              const struct yaml_node_s *node, void *out)
 {
     struct tide__alertmanager_configs *configs = out;
     size_t count = 0;
@@ -244,15 +245,15 @@ enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml, const yaml
     if (configs->list == NULL)
         return TIDE_ERR_NO_MEMORY;
     while (configs->count < count && err == TIDE_OK) {
-        const yaml_node_t *item = tide_yaml_item(yaml, node, configs->count);
+        const struct yaml_node_s *item = tide_yaml_item(yaml, node, configs->count);
         struct tide__alertmanager_config *config = &configs->list[configs->count++];
 
         *config = (struct tide__alertmanager_config){
             .scheme = TIDE_SLICE("http"),
             .http = {.follow_redirects = true, .ignore_proxy_environment = true},
             .timeout_ms = TIMEOUT_MS_DEFAULT};
-        err = item->type == YAML_SCALAR_NODE ? read_url(yaml, item, config)
-                                             : read_config(yaml, item, config);
+        err = tide_yaml_scalar(item, NULL) ? read_url(yaml, item, config)
+                                           : read_config(yaml, item, config);
     }
     return err;
 }

@@ -48,15 +48,16 @@ struct tide__alertmanager_configs {
 /* Reads the value of `ruler.alertmanagers`, for tide_yaml_key.read. `out` is a struct
  * tide__alertmanager_configs. The caller calls tide__alertmanager_configs_deinit(), also after an
  * error. */
-enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml, const yaml_node_t *node,
-                                              void *out);
+enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml,
+                                              const struct yaml_node_s *node, void *out);
 void tide__alertmanager_configs_deinit(struct tide__alertmanager_configs *configs);
 /* Reads a list of addresses with labels, as in file_sd_config and static_configs. `out` is a struct
  * tide__target_groups. */
-enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const yaml_node_t *node, void *out);
+enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                       void *out);
 
 /* relabel_config.c: reads a list of relabelling rules. `out` is a struct tide_relabel *, which the
  * caller frees. */
-enum tide_err tide__yaml_relabel(struct tide_yaml *yaml, const yaml_node_t *node, void *out);
+enum tide_err tide__yaml_relabel(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out);
 
 #endif

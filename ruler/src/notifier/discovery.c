@@ -196,7 +196,7 @@ static enum tide_err read_file(const char *path, struct tide_arena *arena,
     struct tide_yaml yaml = {.arena = arena, .diag = diag};
     struct tide__target_groups groups = {NULL, 0};
     struct tide_buf text = {0};
-    const yaml_node_t *root = NULL;
+    const struct yaml_node_s *root = NULL;
     enum tide_err err = tide_file_read(path, TARGET_FILE_BYTES_MAX, &text, diag);
 
     if (err == TIDE_OK)

@@ -11,7 +11,7 @@ static char *string_of(struct tide_yaml *yaml, struct tide_slice text)
     return text.ptr == NULL ? NULL : tide_arena_printf(yaml->arena, "%.*s", TIDE_SLICE_ARGS(text));
 }
 
-static enum tide_err read_relabel_rule(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_relabel_rule(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                        struct tide_relabel_rule *out)
 {
     static const struct tide_yaml_key keys[] = {
@@ -44,7 +44,7 @@ static enum tide_err read_relabel_rule(struct tide_yaml *yaml, const yaml_node_t
     return out->source_labels == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-enum tide_err tide__yaml_relabel(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+enum tide_err tide__yaml_relabel(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     struct tide_relabel_rule *rules;
     struct tide_diag why = {{0}};

@@ -33,7 +33,7 @@ struct slo_reader {
 
 /* ---- Values ---- */
 
-static enum tide_err read_switch(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_switch(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     struct tide_slice text = {0};
     enum tide_err err = tide_yaml_string(yaml, node, &text);
@@ -44,7 +44,7 @@ static enum tide_err read_switch(struct tide_yaml *yaml, const yaml_node_t *node
     return err;
 }
 
-static enum tide_err read_real(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_real(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     struct tide_slice text = {0};
     enum tide_err err = tide_yaml_string(yaml, node, &text);
@@ -55,7 +55,7 @@ static enum tide_err read_real(struct tide_yaml *yaml, const yaml_node_t *node, 
 }
 
 /* Reads a time in seconds, such as 0.25 or 250ms. */
-static enum tide_err read_seconds(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_seconds(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     struct tide_slice text = {0};
     int64_t ms = 0;
@@ -63,16 +63,16 @@ static enum tide_err read_seconds(struct tide_yaml *yaml, const yaml_node_t *nod
 
     if (err != TIDE_OK || tide_number_parse(text, out))
         return err;
-    err = tide__yaml_duration(yaml, node, &ms);
+    err = tide_yaml_duration(yaml, node, &ms);
     *(double *)out = (double)ms / 1000;
     return err;
 }
 
-static enum tide_err read_days(struct tide_yaml *yaml, const yaml_node_t *node, void *out)
+static enum tide_err read_days(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     const int64_t day_ms = 86400000;
     int64_t ms = 0;
-    enum tide_err err = tide__yaml_duration(yaml, node, &ms);
+    enum tide_err err = tide_yaml_duration(yaml, node, &ms);
 
     if (err == TIDE_OK && (ms % day_ms != 0 || ms < DAYS_MIN * day_ms || ms > DAYS_MAX * day_ms))
         return tide_yaml_fail(yaml, node, "the window must have %d to %d whole days", DAYS_MIN,
@@ -95,7 +95,7 @@ static bool is_name(struct tide_slice text)
 }
 
 /* Remembers the identity of an objective. Its series have it as a label, so no two may be equal. */
-static enum tide_err add_id(struct slo_reader *r, const yaml_node_t *node,
+static enum tide_err add_id(struct slo_reader *r, const struct yaml_node_s *node,
                             const struct tide__slo *slo)
 {
     const char *text = tide_arena_printf(r->yaml.arena, "%.*s-%.*s", TIDE_SLICE_ARGS(slo->service),
@@ -120,7 +120,7 @@ static enum tide_err add_id(struct slo_reader *r, const yaml_node_t *node,
 }
 
 /* Reads the rules of one objective again, because users write templates and names of labels. */
-static enum tide_err check_rules(struct slo_reader *r, const yaml_node_t *node,
+static enum tide_err check_rules(struct slo_reader *r, const struct yaml_node_s *node,
                                  struct tide_slice groups)
 {
     const struct tide__rule_defaults defaults = {.interval_ms = 60000};
@@ -143,7 +143,8 @@ static enum tide_err check_rules(struct slo_reader *r, const yaml_node_t *node,
 }
 
 /* Checks an objective, and writes its rules. */
-static enum tide_err finish(struct slo_reader *r, const yaml_node_t *node, struct tide__slo *slo)
+static enum tide_err finish(struct slo_reader *r, const struct yaml_node_s *node,
+                            struct tide__slo *slo)
 {
     const size_t start = r->out->len;
     struct tide_yaml *yaml = &r->yaml;
@@ -171,8 +172,8 @@ static enum tide_err finish(struct slo_reader *r, const yaml_node_t *node, struc
 }
 
 /* Turns an error in a query into one that has its place in the file. */
-static enum tide_err check_query(struct slo_reader *r, const yaml_node_t *node, enum tide_err err,
-                                 const struct tide_diag *why)
+static enum tide_err check_query(struct slo_reader *r, const struct yaml_node_s *node,
+                                 enum tide_err err, const struct tide_diag *why)
 {
     return err == TIDE_ERR_INVALID ? tide_yaml_fail(&r->yaml, node, "%s", why->text) : err;
 }
@@ -183,11 +184,11 @@ struct service_node {
     struct tide_slice version, service;
     uint32_t days;
     struct tide__named_texts labels;
-    const yaml_node_t *slos;
+    const struct yaml_node_s *slos;
 };
 
 struct sli_node {
-    const yaml_node_t *events, *raw;
+    const struct yaml_node_s *events, *raw;
     struct tide_slice errors, total, good, share, latency;
     double below;
 };
@@ -195,7 +196,7 @@ struct sli_node {
 struct alerting_node {
     struct tide_slice name;
     struct tide__slo_alert common;
-    const yaml_node_t *page, *ticket;
+    const struct yaml_node_s *page, *ticket;
 };
 
 struct slo_node {
@@ -203,11 +204,11 @@ struct slo_node {
     double objective;
     uint32_t days, events_min;
     struct tide__named_texts labels;
-    const yaml_node_t *sli, *alerting;
+    const struct yaml_node_s *sli, *alerting;
     struct sli_node queries;
 };
 
-static enum tide_err read_alert(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_alert(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                 const struct tide__slo_alert *common, struct tide__slo_alert *out)
 {
     static const struct tide_yaml_key keys[] = {
@@ -224,7 +225,7 @@ static enum tide_err read_alert(struct tide_yaml *yaml, const yaml_node_t *node,
     return err;
 }
 
-static enum tide_err read_alerting(struct tide_yaml *yaml, const yaml_node_t *node,
+static enum tide_err read_alerting(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                    struct tide__slo *slo)
 {
     static const struct tide_yaml_key keys[] = {
@@ -248,7 +249,8 @@ static enum tide_err read_alerting(struct tide_yaml *yaml, const yaml_node_t *no
 }
 
 /* Reads sloth's key `sli` into the members for our own keys. */
-static enum tide_err read_sli(struct tide_yaml *yaml, const yaml_node_t *node, struct sli_node *out)
+static enum tide_err read_sli(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                              struct sli_node *out)
 {
     static const struct tide_yaml_key kinds[] = {
         KEY("events", tide_yaml_node, sli_node, events),
@@ -273,7 +275,7 @@ static enum tide_err read_sli(struct tide_yaml *yaml, const yaml_node_t *node, s
     return err;
 }
 
-static enum tide_err make_sli(struct slo_reader *r, const yaml_node_t *node,
+static enum tide_err make_sli(struct slo_reader *r, const struct yaml_node_s *node,
                               const struct sli_node *from, struct tide__sli *out)
 {
     struct tide_arena *arena = r->yaml.arena;
@@ -305,7 +307,7 @@ static enum tide_err make_sli(struct slo_reader *r, const yaml_node_t *node,
     return check_query(r, node, err, &why);
 }
 
-static enum tide_err read_slo(struct slo_reader *r, const yaml_node_t *node,
+static enum tide_err read_slo(struct slo_reader *r, const struct yaml_node_s *node,
                               const struct service_node *service)
 {
     static const struct tide_yaml_key keys[] = {
@@ -349,7 +351,7 @@ static enum tide_err read_slo(struct slo_reader *r, const yaml_node_t *node,
     return err == TIDE_OK ? finish(r, node, &slo) : err;
 }
 
-static enum tide_err read_service(struct slo_reader *r, const yaml_node_t *node)
+static enum tide_err read_service(struct slo_reader *r, const struct yaml_node_s *node)
 {
     static const struct tide_yaml_key keys[] = {
         KEY("version", tide_yaml_string, service_node, version),
@@ -378,21 +380,21 @@ static enum tide_err read_service(struct slo_reader *r, const yaml_node_t *node)
 
 struct open_node {
     struct tide_slice service, description, method;
-    const yaml_node_t *indicator, *windows, *objectives, *unused;
+    const struct yaml_node_s *indicator, *windows, *objectives, *unused;
 };
 
 struct goal_node {
     double target, percent;
-    const yaml_node_t *ratio, *unused;
+    const struct yaml_node_s *ratio, *unused;
 };
 
 struct ratio_node {
     bool counter;
-    const yaml_node_t *good, *bad, *total;
+    const struct yaml_node_s *good, *bad, *total;
 };
 
-static const yaml_node_t *member_at(struct tide_yaml *yaml, const yaml_node_t *node,
-                                    const char *const *path)
+static const struct yaml_node_s *member_at(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                           const char *const *path)
 {
     for (; *path != NULL; path++)
         node = tide_yaml_member(yaml, node, *path);
@@ -400,11 +402,11 @@ static const yaml_node_t *member_at(struct tide_yaml *yaml, const yaml_node_t *n
 }
 
 /* Reads the query of a metric: v1 has it in metricSource.spec.query, v1alpha in query. */
-static enum tide_err read_metric(struct slo_reader *r, const yaml_node_t *node,
+static enum tide_err read_metric(struct slo_reader *r, const struct yaml_node_s *node,
                                  struct tide_slice *out)
 {
     static const char *const v1[] = {"metricSource", "spec", "query", NULL};
-    const yaml_node_t *query = member_at(&r->yaml, node, v1);
+    const struct yaml_node_s *query = member_at(&r->yaml, node, v1);
 
     if (node == NULL)
         return TIDE_OK;
@@ -415,7 +417,7 @@ static enum tide_err read_metric(struct slo_reader *r, const yaml_node_t *node,
     return tide_yaml_string(&r->yaml, query, out);
 }
 
-static enum tide_err read_ratio(struct slo_reader *r, const yaml_node_t *node,
+static enum tide_err read_ratio(struct slo_reader *r, const struct yaml_node_s *node,
                                 struct tide__sli *out)
 {
     static const struct tide_yaml_key keys[] = {
@@ -440,9 +442,10 @@ static enum tide_err read_ratio(struct slo_reader *r, const yaml_node_t *node,
 }
 
 /* Reads the window of the budget: `duration` in v1, `count` and `unit` in v1alpha. */
-static enum tide_err read_window(struct slo_reader *r, const yaml_node_t *list, uint32_t *days)
+static enum tide_err read_window(struct slo_reader *r, const struct yaml_node_s *list,
+                                 uint32_t *days)
 {
-    const yaml_node_t *window, *duration, *rolling, *unit;
+    const struct yaml_node_s *window, *duration, *rolling, *unit;
     struct tide_slice text = {0};
     size_t count = 0;
     enum tide_err err = tide_yaml_items(&r->yaml, list, &count);
@@ -475,8 +478,8 @@ static enum tide_err read_window(struct slo_reader *r, const yaml_node_t *list, 
 }
 
 /* Reads objective i of an SLO. Like in sloth, its number becomes a part of its name. */
-static enum tide_err read_goal(struct slo_reader *r, const yaml_node_t *node,
-                               const yaml_node_t *ratio, size_t i, struct tide__slo *slo)
+static enum tide_err read_goal(struct slo_reader *r, const struct yaml_node_s *node,
+                               const struct yaml_node_s *ratio, size_t i, struct tide__slo *slo)
 {
     static const struct tide_yaml_key keys[] = {
         KEY("displayName", tide_yaml_node, goal_node, unused),
@@ -501,7 +504,8 @@ static enum tide_err read_goal(struct slo_reader *r, const yaml_node_t *node,
     return err == TIDE_OK ? finish(r, node, &made) : err;
 }
 
-static enum tide_err read_open(struct slo_reader *r, const yaml_node_t *root, const char *spec)
+static enum tide_err read_open(struct slo_reader *r, const struct yaml_node_s *root,
+                               const char *spec)
 {
     static const char *const ratio[] = {"spec", "ratioMetric", NULL};
     static const char *const title[] = {"metadata", "name", NULL};
@@ -515,8 +519,8 @@ static enum tide_err read_open(struct slo_reader *r, const yaml_node_t *root, co
         KEY("objectives", tide_yaml_node, open_node, objectives),
         KEY("alertPolicies", tide_yaml_node, open_node, unused),
     };
-    const yaml_node_t *name = member_at(&r->yaml, root, title);
-    const yaml_node_t *node = tide_yaml_member(&r->yaml, root, "spec");
+    const struct yaml_node_s *name = member_at(&r->yaml, root, title);
+    const struct yaml_node_s *node = tide_yaml_member(&r->yaml, root, "spec");
     struct tide__slo slo = {.spec = spec};
     struct open_node from = {.indicator = NULL};
     size_t count = 0;
@@ -547,10 +551,10 @@ static enum tide_err read_open(struct slo_reader *r, const yaml_node_t *root, co
 
 /* ---- Files ---- */
 
-static enum tide_err read_document(struct slo_reader *r, const yaml_node_t *root)
+static enum tide_err read_document(struct slo_reader *r, const struct yaml_node_s *root)
 {
-    const yaml_node_t *version = tide_yaml_member(&r->yaml, root, "apiVersion");
-    const yaml_node_t *kind = tide_yaml_member(&r->yaml, root, "kind");
+    const struct yaml_node_s *version = tide_yaml_member(&r->yaml, root, "apiVersion");
+    const struct yaml_node_s *kind = tide_yaml_member(&r->yaml, root, "kind");
     struct tide_slice version_text = {0}, kind_text = {0};
     enum tide_err err = TIDE_OK;
 
@@ -564,7 +568,7 @@ static enum tide_err read_document(struct slo_reader *r, const yaml_node_t *root
         return err;
     if (tide_slice_eq(version_text, TIDE_SLICE("sloth.slok.dev/v1")) &&
         tide_slice_eq(kind_text, TIDE_SLICE("PrometheusServiceLevel"))) {
-        const yaml_node_t *spec = tide_yaml_member(&r->yaml, root, "spec");
+        const struct yaml_node_s *spec = tide_yaml_member(&r->yaml, root, "spec");
 
         return read_service(r, spec == NULL ? root : spec);
     }
@@ -584,14 +588,16 @@ enum tide_err tide__slo_file_convert(struct tide_slice text, struct tide_buf *kn
 {
     struct slo_reader r = {
         .yaml = {.diag = diag, .arena = tide_arena_new(0)}, .out = out, .known = known};
-    const yaml_node_t *root = NULL;
+    const struct yaml_node_s *root = NULL;
     enum tide_err err =
         r.yaml.arena == NULL ? TIDE_ERR_NO_MEMORY : tide_yaml_open(&r.yaml, text, &root);
 
     tide_buf_str(out, FILE_START);
     while (err == TIDE_OK && root != NULL) {
+        struct tide_slice scalar;
+
         /* A document without a value comes from a line "---" too many. */
-        if (root->type != YAML_SCALAR_NODE || root->data.scalar.length > 0)
+        if (!tide_yaml_scalar(root, &scalar) || scalar.len > 0)
             err = read_document(&r, root);
         if (err == TIDE_OK)
             err = tide_yaml_next(&r.yaml, &root);

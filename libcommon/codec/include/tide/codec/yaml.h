@@ -18,6 +18,8 @@ struct yaml_node_s; /* A node of libyaml. */
 #define TIDE_YAML_DEPTH_MAX 32u
 /* Most names of anchors in a document. */
 #define TIDE_YAML_ANCHORS_MAX 10000u
+/* Longest duration: five years. Sums of several, in nanoseconds, cannot overflow. */
+#define TIDE_YAML_DURATION_MS_MAX (INT64_C(5) * 365 * 86400 * 1000)
 
 struct tide_yaml {
     struct tide_yaml_parser *parser; /* NULL if it is not open. */
@@ -72,6 +74,9 @@ TIDE_CHECK_RESULT enum tide_err
 tide_yaml_key_name(struct tide_yaml *yaml, const struct yaml_node_s *key, struct tide_slice *out);
 /* Returns whether a node is NULL, or YAML's null: nothing, `~` or `null`. */
 bool tide_yaml_is_null(const struct yaml_node_s *node);
+/* Returns whether a node is a scalar, and if so, gets its text as it is written. text may be NULL.
+ */
+bool tide_yaml_scalar(const struct yaml_node_s *node, struct tide_slice *text);
 /* Returns the value of a key in a mapping that may have any keys, or NULL. node may be NULL. */
 const struct yaml_node_s *tide_yaml_member(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                            const char *name);
@@ -100,6 +105,13 @@ enum tide_err tide_yaml_bool(struct tide_yaml *yaml, const struct yaml_node_s *n
                              void *out); /* bool */
 enum tide_err tide_yaml_number(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                void *out); /* uint32_t */
+/* A duration as Prometheus writes it, such as 1h30m, up to TIDE_YAML_DURATION_MS_MAX. An empty
+ * value leaves the member unchanged. */
+enum tide_err tide_yaml_duration(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                 void *out); /* int64_t, milliseconds */
+/* The same for a duration that is only compared. It may have 292 years, as in Prometheus. */
+enum tide_err tide_yaml_long_duration(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                      void *out);
 enum tide_err tide_yaml_list(struct tide_yaml *yaml, const struct yaml_node_s *node,
                              void *out); /* struct tide_yaml_strings */
 /* These two put the directory of the file before relative paths. Patterns are for glob(). */
