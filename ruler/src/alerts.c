@@ -1,5 +1,6 @@
 #include "alerts_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
@@ -86,6 +87,7 @@ static void shorten(struct tide__alerts *alerts, size_t count)
                      ? tide_mem_realloc(alerts->list, capacity * sizeof(*alerts->list))
                      : NULL;
 
+    TIDE_ASSERT(count <= alerts->count);
     alerts->count = count;
     if (list != NULL) {
         alerts->list = list;
@@ -176,6 +178,8 @@ static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t
     const size_t at = find(alerts, found->labels);
     struct tide__alert *old = &alerts->list[at];
 
+    TIDE_ASSERT(found->found && found->state == TIDE__ALERT_INACTIVE);
+    TIDE_ASSERT(alerts->count < alerts->capacity);
     if (at == alerts->count || !tide_labels_eq(old->labels, found->labels)) {
         memmove(old + 1, old, (alerts->count - at) * sizeof(*old));
         alerts->count++;
@@ -210,6 +214,8 @@ static bool miss(struct tide__alert *alert, const struct tide__rule *rule, int64
         return false;
     if (alert->state == TIDE__ALERT_INACTIVE)
         return eval_time_ns - alert->resolved_ns <= RESOLVED_KEPT_NS;
+    /* Only an alert that has fired is resolved. */
+    TIDE_ASSERT(alert->state == TIDE__ALERT_FIRING);
     alert->state = TIDE__ALERT_INACTIVE;
     alert->resolved_ns = eval_time_ns;
     return true;
@@ -239,6 +245,9 @@ enum tide_err tide__alerts_step(struct tide__alerts *alerts, struct tide__alerts
             alert->state = TIDE__ALERT_FIRING;
             alert->fired_ns = eval_time_ns;
         }
+        TIDE_ASSERT(!alert->found || alert->state != TIDE__ALERT_INACTIVE);
+        TIDE_ASSERT_SLOW(kept == 0 ||
+                         tide_labels_cmp(alerts->list[kept - 1].labels, alert->labels) < 0);
         active += alert->state != TIDE__ALERT_INACTIVE;
         alerts->list[kept++] = *alert;
     }

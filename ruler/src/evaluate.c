@@ -1,6 +1,7 @@
 #include "labels_private.h"
 #include "template_queries_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -563,6 +564,7 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
         stored =
             tide_diag_err(diag, err, "%s", why.text[0] != '\0' ? why.text : tide_err_text(err));
     if (err == TIDE_OK) {
+        TIDE_ASSERT(e->waiting_count < e->group->rule_count);
         e->waiting[e->waiting_count++] = e->state;
         e->waiting_series += e->state->outputs.series.count;
         if (has_histograms(result)) { /* They go with the result. */
@@ -658,6 +660,8 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
         tide_arena_free(e.arena);
         return err;
     }
+    /* The previous evaluation has committed or rolled back its alerts. */
+    TIDE_ASSERT(!have_alerts_changed(state));
     e.reads = state->reads;
     err = evaluate_rules(&e, state, diag);
     for (int tries = 1; tries < TRIES_MAX && err == TIDE_OK && have_alerts_changed(state) &&

@@ -6,6 +6,7 @@
 #ifndef TIDE_RULER_FAIR_QUEUE_PRIVATE_H
 #define TIDE_RULER_FAIR_QUEUE_PRIVATE_H
 
+#include "tide/base/assert.h"
 #include "tide/base/hash.h"
 
 struct tide__rule_queue {
@@ -38,6 +39,7 @@ static inline void tide__rule_queue_begin(struct tide__rule_queue *fair_queue, u
 static inline void tide__rule_queue_end(struct tide__rule_queue *fair_queue, uint8_t bucket,
                                         uint64_t took_ns)
 {
+    TIDE_ASSERT(fair_queue->busy[bucket] > 0 && fair_queue->busy_all >= fair_queue->busy[bucket]);
     fair_queue->used_ns[bucket] += took_ns;
     fair_queue->busy[bucket]--;
     fair_queue->busy_all--;

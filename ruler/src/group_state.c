@@ -1,5 +1,6 @@
 #include "group_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
@@ -159,6 +160,7 @@ enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
 {
     struct tide__rule_state *rule = &state->rules[i];
 
+    TIDE_ASSERT(i < state->group->rule_count && !rule->alerts_changed);
     tide__alerts_deinit(&rule->alerts);
     tide__outputs_deinit(&rule->outputs);
     *rule = (struct tide__rule_state){.evaluated_ns = message->evaluated_ns,

@@ -1,5 +1,6 @@
 #include "push_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
 #include "tide/base/mem.h"
@@ -26,6 +27,8 @@ static void pushed(void *context, const struct tide_push_result *result)
     struct sending *sending = sent->sending;
 
     pthread_mutex_lock(&sending->lock);
+    /* The sink completes each push exactly once. */
+    TIDE_ASSERT(sending->pending > 0);
     if (result->err != TIDE_OK)
         sending->err = result->err;
     else

@@ -1,5 +1,6 @@
 #include "quota_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 #include <stdatomic.h>
@@ -55,6 +56,7 @@ void tide__charge_lower(struct tide__charge *charge, uint64_t bytes)
 {
     if (bytes >= charge->bytes)
         return;
+    TIDE_ASSERT(atomic_load_explicit(&charge->quota->bytes, memory_order_relaxed) >= charge->bytes);
     atomic_fetch_sub_explicit(&charge->quota->bytes, charge->bytes - bytes, memory_order_relaxed);
     charge->bytes = bytes;
 }

@@ -1,6 +1,7 @@
 /* Changes the rules and settings of a ruler while it is running. */
 #include "ruler_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -19,6 +20,7 @@ void tide__runs_free(struct tide__run **runs, size_t count)
     for (size_t i = 0; runs != NULL && i < count; i++) {
         if (runs[i] == NULL)
             continue;
+        TIDE_ASSERT(!runs[i]->busy);
         tide__rule_group_state_deinit(&runs[i]->state);
         tide__quota_unref(runs[i]->quota);
         tide_mem_free(runs[i]);
@@ -100,6 +102,8 @@ static void pause_runs(struct tide_ruler *ruler)
         }
     while (is_busy(ruler))
         pthread_cond_wait(&ruler->idle, &ruler->lock);
+    /* apply_lock admits one reload at a time. */
+    TIDE_ASSERT(!ruler->paused);
     ruler->paused = true;
     atomic_store(&ruler->backfills.canceled, true);
     while (ruler->reader_count > 0)
@@ -110,6 +114,7 @@ static void pause_runs(struct tide_ruler *ruler)
 static void resume_runs(struct tide_ruler *ruler)
 {
     pthread_mutex_lock(&ruler->lock);
+    TIDE_ASSERT(ruler->paused && ruler->reader_count == 0);
     ruler->paused = false;
     atomic_store(&ruler->backfills.canceled, atomic_load(&ruler->stop));
     for (size_t i = 0; i < ruler->set.group_count; i++) {
@@ -250,6 +255,7 @@ static void forget_states(struct tide_ruler *ruler)
 
 static void apply_settings(struct tide_ruler *ruler, struct tide_ruler_settings *settings)
 {
+    TIDE_ASSERT(ruler->paused && settings != ruler->settings);
     tide_ruler_settings_free(ruler->settings);
     ruler->settings = settings;
     if (settings->external_url.len == 0)
@@ -272,7 +278,11 @@ static void swap_rules(struct tide_ruler *ruler, struct tide__rule_set *set,
     struct tide__dependents *old_readers = ruler->readers;
 
     pthread_mutex_lock(&ruler->lock);
+    /* Only runs that move to the new set may still be evaluated. */
+    TIDE_ASSERT(ruler->paused && ruler->reader_count == 0);
     leave_out_kept(old_runs, old_set.group_count);
+    for (size_t i = 0; i < old_set.group_count; i++)
+        TIDE_ASSERT(old_runs[i] == NULL || (old_runs[i]->held && !old_runs[i]->busy));
     ruler->set = *set;
     ruler->runs = *runs;
     ruler->readers = *readers;

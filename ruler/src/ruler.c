@@ -1,5 +1,6 @@
 #include "ruler_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/crash.h"
 #include "tide/base/log.h"
@@ -340,6 +341,10 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
     enum tide_err err = TIDE_OK;
     bool tells;
 
+    /* Evaluations of a group run one at a time, in the order of their times, on its stored state.
+     */
+    TIDE_ASSERT(run->busy && run->loaded);
+    TIDE_ASSERT(eval_time_ns > run->state.eval_time_ns);
     env.has_new_samples = tide__run_has_new_samples;
     env.has_new_samples_context = run;
     env.holds_alerts = holds_alerts;
@@ -528,6 +533,7 @@ static void work_noting_crashes(struct tide_ruler *ruler, struct tide__run *run)
 /* Counts a regular thread that begins a turn. If it is the last one, the spare ones must watch. */
 static void begin_regular_locked(struct tide_ruler *ruler, int64_t start_ns)
 {
+    TIDE_ASSERT(ruler->busy_regular < ruler->options.threads);
     ruler->begun_ns = start_ns;
     if (++ruler->busy_regular < ruler->options.threads || ruler->spares_are_awake)
         return;
@@ -553,6 +559,8 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
         pthread_mutex_unlock(&ruler->lock);
         return waits ? (due_ns - now_ns + NS_MS - 1) / NS_MS : TIDE_WORKER_IDLE;
     }
+    TIDE_ASSERT(!next->busy && !next->held);
+    TIDE_ASSERT(next->owned || next->hands_over);
     next->busy = true;
     owned = next->owned;
     next->recomputes_first = ruler->recompute_is_urgent && next->recomputes;
@@ -576,6 +584,7 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
         leave(ruler, next);
 
     pthread_mutex_lock(&ruler->lock);
+    TIDE_ASSERT(next->busy);
     tide__run_done(ruler, next);
     tide__dependents_unref(next->readers);
     tide__rule_queue_end(&ruler->fair_queue, next->bucket,
@@ -633,6 +642,7 @@ void tide__ruler_read_begin(struct tide_ruler *ruler)
 void tide__ruler_read_end(struct tide_ruler *ruler)
 {
     pthread_mutex_lock(&ruler->lock);
+    TIDE_ASSERT(ruler->reader_count > 0);
     ruler->reader_count--;
     pthread_cond_broadcast(&ruler->idle);
     pthread_mutex_unlock(&ruler->lock);

@@ -4,6 +4,7 @@
  */
 #include "ruler_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/hex.h"
 #include "tide/base/log.h"
@@ -65,6 +66,7 @@ static uint64_t weight(uint64_t member, const struct tide__group *group)
 
 void tide__run_disown(struct tide__run *run)
 {
+    TIDE_ASSERT(!run->busy);
     run->loaded = false;
     run->hands_over = true;
     run->due_ns = 0;
@@ -116,6 +118,7 @@ static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sh
             peers[count++] = sharding->members[i].id;
     pthread_mutex_lock(&ruler->lock);
     if (count != ruler->peer_count || memcmp(peers, ruler->peers, count * sizeof(*peers)) != 0) {
+        TIDE_ASSERT(count <= sizeof(ruler->peers) / sizeof(ruler->peers[0]));
         memcpy(ruler->peers, peers, count * sizeof(*peers));
         ruler->peer_count = count;
         if (!ruler->paused) /* Else resume_runs() does it. */

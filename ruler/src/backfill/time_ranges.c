@@ -1,8 +1,10 @@
 #include "time_ranges_private.h"
 
+#include "tide/base/assert.h"
+
 #include <string.h>
 
-/* Joins spans i and i + 1. */
+/* Joins ranges i and i + 1. */
 static void join(struct tide__time_range *list, size_t *count, size_t i)
 {
     if (list[i + 1].to_ms > list[i].to_ms)
@@ -11,14 +13,14 @@ static void join(struct tide__time_range *list, size_t *count, size_t i)
     memmove(&list[i + 1], &list[i + 2], (*count - i - 1) * sizeof(*list));
 }
 
-void tide__time_ranges_add(struct tide__time_ranges *spans, int64_t from_ms, int64_t to_ms)
+void tide__time_ranges_add(struct tide__time_ranges *ranges, int64_t from_ms, int64_t to_ms)
 {
     struct tide__time_range list[TIDE__TIME_RANGES_MAX + 1];
-    size_t count = spans->count, at = 0;
+    size_t count = ranges->count, at = 0;
 
     if (from_ms >= to_ms)
         return;
-    memcpy(list, spans->list, sizeof(spans->list));
+    memcpy(list, ranges->list, sizeof(ranges->list));
     while (at < count && list[at].from_ms < from_ms)
         at++;
     memmove(&list[at + 1], &list[at], (count - at) * sizeof(*list));
@@ -38,28 +40,29 @@ void tide__time_ranges_add(struct tide__time_ranges *spans, int64_t from_ms, int
                 closest = i;
         join(list, &count, closest);
     }
-    memcpy(spans->list, list, sizeof(spans->list));
-    spans->count = count;
+    TIDE_ASSERT(count <= TIDE__TIME_RANGES_MAX);
+    memcpy(ranges->list, list, sizeof(ranges->list));
+    ranges->count = count;
 }
 
-void tide__time_ranges_remove(struct tide__time_ranges *spans, int64_t from_ms, int64_t to_ms)
+void tide__time_ranges_remove(struct tide__time_ranges *ranges, int64_t from_ms, int64_t to_ms)
 {
-    const struct tide__time_ranges old = *spans;
+    const struct tide__time_ranges old = *ranges;
 
-    spans->count = 0;
+    ranges->count = 0;
     for (size_t i = 0; i < old.count; i++) {
-        const struct tide__time_range span = old.list[i];
+        const struct tide__time_range range = old.list[i];
 
-        tide__time_ranges_add(spans, span.from_ms, span.to_ms < from_ms ? span.to_ms : from_ms);
-        tide__time_ranges_add(spans, span.from_ms > to_ms ? span.from_ms : to_ms, span.to_ms);
+        tide__time_ranges_add(ranges, range.from_ms, range.to_ms < from_ms ? range.to_ms : from_ms);
+        tide__time_ranges_add(ranges, range.from_ms > to_ms ? range.from_ms : to_ms, range.to_ms);
     }
 }
 
-bool tide__time_ranges_overlap(const struct tide__time_ranges *spans, int64_t from_ms,
+bool tide__time_ranges_overlap(const struct tide__time_ranges *ranges, int64_t from_ms,
                                int64_t to_ms)
 {
-    for (size_t i = 0; i < spans->count; i++)
-        if (spans->list[i].from_ms < to_ms && spans->list[i].to_ms > from_ms)
+    for (size_t i = 0; i < ranges->count; i++)
+        if (ranges->list[i].from_ms < to_ms && ranges->list[i].to_ms > from_ms)
             return true;
     return false;
 }

@@ -1,4 +1,4 @@
-/* A small set of times, as spans. Pure. */
+/* A small set of times, as ranges. Pure. */
 #ifndef TIDE_RULER_BACKFILL_TIME_RANGES_PRIVATE_H
 #define TIDE_RULER_BACKFILL_TIME_RANGES_PRIVATE_H
 
@@ -18,13 +18,13 @@ struct tide__time_ranges {
     size_t count;
 };
 
-/* Adds the times from from_ms until before to_ms. If there are too many spans, the set also gets
+/* Adds the times from from_ms until before to_ms. If there are too many ranges, the set also gets
  * the times of the smallest gap. */
-void tide__time_ranges_add(struct tide__time_ranges *spans, int64_t from_ms, int64_t to_ms);
+void tide__time_ranges_add(struct tide__time_ranges *ranges, int64_t from_ms, int64_t to_ms);
 /* Removes the times from from_ms until before to_ms, as far as there is room for the rest. */
-void tide__time_ranges_remove(struct tide__time_ranges *spans, int64_t from_ms, int64_t to_ms);
+void tide__time_ranges_remove(struct tide__time_ranges *ranges, int64_t from_ms, int64_t to_ms);
 /* Returns whether the set has any of the times from from_ms until before to_ms. */
-bool tide__time_ranges_overlap(const struct tide__time_ranges *spans, int64_t from_ms,
+bool tide__time_ranges_overlap(const struct tide__time_ranges *ranges, int64_t from_ms,
                                int64_t to_ms);
 
 #endif

@@ -1,5 +1,6 @@
 #include "notifier_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -93,12 +94,14 @@ static size_t bytes_of(struct tide__alert_origin origin, size_t len)
 
 static void release(struct alertmanager *m, const struct pending *p)
 {
+    TIDE_ASSERT(m->tenant_bytes[p->origin.bucket] >= bytes_of(p->origin, p->len));
     m->tenant_bytes[p->origin.bucket] -= bytes_of(p->origin, p->len);
     tide_mem_free(p->json);
 }
 
 static void remove_at(struct alertmanager *m, size_t at)
 {
+    TIDE_ASSERT(at < m->count);
     release(m, &m->list[at]);
     m->count--;
     memmove(&m->list[at], &m->list[at + 1], (m->count - at) * sizeof(*m->list));
@@ -196,6 +199,7 @@ static void take_batch(struct alertmanager *m, struct batch *batch)
 {
     size_t first;
 
+    TIDE_ASSERT(m->batch_max > 0 && m->batch_max <= BATCH);
     tide_buf_byte(&batch->body, '[');
     pthread_mutex_lock(&m->lock);
     first = find(m, m->after);
