@@ -243,13 +243,13 @@ static enum tide_err reject_inflight(struct write_request *request, enum tide_er
     if (err != TIDE_ERR_LIMIT) {
         tide_metric_add(&throttled_full, 1);
         return tide_diag_err(&request->outcome.diag, err,
-                             "too many requests are under way: send again");
+                             "too many in-flight write requests: send again");
     }
     tide_metric_add(&throttled_share, 1);
     /* 503, not 429: Prometheus gives up samples answered 429, and these have a place soon. */
     return tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
-                         "this tenant has used its share of the room for requests, and others "
-                         "are sending too: send again, or fewer requests at once");
+                         "this tenant has used its share of the in-flight write requests: send "
+                         "again, or send fewer requests at once");
 }
 
 /* Takes room for the body from what all tenants share. */

@@ -299,7 +299,7 @@ static bool cancel_waiting(struct look *look, struct tide_http_server *server)
 
     if (x == NULL)
         return false;
-    tide__respond_error(x, TIDE_ERR_CANCELED, "query was canceled while it waited to be run");
+    tide__respond_error(x, TIDE_ERR_CANCELED, "query was canceled in the queue");
     return true;
 }
 

@@ -53,9 +53,9 @@ enum tide_err tide__call_consistency(struct call *call)
     err = tide_token_read(&call->querier->options.tokens, token, call->arena,
                           &call->read_consistency.after, &call->read_consistency.after_count);
     if (err == TIDE_ERR_INVALID)
-        return tide_diag_err(&call->diag, err,
-                             "invalid parameter \"token\": no answer to a write in this cluster "
-                             "has had this X-Tidemark-Token");
+        return tide_diag_err(
+            &call->diag, err,
+            "invalid parameter \"token\": this X-Tidemark-Token was not issued by this cluster");
     call->limits.read_consistency = &call->read_consistency;
     return err;
 }

@@ -431,7 +431,7 @@ void tide__metric_usage_write(struct tide_metric_usage *usage)
             to++;
         err = write_tenant(usage, changes + from, to - from, &diag);
         if (err != TIDE_OK)
-            tide_log(TIDE_LOG_DEBUG, "querier", "cannot note which metrics are used, trying again",
+            tide_log(TIDE_LOG_DEBUG, "querier", "failed to record metric usage; retrying",
                      "tenant=%.*s error=%s", TIDE_SLICE_ARGS(tenant),
                      diag.text[0] != '\0' ? diag.text : tide_err_text(err));
         mark_written(usage, changes + from, to - from, err == TIDE_OK);

@@ -53,9 +53,10 @@ static void write_warnings(struct tide_json *json, const struct tide_querier_lis
         struct tide_buf text = {0};
 
         if (!last)
-            tide_buf_printf(&text, "%s does not answer, so its part is missing", lists->silent[i]);
+            tide_buf_printf(&text, "%s did not respond, so its queries are missing",
+                            lists->silent[i]);
         else if (lists->failure != NULL)
-            tide_buf_printf(&text, "only this process has answered: %s", lists->failure);
+            tide_buf_printf(&text, "only this process has responded: %s", lists->failure);
         if (text.len > 0)
             tide_json_string(json, tide_buf_view(&text));
         tide_buf_deinit(&text);
@@ -82,8 +83,8 @@ void tide_querier_lists_respond(struct tide_http_exchange *x,
         const bool knows = lists->failure == NULL && lists->silent_count == 0;
 
         tide__respond_error(x, knows ? TIDE_ERR_NOT_FOUND : TIDE_ERR_UNAVAILABLE,
-                            knows ? "no query of this tenant with this id runs or waits"
-                                  : "the query was not found, and some processes did not answer");
+                            knows ? "this tenant has no running or queued query with this id"
+                                  : "the query was not found, and some processes did not respond");
         return;
     }
     tide_json_object_begin(&json);

@@ -34,7 +34,7 @@ void tide__call_fail(struct call *call, enum tide_err err)
 enum tide_err tide__call_over_memory(struct call *call)
 {
     enum tide_err err = tide_diag_err(&call->diag, TIDE_ERR_LIMIT,
-                                      "the answer needs more memory than a query may use");
+                                      "the response needs more memory than a query may use");
 
     tide__call_explain_memory(call);
     return err;

@@ -140,11 +140,11 @@ void tide__missing_write(struct call *call, struct tide_json *json)
         const struct missing_shard *m = &call->missing[i];
 
         text.len = 0;
-        tide_buf_printf(&text, "partial response: shard %u did not answer: %s", m->shard,
+        tide_buf_printf(&text, "partial response: shard %u did not respond: %s", m->shard,
                         m->detail.text[0] != '\0' ? m->detail.text : tide_err_text(m->why));
         tide_json_string(json, tide_buf_view(&text));
     }
     if (call->missing_overflow)
-        tide_json_str(json, "partial response: more shards did not answer");
+        tide_json_str(json, "partial response: more shards did not respond");
     tide_buf_deinit(&text);
 }

@@ -66,15 +66,15 @@ static void test_query_lists__joins_the_lists_of_all_processes(void **state)
     peer_responses = (struct tide_querier_lists){.silent = silent, .silent_count = 1};
     service_expect(
         &service, "/api/v1/status/active_queries", 200,
-        "{\"status\":\"success\",\"data\":[],\"warnings\":[\"q7:9009 does not answer, so its "
-        "part is missing\"]}");
+        "{\"status\":\"success\",\"data\":[],\"warnings\":[\"q7:9009 did not respond, so its "
+        "queries are missing\"]}");
     peer_responses = (struct tide_querier_lists){.failure = "no \"way\""};
     assert_int_equal(service_get(&service, "/api/v1/query?query=x&time=1"), 200);
     /* The only query thread has finished that call when it answers this one. */
     assert_int_equal(service_get(&service, "/api/v1/labels"), 200);
     service_expect_part(&service, "/api/v1/status/top_queries", 200,
                         "{\"status\":\"success\",\"data\":[{\"process\":\"q1:9009\",\"endpoint\":");
-    assert_non_null(strstr(service.body, "\"only this process has answered: no \\\"way\\\"\""));
+    assert_non_null(strstr(service.body, "\"only this process has responded: no \\\"way\\\"\""));
 }
 
 static void test_query_lists__a_query_may_be_canceled_elsewhere(void **state)

@@ -155,8 +155,8 @@ static void test_partial__answers_name_the_shards_that_are_missing(void **state)
                        strchr(calls[i].path, '?') == NULL ? '?' : '&');
         service_expect_part(
             &service, path, 200,
-            ",\"warnings\":[\"partial response: shard 2 did not answer: temporarily unavailable\","
-            "\"partial response: shard 7 did not answer: it has no leader\"]}");
+            ",\"warnings\":[\"partial response: shard 2 did not respond: temporarily unavailable\","
+            "\"partial response: shard 7 did not respond: it has no leader\"]}");
         assert_non_null(strstr(service.body, calls[i].part));
         lose(0);
         service_expect_part(&service, path, 200, calls[i].part);

@@ -17,9 +17,9 @@
 /* More results than this are not kept until the end of the group. */
 #define WAITING_SERIES_MAX 50000u
 
-TIDE_COUNTER(evaluations, "tide_ruler_rule_evaluations_total", "", "Evaluations of rules.");
+TIDE_COUNTER(evaluations, "tide_ruler_rule_evaluations_total", "", "Rule evaluations.");
 TIDE_COUNTER(evaluation_failures, "tide_ruler_rule_evaluation_failures_total", "",
-             "Evaluations of rules that failed.");
+             "Rule evaluations that failed.");
 TIDE_COUNTER(refused_samples, "tide_ruler_refused_samples_total", "",
              "Samples of rule results rejected with a non-retryable error.");
 
@@ -184,7 +184,7 @@ enum tide_err tide__rule_query(const struct tide__eval_context *env,
     limits->whole = env->whole;
     limits->deadline_mono_ms = tide__rule_deadline(env);
     if (env->deadline_mono_ms != 0 && env->deadline_mono_ms <= tide_clock_mono_ms()) {
-        tide_diag_set(diag, "the time for this evaluation is over");
+        tide_diag_set(diag, "the evaluation of the rule group timed out");
         return TIDE_ERR_TIMEOUT;
     }
     limits->memory_bytes_max = env->memory_bytes_max;
@@ -195,7 +195,8 @@ enum tide_err tide__rule_query(const struct tide__eval_context *env,
     if (err == TIDE_ERR_NO_MEMORY && limits->refused_bytes > 0)
         err = TIDE_ERR_LIMIT;
     if (err == TIDE_ERR_LIMIT && env->waits_for_memory && has_to_share(limits))
-        err = tide_diag_err(diag, TIDE_ERR_MEMORY_SHORT, "other rules use the memory for queries");
+        err =
+            tide_diag_err(diag, TIDE_ERR_MEMORY_SHORT, "the query memory is in use by other rules");
     tide__rule_query_end(limits, NULL);
     return err;
 }
@@ -331,7 +332,7 @@ static enum tide_err expand_annotation(struct evaluation *e, const struct tide__
             return TIDE_OK;
         e->drops_annotations = true;
     }
-    out->value = TIDE_SLICE("<left out: the annotations of these alerts are too long>");
+    out->value = TIDE_SLICE("<omitted: the annotations of these alerts are too long>");
     return reserve(e, annotation_bytes(*out), 100) ? TIDE_OK : fail_quota(e);
 }
 

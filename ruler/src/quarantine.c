@@ -102,7 +102,9 @@ void tide__quarantine_open(struct tide_ruler *ruler)
     ruler->options.crash_path = NULL;
     atomic_flag_clear(&ruler->crash.is_storing);
     if (path != NULL && tide_crash_file_open(path, &note, &diag) != TIDE_OK) {
-        tide_log(TIDE_LOG_WARN, "ruler", "cannot note which group crashes this process: going on",
+        tide_log(TIDE_LOG_WARN, "ruler",
+                 "failed to open the crash file; a rule group that crashes this process will not "
+                 "be identified",
                  "error=%s", diag.text);
     } else if (note.len == TIDE__CRASH_NOTE_BYTES) {
         memcpy(ruler->crash.note, note.ptr, note.len);
@@ -142,7 +144,7 @@ static bool has_waited(struct tide__run *run, uint32_t count)
         run->quarantine.count = count;
         run->quarantine.since_ms = tide_clock_mono_ms();
         tide_log(count >= QUARANTINE_COUNT ? TIDE_LOG_ERROR : TIDE_LOG_WARN, "ruler",
-                 "an evaluation of a group of rules has not finished: the next one waits",
+                 "an earlier evaluation of a rule group did not finish; delaying the next one",
                  "tenant=%.*s file=%.*s group=%.*s wait_s=%lld", TIDE_SLICE_ARGS(group->tenant),
                  TIDE_SLICE_ARGS(group->file), TIDE_SLICE_ARGS(group->name),
                  (long long)(wait_ms / 1000));
@@ -155,8 +157,8 @@ static void show_quarantine(struct tide__group_state *state)
     for (size_t i = 0; i < state->group->rule_count; i++) {
         state->rules[i].evaluated_ns = tide_clock_wall_ms() * 1000000;
         (void)snprintf(state->rules[i].error, sizeof(state->rules[i].error),
-                       "the group is quarantined, because its evaluation has ended a ruler: it "
-                       "is evaluated again when it is changed, or after a day");
+                       "the group is quarantined because its evaluation terminated a ruler; it is "
+                       "evaluated again when it is changed, or after a day");
     }
 }
 

@@ -265,8 +265,8 @@ static void apply_settings(struct tide_ruler *ruler, struct tide_ruler_settings 
     ruler->environment.resend_ms = settings->resend_ms;
     ruler->environment.backfill_window_ms = settings->backfill_window_ms;
     if (tide__discovery_apply_config(ruler->discovery, settings) != TIDE_OK)
-        tide_log(TIDE_LOG_ERROR, "ruler", "out of memory: not all Alertmanagers hear of alerts",
-                 NULL);
+        tide_log(TIDE_LOG_ERROR, "ruler",
+                 "out of memory; some Alertmanagers will not receive alerts", NULL);
 }
 
 /* Puts a new set and its runs into force, and gives back the old ones. */
@@ -352,7 +352,7 @@ static enum tide_err check_size(const Ruler__Files *files, struct tide_diag *dia
     tide_buf_deinit(&bytes);
     if (len > TIDE_KV_VALUE_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
-                             "the rule files have more than the %u bytes that a cluster accepts",
+                             "the rule files exceed the cluster's limit of %u bytes",
                              TIDE_KV_VALUE_BYTES_MAX);
     return TIDE_OK;
 }

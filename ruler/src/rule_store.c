@@ -129,7 +129,7 @@ static void take_group(void *context, const struct tide_kv_entry *document)
     if (group == NULL && err == TIDE_ERR_NO_MEMORY)
         listing->err = err;
     else if (group == NULL) /* It must not keep all others from being read. */
-        tide_log(TIDE_LOG_ERROR, "ruler", "a stored group of rules is unreadable: it is left out",
+        tide_log(TIDE_LOG_ERROR, "ruler", "a stored rule group is unreadable; skipping it",
                  "key=%.*s error=%s", TIDE_SLICE_ARGS(document->key), tide_err_text(err));
     if (group == NULL ||
         (listing->file.len > 0 && !tide_slice_eq(tide_proto_slice(group->file), listing->file)) ||
@@ -220,11 +220,11 @@ static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *
     tide__ruler_read_end(ruler);
     if (count > GROUPS_MAX || bytes > TENANT_BYTES_MAX || evaluated > ALL_GROUPS_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "too many groups of rules: a tenant may have %u, with %llu MiB",
+                             "too many rule groups: a tenant may have %u, with %llu MiB in total",
                              GROUPS_MAX, (unsigned long long)(TENANT_BYTES_MAX >> 20));
     if (memory_bytes > TENANT_MEMORY_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "too many rules: those of a tenant may take %llu MiB of memory",
+                             "too many rules: a tenant's rules may use %llu MiB of memory",
                              (unsigned long long)(TENANT_MEMORY_BYTES_MAX >> 20));
     return TIDE_OK;
 }

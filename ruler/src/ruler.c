@@ -84,7 +84,7 @@ static enum tide_err reset_state(struct tide__run *run)
     enum tide_err err;
 
     tide_log(TIDE_LOG_ERROR, "ruler",
-             "the stored state of a group is unreadable: its alerts begin anew",
+             "the stored state of a rule group is unreadable; resetting its alerts",
              "file=%.*s group=%.*s", TIDE_SLICE_ARGS(group->file), TIDE_SLICE_ARGS(group->name));
     tide__rule_group_state_deinit(&run->state);
     err = tide__rule_group_state_init(&run->state, group);
@@ -145,7 +145,8 @@ static void adjust_to_clock(struct tide__run *run, int64_t now_ns)
 
     if (run->state.eval_time_ns <= now_ns + group->interval_ms * NS_MS)
         return;
-    tide_log(TIDE_LOG_WARN, "ruler", "the clock is behind the last evaluation: going on from now",
+    tide_log(TIDE_LOG_WARN, "ruler",
+             "the clock is behind the last evaluation; continuing from the current time",
              "file=%.*s group=%.*s", TIDE_SLICE_ARGS(group->file), TIDE_SLICE_ARGS(group->name));
     run->state.eval_time_ns = tide__rule_group_eval_time(group, now_ns);
     run->state.series_restored = true;
@@ -202,7 +203,7 @@ enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
     }
     if (!run->is_unsaved)
         tide_log(TIDE_LOG_ERROR, "ruler",
-                 "the state of a group cannot be stored: its alerts begin anew after a restart",
+                 "failed to store the state of a rule group; a restart will reset its alerts",
                  "file=%.*s group=%.*s error=%s", TIDE_SLICE_ARGS(run->state.group->file),
                  TIDE_SLICE_ARGS(run->state.group->name), diag->text);
     run->is_unsaved = true;
@@ -376,7 +377,7 @@ static void note_failure(struct tide__run *run, enum tide_err err, const struct 
 {
     /* Busy: another ruler has evaluated the group, while both thought that it was theirs. */
     if (run->failures++ == 0 && err != TIDE_ERR_CANCELED && err != TIDE_ERR_BUSY)
-        tide_log(TIDE_LOG_WARN, "ruler", "cannot evaluate a group of rules: trying again",
+        tide_log(TIDE_LOG_WARN, "ruler", "failed to evaluate a rule group; retrying",
                  "file=%.*s group=%.*s error=%s", TIDE_SLICE_ARGS(run->state.group->file),
                  TIDE_SLICE_ARGS(run->state.group->name),
                  diag->text[0] != '\0' ? diag->text : tide_err_text(err));

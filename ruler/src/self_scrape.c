@@ -102,7 +102,7 @@ static enum tide_err store_all(struct tide_self_scrape *own, struct tide_diag *d
     err = tide__outputs_write(&list, 1, &store, TIDE_SLICE(TIDE_TENANT_INTERNAL),
                               tide_clock_wall_ms(), true, &refused, diag);
     if (err == TIDE_OK && refused > 0)
-        err = tide_diag_err(diag, TIDE_ERR_LIMIT, "the shards refuse %llu of the samples",
+        err = tide_diag_err(diag, TIDE_ERR_LIMIT, "the ingesters rejected %llu samples",
                             (unsigned long long)refused);
     return err;
 }
@@ -114,7 +114,7 @@ static void note(struct tide_self_scrape *own, enum tide_err err, const struct t
 
     tide_metric_add(failing ? &rounds_failed : &rounds_stored, 1);
     if (failing && !own->failing)
-        tide_log(TIDE_LOG_WARN, "ruler", "cannot store the metrics of this process", "error=%s",
+        tide_log(TIDE_LOG_WARN, "ruler", "failed to store the metrics of this process", "error=%s",
                  diag->text[0] != '\0' ? diag->text : tide_err_text(err));
     own->failing = failing;
 }

@@ -100,9 +100,10 @@ void tide__ruler_set_peer_count(struct tide_ruler *ruler, size_t others, int64_t
         ruler->missing_ms = now_ms;
     is_missing = ruler->missing_ms != 0 && now_ms - ruler->missing_ms >= MISSING_MS;
     if (is_missing && !atomic_load(&ruler->is_missing))
-        tide_log(TIDE_LOG_WARN, "ruler",
-                 "nobody evaluates the rules of the cluster: start a process with the role ruler",
-                 NULL);
+        tide_log(
+            TIDE_LOG_WARN, "ruler",
+            "no ruler is running, so rules are not evaluated; start a process with the role ruler",
+            NULL);
     atomic_store(&ruler->is_missing, is_missing);
 }
 
@@ -123,7 +124,8 @@ static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sh
         ruler->peer_count = count;
         if (!ruler->paused) /* Else resume_runs() does it. */
             tide__ruler_assign_groups(ruler);
-        tide_log(TIDE_LOG_INFO, "ruler", "groups of rules are shared", "rulers=%zu", count + 1);
+        tide_log(TIDE_LOG_INFO, "ruler", "rule groups were reassigned among the rulers",
+                 "rulers=%zu", count + 1);
     }
     pthread_mutex_unlock(&ruler->lock);
     tide__ruler_set_peer_count(ruler, count, tide_clock_mono_ms());
@@ -278,8 +280,9 @@ static void apply_files(struct tide__sharding *sharding, const struct current *c
         err = tide__ruler_apply(sharding->ruler, files, NULL, NULL, &diag);
     tide_arena_free(arena);
     if (err != TIDE_OK)
-        tide_log(TIDE_LOG_ERROR, "ruler", "cannot use the rules of the cluster: the old ones stay",
-                 "error=%s", diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+        tide_log(TIDE_LOG_ERROR, "ruler",
+                 "failed to load the cluster's rules; keeping the previous ones", "error=%s",
+                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
     sharding->files_version = current->version;
     tide__managed_resync(sharding->ruler->managed); /* The defaults may differ. */
 }

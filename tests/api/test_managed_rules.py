@@ -165,7 +165,7 @@ class ManagedRules(Client):
         self.refused(GROUP % ("g", 1) + "- {alert: Down, expr: up ==}", b'5:3: group "g", rule 2, "Down": could not parse expression')
         self.refused("groups: []", b'1:1: unknown key "groups"')
         self.refused("name: g\ninterval: 10ms\nrules: []", b"shortest interval is 1s")
-        self.refused("", b"expected a group")
+        self.refused("", b"expected a rule group")
         self.assertEqual(self.call("POST", "/x", GROUP % ("g", 1), tenant="_tidemark").status, 403)
         # Such texts would take minutes.
         self.refused("[" * 1000000, b"nested too deeply")
@@ -209,7 +209,7 @@ class Limits(Client):
         large = [{"alert": "A", "expr": "none", "annotations": {"x": "{{print%s}}" % (" 1" * 60000)}}]
         replies = [self.post("g%d" % n, large, interval="1h") for n in range(10)]
         self.assertEqual((replies[0].status, replies[-1].status), (202, 400))
-        self.assertIn(b"those of a tenant may take 96 MiB", replies[-1].body)
+        self.assertIn(b"a tenant's rules may use 96 MiB", replies[-1].body)
         self.assertEqual(self.post("g0", large, interval="1h").status, 202)  # In place of itself.
         self.assertEqual(self.post("g0", large, "b", "1h").status, 202)
 
@@ -231,7 +231,7 @@ class Limits(Client):
         self.start("query: {timeout: 300ms}")
         self.assertEqual(self.post("g", [{"alert": "A%d" % n, "expr": "vector(1)", "annotations": {"x": self.SLOW}} for n in range(3)]).status, 202)
         self.until(lambda: any("<error expanding" in alert["annotations"]["x"] for alert in self.rules().get("A0", {}).get("alerts", [])))
-        self.until(lambda: self.rules()["A2"].get("lastError") == "the time for this evaluation is over")
+        self.until(lambda: self.rules()["A2"].get("lastError") == "the evaluation of the rule group timed out")
 
 
 if __name__ == "__main__":

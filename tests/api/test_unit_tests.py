@@ -149,10 +149,10 @@ tests:
                            (TESTS.replace("rules/*.yml", "rule/*.yml"), "no file matches"),
                            (TESTS.replace("first, second", "first, first"), '"first" twice'),
                            (TESTS.replace("0+2x5", "0+2y5"), '"0+2y5" is not like'),
-                           (TESTS.replace("0+2x5", "{{schema:10}}"), '"{{schema:10}}" is no valid histogram'),
+                           (TESTS.replace("0+2x5", "{{schema:10}}"), '"{{schema:10}}" is not a valid histogram'),
                            (TESTS.replace("0+2x5", "{{z_bucket_w:1}}+{{z_bucket_w:2}}x5"), "cannot be added"),
                            (TESTS.replace('5m, expr: "time()"', '280y, expr: "time()"'), "after the year 2262"),
-                           (TESTS.replace("2024-01-01", "2024-13-01"), "is no time"),
+                           (TESTS.replace("2024-01-01", "2024-13-01"), "is not a time"),
                            ("tests: 5", "expected a list")):
             with self.subTest(says=says):
                 status, _, said = self.run_tests(text)

@@ -64,7 +64,7 @@ class Lists(unittest.TestCase):
         self.ask(self.here, "top_queries", lambda reply: "warnings" not in reply)
         self.there.suspend()
         try:
-            warning = "%s:%d does not answer, so its part is missing" % (self.there.host, self.there.port)
+            warning = "%s:%d did not respond, so its queries are missing" % (self.there.host, self.there.port)
             self.ask(self.here, "top_queries", lambda reply: warning in reply.get("warnings", []))
             self.assertEqual(self.cancel_once({"id": "1-1"}), 503)
         finally:

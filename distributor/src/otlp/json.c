@@ -482,7 +482,7 @@ static enum tide_err put_message(struct writer *w, const struct field *fields, c
     if (!json_is_object(object))
         return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "a value is not an object");
     if (w->depth == DEPTH_MAX)
-        return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "too many objects within each other");
+        return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "objects are nested too deeply");
     find_values(fields, object, values);
     w->depth++;
     for (size_t i = 0; fields[i].name != NULL && err == TIDE_OK; i++) {

@@ -155,7 +155,7 @@ static const char *validate_metric(const struct tide_otlp_reader *r,
     if (data->kind == GAUGE || data->kind == SUMMARY || header->temporality == 2)
         return NULL;
     if (header->temporality != 1)
-        return "it does not say its aggregation temporality";
+        return "its aggregation temporality is not set";
     if (r->options->delta == TIDE_OTLP_DELTA_REFUSE)
         return "delta temporality is not accepted: have the sender make it cumulative, or set "
                "otlp.delta";

@@ -243,7 +243,7 @@ static void write_value(struct writer *w, struct tide_slice record)
     const char *fault = read_any(record, &any);
 
     if (fault == NULL && w->json.depth > DEPTH_MAX)
-        fault = "its value has too many lists in each other";
+        fault = "its value is nested too deeply";
     if (fault == NULL && w->json.out->len > w->bytes_max)
         fault = TOO_LONG;
     if (fault != NULL) {

@@ -267,7 +267,7 @@ static enum tide_err read_group(struct tide__lines_params *head, struct tide_dia
         (void)cut_segment(&rest);
     if (err == TIDE_OK && !tide_slice_starts(rest, TIDE_SLICE("job/")) &&
         !tide_slice_starts(rest, TIDE_SLICE("job@base64/")))
-        err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the path does not go on with job/NAME");
+        err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the path must continue with job/NAME");
     while (err == TIDE_OK && rest.len > 0) {
         struct tide_slice name, value;
 

@@ -25,7 +25,7 @@ static bool begin(struct call *call, void *context, struct tide_http_exchange *x
         return false;
     if (call->querier->options.admin != NULL)
         return true;
-    tide_diag_set(&call->diag, "there is no store for blocks (blocks.store)");
+    tide_diag_set(&call->diag, "no object store is configured (blocks.store)");
     tide__call_fail(call, TIDE_ERR_UNSUPPORTED);
     tide__call_finish(call);
     return false;

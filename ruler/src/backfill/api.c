@@ -206,7 +206,7 @@ static enum tide_err fill(struct tide_ruler *ruler, struct request *request,
     }
     times->from_ms = next_ms;
     return err == TIDE_ERR_CANCELED
-               ? tide_diag_err(&request->diag, TIDE_ERR_UNAVAILABLE, "the rules are being changed")
+               ? tide_diag_err(&request->diag, TIDE_ERR_UNAVAILABLE, "the rules are being reloaded")
                : err;
 }
 

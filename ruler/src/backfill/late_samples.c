@@ -208,7 +208,7 @@ void tide__run_recompute(const struct tide_ruler *ruler, struct tide__run *run, 
         err = tide__rule_group_recompute(&run->state, &env, until_ms, &diag);
     run->recomputes = err == TIDE_OK && tide__rule_group_is_outdated(&run->state);
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
-        tide_log(TIDE_LOG_DEBUG, "ruler", "cannot correct old results of rules: trying again",
+        tide_log(TIDE_LOG_DEBUG, "ruler", "failed to recompute past rule results; retrying",
                  "file=%.*s group=%.*s error=%s", TIDE_SLICE_ARGS(run->state.group->file),
                  TIDE_SLICE_ARGS(run->state.group->name),
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));

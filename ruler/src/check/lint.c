@@ -376,8 +376,8 @@ static void check_texts(struct lint *l, const struct tide__rule *rule, const str
             (tide_slice_find(rule->labels[i].text, TIDE_SLICE("$value")) != SIZE_MAX ||
              tide_slice_find(rule->labels[i].text, TIDE_SLICE(".Value")) != SIZE_MAX))
             fault(l,
-                  "the label \"%.*s\" depends on the value, so each change begins a new alert, and "
-                  "`for` anew; use an annotation",
+                  "the label \"%.*s\" depends on the value, so each change creates a new alert and "
+                  "restarts `for`; use an annotation",
                   TIDE_SLICE_ARGS(rule->labels[i].name));
     if (rule->alerts && root->kind == TIDE_EXPR_BINARY && root->u.binary.return_bool)
         fault(l, "the alert always fires, because `bool` returns 0 where the comparison is false");

@@ -162,8 +162,8 @@ static enum tide_err read_runs(struct tide_yaml *yaml, const struct yaml_node_s 
         if (word.ptr[0] == '{') {
             if (!read_histograms(word, yaml->arena, &out->runs[out->run_count]))
                 return tide_yaml_fail(yaml, node,
-                                      "values: \"%.*s\" is no valid histogram like "
-                                      "{{schema:0 count:3 sum:5 buckets:[1 2]}}",
+                                      "values: \"%.*s\" is not a valid histogram like {{schema:0 "
+                                      "count:3 sum:5 buckets:[1 2]}}",
                                       TIDE_SLICE_ARGS(word));
         } else if (!read_run(word, &out->runs[out->run_count]))
             return tide_yaml_fail(yaml, node,
@@ -371,13 +371,13 @@ static enum tide_err read_sample(struct tide_yaml *yaml, const struct yaml_node_
         const struct tide_histogram *h = read_histogram(from.histogram, yaml->arena);
 
         if (h == NULL)
-            return tide_yaml_fail(yaml, node, "\"%.*s\" is no valid histogram",
+            return tide_yaml_fail(yaml, node, "\"%.*s\" is not a valid histogram",
                                   TIDE_SLICE_ARGS(from.histogram));
         tide_promql_print_histogram(h, &text);
         err = tide__test_keep(&text, yaml->arena, &sample->histogram);
     }
     if (err == TIDE_OK && from.value.len > 0 && !tide_yaml_parse_number(from.value, &sample->value))
-        return tide_yaml_fail(yaml, node, "\"%.*s\" is no number", TIDE_SLICE_ARGS(from.value));
+        return tide_yaml_fail(yaml, node, "\"%.*s\" is not a number", TIDE_SLICE_ARGS(from.value));
     if (err == TIDE_OK && from.labels.len > 0)
         err = parse_labels(yaml, node, from.labels, &labels);
     else
@@ -441,10 +441,10 @@ static enum tide_err read_time(struct tide_yaml *yaml, const struct yaml_node_s 
     if (err != TIDE_OK || text.len == 0)
         return err;
     if (!tide_time_parse(text, ms) || *ms < 0 || *ms > START_MS_MAX)
-        return tide_yaml_fail(yaml, node,
-                              "\"%.*s\" is no time from 1970 to 2220, in seconds or like "
-                              "2024-01-31T00:00:00Z",
-                              TIDE_SLICE_ARGS(text));
+        return tide_yaml_fail(
+            yaml, node,
+            "\"%.*s\" is not a time from 1970 to 2220, in seconds or like 2024-01-31T00:00:00Z",
+            TIDE_SLICE_ARGS(text));
     return TIDE_OK;
 }
 

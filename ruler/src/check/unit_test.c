@@ -135,7 +135,7 @@ static enum tide_err load_step(struct run *run, int64_t ts_ms)
     return refused == 0
                ? err
                : tide_diag_err(run->diag, TIDE_ERR_INVALID,
-                               "test %zu: the store refuses samples of input_series", run->number);
+                               "test %zu: samples of input_series were rejected", run->number);
 }
 
 static enum tide_err load_until(struct run *run, int64_t ts_ms)

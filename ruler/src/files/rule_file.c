@@ -351,7 +351,7 @@ static enum tide_err read_managed(struct reader *r, const struct yaml_node_s *ro
                                   struct tide__rule_file *out)
 {
     if (root == NULL)
-        return tide_diag_err(r->yaml.diag, TIDE_ERR_INVALID, "expected a group of rules");
+        return tide_diag_err(r->yaml.diag, TIDE_ERR_INVALID, "expected a rule group");
     out->groups = tide_arena_new_array(r->yaml.arena, 1, sizeof(*out->groups));
     if (out->groups == NULL)
         return TIDE_ERR_NO_MEMORY;

@@ -131,7 +131,7 @@ static enum tide_err add_managed(struct tide__rule_set *set, const struct tide__
             return err;
         if (err != TIDE_OK)
             tide_log(TIDE_LOG_ERROR, "ruler",
-                     "cannot read a managed group of rules: it is not evaluated",
+                     "failed to parse a managed rule group; it is not evaluated",
                      "tenant=%.*s error=%s", TIDE_SLICE_ARGS(defaults.tenant), why.text);
     }
     return TIDE_OK;

@@ -285,7 +285,7 @@ static void finish_locked(struct tide__discovery *d, struct found *found, struct
         tide_metric_add(&lookup_failures, 1);
     }
     if (err != TIDE_OK && !found->failed)
-        tide_log(TIDE_LOG_WARN, "ruler", "cannot look up Alertmanagers: the known ones stay",
+        tide_log(TIDE_LOG_WARN, "ruler", "failed to discover Alertmanagers; keeping the known ones",
                  "error=%s", diag->text[0] != '\0' ? diag->text : tide_err_text(err));
     found->failed = err != TIDE_OK;
 }

@@ -89,7 +89,7 @@ enum tide_err tide__dns_read(struct tide_slice answer, struct tide_slice name,
 
     *out = (struct tide__target_groups){NULL, 0};
     if (answer.len > ANSWER_BYTES_MAX || ns_initparse(answer.ptr, (int)answer.len, &message) < 0)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "malformed answer of a DNS server");
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "malformed DNS response");
     out->list =
         tide_arena_new_array(arena, (size_t)ns_msg_count(message, ns_s_an) + 1, sizeof(*out->list));
     if (out->list == NULL)
@@ -102,7 +102,7 @@ enum tide_err tide__dns_read(struct tide_slice answer, struct tide_slice name,
                   : add_record(&message, &record, name, lookup, arena, out);
     }
     if (err == TIDE_ERR_CORRUPT)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "malformed answer of a DNS server");
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "malformed DNS response");
     return err;
 }
 

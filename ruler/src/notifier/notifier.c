@@ -285,8 +285,8 @@ static void take_refusal(struct alertmanager *m, const struct batch *batch, int 
     forget_batch(m, batch);
     tide_metric_add(&refused_alerts, 1);
     if (!m->refuses)
-        tide_log(TIDE_LOG_ERROR, "ruler", "an Alertmanager refused an alert", "url=%s status=%d",
-                 m->url, status);
+        tide_log(TIDE_LOG_ERROR, "ruler", "an Alertmanager rejected an alert; dropping it",
+                 "url=%s status=%d", m->url, status);
     m->refuses = true;
 }
 

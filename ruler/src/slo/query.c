@@ -52,7 +52,7 @@ static enum tide_err parse(struct tide_slice text, const char *window, struct ti
     tide_buf_deinit(&filled);
     if (err == TIDE_OK && out->root->type != TIDE_PROMQL_VECTOR) {
         tide_promql_release(out);
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "the query has no instant vector as result");
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the query does not return an instant vector");
     }
     return err;
 }
