@@ -54,7 +54,7 @@ enum tide__client_error tide__client_error_of(enum tide_err err)
 }
 
 /* Returns whether a line about this sender is due. If so, sets *silent to the number of its
- * requests that had faults since the last line. */
+ * requests that had client errors since the last line. */
 static bool take_turn(struct tide__client_error_log *log, struct tide_slice address,
                       uint64_t *silent)
 {

@@ -33,13 +33,14 @@ enum tide__client_error {
         TIDE__CLIENT_ERROR_COUNT
 };
 
-/* The faults of one request. */
+/* The client errors of one request. */
 struct tide__client_errors {
     uint64_t counts[TIDE__CLIENT_ERROR_COUNT];
-    struct tide_diag first; /* The first fault that cost no sample. The answer names the others. */
+    struct tide_diag
+        first; /* The first client error that cost no sample. The response names the others. */
 };
 
-/* Returns the fault under which a sample is counted that was refused with err. */
+/* Returns the client error under which a sample is counted that was rejected with err. */
 enum tide__client_error tide__client_error_of(enum tide_err err);
 
 /* Senders share slots by the hash of their address. So the log gets at most this many lines a
@@ -50,7 +51,7 @@ struct tide__client_error_log {
     pthread_mutex_t lock; /* Guards what follows; taken alone. */
     struct {
         int64_t next_ms; /* Monotonic time of the next line, at the earliest. */
-        uint64_t silent; /* Requests with faults since the last line. */
+        uint64_t silent; /* Requests with client errors since the last line. */
     } senders[TIDE__ERROR_LOG_SLOTS];
 };
 
@@ -62,11 +63,12 @@ struct tide__sender {
 
 void tide__client_error_log_init(struct tide__client_error_log *log);
 void tide__client_error_log_deinit(struct tide__client_error_log *log);
-/* Registers the counters, so that /metrics shows them before the first fault. */
+/* Registers the counters, so that /metrics shows them before the first client error. */
 void tide__client_error_metrics_register(void);
-/* Counts the faults of an answered request, and logs them if a line about this sender is due.
+/* Counts the client errors of an answered request, and logs them if a line about this sender is
+ * due.
  *
- * text     The text of the answer, or NULL.
+ * text     The text of the response, or NULL.
  * Threads: any. */
 void tide__client_errors_report(struct tide__client_error_log *log,
                                 const struct tide__client_errors *client_errors,

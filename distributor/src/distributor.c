@@ -71,7 +71,7 @@ static int64_t cache_maintain(struct tide_distributor *distributor)
     return RECLAIM_MS;
 }
 
-/* Naming a refused sample means reading its body again. The thread that answers pushes applies the
+/* Naming a rejected sample means reading its body again. The thread that answers pushes applies the
  * log too and must not wait for that. The queue holds exchanges in flight, which the HTTP server
  * bounds. */
 static int64_t slow_turn(void *context)

@@ -29,7 +29,7 @@ struct tide_distributor {
     int64_t evict_ms; /* When the slow worker removes unused series from the cache; 0: not set. */
 };
 
-/* Ends a request that must be read again: to name a refused sample, or to send its labels. */
+/* Ends a request that must be read again: to name a rejected sample, or to send its labels. */
 void tide__write_finish_slow(struct write_request *request);
 
 /* The place of a request in the queue of the slow thread. */

@@ -6,7 +6,7 @@
 
 #include <pthread.h>
 
-/* A tenant that has requests under way. */
+/* A tenant that has requests in flight. */
 struct tide__inflight_tenant {
     struct tide_map_node node;
     uint64_t bytes;

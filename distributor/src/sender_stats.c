@@ -81,7 +81,7 @@ void tide__sender_stats_add(struct tide__sender_stats *senders, const struct tid
                  (int)(sender->agent.len < AGENT_BYTES_MAX ? sender->agent.len : AGENT_BYTES_MAX),
                  (const char *)sender->agent.ptr);
     const struct tide_slice key = {(const uint8_t *)name, (size_t)len};
-    /* A sender that is only refused has a weight, too. */
+    /* A sender that is only rejected has a weight, too. */
     const double weight = 1 + (double)(sent->samples_stored + sent->samples_refused);
     struct record *record;
 

@@ -10,7 +10,7 @@ struct tide__sender_stats;
 /* The outcome of one request. */
 struct tide__sent {
     int status;
-    const char *text; /* The text of the answer, or NULL. */
+    const char *text; /* The text of the response, or NULL. */
     uint64_t samples_stored;
     uint64_t samples_refused;
     uint64_t bytes; /* Size of the request's body as it was received. */

@@ -37,8 +37,8 @@ TIDE_GAUGE(in_flight_bytes, "tide_distributor_in_flight_bytes", "",
 TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
                        "Duration of write requests, from the last byte received to the response.");
 
-/* A request is tried again for so long while its samples have to wait. So senders are slowed down
- * before they are refused. */
+/* A request is retried for so long while its samples have to wait. So senders are slowed down
+ * before they are rejected. */
 #define RETRY_MS 8000
 /* Pauses while a limit of series is divided, which takes some milliseconds. */
 #define SCARCE_PAUSE_MS_MIN 30
@@ -69,9 +69,9 @@ struct write_request {
     bool has_conflict;   /* A shard has another value for the time of a sample. */
     struct tide__write_outcome outcome;
     uint32_t first_refused; /* Index in the body of the first series with a sample that a shard
-                               refused; UINT32_MAX: none. */
+                               rejected; UINT32_MAX: none. */
     enum tide_err refused_why;
-    enum tide_err info_why;         /* Why a shard refused a sample of target_info. */
+    enum tide_err info_why;         /* Why a shard rejected a sample of target_info. */
     struct tide_buf refused_points; /* If parts may be stored: a bit for each item of the body. */
 };
 
@@ -191,7 +191,7 @@ static void respond_error(struct write_request *request, enum tide_err err)
     respond(request, tide_err_http_status(err), text);
 }
 
-/* Refuses a whole request: nothing of it was stored. */
+/* Rejects a whole request: nothing of it was stored. */
 static void refuse(struct write_request *request, enum tide_err err)
 {
     request->outcome = (struct tide__write_outcome){.diag = request->outcome.diag};
@@ -210,8 +210,8 @@ static void respond_partial(struct write_request *request, enum tide_err err)
         respond_error(request, err);
 }
 
-/* Answers a request of which no sample of the sender was refused. If the protocol has warnings, the
- * answer says what else was dropped. */
+/* Answers a request of which no sample of the sender was rejected. If the protocol has warnings,
+ * the response says what else was dropped. */
 static void respond_stored(struct write_request *request)
 {
     const struct tide__write_outcome *outcome = &request->outcome;
@@ -281,7 +281,7 @@ static enum tide_err grow_inflight(struct write_request *request)
     return err == TIDE_OK ? TIDE_OK : reject_inflight(request, err);
 }
 
-/* Refuses the request if its tenant has sent too many samples lately. */
+/* Rejects the request if its tenant has sent too many samples lately. */
 static enum tide_err check_rate(struct write_request *request)
 {
     const struct tide_distributor_options *options = &request->distributor->options;
@@ -303,7 +303,7 @@ static enum tide_err check_rate(struct write_request *request)
     return err;
 }
 
-/* Counts the samples of a request once, even if it is tried again. */
+/* Counts the samples of a request once, even if it is retried. */
 static void count_samples(struct write_request *request)
 {
     uint64_t samples = 0;
@@ -326,7 +326,7 @@ static void send_pushes(struct write_request *request, uint32_t count)
 
     request->pushes_out = count;
     request->pushes_failed = request->pushes_left = 0;
-    /* The answer to the last push ends the request, perhaps before the push has returned. */
+    /* The response to the last push ends the request, perhaps before the push has returned. */
     for (struct tide__staged_push *push = request->staged.pushes; count > 0; push++) {
         struct tide_buf bytes = push->bytes;
 
@@ -366,9 +366,9 @@ static void run(struct write_request *request)
     send_pushes(request, staged->count);
 }
 
-/* ---- The answers of the shards ---- */
+/* ---- The responses of the shards ---- */
 
-/* Returns whether the answer should give this reason rather than the one noted so far. A reason
+/* Returns whether the response should give this reason rather than the one noted so far. A reason
  * that lets the sender try again goes first; else the first series decides. */
 static bool goes_first(const struct write_request *request, uint32_t item, enum tide_err why)
 {
@@ -379,7 +379,7 @@ static bool goes_first(const struct write_request *request, uint32_t item, enum 
     return again == had_again ? item < request->first_refused : again;
 }
 
-/* Counts a data point whose samples were refused, once for all of them. */
+/* Counts a data point whose samples were rejected, once for all of them. */
 static void count_refused_point(struct write_request *request, uint32_t point)
 {
     struct tide_buf *bits = &request->refused_points;
@@ -538,7 +538,7 @@ static void finish(struct write_request *request)
     }
     if (request->err != TIDE_OK)
         request->outcome.diag.text[0] = '\0'; /* A bad series is not why a push has failed. */
-    /* The limit of series refuses single samples; only the limit of tenants refuses a push. */
+    /* The limit of series rejects single samples; only the limit of tenants rejects a push. */
     if (request->err == TIDE_ERR_LIMIT) {
         request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LIMIT]++;
         tide_diag_set(&request->outcome.diag, "no more tenants are accepted (limits.max_tenants)");
@@ -558,7 +558,7 @@ static void finish(struct write_request *request)
     }
 }
 
-/* Names the series of the first refused sample in the answer, by reading the body again. */
+/* Names the series of the first rejected sample in the response, by reading the body again. */
 static void name_refused(struct write_request *request)
 {
     struct tide__write_outcome *outcome = &request->outcome;

@@ -6,12 +6,12 @@
 #include "series/stage_private.h"
 #include "tide/distributor/distributor.h"
 
-/* The sender of a request. Slices are borrowed until the answer. */
+/* The sender of a request. Slices are borrowed until the response. */
 struct tide__write_caller {
     void *context;
-    /* Sends the answer. Takes over the content of body. */
+    /* Sends the response. Takes over the content of body. */
     void (*respond)(void *context, int status, const char *content_type, struct tide_buf *body);
-    /* Takes the token of the write before a successful answer (tide/signal/consistency.h). NULL:
+    /* Takes the token of the write before a successful response (tide/signal/consistency.h). NULL:
      * the sender has no use for it. */
     void (*token)(void *context, const char *token);
     struct tide_slice address; /* For the log. */
@@ -30,7 +30,7 @@ TIDE_CHECK_RESULT enum tide_err tide__reject_extra_label(const struct tide_http_
 /* Takes a request, and answers it now or later. caller and body are copied.
  *
  * err   If it is not TIDE_OK, the head of the request is wrong, as diag says, and the request is
- *       refused. */
+ *       rejected. */
 void tide__write(struct tide_distributor *distributor, const struct tide__write_caller *caller,
                  const struct tide__write_body *body, enum tide_err err,
                  const struct tide_diag *diag);

@@ -51,7 +51,7 @@ void tide__active_deinit(struct tide_querier *querier)
     pthread_mutex_destroy(&querier->active_lock);
 }
 
-/* The entry of a query in the answer. */
+/* The entry of a query in the response. */
 struct shown {
     uint64_t id;
     struct tide_slice tenant;

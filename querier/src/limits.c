@@ -1,5 +1,5 @@
 /* The bounds of each call: those of the process, or of the tenant if it has its own, and queries of
- * the tenant that are refused by their text. */
+ * the tenant that are rejected by their text. */
 #include "querier_private.h"
 
 #include "tide/base/clock.h"
@@ -120,7 +120,7 @@ void tide__limits_explain(struct call *call)
                           call->diag.text, tide_clock_mono_ms());
 }
 
-/* ---- Queries that are refused ---- */
+/* ---- Queries that are rejected ---- */
 
 static int64_t longer(int64_t a_ms, int64_t b_ms)
 {
@@ -158,7 +158,7 @@ enum tide_err tide__range_check(struct call *call, int64_t range_ms)
                          range, max);
 }
 
-/* Checks a text that stands for the query. */
+/* Checks a text that represents the query. */
 static enum tide_err check_text(struct call *call, struct tide_slice text)
 {
     struct tide_slice tenants = call->tenant, tenant;

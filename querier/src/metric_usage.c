@@ -1,5 +1,5 @@
-/* Notes which metrics queries ask for. A process remembers each pattern with the day of the last
- * query, and writes it into the tenant's document once a day at most. So a dashboard that asks for
+/* Records which metrics queries ask for. A process remembers each pattern with the day of the last
+ * query, and writes it into the tenant's KV entry once a day at most. So a dashboard that asks for
  * the same metrics all the time costs a search in a sorted list. */
 #include "metric_usage_private.h"
 
@@ -15,10 +15,10 @@
 
 #define DAY_MS INT64_C(86400000)
 #define WRITE_MS 60000
-/* Other processes change the same document. */
+/* Other processes change the same KV entry. */
 #define TRIES 8
 
-/* Bounds for the list of a process, and for the document of a tenant. A pattern has some 30 bytes.
+/* Bounds for the list of a process, and for the KV entry of a tenant. A pattern has some 30 bytes.
  */
 #define USES_MAX 50000u
 #define USES_BYTES_MAX (4u << 20)
@@ -26,8 +26,8 @@
 
 struct use {
     uint32_t asked;    /* The day of the last query. */
-    uint32_t written;  /* The day that the document has. */
-    bool has_data;     /* The tenant has samples, so that it may get a document. */
+    uint32_t written;  /* The day that the KV entry has. */
+    bool has_data;     /* The tenant has samples, so that it may get a KV entry. */
     size_t tenant_len; /* The text is the tenant, a zero byte, and the pattern. */
     size_t len;
     uint8_t text[];
@@ -102,7 +102,7 @@ struct asking {
     bool has_data;
 };
 
-/* Notes a pattern. Returns false if there is no room for it. */
+/* Records a pattern. Returns false if there is no room for it. */
 static bool note(struct tide_metric_usage *usage, const struct asking *asking, char kind,
                  struct tide_slice pattern, size_t uses_max)
 {
@@ -207,7 +207,7 @@ static struct tide_slice key_of(struct tide_slice tenant, char key[TIDE_TENANT_B
     return (struct tide_slice){(const uint8_t *)key, (size_t)len};
 }
 
-/* Reads the document of a tenant, and sets *version. */
+/* Reads the KV entry of a tenant, and sets *version. */
 static Usage__Metrics *read_document(struct tide_metric_usage *usage, struct tide_slice tenant,
                                      struct tide_arena *arena, uint64_t *version,
                                      enum tide_err *err, struct tide_diag *diag)
@@ -234,7 +234,7 @@ Usage__Metrics *tide__metric_usage_read(struct tide_metric_usage *usage, struct 
     return read_document(usage, tenant, arena, &version, err, diag);
 }
 
-/* Removes the uses of the oldest days until the others fit into a document. */
+/* Removes the uses of the oldest days until the others fit into a KV entry. */
 static void shorten(Usage__Metrics *metrics)
 {
     size_t bytes = 0;
@@ -270,7 +270,7 @@ static struct tide_slice tenant_of(const struct change *change)
     return (struct tide_slice){change->use->text, change->use->tenant_len};
 }
 
-/* Adds changes to the uses of the document. Both are sorted by pattern. Returns NULL if there is no
+/* Adds changes to the uses of the KV entry. Both are sorted by pattern. Returns NULL if there is no
  * memory. */
 static Usage__Metrics *merge(const Usage__Metrics *old, const struct change *changes, size_t count,
                              struct tide_arena *arena)
@@ -325,8 +325,8 @@ static bool any_data(const struct change *changes, size_t count)
     return false;
 }
 
-/* Adds changes of one tenant to its document. Queries can name any tenant, and those without data
- * get no document. */
+/* Adds changes of one tenant to its KV entry. Queries can name any tenant, and those without data
+ * get no KV entry. */
 static enum tide_err write_tenant(struct tide_metric_usage *usage, const struct change *changes,
                                   size_t count, struct tide_diag *diag)
 {
@@ -383,7 +383,7 @@ static struct change *take_changes(struct tide_metric_usage *usage, size_t *coun
     return changes;
 }
 
-/* Makes room in a full list: what is in the documents need not be remembered. */
+/* Makes room in a full list: what is in the KV store need not be remembered. */
 static void forget_written(struct tide_metric_usage *usage)
 {
     size_t kept = 0;

@@ -17,7 +17,7 @@ Usage__Metrics *tide__metric_usage_read(struct tide_metric_usage *usage, struct 
                                         struct tide_diag *diag);
 /* Makes the list of a tenant begin now, though there was no query. */
 void tide__metric_usage_begin(struct tide_metric_usage *usage, struct tide_slice tenant);
-/* Writes what was noted into the documents, as the worker does once a minute. For tests. Blocks.
+/* Writes what was noted into the KV store, as the worker does once a minute. For tests. Blocks.
  * Threads: one at a time, the worker included. */
 void tide__metric_usage_write(struct tide_metric_usage *usage);
 

@@ -3,7 +3,7 @@
  * and text (metadata.c), trees (parse_query.c), remote read (remote_read.c), federation
  * (federate.c), status (status.c), calls about scraping and rules (features.c), the list of running
  * and waiting queries (active_queries.c, query_lists.c), the share of each tenant (tenant_share.c),
- * several tenants together (tenants.c), shards that do not answer (retry.c), and calls for
+ * several tenants together (tenants.c), shards that do not respond (retry.c), and calls for
  * operators (admin.c). */
 #ifndef TIDE_QUERIER_PRIVATE_H
 #define TIDE_QUERIER_PRIVATE_H
@@ -28,7 +28,7 @@ struct tide_querier {
     struct tide_query_budget budget; /* For all calls together. */
     pthread_mutex_t active_lock;     /* Guards the next two fields, and the links of the list. */
     struct call *active;
-    struct tide_querier_limits bounds; /* Now in force. */
+    struct tide_querier_limits bounds; /* Now in effect. */
 
     pthread_mutex_t
         share_lock; /* Guards the fields below, and the fields of each share except its budget. */
@@ -38,7 +38,7 @@ struct tide_querier {
     struct tide_top_k *top_queries;   /* See top_queries.c. */
 };
 
-/* A shard that could not answer. */
+/* A shard that could not respond. */
 struct missing_shard {
     uint32_t shard;
     enum tide_err why;
@@ -64,7 +64,7 @@ struct call {
     const char *refused_by; /* The limit of the tenant that the call has exceeded, as its key in
                                limits.tenants. NULL: none. */
 
-    bool partial;                  /* The answer may lack shards. */
+    bool partial;                  /* The response may lack shards. */
     pthread_mutex_t missing_lock;  /* A leaf. Guards the fields below while the source is asked. */
     struct missing_shard *missing; /* tide_mem; each shard once. */
     size_t missing_count;
@@ -80,7 +80,7 @@ struct call {
     size_t about_path;
 
     struct tide_trace_span span;
-    bool failed; /* The answer is an error. */
+    bool failed; /* The response is an error. */
 };
 
 /* Begins a call: finds the tenant, makes the arena, sets the deadline from the parameter timeout,
@@ -91,11 +91,11 @@ TIDE_CHECK_RESULT enum tide_err tide__call_begin(struct call *call, struct tide_
 /* Does the same for a call that may take long, and adds it to the list of running queries. */
 TIDE_CHECK_RESULT enum tide_err tide__query_begin(struct call *call, struct tide_querier *querier,
                                                   struct tide_http_exchange *x);
-/* Returns the bounds of the process that are now in force. Threads: any. */
+/* Returns the bounds of the process that are now in effect. Threads: any. */
 struct tide_querier_limits tide__process_limits(struct tide_querier *querier);
 /* Frees the memory of a call, after its request was answered. */
 void tide__call_finish(struct call *call);
-/* Answers with the error envelope: call->diag, or the error's own text. */
+/* Responds with the error envelope: call->diag, or the error's own text. */
 void tide__call_fail(struct call *call, enum tide_err err);
 /* Does the same for a request that has no call. */
 void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const char *message);
@@ -108,12 +108,12 @@ TIDE_CHECK_RESULT enum tide_err tide__call_grow(struct call *call, void **items,
 /* Explains in call->diag that the query needs more memory than it may use, and returns
  * TIDE_ERR_LIMIT. A full arena means this, and not that the machine has no memory. */
 enum tide_err tide__call_over_memory(struct call *call);
-/* If the call was refused memory, adds to call->diag how much it and all other calls hold. */
+/* If the call was rejected memory, adds to call->diag how much it and all other calls hold. */
 void tide__call_explain_memory(struct call *call);
 
 /* ---- limits.c ---- */
 
-/* Returns the bounds that are now in force for a tenant. For several, as in "a|b", the lowest of
+/* Returns the bounds that are now in effect for a tenant. For several, as in "a|b", the lowest of
  * theirs apply. Threads: any. */
 struct tide_querier_limits tide__tenant_query_limits(struct tide_querier *querier,
                                                      struct tide_slice tenants);
@@ -121,12 +121,12 @@ struct tide_querier_limits tide__tenant_query_limits(struct tide_querier *querie
  * exceeded. */
 const char *tide__memory_limit_name(struct call *call);
 /* If the call has exceeded its limit on samples or series, adds that limit to call->diag. Notes
- * what a limit of the tenant has refused. */
+ * what a limit of the tenant has rejected. */
 void tide__limits_explain(struct call *call);
 /* Checks the longest time whose samples a call reads. Errors: TIDE_ERR_LIMIT, explained in
  * call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__range_check(struct call *call, int64_t range_ms);
-/* Checks that, and whether the tenant's configuration refuses the query because of its text. */
+/* Checks that, and whether the tenant's configuration rejects the query because of its text. */
 TIDE_CHECK_RESULT enum tide_err tide__query_admit(struct call *call,
                                                   const struct tide_engine_params *params);
 
@@ -142,7 +142,7 @@ TIDE_CHECK_RESULT enum tide_err tide__call_consistency(struct call *call);
  * not fail. Errors: TIDE_ERR_INVALID, explained in call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__call_partial(struct call *call);
 /* Returns whether the caller must ask the source for everything again: it failed for a shard that
- * has no leader now, there is time left, and nothing of the answer has been sent. Then this
+ * has no leader now, there is time left, and nothing of the response has been sent. Then this
  * function has waited and reset the counts. If it returns false, *err is the result of the call. */
 bool tide__call_retry(struct call *call, enum tide_err *err);
 void tide__missing_forget(struct call *call);
@@ -212,7 +212,7 @@ TIDE_CHECK_RESULT enum tide_err tide__param_range(struct call *call, bool ordere
 
 /* ---- response.c ---- */
 
-/* A successful answer, {"status":"success","data": … }. It is streamed once it is large. */
+/* A successful response, {"status":"success","data": … }. It is streamed once it is large. */
 struct response {
     struct call *call;
     struct tide_buf buf;
@@ -224,14 +224,14 @@ struct response {
 void tide__response_begin(struct response *response, struct call *call);
 /* Sends what was written if it is enough. Called between items. */
 void tide__response_flush(struct response *response);
-/* Ends the answer. Warnings and infos may be NULL with count 0. */
+/* Ends the response. Warnings and infos may be NULL with count 0. */
 void tide__response_end(struct response *response, const struct tide_slice *warnings,
                         size_t warning_count, const struct tide_slice *infos, size_t info_count);
-/* Does a whole call that answers with an object; write writes its fields. */
+/* Does a whole call that responds with an object; write writes its fields. */
 void tide__respond_object(struct tide_querier *querier, struct tide_http_exchange *x,
                           void (*write)(const struct tide_querier *querier,
                                         struct tide_json *json));
-/* Counts an answer that was not written by the functions above. */
+/* Counts a response that was not written by the functions above. */
 void tide__response_count(bool complete);
 /* Writes {"a":"b",…}. */
 void tide__json_labels(struct tide_json *json, struct tide_labels labels);
@@ -260,21 +260,21 @@ void tide__json_histogram(struct tide_json *json, int64_t ts_ms, const struct ti
 
 /* ---- list.c ---- */
 
-/* A list of items of one size, gathered before an answer begins. What items point to is in the
+/* A list of items of one size, gathered before a response begins. What items point to is in the
  * call's arena. Set call and item_bytes; the rest starts as zeros. */
 struct list {
     struct call *call;
     size_t item_bytes;
     void *items;
     size_t count, capacity;
-    enum tide_err err; /* The first failure. Several shards may go on answering after it. */
+    enum tide_err err; /* The first failure. Several shards may continue answering after it. */
 };
 /* Copy texts and labels for an item. The list keeps a failure. */
 struct tide_slice tide__list_text(struct list *list, struct tide_slice text);
 struct tide_labels tide__list_labels(struct list *list, struct tide_labels labels);
 /* Appends a copy of item. Returns false after a failure. */
 bool tide__list_add(struct list *list, const void *item);
-/* Asks the source. take adds each answer to the list. */
+/* Asks the source. take adds each response to the list. */
 TIDE_CHECK_RESULT enum tide_err
 tide__list_fetch(struct list *list, const struct tide_source_request *question,
                  bool (*take)(void *list, const union tide_source_response *response));
@@ -284,7 +284,7 @@ void tide__list_sort(struct list *list, int (*compare)(const void *a, const void
 void tide__list_empty(struct list *list); /* Also forgets a failure. */
 void tide__list_deinit(struct list *list);
 
-/* Adds an answer to TIDE_REQUEST_LABELS to a list of struct tide_slice. */
+/* Adds a response to TIDE_REQUEST_LABELS to a list of struct tide_slice. */
 bool tide__take_text(void *list, const union tide_source_response *response);
 /* Sorts a list of struct tide_slice, keeps each text once, and returns the items. */
 const struct tide_slice *tide__list_sort_texts(struct list *list);

@@ -34,7 +34,7 @@ void tide_querier_list(struct tide_querier *querier, struct tide_http_server *se
     tide_json_array_end(&json);
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 /* Writes the items of an array. */
 static void write_items(struct tide_json *json, struct tide_slice array)

@@ -98,7 +98,7 @@ enum tide_err tide__call_grow(struct call *call, void **items, size_t *capacity,
 
 /* ---- The frame of a call ---- */
 
-/* Implements tide_query_limits.stalled: queries that need no block go on meanwhile. */
+/* Implements tide_query_limits.stalled: queries that need no block continue meanwhile. */
 static bool yield_slot(void *context)
 {
     struct call *call = context;
@@ -230,7 +230,7 @@ void tide__response_end(struct response *response, const struct tide_slice *warn
     write_annotations(response, "warnings", warnings, warning_count, tide__missing_any(call));
     write_annotations(response, "infos", infos, info_count, false);
     tide_json_object_end(&response->json);
-    /* A long answer counts until its client has received it. */
+    /* A long response counts until its client has received it. */
     is_long = !response->streaming && response->err == TIDE_OK && !response->buf.failed &&
               response->buf.len >= FLUSH_BYTES;
     if (is_long && tide_query_charge(&call->limits, (int64_t)response->buf.len) != TIDE_OK) {

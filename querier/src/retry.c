@@ -1,4 +1,4 @@
-/* Handles shards that do not answer. The query is evaluated again until they do, or the answer
+/* Handles shards that do not respond. The query is evaluated again until they do, or the response
  * names them. */
 #include "querier_private.h"
 

@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-/* Alertmanagers are told for this long that an alert has been resolved. */
+/* Alertmanagers are notified for this long that an alert has been resolved. */
 #define RESOLVED_KEPT_NS (INT64_C(900) * 1000000000)
 
 /* ---- Memory ---- */
@@ -172,7 +172,7 @@ bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct t
     return at < found->count;
 }
 
-/* Puts a found alert into the list. One that was resolved begins anew. */
+/* Puts a found alert into the list. One that was resolved begins again. */
 static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t eval_time_ns)
 {
     const size_t at = find(alerts, found->labels);
@@ -282,8 +282,8 @@ bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, 
         (alert->resolved_ns <= alert->sent_ns && alert->sent_ns + resend_ns >= eval_time_ns))
         return false;
     alert->sent_ns = eval_time_ns;
-    /* Two evaluations or requests may fail before it counts as resolved. A moment that is made up
-     * is long ago. */
+    /* Two evaluations or requests may fail before it counts as resolved. An evaluation time that is
+     * made up is long ago. */
     alert->valid_ns = (now_ns - eval_time_ns > longer_ns ? now_ns : eval_time_ns) + 4 * longer_ns;
     return true;
 }

@@ -18,13 +18,13 @@ struct tide__alert {
     int64_t fired_ns;
     int64_t resolved_ns;
     int64_t keep_since_ns; /* Since when it only fires because of keep_firing_for. */
-    int64_t sent_ns;       /* The moment for which Alertmanagers were told last. */
+    int64_t sent_ns;       /* The evaluation time for which Alertmanagers were notified last. */
     int64_t valid_ns;      /* If Alertmanagers hear nothing more, they take it for resolved then. */
     bool found;            /* The current evaluation has it. */
 };
 
 struct tide__alerts {
-    struct tide__alert *list; /* By rising labels. */
+    struct tide__alert *list; /* Sorted by labels. */
     size_t count, capacity;
 };
 
@@ -34,7 +34,7 @@ void tide__alerts_deinit(struct tide__alerts *alerts);
  * tide_mem_free(out->pairs). */
 bool tide__pairs_copy(struct tide_labels from, struct tide_labels *out);
 
-/* Notes that the evaluation has an alert with these labels, which are copied.
+/* Records that the evaluation has an alert with these labels, which are copied.
  * Errors: TIDE_ERR_EXISTS, it has one already; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__alerts_found(struct tide__alerts *found,
                                                    struct tide_labels labels,
@@ -56,9 +56,9 @@ TIDE_CHECK_RESULT enum tide_err tide__alerts_step(struct tide__alerts *alerts,
                                                   struct tide__alerts *found,
                                                   const struct tide__rule *rule,
                                                   int64_t eval_time_ns, uint32_t limit);
-/* Forgets resolved alerts of which Alertmanagers have been told. */
+/* Forgets resolved alerts of which Alertmanagers have been notified. */
 void tide__alerts_forget_resolved(struct tide__alerts *alerts);
-/* Returns whether Alertmanagers must hear of the alert now, and notes that they do. */
+/* Returns whether Alertmanagers must be notified of the alert now, and notes that they do. */
 bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, int64_t now_ns,
                                int64_t resend_ns, int64_t interval_ns);
 /* Corrects times that are after now, because a wall clock was ahead for a while. */

@@ -66,7 +66,7 @@ static enum tide_err find_needs(const struct tide__rule *rule, int64_t lookback_
     enum tide_err err =
         texts == NULL ? TIDE_ERR_NO_MEMORY : tide_promql_parse(rule->expr, texts, &query, NULL);
 
-    /* Durations may depend on the step of a query, which one moment does not have. */
+    /* Durations may depend on the step of a query, which one evaluation time does not have. */
     if (err == TIDE_OK)
         out->is_steady = tide_promql_resolve(&query, &times, NULL) == TIDE_OK &&
                          tide_promql_sample_range(query.root, lookback_ms, &out->needs) &&
@@ -200,7 +200,7 @@ struct reader {
 
 struct tide__dependents {
     atomic_uint uses;
-    struct reader *list; /* By rising metric. */
+    struct reader *list; /* Sorted by metric. */
     size_t count;
 };
 
@@ -284,7 +284,7 @@ bool tide__has_dependents(const struct tide__dependents *readers, uint64_t metri
     return false;
 }
 
-/* ---- The results of the moment before ---- */
+/* ---- The results of the evaluation time before ---- */
 
 struct masked_set {
     struct tide_series_set base;

@@ -13,7 +13,7 @@
 TIDE_CHECK_RESULT enum tide_err tide__metrics_find(const struct tide_promql *query,
                                                    struct tide_arena *arena,
                                                    struct tide__rule *rule);
-/* Returns whether a rule may read samples of this metric; 0 stands for any metrics. */
+/* Returns whether a rule may read samples of this metric; 0 represents any metrics. */
 bool tide__rule_reads(const struct tide__rule *rule, uint64_t metric);
 /* Returns the metric of a rule's results. */
 static inline uint64_t tide__rule_metric(const struct tide__rule *rule)
@@ -26,10 +26,11 @@ struct tide__rule_deps {
      * depends on fixed times, or on the start of the query. */
     bool is_steady;
     struct tide_promql_sample_range needs;
-    /* It may read results of its own, or of later rules in the group. At each moment it gets those
-     * of the moment before. */
+    /* It may read results of its own, or of later rules in the group. At each evaluation time it
+     * gets those of the evaluation time before. */
     bool reads_back;
-    bool reads_before; /* It may read results that earlier rules have for the same moment. */
+    bool reads_before; /* It may read results that earlier rules have for the same evaluation time.
+                        */
 };
 
 /* Returns whether a rule may read some of these samples when it is evaluated for this time. */
@@ -50,7 +51,7 @@ TIDE_CHECK_RESULT enum tide_err tide__group_deps_new(const struct tide__group *g
 void tide__group_deps_free(struct tide__group_deps *reads); /* NULL is allowed. */
 
 /* The metrics that recording rules of all groups read by name. Evaluations that began before the
- * rules were changed go on with the old ones. */
+ * rules were changed continue with the old ones. */
 struct tide__dependents;
 /* The caller calls tide__dependents_unref(). Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__dependents_new(struct tide__group *const *groups,
@@ -61,8 +62,8 @@ void tide__dependents_unref(struct tide__dependents *readers); /* NULL is allowe
 bool tide__has_dependents(const struct tide__dependents *readers, uint64_t metric,
                           const struct tide__group *group);
 
-/* A source without the results that a rule and later ones of its group have for one moment. They
- * are there if the moment is evaluated again. */
+/* A source without the results that a rule and later ones of its group have for one evaluation
+ * time. They are there if the evaluation time is evaluated again. */
 struct tide__masked_source {
     struct tide_source source; /* For queries. */
     const struct tide_source *all;

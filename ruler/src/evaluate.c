@@ -11,8 +11,8 @@
 /* A group is evaluated so often at most, while samples that it reads keep coming. */
 #define TRIES_MAX 3
 /* Older results need no announcement, since shards count them as late anyway
- * (ingester/src/shard/shard.c). So a moment that is made up replaces nothing that was restored or
- * imported meanwhile. */
+ * (ingester/src/shard/shard.c). So an evaluation time that is made up replaces nothing that was
+ * restored or imported meanwhile. */
 #define ANNOUNCED_MS 20000
 /* More results than this are not kept until the end of the group. */
 #define WAITING_SERIES_MAX 50000u
@@ -396,7 +396,8 @@ static enum tide_err show_alerts(const struct evaluation *e)
         tide_arena_reset(e->arena);
         if (!tide__alert_series(e->rule, alert, for_state, e->arena, &labels))
             return TIDE_ERR_NO_MEMORY;
-        if (!tide_push_labels_are_valid(labels)) /* Alertmanagers hear of the alert all the same. */
+        if (!tide_push_labels_are_valid(
+                labels)) /* Alertmanagers are notified of the alert all the same. */
             continue;
         err = tide__outputs_add(&e->state->outputs, &e->env->store, e->group->tenant, labels,
                                 for_state ? (double)active_s : 1, NULL);
@@ -406,7 +407,7 @@ static enum tide_err show_alerts(const struct evaluation *e)
     return err;
 }
 
-/* Keeps the alerts as they are, in case the group is evaluated again for this moment. */
+/* Keeps the alerts as they are, in case the group is evaluated again for this evaluation time. */
 static enum tide_err keep_alerts(struct tide__rule_state *state)
 {
     state->alerts_changed = true;
@@ -436,7 +437,8 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
     e->label_bytes = e->annotation_bytes = 0;
     e->drops_annotations = false;
     of_templates.deadline_mono_ms = tide__rule_deadline(e->env);
-    /* These queries read the data of the moment, without the group's offset, as in Prometheus. */
+    /* These queries read the data of the evaluation time, without the group's offset, as in
+     * Prometheus. */
     e->queries = (struct tide__template_queries){
         .env = &of_templates,
         .tenant = e->group->tenant,
@@ -523,7 +525,7 @@ static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
         struct tide__rule_state *rule = e->waiting[i];
 
         rule->stored_ns = e->eval_time_ns;
-        /* The store may have refused them for the results of the previous expression. */
+        /* The store may have rejected them for the results of the previous expression. */
         if (refused > 0 && e->data_ms <= rule->edited_ms)
             tide__time_ranges_add(&rule->foreign, e->data_ms, e->data_ms + 1);
     }
@@ -541,7 +543,7 @@ static bool has_histograms(const struct tide_engine_result *result)
     return false;
 }
 
-/* Evaluates a rule. Returns an error only if the same moment should be tried again. */
+/* Evaluates a rule. Returns an error only if the same evaluation time should be retried. */
 static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
 {
     struct tide_query_limits limits = {0};

@@ -45,17 +45,17 @@ static inline void tide__rule_queue_end(struct tide__rule_queue *fair_queue, uin
     fair_queue->busy_all--;
 }
 
-/* A group of rules that needs a thread. */
+/* A rule group that needs a thread. */
 struct tide__queue_item {
     int64_t due_ns;
     uint8_t bucket;
-    bool recomputes; /* It only computes old results again. */
+    bool recomputes; /* It only recomputes old results. */
 };
 
 /* Returns whether a group goes before another one: by the time when they are due, but among groups
  * that are due already, tenants take turns, and each of them has its rules evaluated before old
- * results are computed again. Otherwise repairs of many groups would delay all evaluations, whose
- * results would then come late and need more repairs. */
+ * results are recomputed. Otherwise recomputations of many groups would delay all evaluations,
+ * whose results would then come late and need more recomputations. */
 static inline bool tide__rule_queue_before(const struct tide__rule_queue *fair_queue,
                                            struct tide__queue_item a, struct tide__queue_item b,
                                            int64_t now_ns)

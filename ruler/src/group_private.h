@@ -1,4 +1,4 @@
-/* The state of a group, and how it is evaluated at one moment. */
+/* The state of a group, and how it is evaluated at one evaluation time. */
 #ifndef TIDE_RULER_GROUP_PRIVATE_H
 #define TIDE_RULER_GROUP_PRIVATE_H
 
@@ -25,10 +25,10 @@ struct tide__eval_context {
     uint64_t memory_bytes_max; /* The limit of one query. */
     struct tide_query_budget *budget;
     /* Queries that lack memory because other rules use it fail with TIDE_ERR_MEMORY_SHORT, so that
-     * they are tried again. */
+     * they are retried. */
     bool waits_for_memory;
     int64_t resend_ms;
-    int64_t backfill_window_ms;            /* How far back results are computed again; 0: never. */
+    int64_t backfill_window_ms;            /* How far back results are recomputed; 0: never. */
     const struct tide_query_limits *whole; /* Canceling these ends evaluations. */
     const struct tide__dependents *readers;
     /* Returns whether samples that the group reads came since its evaluation began, or since the
@@ -37,7 +37,7 @@ struct tide__eval_context {
     void *has_new_samples_context;
     /* Gets whether the alerts of the group's rule i must stay as they are for this time, because
      * senders have not caught up after an outage. NULL: they never must. Errors: those of
-     * tide__rule_error_is_transient(), after which the moment is evaluated again. */
+     * tide__rule_error_is_transient(), after which the evaluation time is evaluated again. */
     enum tide_err (*holds_alerts)(void *context, const struct tide__eval_context *env, size_t i,
                                   int64_t data_ms, bool *holds);
     void *holds_context;
@@ -47,22 +47,23 @@ struct tide__rule_state {
     struct tide__alerts alerts;
     struct tide__alerts alerts_before; /* During an evaluation that changes them. */
     bool alerts_changed;
-    int64_t late_ns;    /* The last moment that lacked samples, for alerts; 0: none. */
-    bool is_incomplete; /* The current moment probably lacks some, too. */
+    int64_t late_ns;    /* The last evaluation time that lacked samples, for alerts; 0: none. */
+    bool is_incomplete; /* The current evaluation time probably lacks some, too. */
     struct tide__outputs outputs;
     struct tide__charge charge;           /* For the alerts and the outputs. */
     char error[sizeof(struct tide_diag)]; /* Why the last evaluation failed; "": it did not. */
     int64_t evaluated_ns;                 /* Wall clock; 0: never. */
     uint64_t took_ns;
-    int64_t stored_ns; /* The last moment whose results were stored; 0: none. */
-    bool is_known;     /* The document has the rule. */
-    /* For recording rules: times of data whose results have to be computed again. */
+    int64_t stored_ns; /* The last evaluation time whose results were stored; 0: none. */
+    bool is_known;     /* The KV entry has the rule. */
+    /* For recording rules: times of data whose results have to be recomputed. */
     struct tide__time_ranges outdated;
     /* Times for which others have stored results, or may have. There, results are only added. */
     struct tide__time_ranges foreign;
     int64_t since_ms; /* Results before this time are not those of this expression; 0: not set. */
-    /* This expression came into force when data of this time was due; 0: not in this run. It may
-     * make up earlier moments, for which the previous one has stored results that its state lacks.
+    /* This expression came into effect when data of this time was due; 0: not in this run. It may
+     * make up earlier evaluation times, for which the previous one has stored results that its
+     * state lacks.
      */
     int64_t edited_ms;
     /* For alerting rules: since this time of data, senders have caught up; 0: not known. */
@@ -71,37 +72,38 @@ struct tide__rule_state {
 
 /* A time in which senders may not have reached the store. All are 0 if there was none. */
 struct tide__outage {
-    int64_t start_ms; /* The last moment that was evaluated before it. */
+    int64_t start_ms; /* The last evaluation time that was evaluated before it. */
     int64_t end_ms;
     int64_t extends_ms; /* An outage that starts before this time is part of this one. */
 };
 
-/* What repairs have done. */
+/* What recomputations have done. */
 struct tide__recompute_counts {
     uint64_t written; /* Results that were sent to the store, */
-    uint64_t refused; /* and samples that it has refused for good. */
-    uint64_t failed;  /* Evaluations of a rule at one moment that failed. */
+    uint64_t refused; /* and samples that it has rejected permanently. */
+    uint64_t failed;  /* Evaluations of a rule at one evaluation time that failed. */
 };
 
 struct tide__group_state {
     const struct tide__group *group;
     struct tide__rule_state *rules; /* One for each rule. */
-    int64_t eval_time_ns;           /* The last moment that was evaluated; 0: none. */
+    int64_t eval_time_ns;           /* The last evaluation time that was evaluated; 0: none. */
     int64_t evaluated_ns;           /* Wall clock; 0: never. */
     uint64_t took_ns;
-    uint64_t version;               /* The version of its document. */
-    bool series_restored;           /* The outputs of the rules are those of the last moment. */
+    uint64_t version;     /* The version of its KV entry. */
+    bool series_restored; /* The outputs of the rules are those of the last evaluation time. */
     struct tide__group_deps *reads; /* NULL: not known yet. */
-    uint8_t recompute_halvings; /* How often fewer moments were computed again at once, for lack of
-                                time. */
+    uint8_t recompute_halvings;     /* How often fewer evaluation times were recomputed at once, for
+                                    lack of     time. */
     struct tide__recompute_counts recomputed;
-    uint64_t owner;     /* The ruler that wrote the document from which the state was read. */
-    uint64_t late_seen; /* Late samples of that ruler's watch that the group has heard of. */
-    bool is_retired;    /* The group was removed after its last moment. */
+    uint64_t owner; /* The ruler that wrote the KV entry from which the state was read. */
+    uint64_t
+        late_seen;   /* Late samples of that ruler's arrival tracker that the group has heard of. */
+    bool is_retired; /* The group was removed after its last evaluation time. */
     struct tide__outage outage;
 };
 
-/* Receives alerts of a rule that Alertmanagers must hear of. */
+/* Receives alerts of a rule that Alertmanagers must be notified of. */
 typedef void (*tide__notify_func)(void *context, const struct tide__rule *rule,
                                   const struct tide__alert *alert);
 
@@ -113,17 +115,17 @@ void tide__rule_group_state_deinit(struct tide__group_state *state);
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_find_deps(struct tide__group_state *state,
                                                            const struct tide__eval_context *env);
 
-/* Evaluates all rules of the group at a moment, and stores their results. A rule that fails keeps
- * its error, and the others go on. Errors, after which the same moment is evaluated again: results
- * could not be stored. */
+/* Evaluates all rules of the group at an evaluation time, and stores their results. A rule that
+ * fails keeps its error, and the others continue. Errors, after which the same evaluation time is
+ * evaluated again: results could not be stored. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
                                                           const struct tide__eval_context *env,
                                                           int64_t eval_time_ns,
                                                           struct tide_diag *diag);
-/* Calls tell for each alert that is due at the moment, and notes that it was told. */
+/* Calls tell for each alert that is due at the evaluation time, and notes that it was told. */
 void tide__rule_group_notify(struct tide__group_state *state, const struct tide__eval_context *env,
                              int64_t eval_time_ns, tide__notify_func notify, void *context);
-/* Makes those alerts due again that tide__rule_group_notify() gave for this moment. */
+/* Makes those alerts due again that tide__rule_group_notify() gave for this evaluation time. */
 void tide__rule_group_undo_notify(struct tide__group_state *state, int64_t eval_time_ns);
 
 /* Returns when a query, or the templates of a rule, must end if they begin now. */
@@ -143,19 +145,19 @@ bool tide__rule_error_is_transient(enum tide_err err);
 
 /* ---- recompute.c ---- */
 
-/* Notes which results are wrong because samples came late, and which alerts lacked them. Errors:
+/* Records which results are wrong because samples came late, and which alerts lacked them. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_late(struct tide__group_state *state,
                                                       const struct tide__eval_context *env,
                                                       const struct tide_late_samples *late,
                                                       size_t count);
-/* Returns whether results have to be computed again. */
+/* Returns whether results have to be recomputed. */
 bool tide__rule_group_is_outdated(const struct tide__group_state *state);
 /* Computes some of them, the newest first, and adds or replaces those that were wrong. Never
  * removes a result. Never touches alerts, because people have been told of them.
  *
  * until_ms  A time of tide_clock_mono_ms(). The call ends then, except that it computes at least
- *           one moment of a rule.
+ *           one evaluation time of a rule.
  * Errors, after which to try again later: those of the source and of pushes. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_recompute(struct tide__group_state *state,
                                                            const struct tide__eval_context *env,
@@ -164,8 +166,8 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_recompute(struct tide__group_st
 
 /* ---- restore_series.c ---- */
 
-/* Finds the series that the rules wrote at the last moment, when another ruler or an earlier
- * process evaluated the group. Errors: those of the source. */
+/* Finds the series that the rules wrote at the last evaluation time, when another ruler or an
+ * earlier process evaluated the group. Errors: those of the source. */
 TIDE_CHECK_RESULT enum tide_err
 tide__rule_group_restore_series(struct tide__group_state *state,
                                 const struct tide__eval_context *env, struct tide_diag *diag);
@@ -204,7 +206,7 @@ bool tide__alert_series(const struct tide__rule *rule, const struct tide__alert 
 
 /* ---- group_state.c ---- */
 
-/* Returns whether a rule of a changed group goes on with the state of this one: kind, name and
+/* Returns whether a rule of a changed group continues with the state of this one: kind, name and
  * labels are the same. */
 bool tide__rule_same(const struct tide__rule *a, const struct tide__rule *b);
 
@@ -223,7 +225,7 @@ struct tide_slice tide__rule_message_name(const Ruler__Rule *message);
 TIDE_CHECK_RESULT enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
                                                       const Ruler__Group *group,
                                                       const Ruler__Rule *message);
-/* Goes on after the last moment of a stored group, which may be another one. */
+/* Continues after the last evaluation time of a stored group, which may be another one. */
 void tide__rule_group_resume(struct tide__group_state *state, const Ruler__Group *message);
 /* Takes over what a message Group says about the rules that the group has. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_read(struct tide__group_state *state,

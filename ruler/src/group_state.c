@@ -146,7 +146,8 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, uint
     return err;
 }
 
-/* Returns whether the group goes on at the same moments as the stored one, without a break. */
+/* Returns whether the group continues at the same evaluation times as the stored one, without a
+ * break. */
 static bool continues(const struct tide__group *group, const Ruler__Group *stored)
 {
     return !stored->is_retired && stored->interval_ms == group->interval_ms &&
@@ -170,7 +171,7 @@ enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
     (void)snprintf(rule->error, sizeof(rule->error), "%.*s",
                    TIDE_SLICE_ARGS(tide_proto_slice(message->error)));
     tide_buf_slice(&rule->outputs.names, tide_proto_slice(message->names));
-    /* Otherwise the stored results are history, which is never computed again. */
+    /* Otherwise the stored results are history, which is never recomputed. */
     if (continues(state->group, group) && tide__rule_has_expr(&state->group->rules[i], message)) {
         rule->since_ms = message->since_ms;
         read_ranges(message->outdated, message->n_outdated, &rule->outdated);

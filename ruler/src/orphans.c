@@ -1,6 +1,6 @@
 /* The state of a group is stored under the names of its file and of the group. If one of them
  * changes, or a rule moves to another group, the state of the rule is an orphan: its group no
- * longer has the rule. The rule adopts it in its new place, so that its alerts go on.
+ * longer has the rule. The rule adopts it in its new place, so that its alerts continue.
  *
  * All states are listed once after the files have changed, before any changed group is evaluated,
  * since a group stores its next state without the rules that it has lost. */
@@ -27,7 +27,7 @@ struct tide__orphans {
     pthread_mutex_t lock; /* Guards the fields below. Held while the states are listed. */
     enum tide_err err;    /* Of the last listing. */
     struct tide_arena *arena;
-    struct orphan *list; /* By rising name. */
+    struct orphan *list; /* Sorted by name. */
     size_t count, capacity;
 };
 

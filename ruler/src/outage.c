@@ -9,7 +9,7 @@
 
 /* Series that are read at once. They may have a backlog of hours. */
 #define BATCH 64u
-/* Most rules whose input is looked at for one alerting rule. */
+/* Maximum number of rules whose input is looked at for one alerting rule. */
 #define INPUTS_MAX 64u
 /* The interval of a series is the longest of so many steps before the outage. */
 #define STEPS 3

@@ -7,8 +7,8 @@
 
 /* A push is sent at most this often if shards have forgotten its references. */
 #define TRIES 3
-/* Most samples for a shard at once, and most bytes of their labels and histograms. They have to fit
- * into a push, also when it is decoded. */
+/* Maximum number of samples for a shard at once, and most bytes of their labels and histograms.
+ * They have to fit into a push, also when it is decoded. */
 #define PART_MAX 20000u
 #define PART_BYTES_MAX ((size_t)12 << 20)
 
@@ -19,7 +19,7 @@ struct tide__output {
     uint32_t shard;
     uint32_t ref;  /* TIDE_PUSH_NEW: the shard's reference is not known. */
     uint32_t turn; /* The last evaluation that had it. */
-    bool written;  /* The current value is stored, or refused for good. */
+    bool written;  /* The current value is stored, or rejected permanently. */
     bool known;    /* The store has samples of the series. */
     bool waits;    /* The store may take the value later. */
     uint64_t bits; /* The bits of the value. */

@@ -13,10 +13,10 @@ struct tide__outputs {
     struct tide_map series; /* struct tide__output, by identity. */
     uint32_t turn;          /* Number of the current evaluation. */
     /* Rules of other groups read the results. They may have been evaluated for the same time just
-     * before, so they have to hear of new results as of late samples. Such results replace stored
-     * ones. */
+     * before, so they have to be notified of new results as of late samples. Such results replace
+     * stored ones. */
     bool are_announced;
-    /* The store has refused some of the last values, but it may take them soon: memory was short,
+    /* The store has rejected some of the last values, but it may take them soon: memory was short,
      * for example. */
     bool is_partial;
     struct tide_buf names; /* Labels that results have had: see tide__names_add(). */
@@ -36,7 +36,7 @@ TIDE_CHECK_RESULT enum tide_err tide__outputs_add(struct tide__outputs *outputs,
                                                   const struct tide_histogram *histogram);
 /* Ends an evaluation that failed: forgets series that only this one had. */
 void tide__outputs_abort(struct tide__outputs *outputs);
-/* Notes a series that was written earlier, by the ruler before this one. */
+/* Records a series that was written earlier, by the ruler before this one. */
 TIDE_CHECK_RESULT enum tide_err tide__outputs_remember(struct tide__outputs *outputs,
                                                        const struct tide__appender *store,
                                                        struct tide_slice tenant,
@@ -46,7 +46,7 @@ TIDE_CHECK_RESULT enum tide_err tide__outputs_remember(struct tide__outputs *out
  * After an error the same values may be written again.
  *
  * stale   Whether to write staleness markers at all.
- * refused Grows by the number of samples that the store refuses for good.
+ * rejected Grows by the number of samples that the store rejects permanently.
  * Errors: those of pushes, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__outputs_write(struct tide__outputs *const *list, size_t count,
                                                     const struct tide__appender *store,

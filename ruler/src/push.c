@@ -8,7 +8,7 @@
 #include <pthread.h>
 
 struct sending {
-    pthread_mutex_t lock; /* Guards the fields below while pushes are under way. */
+    pthread_mutex_t lock; /* Guards the fields below while pushes are in flight. */
     pthread_cond_t done;
     size_t pending;
     enum tide_err err;

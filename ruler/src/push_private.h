@@ -10,11 +10,11 @@ struct tide__appender {
     uint64_t identity_seed;
 };
 
-/* Receives the answer of a shard that has applied its push. Not called twice at a time. */
+/* Receives the response of a shard that has applied its push. Not called twice at a time. */
 typedef void (*tide__push_done)(void *context, uint32_t shard,
                                 const struct tide_push_result *result);
 
-/* Sends what the builders have, one for each shard, and waits for all answers.
+/* Sends what the builders have, one for each shard, and waits for all responses.
  * late    The results replace earlier ones, and rules that have missed them are evaluated again.
  * Errors: those of pushes. Then some may be stored. */
 TIDE_CHECK_RESULT enum tide_err tide__push_all(const struct tide__appender *store,
@@ -22,7 +22,7 @@ TIDE_CHECK_RESULT enum tide_err tide__push_all(const struct tide__appender *stor
                                                struct tide_push_builder *builders,
                                                tide__push_done take, void *context);
 
-/* Returns whether the store may take a sample later that it refuses for this reason: new series
+/* Returns whether the store may take a sample later that it rejects for this reason: new series
  * sometimes have to wait. */
 static inline bool tide__push_error_is_transient(enum tide_err why)
 {

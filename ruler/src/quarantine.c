@@ -1,4 +1,4 @@
-/* Keeps a group from ending or stalling rulers at each start. A record in a document counts its
+/* Keeps a group from ending or stalling rulers at each start. A record in a KV entry counts its
  * evaluations that never ended, and with QUARANTINE_COUNT of them the group is quarantined.
  *
  * If the thread that works on a group crashes, the crash file names the group, and the next start
@@ -59,7 +59,7 @@ static void take_record(void *context, const struct tide_kv_entry *document)
     tide_arena_free(arena);
 }
 
-/* Reads the record of the group that has this note. Errors: those of documents. */
+/* Reads the record of the group that has this note. Errors: those of the KV store. */
 static enum tide_err read_record(const struct tide_ruler *ruler, const char *note,
                                  struct record *out)
 {
@@ -70,7 +70,7 @@ static enum tide_err read_record(const struct tide_ruler *ruler, const char *not
     return documents->get(documents->context, tide_slice_str(out->key), take_record, out, NULL);
 }
 
-/* Stores the record with another count. Errors: those of documents. */
+/* Stores the record with another count. Errors: those of the KV store. */
 static enum tide_err write_record(const struct tide_ruler *ruler, const struct record *record,
                                   uint32_t count)
 {

@@ -127,7 +127,7 @@ static void resume_runs(struct tide_ruler *ruler)
     tide_worker_wake(ruler->worker);
 }
 
-/* Returns whether a rule of an old group goes on: in this group, or unchanged in another one of a
+/* Returns whether a rule of an old group continues: in this group, or unchanged in another one of a
  * file (orphans.c). */
 static bool has_rule(const struct tide__rule_set *set, const struct tide__group *group,
                      const struct tide__rule *rule)
@@ -171,7 +171,7 @@ static void retire_state(struct tide_ruler *ruler, struct tide__run *run)
 }
 
 /* Writes staleness markers for the series of a group's rules that the ruler no longer has, right
- * behind their last samples, so that another rule may go on with them. */
+ * behind their last samples, so that another rule may continue with them. */
 static enum tide_err end_series(const struct tide_ruler *ruler, struct tide__group_state *state)
 {
     const struct tide__group *group = state->group;
@@ -214,7 +214,7 @@ struct forgetting {
     struct tide_buf keys; /* Each with its length, then the version. */
 };
 
-/* Notes a document whose group no file has had for a day. */
+/* Records a KV entry whose group no file has had for a day. */
 static void note_forgotten(void *context, const struct tide_kv_entry *document)
 {
     struct forgetting *f = context;
@@ -269,7 +269,7 @@ static void apply_settings(struct tide_ruler *ruler, struct tide_ruler_settings 
                  "out of memory; some Alertmanagers will not receive alerts", NULL);
 }
 
-/* Puts a new set and its runs into force, and gives back the old ones. */
+/* Puts a new set and its runs into effect, and gives back the old ones. */
 static void swap_rules(struct tide_ruler *ruler, struct tide__rule_set *set,
                        struct tide__run ***runs, struct tide__dependents **readers)
 {
@@ -340,7 +340,7 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
     return err;
 }
 
-/* Returns an error if the rule files do not fit into the document that tells other rulers of them.
+/* Returns an error if the rule files do not fit into the KV entry that tells other rulers of them.
  */
 static enum tide_err check_size(const Ruler__Files *files, struct tide_diag *diag)
 {

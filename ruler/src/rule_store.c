@@ -1,4 +1,4 @@
-/* Groups of rules that clients manage over HTTP. Each is a document. Another one is renewed after
+/* Groups of rules that clients manage over HTTP. Each is a KV entry. Another one is renewed after
  * each change: by its version, all processes notice that they must read the groups again. */
 #include "ruler_private.h"
 
@@ -23,11 +23,12 @@
 #define INTERVAL_MS_MIN 1000
 /* A change by another process is noticed after this time. */
 #define PERIOD_MS 2000
-/* After a change, the next one waits for this long, since all groups pause for a moment. */
+/* After a change, the next one waits for this long, since all groups pause for an evaluation time.
+ */
 #define REST_MS 1000
 /* The process that made a change may have died before it told the others. */
 #define RESYNC_MS 300000
-/* A document is written at most this often if other clients write it at the same time. */
+/* A KV entry is written at most this often if other clients write it at the same time. */
 #define TRIES 5
 
 struct tide__managed {
@@ -36,11 +37,11 @@ struct tide__managed {
     _Atomic bool read_again;
 
     /* For the worker alone. */
-    uint64_t version; /* Version of the document CHANGES_KEY when the groups were read; 0: none. */
+    uint64_t version; /* Version of the KV entry CHANGES_KEY when the groups were read; 0: none. */
     int64_t applied_ms; /* Monotonic clock. */
 };
 
-/* ---- Documents ---- */
+/* ---- KV entries ---- */
 
 /* Appends the key of a group, or the beginning of the keys of a tenant if file is empty. Names may
  * be long, and have any bytes. */
@@ -82,7 +83,7 @@ static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *dia
     return err == TIDE_ERR_BUSY ? TIDE_OK : err; /* Another change was noted since. */
 }
 
-/* Writes a document, or removes it if value is NULL, whatever its version is. */
+/* Writes a KV entry, or removes it if value is NULL, whatever its version is. */
 static enum tide_err replace(const struct tide_ruler *ruler, struct tide_slice key,
                              const struct tide_slice *value, struct tide_diag *diag)
 {
@@ -327,9 +328,9 @@ enum tide_err tide__managed_remove(struct tide_ruler *ruler, struct tide_slice t
     return err == TIDE_OK && !removed ? TIDE_ERR_NOT_FOUND : err;
 }
 
-/* ---- The groups that are in force ---- */
+/* ---- The groups that are in effect ---- */
 
-/* Reads all groups and puts them into force. */
+/* Reads all groups and puts them into effect. */
 static enum tide_err apply(struct tide__managed *managed)
 {
     struct listing listing = {.arena = tide_arena_new(0)};

@@ -12,26 +12,27 @@
 #include <stdio.h>
 
 #define NS_MS INT64_C(1000000)
-/* After a failure the same moment is evaluated again, after this time. */
+/* After a failure the same evaluation time is evaluated again, after this time. */
 #define RETRY_NS (500 * NS_MS)
 /* If a group is evaluated later than this, the store may have been away. */
 #define OUTAGE_NS (5000 * NS_MS)
 /* The end of an outage of the distributors is known to about this time. */
 #define WRITE_OUTAGE_LAG_MS 2000
-/* A group leaves moments out after so many slow evaluations in a row. A few may have waited for a
- * new leader of a shard. */
+/* A group leaves evaluation times out after so many slow evaluations in a row. A few may have
+ * waited for a new leader of a shard. */
 #define SLOW_MAX 10u
-/* Most bytes of stored states that the managed groups of a tenant have in a ruler, */
+/* Maximum number of bytes of stored states that the managed groups of a tenant have in a ruler, */
 #define TENANT_BYTES_MAX ((uint64_t)64 << 20)
 /* and the size of those that always have room: there are at most 2000. */
 #define SMALL_BYTES_MAX ((size_t)16 << 10)
 /* Usually, old results are corrected only while no evaluation is due. But once in this time, a
- * repair comes first for a while (RECOMPUTE_MS_MAX). Otherwise a ruler that is always busy would
- * never correct a result. */
+ * recomputation comes first for a while (RECOMPUTE_MS_MAX). Otherwise a ruler that is always busy
+ * would never correct a result. */
 #define RECOMPUTE_EVERY_MS 4000
-/* After so many failures in a row, Alertmanagers hear of alerts that could not be stored. */
+/* After so many failures in a row, Alertmanagers are notified of alerts that could not be stored.
+ */
 #define FAILURES_MAX 3u
-/* If other rules use the memory for queries, a group is tried again this many times, which takes
+/* If other rules use the memory for queries, a group is retried this many times, which takes
  * about ten seconds. */
 #define MEMORY_FAILURES_MAX 20u
 /* An evaluation of a managed group may take as long as this many queries. So the other rules are
@@ -60,7 +61,7 @@ void tide__state_key(const struct tide__group *group, char key[TIDE__STATE_KEY_B
                    (unsigned long long)hash.hi, (unsigned long long)hash.lo);
 }
 
-/* ---- Documents ---- */
+/* ---- KV entries ---- */
 
 struct loading {
     struct tide__run *run;
@@ -76,7 +77,7 @@ static void take_kv_entry(void *context, const struct tide_kv_entry *document)
     loading->err = tide__rule_group_read(&loading->run->state, document->value);
 }
 
-/* Begins anew in place of a state that cannot be read, or the group would never be evaluated. */
+/* Begins again in place of a state that cannot be read, or the group would never be evaluated. */
 static enum tide_err reset_state(struct tide__run *run)
 {
     const struct tide__group *group = run->state.group;
@@ -92,7 +93,7 @@ static enum tide_err reset_state(struct tide__run *run)
     return err;
 }
 
-/* Gets the state of the group from its document, if there is one, and from those of groups that had
+/* Gets the state of the group from its KV entry, if there is one, and from those of groups that had
  * its rules before. */
 static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struct tide_diag *diag)
 {
@@ -120,7 +121,8 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     if (err != TIDE_OK)
         return err;
     if (run->state.eval_time_ns == 0 || run->state.is_retired) {
-        /* A new group begins with the next moment, and so does one that was removed for a while. */
+        /* A new group begins with the next evaluation time, and so does one that was removed for a
+         * while. */
         run->state.series_restored = run->state.eval_time_ns == 0;
         run->state.eval_time_ns = tide__rule_group_eval_time(group, tide_clock_wall_ms() * NS_MS);
         run->state.is_retired = false;
@@ -138,7 +140,8 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     return err;
 }
 
-/* Goes on from now if the last moment is ahead of the clock, which was wrong then or is so now. */
+/* Continues from now if the last evaluation time is ahead of the clock, which was wrong then or is
+ * so now. */
 static void adjust_to_clock(struct tide__run *run, int64_t now_ns)
 {
     const struct tide__group *group = run->state.group;
@@ -210,9 +213,9 @@ enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
     return TIDE_OK;
 }
 
-/* ---- One moment of one group ---- */
+/* ---- One evaluation time of one group ---- */
 
-/* Alerts that Alertmanagers hear of once the state is stored. */
+/* Alerts that Alertmanagers are notified of once the state is stored. */
 struct notifications {
     const struct tide_ruler_settings *settings;
     struct tide_slice tenant;
@@ -276,7 +279,7 @@ static void send_notifications(const struct tide_ruler *ruler, const struct tide
             (struct tide_slice){notifications->texts.ptr + items[i].start, items[i].len});
 }
 
-/* Returns the moment after the last one that was evaluated. */
+/* Returns the evaluation time after the last one that was evaluated. */
 static int64_t next_eval_time(const struct tide__group_state *state, int64_t now_ns)
 {
     const struct tide__group *group = state->group;
@@ -329,9 +332,9 @@ static enum tide_err holds_alerts(void *context, const struct tide__eval_context
     return tide__outage_holds(holding->ruler, holding->state, env, i, data_ms, holds);
 }
 
-/* Evaluates the group, stores its state, and tells Alertmanagers, in this order: so nobody hears of
- * an alert that the next ruler does not know. Only if nothing can be stored for a while, they hear
- * of it all the same: it may be about the reason. */
+/* Evaluates the group, stores its state, and tells Alertmanagers, in this order: so nobody is
+ * notified of an alert that the next ruler does not know. Only if nothing can be stored for a
+ * while, they are notified of it all the same: it may be about the reason. */
 static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
                               struct tide_diag *diag)
 {
@@ -363,7 +366,7 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
     if (err == TIDE_OK)
         err = tide__run_save(ruler, run, diag);
     if (err == TIDE_ERR_BUSY)
-        run->loaded = false; /* The document says where to go on. */
+        run->loaded = false; /* The KV entry says where to continue. */
     if (err == TIDE_OK || (tells && err != TIDE_ERR_BUSY && run->failures >= FAILURES_MAX))
         send_notifications(ruler, run->state.group, &notifications);
     else if (tells)
@@ -407,7 +410,7 @@ static int64_t wait_for_senders(const struct tide_ruler *ruler, const struct tid
     return !run->state.series_restored && left_ms > 0 ? left_ms : 0;
 }
 
-/* Computes old results again until the next moment, once other evaluations have gone first. */
+/* Recomputes old results until the next evaluation time, once other evaluations have gone first. */
 static void use_pause(const struct tide_ruler *ruler, struct tide__run *run, int64_t now_ns)
 {
     const bool was_known = run->next_ns > now_ns;
@@ -446,8 +449,9 @@ static bool has_stalled(const struct tide__run *run, int64_t late_ns, int64_t no
             tide_clock_mono_ns() - run->tried_ns > usual_ns);
 }
 
-/* Notes an outage of the distributors since the group's last evaluation. One that lasts longer than
- * the grace period is not prolonged, because alerts about missing data may be the only sign of it.
+/* Records an outage of the distributors since the group's last evaluation. One that lasts longer
+ * than the grace period is not prolonged, because alerts about missing data may be the only sign of
+ * it.
  */
 static void note_write_outage(const struct tide_ruler *ruler, struct tide__run *run, int64_t now_ms)
 {

@@ -1,5 +1,5 @@
-/* The ruler: its groups and their moments (ruler.c), how they change (reload.c), and how they are
- * shown (rules.c). */
+/* The ruler: its groups and their evaluation times (ruler.c), how they change (reload.c), and how
+ * they are shown (rules.c). */
 #ifndef TIDE_RULER_PRIVATE_H
 #define TIDE_RULER_PRIVATE_H
 
@@ -12,20 +12,21 @@
 
 #include <pthread.h>
 
-/* Moments that were missed for longer than this are left out, such as those before a long stop. */
+/* Evaluation times that were missed for longer than this are skipped, such as those before a long
+ * stop. */
 #define TIDE__CATCH_UP_NS (INT64_C(3600) * 1000000000)
 
-/* Keys of the documents with the states of groups. */
+/* Keys of the KV entries with the states of groups. */
 #define TIDE__STATES_PREFIX TIDE_RULER_STATE_KEYS
 #define TIDE__STATE_KEY_BYTES (sizeof(TIDE__STATES_PREFIX) + 32)
 
-/* Writes the key of a group's document, NUL-terminated. */
+/* Writes the key of a group's KV entry, NUL-terminated. */
 void tide__state_key(const struct tide__group *group, char key[TIDE__STATE_KEY_BYTES]);
 
 /* What a run knows of unfinished evaluations of its group: see quarantine.c. */
 struct tide__quarantine {
     bool has_passed;  /* An evaluation has ended in this process. */
-    bool is_recorded; /* The document may still have that evaluation. */
+    bool is_recorded; /* The KV entry may still have that evaluation. */
     bool is_suspect;  /* The run has set tide_ruler.has_suspect. */
     uint32_t count;   /* Unfinished evaluations that it has found, */
     int64_t since_ms; /* and when, by the monotonic clock. */
@@ -47,19 +48,19 @@ struct tide__run {
     uint8_t bucket;    /* Bucket of its tenant. */
     bool owned;        /* This ruler evaluates the group, and no other. */
     bool busy;         /* A thread is evaluating it. */
-    bool loaded;       /* The state is that of its document. */
+    bool loaded;       /* The state is that of its KV entry. */
     int64_t due_ns;    /* Wall clock: when a thread should look at it next. */
     int64_t next_ns;   /* Wall clock: when it is evaluated next. Until then, it can only compute old
                           results again. */
     size_t block;      /* Index of the first run in its block (scheduler.c). */
     int64_t quiet_ns;  /* In the first run of a block: wall clock; none of them is due before. */
     uint64_t failures; /* In a row. */
-    int64_t tried_ns;  /* Monotonic clock: the first attempt at the current moment. */
-    uint64_t slow;     /* Moments in a row that took longer than the interval. */
-    /* Results of the next moment may be there already, of an attempt that failed. */
+    int64_t tried_ns;  /* Monotonic clock: the first attempt at the current evaluation time. */
+    uint64_t slow;     /* Evaluation times in a row that took longer than the interval. */
+    /* Results of the next evaluation time may be there already, of an attempt that failed. */
     bool repeats;
     bool is_unsaved;               /* Its state is too large to be stored. */
-    _Atomic uint64_t stored_bytes; /* Size of its document. Relaxed: it orders nothing. */
+    _Atomic uint64_t stored_bytes; /* Size of its KV entry. Relaxed: it orders nothing. */
     bool hands_over; /* It has another owner, but its alerts are still sent from here. */
     struct tide__arrival_tracker
         *tracker;              /* Tells how its data arrives. NULL: the state is not loaded. */
@@ -67,15 +68,16 @@ struct tide__run {
     /* From this time on, data was read although the shards did not note late samples; 0: none was.
      */
     int64_t untracked_ms;
-    bool recomputes;       /* Old results are computed again until the next moment is due. */
-    bool recomputes_first; /* Old results come first for a while, although a moment is due. */
-    bool is_trimmed;       /* Nothing older than the data has to be computed again. */
+    bool recomputes;       /* Old results are recomputed until the next evaluation time is due. */
+    bool recomputes_first; /* Old results come first for a while, although an evaluation time is
+                              due. */
+    bool is_trimmed;       /* Nothing older than the data has to be recomputed. */
 
     struct tide__quota *quota; /* NULL: the group is from a file. */
     struct tide__quarantine quarantine;
     struct tide_query_limits limits;  /* Canceling these ends its evaluation. */
     struct tide__dependents *readers; /* While it is busy: those of the rules when it began. */
-    bool kept;                        /* It goes on while the rules are changed. */
+    bool kept;                        /* It continues while the rules are changed. */
     bool held;                        /* It is not evaluated until the rules have been changed. */
 };
 
@@ -93,7 +95,7 @@ struct tide_ruler {
     struct tide_query_limits backfills; /* Canceling these ends all calls that backfill. */
     struct tide_query_budget budget;
     struct tide_query_budget api_budget; /* For large responses that are being sent. */
-    uint64_t id;                         /* Random: tells whose documents are ours. */
+    uint64_t id;                         /* Random: tells whose KV entries are ours. */
     _Atomic bool stop;
     _Atomic bool has_suspect;   /* A group with an unfinished evaluation is being evaluated. */
     int64_t started_ms;         /* Monotonic clock. */
@@ -115,7 +117,7 @@ struct tide_ruler {
     int64_t begun_ns;         /* Monotonic clock: when one of them last began a turn. */
     bool spares_are_awake;    /* They look for work every second. */
     int64_t chosen_ns;        /* Wall clock: when a thread looked for work last. */
-    int64_t recompute_due_ms; /* Monotonic clock: from then on, a repair is as urgent as an
+    int64_t recompute_due_ms; /* Monotonic clock: from then on, a recomputation is as urgent as an
                                  evaluation. */
     bool recompute_is_urgent; /* recompute_due_ms has passed. */
     bool is_mixed;            /* The groups are of several tenants. */
@@ -126,24 +128,24 @@ struct tide_ruler {
     struct tide__quotas api_quotas; /* The tenants' shares of api_budget. */
 };
 
-/* Returns the environment of the ruler within a tenant's quota, which may be NULL. */
+/* Returns the evaluation context of the ruler within a tenant's quota, which may be NULL. */
 struct tide__eval_context tide__quota_eval_context(const struct tide_ruler *ruler,
                                                    struct tide__quota *quota);
-/* Returns the environment of the ruler, with limits by which this run can be ended. */
+/* Returns the evaluation context of the ruler, with limits by which this run can be ended. */
 struct tide__eval_context tide__run_eval_context(const struct tide_ruler *ruler,
                                                  const struct tide__run *run);
 
-/* Call this after a moment. Leaves moments out if the rules always take longer than their interval,
- * with all failures, such as those for lack of memory. Otherwise they would fall behind more and
- * more. */
+/* Call this after an evaluation time. Leaves evaluation times out if the rules always take longer
+ * than their interval, with all failures, such as those for lack of memory. Otherwise they would
+ * fall behind more and more. */
 void tide__run_skip_missed(struct tide__run *run, int64_t now_ns);
 
-/* Returns whether there is room for a document of this size. Large states of the groups that
+/* Returns whether there is room for a KV entry of this size. Large states of the groups that
  * clients of one tenant manage may take a quarter of the room that a shard has for those of all. */
 bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, size_t bytes);
 
-/* Stores the state of a group. Errors with diag: those of documents; TIDE_ERR_BUSY, another ruler
- * has stored one since. */
+/* Stores the state of a group. Errors with diag: those of the KV store; TIDE_ERR_BUSY, another
+ * ruler has stored one since. */
 TIDE_CHECK_RESULT enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
                                                struct tide_diag *diag);
 
@@ -153,8 +155,8 @@ void tide__ruler_read_end(struct tide_ruler *ruler);
 
 /* ---- scheduler.c: what threads do next. The caller holds the lock. ---- */
 
-/* After a start, moments that were missed wait for this long, since senders bring what they have
- * kept meanwhile. */
+/* After a start, evaluation times that were missed wait for this long, since senders bring what
+ * they have kept meanwhile. */
 #define TIDE__STARTUP_DELAY_MS 5000
 
 /* An evaluation that takes longer than this is a long one. */
@@ -186,20 +188,21 @@ TIDE_CHECK_RESULT enum tide_err tide__ruler_apply(struct tide_ruler *ruler,
 
 /* ---- late_samples.c: a group and the arrival of its data ---- */
 
-/* Call this when the state of a group has been loaded. Finds its watch, and notes from when
- * on the results of new and changed rules are their own. Errors: TIDE_ERR_NO_MEMORY. */
+/* Call this when the state of a group has been loaded. Finds its arrival tracker, and notes from
+ * when on the results of new and changed rules are their own. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__run_track_arrivals(const struct tide_ruler *ruler,
                                                          struct tide__run *run);
-/* Returns when to evaluate a moment: once its data has arrived, as far as that is known. */
+/* Returns when to evaluate an evaluation time: once its data has arrived, as far as that is known.
+ */
 int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run *run,
                          int64_t eval_time_ns, int64_t now_ns);
-/* Call this before a moment is evaluated. Errors: TIDE_ERR_NO_MEMORY. */
+/* Call this before an evaluation time is evaluated. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__run_begin(const struct tide_ruler *ruler,
                                                 struct tide__run *run, int64_t eval_time_ns);
 /* Implements tide__eval_context.has_new_samples for a run. */
 bool tide__run_has_new_samples(void *run, const struct tide__eval_context *env, int64_t time_ms);
-/* Computes some old results again, for about a second, but not longer than pause_ms.
- * Sets run->repairs. */
+/* Recomputes some old results, for about a second, but not longer than pause_ms.
+ * Sets run->recomputations. */
 void tide__run_recompute(const struct tide_ruler *ruler, struct tide__run *run, int64_t pause_ms);
 
 /* ---- orphans.c: rules whose file or group was renamed ---- */
@@ -210,17 +213,17 @@ TIDE_CHECK_RESULT enum tide_err tide__orphans_new(struct tide__orphans **out);
 void tide__orphans_free(struct tide__orphans *orphans); /* NULL is allowed. */
 /* Call this when the rule files have changed. It takes no lock. */
 void tide__orphans_invalidate(struct tide__orphans *orphans);
-/* Call this when the document of a group has been read. Its rules get the states that they had in
+/* Call this when the KV entry of a group has been read. Its rules get the states that they had in
  * groups that no longer have them. *adopted says whether any did. Errors with diag: those of
- * documents, and of tide__rule_state_read(). */
+ * KV entries, and of tide__rule_state_read(). */
 TIDE_CHECK_RESULT enum tide_err tide__orphans_adopt(struct tide_ruler *ruler,
                                                     struct tide__group_state *state, bool *adopted,
                                                     struct tide_diag *diag);
 
 /* ---- outage.c: alerts wait for senders ---- */
 
-/* Notes that senders may not have reached the store until now: since the group's last moment, or
- * since start_ms if that is earlier. */
+/* Records that senders may not have reached the store until now: since the group's last evaluation
+ * time, or since start_ms if that is earlier. */
 void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t start_ms,
                        int64_t now_ms);
 /* Implements tide__eval_context.holds_alerts. */
@@ -233,7 +236,7 @@ TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
 
 /* Reads which group has crashed the previous process, if any. */
 void tide__quarantine_open(struct tide_ruler *ruler);
-/* Tells all rulers of that group. Returns false if this must be tried again. */
+/* Tells all rulers of that group. Returns false if this must be retried. */
 bool tide__quarantine_publish(struct tide_ruler *ruler);
 /* Writes the note for a crash of the thread that works on a group, NUL-terminated. */
 void tide__crash_note(const struct tide__group *group, char note[TIDE__CRASH_NOTE_BYTES + 1]);
@@ -247,7 +250,7 @@ enum tide__admission {
  * whatever the result is. */
 enum tide__admission tide__quarantine_begin(struct tide_ruler *ruler, struct tide__run *run);
 void tide__quarantine_end(struct tide_ruler *ruler, struct tide__run *run);
-/* Removes the record of a group's unfinished evaluations. Errors: those of documents. */
+/* Removes the record of a group's unfinished evaluations. Errors: those of the KV store. */
 TIDE_CHECK_RESULT enum tide_err tide__quarantine_forget(const struct tide_ruler *ruler,
                                                         const struct tide__group *group);
 
@@ -265,7 +268,7 @@ void tide__sharding_free(struct tide__sharding *sharding);
 void tide__sharding_publish(struct tide__sharding *sharding, const Ruler__Files *files);
 /* Sets which runs this ruler owns. Nothing may be running, or the caller holds the lock. */
 void tide__ruler_assign_groups(struct tide_ruler *ruler);
-/* Notes how many other rulers are alive, while there are rules. now_ms is by the monotonic clock.
+/* Records how many other rulers are alive, while there are rules. now_ms is by the monotonic clock.
  */
 void tide__ruler_set_peer_count(struct tide_ruler *ruler, size_t others, int64_t now_ms);
 /* Call this with the lock if another ruler owns a run that is not busy any more. */
@@ -275,7 +278,7 @@ void tide__run_disown(struct tide__run *run);
 
 struct tide__managed;
 
-/* Starts a thread that puts these groups into force when they have changed. */
+/* Starts a thread that puts these groups into effect when they have changed. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_new(struct tide_ruler *ruler,
                                                   struct tide__managed **out);
 /* NULL is allowed here and below. */
@@ -285,18 +288,18 @@ void tide__managed_free(struct tide__managed *managed);
 void tide__managed_resync(struct tide__managed *managed);
 
 /* Stores a group, in place of one with the same name. text is YAML from a client. Errors with diag:
- * TIDE_ERR_INVALID, which names the place of the mistake, or the limit; those of documents. */
+ * TIDE_ERR_INVALID, which names the place of the error, or the limit; those of the KV store. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_put(struct tide_ruler *ruler,
                                                   struct tide_slice tenant, struct tide_slice file,
                                                   struct tide_slice text, struct tide_diag *diag);
 /* Removes a group, or all groups of a namespace if name is empty. Errors: TIDE_ERR_NOT_FOUND; those
- * of documents, with diag. */
+ * of the KV store, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_remove(struct tide_ruler *ruler,
                                                      struct tide_slice tenant,
                                                      struct tide_slice file, struct tide_slice name,
                                                      struct tide_diag *diag);
 /* Gets the groups of a tenant, by namespace and name. file and name select them, unless they are
- * empty. The groups are in arena. Errors: those of documents, with diag. */
+ * empty. The groups are in arena. Errors: those of the KV store, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_list(struct tide_ruler *ruler,
                                                    struct tide_slice tenant, struct tide_slice file,
                                                    struct tide_slice name, struct tide_arena *arena,

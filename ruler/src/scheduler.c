@@ -1,4 +1,4 @@
-/* Chooses the group that a thread looks at next. Groups are in blocks, and a block is left out
+/* Chooses the group that a thread looks at next. Groups are in blocks, and a block is skipped
  * until the first of its groups is due: there may be 100,000 groups, and many threads that choose.
  */
 #include "ruler_private.h"
@@ -38,7 +38,7 @@ bool tide__run_may_take_long(const struct tide__run *run)
 /* Returns whether the run has to wait although it is due. The last thread is not for a
  * tenant that has one already. Any evaluation may turn out to be long, and other tenants, also new
  * ones, would wait for its timeouts. Half of the spare threads are not for groups that are known to
- * be slow, so quick ones go on however many of those there are. */
+ * be slow, so quick ones continue however many of those there are. */
 static bool has_to_wait(const struct tide_ruler *ruler, const struct tide__run *run)
 {
     const uint32_t busy = ruler->fair_queue.busy_all, threads = ruler->options.threads;

@@ -135,7 +135,7 @@ static int64_t turn(void *context)
     if (own->ended)
         return TIDE_WORKER_IDLE;
     now_ms = tide_clock_mono_ms();
-    while (own->due_ms <= now_ms) /* Moments that were missed are left out. */
+    while (own->due_ms <= now_ms) /* Evaluation times that were missed are skipped. */
         own->due_ms += own->options.interval_ms;
     return own->due_ms - now_ms;
 }

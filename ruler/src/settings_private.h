@@ -23,7 +23,7 @@ struct tide_ruler_settings {
     int64_t offset_ms;
     int64_t resend_ms;
     int64_t wait_ms; /* Longest time to wait for samples; up to TIDE__ARRIVALS_WAIT_MS_MAX. */
-    int64_t backfill_window_ms; /* How far back results are computed again; 0: never. */
+    int64_t backfill_window_ms; /* How far back results are recomputed; 0: never. */
     int64_t grace_ms;           /* Longest time that alerts wait for senders after an outage. */
     struct tide_labels external_labels;
     struct tide_slice external_url; /* Without a slash at its end. */

@@ -1,4 +1,4 @@
-/* Rulers of a cluster find each other by documents that each of them renews. Of all rulers that
+/* Rulers of a cluster find each other by KV entries that each of them renews. Of all rulers that
  * have done so lately, a group belongs to the one with the highest weight (rendezvous hashing). If
  * two think that they own a group, they write the same results, and only one can store the state.
  */
@@ -18,9 +18,9 @@
 #define PERIOD_MS 1500
 /* Without rules there is nothing to share. */
 #define IDLE_MS 5000
-/* A ruler that has not renewed its document for this long is gone. */
+/* A ruler that has not renewed its KV entry for this long is gone. */
 #define GONE_MS 6000
-/* After this time its document is removed. */
+/* After this time its KV entry is removed. */
 #define FORGET_MS 60000
 #define MEMBERS_MAX 256u
 /* A cluster that has had rules, but no ruler, for this long needs one. */
@@ -29,7 +29,7 @@
 /* A ruler, as this one sees it. */
 struct member {
     uint64_t id;
-    uint64_t version;   /* The version of its document. */
+    uint64_t version;   /* The version of its KV entry. */
     int64_t renewed_ms; /* This process saw a new version then, by the monotonic clock. */
     bool listed;
 };
@@ -159,7 +159,7 @@ static void see_member(void *context, const struct tide_kv_entry *document)
     member->listed = true;
 }
 
-/* Removes members whose documents are gone, and the documents of those that have been gone for
+/* Removes members whose KV entries are gone, and the KV entries of those that have been gone for
  * long. */
 static void clean_members(struct tide__sharding *sharding)
 {
@@ -197,7 +197,7 @@ static enum tide_err renew(struct tide__sharding *sharding)
                          sharding->own_version, &sharding->own_version, NULL);
     if (err != TIDE_ERR_BUSY)
         return err;
-    /* An earlier attempt succeeded without an answer, or the document was removed. */
+    /* An earlier attempt succeeded without a response, or the KV entry was removed. */
     sharding->own_version = 0;
     for (size_t i = 0; i < sharding->member_count; i++)
         if (sharding->members[i].id == sharding->ruler->id)
@@ -262,7 +262,7 @@ static enum tide_err publish(struct tide__sharding *sharding, struct current *cu
     }
     if (err == TIDE_OK && sharding->publishes) {
         sharding->publishes = false;
-        sharding->files_version = current->version; /* They are in force here already. */
+        sharding->files_version = current->version; /* They are in effect here already. */
     }
     pthread_mutex_unlock(&sharding->lock);
     return err;

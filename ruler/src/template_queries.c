@@ -55,7 +55,7 @@ static enum tide_err copy_samples(const struct tide_engine_result *result, struc
     return err;
 }
 
-/* Keeps a result whose samples are in the arena of the answers. */
+/* Keeps a result whose samples are in the arena of the responses. */
 static enum tide_err keep(struct tide__template_queries *queries, struct tide_slice expr,
                           const struct tide_template_sample *samples, size_t count)
 {

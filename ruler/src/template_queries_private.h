@@ -1,5 +1,5 @@
-/* The queries that templates of a rule make. Each is evaluated once for a moment, however many
- * alerts need its result. */
+/* The queries that templates of a rule make. Each is evaluated once for an evaluation time, however
+ * many alerts need its result. */
 #ifndef TIDE_RULER_TEMPLATE_QUERIES_PRIVATE_H
 #define TIDE_RULER_TEMPLATE_QUERIES_PRIVATE_H
 
@@ -16,7 +16,7 @@ struct tide__template_queries {
     size_t count;
 };
 
-/* Most memory for the results that are kept. None is added once a quarter of it is used. */
+/* Maximum memory for the results that are kept. None is added once a quarter of it is used. */
 #define TIDE__TEMPLATE_RESULTS_BYTES_MAX ((size_t)40 << 20)
 
 /* Sets *out to the histogram of a result as templates see it, in arena, or to NULL if its value is

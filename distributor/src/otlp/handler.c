@@ -58,7 +58,7 @@ static uint64_t seed_of(const struct tide__stager *s)
 
 /* ---- Samples ---- */
 
-/* Counts data points that are refused before they reach a shard. The answer names the first. */
+/* Counts data points that are rejected before they reach a shard. The response names the first. */
 static void refuse(struct tide__otlp_stage *otlp, struct tide_slice metric, uint32_t count,
                    const char *why)
 {
@@ -94,7 +94,7 @@ static void refuse_labels(struct tide__otlp_stage *otlp, const struct tide_otlp_
     }
 }
 
-/* Counts a sample if relabelling has dropped its series, as err says. Returns err. */
+/* Counts a sample if relabeling has dropped its series, as err says. Returns err. */
 static enum tide_err count_dropped(struct tide__write_outcome *outcome,
                                    const struct tide_otlp_sample *sample, enum tide_err err)
 {
@@ -135,7 +135,7 @@ static enum tide_err add_series(struct tide__otlp_stage *otlp,
 }
 
 /* Finds the shard and the reference of a series, or adds the series. Returns TIDE_END if its sample
- * must be left out. */
+ * must be skipped. */
 static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otlp_sample *sample,
                             uint32_t *shard, uint32_t *ref)
 {
@@ -146,7 +146,7 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
     if (tide__stager_find(s, sample->series.key, !s->body->with_labels, shard, ref))
         return count_dropped(s->outcome, sample, tide__stager_known(*ref));
     if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused)
-        return TIDE_END; /* Its other series have the same fault, or the answer names them. */
+        return TIDE_END; /* Its other series have the same fault, or the response names them. */
     err = add_series(otlp, sample, shard, ref, &diag);
     otlp->skips_info = sample->point == UINT32_MAX && err != TIDE_OK;
     if (err == TIDE_ERR_TOO_LARGE)
@@ -282,7 +282,7 @@ static enum tide_err stage_body(struct tide__stager *s, struct tide_slice body)
     tide__ref_cache_begin(s->options.cache);
     err = tide_otlp_read(s->otlp->reader, body, seed_of(s), &sink, &diag);
     tide__ref_cache_end(s->options.cache);
-    /* The answer says why the request was refused, not what was wrong with one metric before. */
+    /* The response says why the request was rejected, not what was wrong with one metric before. */
     if (err != TIDE_OK && diag.text[0] != '\0')
         s->outcome->diag = diag;
     return err;
@@ -357,7 +357,7 @@ static bool print_json(struct tide__stager *s, struct tide_slice body, uint32_t 
     return from_json(s, &body, NULL) == TIDE_OK && print_point(s, body, index, out);
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 /* Returns the code of google.rpc.Code for an HTTP status. */
 static unsigned code_of(int status)
@@ -466,7 +466,7 @@ static bool is_type(struct tide_slice name, const char *known)
     return name.len == strlen(known) && strncasecmp((const char *)name.ptr, known, name.len) == 0;
 }
 
-/* Gets the door for a Content-Type. Parameters such as a charset are ignored. */
+/* Gets the protocol for a Content-Type. Parameters such as a charset are ignored. */
 static enum tide_err choose_protocol(struct tide_slice type, struct tide__write_body *body,
                                      struct tide_diag *diag)
 {
@@ -484,7 +484,7 @@ static enum tide_err choose_protocol(struct tide_slice type, struct tide__write_
                          TIDE_SLICE_ARGS(tide_slice_cut_utf8(type, 100)));
 }
 
-/* Takes a request whose door is chosen, or which is refused with err. */
+/* Takes a request whose protocol is chosen, or which is rejected with err. */
 static void take(void *context, struct tide_http_exchange *x, struct tide__write_body *body,
                  struct tide_slice encoding, enum tide_err err, struct tide_diag *diag)
 {

@@ -1,4 +1,4 @@
-/* Translates OTLP/JSON to the protobuf message that it stands for. Source: OTLP Specification,
+/* Translates OTLP/JSON to the protobuf message that it represents. Source: OTLP Specification,
  * "JSON Protobuf Encoding": names in lowerCamelCase, 64-bit integers as texts or numbers,
  * enumerations as numbers, trace ids in hexadecimal, other bytes in base64, unknown names ignored.
  * What protobuf's own JSON printers write is read, too: the names of the .proto file, names of
@@ -25,13 +25,13 @@
 /* Deepest nesting of messages. Only attributes nest. */
 #define DEPTH_MAX 64u
 
-/* Most fields of a message. */
+/* Maximum number of fields of a message. */
 #define FIELDS_MAX 11u
 
 enum type {
     /* Messages, by what an invalid value in them costs: */
     MESSAGE,  /* the same as in the message around it, or else the whole request; */
-    OPTIONAL, /* this message, which is left out; */
+    OPTIONAL, /* this message, which is skipped; */
     POINT,    /* this data point, which is rejected. */
     TEXT,
     BASE64,

@@ -1,4 +1,4 @@
-/* Rewrites the values that SDKs send and jansson refuses, so that they do not cost their whole
+/* Rewrites the values that SDKs send and jansson rejects, so that they do not cost their whole
  * request. Source: RFC 8259, sections 6 and 8.2, which allow such numbers and escapes. */
 #include "json_private.h"
 

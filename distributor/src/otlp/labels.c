@@ -8,18 +8,20 @@
 #include "tide/base/mem.h"
 #include "tide/base/utf8.h"
 
-/* Most attributes of a resource, a scope or a data point. A series has fewer labels. */
+/* Maximum number of attributes of a resource, a scope or a data point. A series has fewer labels.
+ */
 #define ATTRIBUTES_MAX 1024u
 /* Longest value of an attribute: no limit for stored labels is higher. */
 #define VALUE_BYTES_MAX 65535u
-/* Most bytes of labels that are made of one body, refused ones included. It is more than a request
- * may send to all shards. */
+/* Maximum number of bytes of labels that are made of one body, rejected ones included. It is more
+ * than a request may send to all shards. */
 #define LABEL_BYTES_MAX ((size_t)512 << 20)
 /* Longest label set of an exemplar, in characters. Source: OpenMetrics 1.0, "Exemplars". */
 #define EXEMPLAR_CHARS_MAX 128u
-/* Most exemplars of a data point; further ones are ignored. SDKs send one for each bucket. */
+/* Maximum number of exemplars of a data point; further ones are ignored. SDKs send one for each
+ * bucket. */
 #define EXEMPLARS_MAX 1024u
-/* Most bytes of a name that a message quotes. */
+/* Maximum number of bytes of a name that a message quotes. */
 #define QUOTE_BYTES_MAX 64
 
 /* ---- Attributes ---- */
@@ -48,7 +50,7 @@ static bool is_promoted(const struct tide_otlp_options *options, struct tide_sli
 /* Reads the attributes of a message, which are field number `field` of it, and sorts them by name.
  * If a name repeats, one of them counts.
  * of_resource  NULL, unless the message is a resource. Its attributes whose values cannot be read
- *              are left out, if these options make them labels of target_info alone. */
+ *              are skipped, if these options make them labels of target_info alone. */
 static enum tide_err read_attributes(struct tide_slice message, uint32_t field, size_t bytes_max,
                                      const struct tide_otlp_options *of_resource,
                                      struct tide_arena *arena, struct attributes *out,
@@ -328,7 +330,7 @@ static enum tide_err add_point(struct tide_otlp_reader *r, const struct tide_otl
 {
     struct attributes attributes = {r->attributes, 0, r->attribute_capacity};
     size_t kept = 0;
-    /* The limit is higher before relabelling. */
+    /* The limit is higher before relabeling. */
     const size_t bytes_max = r->limits->label_value_bytes_max > VALUE_BYTES_MAX
                                  ? r->limits->label_value_bytes_max
                                  : VALUE_BYTES_MAX;

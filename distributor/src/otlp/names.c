@@ -119,7 +119,7 @@ static bool has_word(struct tide_slice name, struct tide_slice wanted)
 struct words {
     struct tide_buf *out;
     size_t start;
-    struct tide_slice last; /* This word is left out, because it goes to the end. */
+    struct tide_slice last; /* This word is skipped, because it goes to the end. */
 };
 
 static void add_word(struct words *words, struct tide_slice word)

@@ -12,7 +12,7 @@
 /* The largest scale that SDKs use. */
 #define SCALE_MAX 20
 
-/* Adds a bucket that was sent, and counts it in *total. Empty ones are left out. */
+/* Adds a bucket that was sent, and counts it in *total. Empty ones are skipped. */
 static enum tide_err add_bucket(struct native *room, int64_t index, uint64_t count, uint64_t *total,
                                 const char **why)
 {

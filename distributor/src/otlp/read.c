@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-/* Most bytes of a metric's name that a message quotes. */
+/* Maximum number of bytes of a metric's name that a message quotes. */
 #define QUOTE_BYTES_MAX 100
 /* No data point is further from the samples of target_info before and after it. Queries look back
  * at least so far. */
@@ -138,7 +138,7 @@ static bool read_data_header(struct tide_wire *m, struct data_header *header)
     return true;
 }
 
-/* Decides what the metric is for Prometheus. Returns NULL, or why it is refused. */
+/* Decides what the metric is for Prometheus. Returns NULL, or why it is rejected. */
 static const char *validate_metric(const struct tide_otlp_reader *r,
                                    const struct data_header *header, struct metric_data *data)
 {

@@ -7,7 +7,7 @@
 #include <math.h>
 #include <stdlib.h>
 
-/* Most lists and maps within each other. */
+/* Maximum number of lists and maps within each other. */
 #define DEPTH_MAX 16u
 #define TOO_LONG "its value is too long"
 

@@ -32,7 +32,7 @@ static void note_repairs(struct tide__stager *s, const struct tide_write_item *i
 
 /* Finds the shard and the reference of a series. A series that the cache does not know gets a new
  * reference, and its labels are checked and staged. key is the hash of its labels as they stand on
- * the wire, if they stand in one run. Returns TIDE_END if relabelling drops the series. Errors:
+ * the wire, if they stand in one run. Returns TIDE_END if relabeling drops the series. Errors:
  * TIDE_ERR_INVALID, its labels are bad. */
 static enum tide_err locate(struct tide__stager *s, const struct tide_write_item *item,
                             struct tide_hash128 key, uint32_t *shard, uint32_t *ref,
@@ -40,7 +40,7 @@ static enum tide_err locate(struct tide__stager *s, const struct tide_write_item
 {
     const bool on_wire = item->wire_labels.len > 0;
     /* A series with exemplars alone is always sent with its labels. The shard may have it only in
-     * blocks, and no refused sample would say that the reference is lost. */
+     * blocks, and no rejected sample would say that the reference is lost. */
     const bool may_ask =
         !s->body->with_labels && (item->sample_count > 0 || item->histogram_count > 0);
     struct tide_hash128 identity;
@@ -63,7 +63,7 @@ static enum tide_err locate(struct tide__stager *s, const struct tide_write_item
     return tide__stager_add_series(s, key, identity, labels, shard, ref, diag);
 }
 
-/* Returns whether the answer reports bad labels. In version 1.0 it does so only if they cost a
+/* Returns whether the response reports bad labels. In version 1.0 it does so only if they cost a
  * sample. */
 static bool labels_matter(const struct tide__stager *s, const struct tide_write_item *item)
 {
@@ -84,7 +84,7 @@ static void refuse_series(struct tide__stager *s, const struct tide_write_item *
     s->outcome->samples_refused += item->sample_count + item->histogram_count;
 }
 
-/* Refuses one histogram of a series whose labels are good. */
+/* Rejects one histogram of a series whose labels are good. */
 static void refuse_histogram(struct tide__stager *s, const struct tide_write_item *item,
                              const struct tide_diag *diag)
 {
@@ -94,14 +94,14 @@ static void refuse_histogram(struct tide__stager *s, const struct tide_write_ite
     s->outcome->series_refused++;
     s->outcome->samples_refused++;
     if (s->outcome->diag.text[0] != '\0')
-        return; /* The answer names only the first. */
+        return; /* The response names only the first. */
     tide_write_series_print(s->scanner, item, &text);
     tide_diag_set(&s->outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)), diag->text);
     tide_buf_deinit(&text);
 }
 
 /* Stages the histograms of a series. stage is NULL if none of them can be stored: then they are
- * only counted as refused. */
+ * only counted as rejected. */
 static enum tide_err stage_histograms(struct tide__stager *s, const struct tide_write_item *item,
                                       struct tide__shard_stage *stage, uint32_t ref)
 {
@@ -110,7 +110,7 @@ static enum tide_err stage_histograms(struct tide__stager *s, const struct tide_
         struct tide_histogram histogram;
         size_t before;
         int64_t ts_ms, start_ms;
-        /* Only the first fault of a request is put into words. */
+        /* Only the first client error of a request is put into words. */
         enum tide_err err = tide_write_histogram(s->scanner, item, i, &ts_ms, &start_ms, &histogram,
                                                  s->outcome->diag.text[0] == '\0' ? &diag : NULL);
 
@@ -147,7 +147,7 @@ static enum tide_err stage_exemplar(struct tide__stager *s, const struct tide_wr
         s->outcome->client_errors
             .counts[err == TIDE_ERR_TOO_LARGE ? TIDE__CLIENT_ERROR_EXEMPLAR_TOO_LONG
                                               : TIDE__CLIENT_ERROR_EXEMPLAR_INVALID]++;
-        /* A malformed record is reported in the answer, as any other malformed record is. */
+        /* A malformed record is reported in the response, as any other malformed record is. */
         if (err == TIDE_ERR_CORRUPT)
             (void)!tide_write_exemplar(s->scanner, item, k, &exemplar, &s->outcome->diag);
         return TIDE_OK;
@@ -236,7 +236,7 @@ static enum tide_err stage_series(struct tide__stager *s, const struct tide_writ
         err = stage_points(s, item, key);
     } else {
         /* A series without samples is not created. Its labels are still checked, so that the sender
-         * hears of mistakes. */
+         * hears of errors. */
         err = tide_write_labels(s->scanner, item, &labels, labels_diag(s, item));
         if (err == TIDE_OK)
             err = stage_histograms(s, item, NULL, 0);
@@ -254,7 +254,7 @@ static enum tide_err stage_series(struct tide__stager *s, const struct tide_writ
     return err;
 }
 
-/* Stages the metadata of an item. In version 2.0 it belongs to the series, which relabelling may
+/* Stages the metadata of an item. In version 2.0 it belongs to the series, which relabeling may
  * have dropped, or given another metric name. That name is only known if the cache did not know the
  * series, which is often enough for metadata. */
 static enum tide_err stage_metadata(struct tide__stager *s, const struct tide_write_item *item)
@@ -277,7 +277,7 @@ static void drop_metadata(struct tide__stager *s, const struct tide_write_item *
                   item->metadata_error);
 }
 
-/* Refuses a series that refers to a symbol which the body does not have, as Prometheus does: its
+/* Rejects a series that refers to a symbol which the body does not have, as Prometheus does: its
  * sender has mixed up the symbol table, so the labels may be wrong, too. */
 static void refuse_unknown_symbol(struct tide__stager *s, const struct tide_write_item *item)
 {
@@ -287,7 +287,7 @@ static void refuse_unknown_symbol(struct tide__stager *s, const struct tide_writ
     s->outcome->series_refused++;
     s->outcome->samples_refused += item->sample_count + item->histogram_count;
     if (s->outcome->diag.text[0] != '\0')
-        return; /* The answer names only the first. */
+        return; /* The response names only the first. */
     tide_write_series_print(s->scanner, item, &text);
     tide_diag_set(&s->outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&text)),
                   item->metadata_error);
@@ -398,7 +398,7 @@ static enum tide_err stage_body(struct tide__stager *s, struct tide_slice body)
     tide__ref_cache_end(s->options.cache);
     if (err == TIDE_END)
         return TIDE_OK;
-    /* The answer says why the request was refused, not what was wrong with one series before. */
+    /* The response says why the request was rejected, not what was wrong with one series before. */
     if (diag.text[0] != '\0')
         s->outcome->diag = diag;
     return err;
@@ -429,7 +429,7 @@ static void add_count_header(struct tide_http_exchange *x, const char *name, uin
     tide_http_add_header(x, name, text);
 }
 
-/* Answers with a plain text message, as Prometheus does on this path. */
+/* Responds with a plain text message, as Prometheus does on this path. */
 static const char *write_response(void *caller, int status, const char *text,
                                   const struct tide__write_outcome *outcome, struct tide_buf *body)
 {

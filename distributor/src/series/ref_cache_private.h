@@ -5,7 +5,7 @@
  *
  * A table of 16-byte slots with linear probing. Many readers look up without a lock of their own
  * between tide__ref_cache_begin() and _end(), while one inserter at a time stores slots. When the
- * table grows, nobody waits: readers go on with the new one, and the old one is freed later. */
+ * table grows, nobody waits: readers continue with the new one, and the old one is freed later. */
 #ifndef TIDE_DISTRIBUTOR_SERIES_REF_CACHE_PRIVATE_H
 #define TIDE_DISTRIBUTOR_SERIES_REF_CACHE_PRIVATE_H
 
@@ -13,7 +13,7 @@
 
 /* Shards fit 12 bits of a slot. */
 #define TIDE_REF_CACHE_SHARDS_MAX 4096u
-/* Stands in place of a reference if relabelling drops the series. References have 31 bits. */
+/* Stands in place of a reference if relabeling drops the series. References have 31 bits. */
 #define TIDE__REF_DROPPED UINT32_MAX
 
 struct tide_ref_cache;

@@ -23,13 +23,13 @@ struct tide__protocol {
     /* Appends the name of a series, for messages. Returns false if the body does not have it. */
     bool (*print)(struct tide__stager *s, struct tide_slice body, uint32_t index,
                   struct tide_buf *out);
-    /* Adds the headers of an answer and writes its body. Returns its content type.
-     * text  What was refused and why; or NULL. */
+    /* Adds the headers of a response and writes its body. Returns its content type.
+     * text  What was rejected and why; or NULL. */
     const char *(*respond)(void *caller, int status, const char *text,
                            const struct tide__write_outcome *outcome, struct tide_buf *body);
     int status_ok;       /* The HTTP status if all was stored. */
-    bool may_store_part; /* It is also the status if some samples were refused for good. */
-    /* Another value for the millisecond of a sample replaces it, instead of being refused. */
+    bool may_store_part; /* It is also the status if some samples were rejected permanently. */
+    /* Another value for the millisecond of a sample replaces it, instead of being rejected. */
     bool last_write_wins;
 };
 extern const struct tide__protocol tide__remote_write;
@@ -49,22 +49,22 @@ struct tide__write_body {
     bool replaces;    /* Its samples replace stored ones with the same time. */
 };
 
-/* Counts what became of a request's samples. Staging counts what it refuses itself; the sender of
- * the pushes adds the answers of the shards. */
+/* Counts what became of a request's samples. Staging counts what it rejects itself; the sender of
+ * the pushes adds the responses of the shards. */
 struct tide__write_outcome {
     uint64_t samples_written;
     uint64_t histograms_written;
     uint64_t exemplars_written;
     uint64_t samples_refused;
-    uint64_t points_refused; /* OTLP: data points that were refused at least in part. */
+    uint64_t points_refused; /* OTLP: data points that were rejected at least in part. */
     uint64_t series_refused; /* Series with bad labels or a histogram that cannot be stored. */
-    /* Relabelling dropped these, or a later sample of the request replaced them. For the sender
+    /* Relabeling dropped these, or a later sample of the request replaced them. For the sender
      * they count as written. */
     uint64_t samples_dropped;
     uint64_t histograms_dropped;
     uint64_t exemplars_dropped;
     struct tide__client_errors client_errors;
-    struct tide_diag diag; /* The first bad series, or the reason why the request was refused. */
+    struct tide_diag diag; /* The first bad series, or the reason why the request was rejected. */
 };
 
 /* The reference cache learns this once the push is stored, beside the keys of new series. */
@@ -110,7 +110,7 @@ struct tide__stage_options {
     struct tide_write_limits limits;
     struct tide_limits *tenant_limits; /* Borrowed; NULL: all tenants have those above. */
     struct tide_tenant_relabel
-        *tenant_relabel;                  /* Relabelling rules, or NULL. Copied as a reference. */
+        *tenant_relabel;                  /* Relabeling rules, or NULL. Copied as a reference. */
     const struct tide_otlp_options *otlp; /* Borrowed; NULL: the defaults. */
 };
 
@@ -121,7 +121,7 @@ void tide__stagers_free(struct tide__stagers *stagers); /* NULL is allowed. */
 void tide__stagers_limits_set(struct tide__stagers *stagers,
                               const struct tide_write_limits *limits);
 
-/* Does the same for relabelling rules. What the cache knows of series that they concern is not used
+/* Does the same for relabeling rules. What the cache knows of series that they concern is not used
  * again. sieve may be NULL. */
 void tide__stagers_relabel_set(struct tide__stagers *stagers,
                                struct tide_tenant_relabel *tenant_relabel);

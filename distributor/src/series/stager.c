@@ -10,7 +10,7 @@
 /* Limit for the encoded pushes of one request together. A remote_write 2.0 body names strings by
  * number, so that a few of its bytes may stand for many thousands. */
 #define STAGED_BYTES_MAX ((size_t)4 * TIDE_PUSH_BYTES_MAX)
-/* Limit for the labels of one request before relabelling, where those of a series may be very long.
+/* Limit for the labels of one request before relabeling, where those of a series may be very long.
  * Each time that a body names a symbol, it is compared and hashed again. */
 #define SENT_LABEL_BYTES_MAX ((size_t)1 << 30)
 
@@ -42,7 +42,7 @@ static void stager_free(struct tide__stager *s)
     tide_mem_free(s);
 }
 
-/* Returns a stager that follows the limits in force, or NULL if there is no memory. */
+/* Returns a stager that follows the limits in effect, or NULL if there is no memory. */
 static struct tide__stager *stager_take(struct tide__stagers *all)
 {
     struct tide__stage_options options;
@@ -166,7 +166,7 @@ void tide__stagers_relabel_set(struct tide__stagers *all,
     tide_tenant_relabel_unref(before);
 }
 
-/* ---- Relabelling ---- */
+/* ---- Relabeling ---- */
 
 /* Returns whether series may be stored with other labels than those that were sent. */
 static bool changes_labels(const struct tide__stager *s)
@@ -180,7 +180,7 @@ static void rules_begin(struct tide__stager *s)
     uint32_t version[2] = {s->limits_version, 0};
 
     s->rules = tide_tenant_relabel_find(s->options.tenant_relabel, s->body->tenant);
-    /* Other doors do not name their senders, and older programs cannot read who they are. */
+    /* Other protocols do not name their senders, and older programs cannot read who they are. */
     if (s->body->protocol != &tide__remote_write || tide_format() < TIDE_FORMAT_SENDERS)
         s->rules.replica_label.len = 0;
     version[1] = s->rules.replica_label.len > 0;
@@ -271,7 +271,7 @@ static enum tide_err relabel(struct tide__stager *s, struct tide_labels *labels,
 
 /* ---- What readers of bodies add ---- */
 
-/* Returns the key of a series in s->added. The references for increments count on their own. */
+/* Returns the key of a series in s->added. The references for deltas count on their own. */
 static struct tide_hash128 added_key(const struct tide__stager *s, struct tide_hash128 key)
 {
     key.hi ^= s->first_stage;

@@ -1,4 +1,4 @@
-/* The memory in which one request is staged. Each way in (door) has a reader of bodies that fills
+/* The memory in which one request is staged. Each protocol has a reader of bodies that fills
  * it: remote_write.c, handler.c. */
 #ifndef TIDE_DISTRIBUTOR_SERIES_STAGER_PRIVATE_H
 #define TIDE_DISTRIBUTOR_SERIES_STAGER_PRIVATE_H
@@ -31,7 +31,7 @@ struct tide__stager {
     uint64_t label_seed; /* wire_seed is derived from it. */
     struct tide_write_scanner *scanner;
     struct tide_buf decoded;          /* The body, decompressed. */
-    struct tide__shard_stage *stages; /* One for each shard; then the same for increments, if
+    struct tide__shard_stage *stages; /* One for each shard; then the same for deltas, if
                                          OTLP needs them. */
     uint32_t stage_count;
     struct tide__lookup lookups[TIDE__LOOKUPS_MAX];
@@ -45,12 +45,12 @@ struct tide__stager {
     /* The limits for readers of bodies. Those of labels are wider if labels may still change. */
     struct tide_write_limits limits;
     size_t staged_bytes;  /* Labels, histograms, exemplars and metadata. */
-    uint32_t first_stage; /* Where series are added: 0, or the number of shards for increments. */
+    uint32_t first_stage; /* Where series are added: 0, or the number of shards for deltas. */
     /* Seeds the keys that series have in the cache. It differs for each version of the tenant's
-     * relabelling rules, and so does key_salt. */
+     * relabeling rules, and so does key_salt. */
     uint64_t wire_seed;
     uint64_t key_salt;                      /* 0 if the tenant has no rules. */
-    struct tide_tenant_relabel_rules rules; /* Relabelling rules of the tenant. */
+    struct tide_tenant_relabel_rules rules; /* Relabeling rules of the tenant. */
     struct tide_arena *relabelled; /* The labels that rules have made, of one series at a time. */
     struct tide_slice new_metric;  /* The metric name that rules gave the series added last. */
     struct tide_ref_cache *added;  /* Series of this request that were new. NULL: none yet. */
@@ -61,14 +61,14 @@ static inline struct tide__shard_stage *tide__stager_stage(struct tide__stager *
 {
     return &s->stages[s->first_stage + shard];
 }
-/* Returns the key for the cache of a series that is found by its identity before relabelling. */
+/* Returns the key for the cache of a series that is found by its identity before relabeling. */
 static inline struct tide_hash128 tide__stager_key(const struct tide__stager *s,
                                                    struct tide_hash128 identity)
 {
     identity.hi ^= s->key_salt;
     return identity;
 }
-/* Returns what a reference from the cache means: TIDE_END, relabelling drops the series; else
+/* Returns what a reference from the cache means: TIDE_END, relabeling drops the series; else
  * TIDE_OK. */
 static inline enum tide_err tide__stager_known(uint32_t ref)
 {
@@ -81,7 +81,7 @@ static inline enum tide_err tide__stager_known(uint32_t ref)
 bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
                        uint32_t *shard, uint32_t *ref);
 /* Adds a series, which tide__stager_find() does not know under this key. Applies the tenant's
- * relabelling rules first. Sets the shard, and the reference for its samples. labels must have been
+ * relabeling rules first. Sets the shard, and the reference for its samples. labels must have been
  * checked. Returns TIDE_END if a rule drops the series; the cache will know that. Errors:
  * TIDE_ERR_INVALID, the rules make labels that cannot be stored, as diag says; TIDE_ERR_NO_MEMORY.
  */
@@ -92,8 +92,8 @@ TIDE_CHECK_RESULT enum tide_err tide__stager_add_series(struct tide__stager *s,
                                                         uint32_t *ref, struct tide_diag *diag);
 /* Has the cache know this key once the push is stored. */
 void tide__stager_stored(struct tide__shard_stage *stage, struct tide_hash128 key, uint32_t ref);
-/* Refuses the request if it has grown too large. Call it after each addition, so that a request
- * that does not fit is refused before much memory is spent on it. Samples of known series need no
+/* Rejects the request if it has grown too large. Call it after each addition, so that a request
+ * that does not fit is rejected before much memory is spent on it. Samples of known series need no
  * call, because they take about as much memory as they had in the body; all pushes are checked at
  * the end. Errors: TIDE_ERR_TOO_LARGE. */
 TIDE_CHECK_RESULT enum tide_err tide__stager_fits(struct tide__stager *s,

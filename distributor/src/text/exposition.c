@@ -7,8 +7,8 @@
 #include "tide/formats/metric_family.h"
 #include "tide/formats/text_labels.h"
 
-/* Most characters of an exemplar's labels, and most bytes of the texts of metadata, as in
- * remote_write. */
+/* Maximum number of characters of an exemplar's labels, and most bytes of the texts of metadata, as
+ * in remote_write. */
 #define EXEMPLAR_CHARACTERS_MAX 128u
 #define METADATA_BYTES_MAX 1024u
 

@@ -18,7 +18,7 @@ static enum tide_err read_labels(struct tide__lines *lines, const void *series, 
                               lines->pairs_max, count, why);
 }
 
-/* Stages the fields of a point. After one whose labels are bad, the others are refused without
+/* Stages the fields of a point. After one whose labels are bad, the others are rejected without
  * reading the tags again, which may be long. */
 static enum tide_err add_point(struct tide__lines *lines, const struct tide_influx *in)
 {
@@ -73,7 +73,7 @@ static enum tide_err stage(struct tide__stager *s, struct tide_slice body)
 }
 
 /* Writes an error as both versions of InfluxDB do. Telegraf sends a request again unless the error
- * says that it was written in part, so an answer that asks for that must not say it. */
+ * says that it was written in part, so a response that asks for that must not say it. */
 static const char *write_response(void *caller, int status, const char *text,
                                   const struct tide__write_outcome *outcome, struct tide_buf *body)
 {

@@ -9,7 +9,7 @@
 
 #include <stdio.h>
 
-/* Most bytes of a line that a message quotes. */
+/* Maximum number of bytes of a line that a message quotes. */
 #define QUOTE_BYTES_MAX 200
 /* Lines may have this many times the labels that a series may have, because those without a value
  * do not count. */
@@ -50,7 +50,7 @@ void tide__lines_reject(struct tide__lines *lines, uint32_t line, uint32_t sampl
     outcome->series_refused++;
     outcome->samples_refused += samples;
     if (outcome->diag.text[0] != '\0')
-        return; /* The answer names only the first. */
+        return; /* The response names only the first. */
     (void)tide__lines_print(lines->s, tide_buf_view(&lines->s->decoded), line, &name);
     tide_diag_set(&outcome->diag, "%.*s: %s", TIDE_SLICE_ARGS(tide_buf_view(&name)), why);
     tide_buf_deinit(&name);
@@ -76,7 +76,7 @@ static void add_request_labels(const struct tide__lines_params *head, struct tid
         pairs[(*count)++] = head->fallback;
 }
 
-/* Finds the shard and the reference of a series. Returns TIDE_END if it is not stored: relabelling
+/* Finds the shard and the reference of a series. Returns TIDE_END if it is not stored: relabeling
  * drops it, or its labels are bad, which has been counted. */
 static enum tide_err locate(struct tide__lines *lines, const struct tide__line_sample *sample,
                             uint32_t *shard, uint32_t *ref)

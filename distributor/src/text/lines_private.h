@@ -6,10 +6,10 @@
 #include "series/stager_private.h"
 #include "tide/distributor/distributor.h"
 
-/* Most labels that a request may give to all its series. */
+/* Maximum number of labels that a request may give to all its series. */
 #define TIDE__REQUEST_LABELS_MAX 32u
 
-/* Headers and parameters that apply to all lines of a request. Lives until the answer. */
+/* Headers and parameters that apply to all lines of a request. Lives until the response. */
 struct tide__lines_params {
     struct tide_http_exchange *x;
     struct tide_arena *arena;                           /* Holds this structure, too. */
@@ -28,7 +28,7 @@ struct tide__lines {
     uint64_t seed;            /* For the keys of series. It differs for other labels of the head. */
     struct tide_arena *arena; /* Texts of the labels of one series. */
     struct tide_label *pairs; /* These labels, with room for those of the head. */
-    size_t pairs_max;         /* Most labels that a line may have. */
+    size_t pairs_max;         /* Maximum number of labels that a line may have. */
     uint32_t sample_count;
     uint32_t refused_line; /* The last line with a series whose labels are bad. */
     /* If the last write wins: an item for each staged sample, and the index of each item by series
@@ -50,7 +50,7 @@ struct tide__line_sample {
     const struct tide_exemplar *exemplar; /* NULL: there is none. */
 };
 
-/* Stages a sample. A series whose labels are bad is refused and counted. Errors: those of
+/* Stages a sample. A series whose labels are bad is rejected and counted. Errors: those of
  * tide__stage(). */
 TIDE_CHECK_RESULT enum tide_err tide__lines_add(struct tide__lines *lines,
                                                 const struct tide__line_sample *sample);

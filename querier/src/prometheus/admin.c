@@ -8,7 +8,7 @@
 /* These calls have no deadline; they end when the client goes. */
 #define DEADLINE_MS 3600000
 
-/* Answers with the result of the store. Returns false if it is a failure. */
+/* Responds with the result of the store. Returns false if it is a failure. */
 static void respond(struct call *call, enum tide_err err)
 {
     struct tide_buf empty = {0};

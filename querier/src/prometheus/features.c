@@ -1,4 +1,4 @@
-/* Calls about what this store does not do. For scraping it gives the empty answers of Prometheus.
+/* Calls about what this store does not do. For scraping it gives the empty responses of Prometheus.
  * Also the list of features, for clients that ask before they try. */
 #include "querier_private.h"
 
@@ -34,7 +34,7 @@ void tide__handle_unused(void *context, struct tide_http_exchange *x)
     if (tide__call_begin(&call, context, x) != TIDE_OK)
         return;
     for (i = 0; !tide_slice_eq(tide_http_path(x), tide_slice_str(answers[i].path)); i++)
-        TIDE_ASSERT(i + 1 < sizeof(answers) / sizeof(answers[0])); /* Each route has an answer. */
+        TIDE_ASSERT(i + 1 < sizeof(answers) / sizeof(answers[0])); /* Each route has a response. */
     respond_json(&call, answers[i].data);
     tide__call_finish(&call);
 }

@@ -134,7 +134,7 @@ static enum tide_err add_latest(struct list *items, struct tide_series_set *set,
         err = copy_histogram(items->call, histogram, &item.histogram);
     if (err != TIDE_OK)
         return err;
-    item.labels = tide__list_labels(items, item.labels); /* The set goes before the answer. */
+    item.labels = tide__list_labels(items, item.labels); /* The set goes before the response. */
     item.ts_ms = samples->times_ms[last];
     item.value = samples->values[last];
     return tide__list_add(items, &item) ? TIDE_OK : items->err;
@@ -168,7 +168,7 @@ static enum tide_err gather(struct list *items, struct tide_select *select)
     enum tide_err err;
 
     select->present = false;
-    select->any_order = true; /* The answer is sorted later. */
+    select->any_order = true; /* The response is sorted later. */
     err = source->select(source->context, select, &call->limits, &set, &call->diag);
     if (err != TIDE_OK)
         return err;
@@ -360,7 +360,7 @@ static void put_family(const struct latest *item, bool utf8, struct tide_buf *ou
     tide_buf_deinit(&value);
 }
 
-/* ---- The answer ---- */
+/* ---- The response ---- */
 
 static const char *content_type(bool families, bool utf8)
 {

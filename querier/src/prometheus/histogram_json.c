@@ -1,8 +1,8 @@
-/* Writes native histograms in answers. Source: Prometheus 3 documentation, querying/api, "Native
+/* Writes native histograms in responses. Source: Prometheus 3 documentation, querying/api, "Native
  * histograms". */
 #include "querier_private.h"
 
-/* A bucket in an answer. */
+/* A bucket in a response. */
 struct bucket {
     double lower;
     double upper;

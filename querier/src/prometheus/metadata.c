@@ -225,7 +225,8 @@ void tide__handle_format(void *context, struct tide_http_exchange *x)
     if (err == TIDE_OK) {
         tide__response_begin(&response, &call);
         tide_json_string(&response.json, tide_buf_view(&formatted));
-        tide_buf_deinit(&formatted); /* The client may take long, and only the answer is charged. */
+        tide_buf_deinit(
+            &formatted); /* The client may take long, and only the response is charged. */
         tide__response_end(&response, NULL, 0, NULL, 0);
     } else {
         tide__call_fail(&call, err);

@@ -1,5 +1,5 @@
-/* Answers with the tree of a query as JSON, for tools that draw or explain it. Source: the answers
- * of Prometheus' /api/v1/parse_query. */
+/* Responds with the tree of a query as JSON, for tools that draw or explain it. Source: the
+ * responses of Prometheus' /api/v1/parse_query. */
 #include "querier_private.h"
 
 #include "tide/base/number.h"

@@ -75,7 +75,7 @@ static void write_series(struct response *response, const struct tide_result_ser
 /* A query and how long it took. */
 struct run {
     struct tide_engine_params params;
-    uint64_t limit; /* Most series in the answer. 0: all. */
+    uint64_t limit; /* Most series in the response. 0: all. */
     int64_t queue_ns, eval_ns;
 };
 

@@ -1,4 +1,4 @@
-/* Remote read: answers with series and their samples, as another Prometheus asks for them. Series
+/* Remote read: responds with series and their samples, as another Prometheus asks for them. Series
  * are in the order of their labels, which its readers rely on. */
 #include "series_list_private.h"
 
@@ -19,10 +19,10 @@ struct reading {
     struct tide_sample *samples; /* tide_mem */
     size_t sample_capacity;
     struct tide_buf result; /* SAMPLES: the result of one query. */
-    struct tide_buf out;    /* Frames to send, or the whole answer. */
+    struct tide_buf out;    /* Frames to send, or the whole response. */
     struct tide_buf chunks; /* Scratch memory for frames. */
     uint64_t out_charged;   /* Charged for result and out. */
-    bool streaming;         /* The answer has begun. */
+    bool streaming;         /* The response has begun. */
 };
 
 /* Changes a charge to the bytes that are held now. */
@@ -147,7 +147,7 @@ static enum tide_err add_samples(struct reading *r, struct tide_labels labels,
     return err;
 }
 
-/* Adds series i of a sorted list to the answer. */
+/* Adds series i of a sorted list to the response. */
 static enum tide_err read_one(struct reading *r, struct tide_series_set *set,
                               struct series_list *list, size_t i, size_t query)
 {
@@ -219,8 +219,8 @@ static enum tide_err read_query(struct reading *r, size_t query)
     return err;
 }
 
-/* Sends an answer with samples. A large one is a stream: so its client cannot let it wait in memory
- * that is not charged to anybody. */
+/* Sends a response with samples. A large one is a stream: so its client cannot let it wait in
+ * memory that is not charged to anybody. */
 static void send_samples(struct reading *r, struct tide_buf *body)
 {
     static const char type[] = "application/x-protobuf";

@@ -1,5 +1,5 @@
-/* The calls over series and labels. Each takes any number of match[] selectors and answers with all
- * that they select together. */
+/* The calls over series and labels. Each takes any number of match[] selectors and responds with
+ * all that they select together. */
 #include "series_list_private.h"
 
 #include "tide/base/hex.h"
@@ -46,7 +46,7 @@ void tide__selection_end(struct selection *selection)
 
 /* ---- series ---- */
 
-/* Adds the series of a selection. Copies their labels, because the set is freed before the answer
+/* Adds the series of a selection. Copies their labels, because the set is freed before the response
  * is written. */
 static enum tide_err gather_series(struct series_list *series, const struct tide_select *select,
                                    uint64_t limit)
@@ -58,7 +58,7 @@ static enum tide_err gather_series(struct series_list *series, const struct tide
 
     if (err != TIDE_OK)
         return err;
-    /* One more shows whether the answer is truncated. */
+    /* One more shows whether the response is truncated. */
     err =
         tide__series_list_add(series, set, limit > 0 && limit < set->count ? (size_t)limit + 1 : 0);
     set->ops->free(set);

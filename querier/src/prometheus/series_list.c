@@ -206,7 +206,7 @@ static int compare_pairs(const void *a, const void *b)
     return order != 0 ? order : tide_slice_cmp(x->pair.value, y->pair.value);
 }
 
-/* Numbers the pairs anew in their order. `ranks` has room for all. */
+/* Numbers the pairs again in their order. `ranks` has room for all. */
 static void rank_pairs(struct series_list *list, uint32_t *ranks)
 {
     const size_t count = list->pairs.count;
@@ -306,7 +306,7 @@ enum tide_err tide__series_list_sort(struct series_list *list)
     return recharge(list, 0);
 }
 
-/* ---- The answer ---- */
+/* ---- The response ---- */
 
 size_t tide__series_list_origin(const struct series_list *list, size_t i)
 {

@@ -1,5 +1,5 @@
-/* The series of an answer, gathered before it begins. Each label with its value is kept once, and a
- * series is a list of their numbers. So sorting compares numbers, and each pair becomes JSON only
+/* The series of a response, gathered before it begins. Each label with its value is kept once, and
+ * a series is a list of their numbers. So sorting compares numbers, and each pair becomes JSON only
  * once. */
 #ifndef TIDE_QUERIER_PROMETHEUS_SERIES_LIST_PRIVATE_H
 #define TIDE_QUERIER_PROMETHEUS_SERIES_LIST_PRIVATE_H

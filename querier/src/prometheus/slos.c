@@ -70,7 +70,7 @@ static int compare(const void *a, const void *b)
                                        tide_slice_eq(metric_of(x), TIDE_SLICE(REMAINING)));
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 static const struct tide_result_series *find(const struct tide_result_series *const *series,
                                              size_t count, const char *metric)

@@ -159,7 +159,7 @@ static void write_head_stats(struct tide_json *json, const struct tide_source_st
     tide_json_object_end(json);
 }
 
-/* The results that are gathered before the answer begins. */
+/* The results that are gathered before the response begins. */
 struct tsdb {
     struct tide_source_stats stats;
     struct list values, bytes; /* Items are struct tide_pair_count, one a label name. */

@@ -1,4 +1,4 @@
-/* The HTTP API by which Grafana, mimirtool and others manage groups of rules. Like Mimir's, it
+/* The HTTP API by which Grafana, mimirtool and others manage rule groups. Like Mimir's, it
  * answers errors in plain text. Sources: Mimir's documentation, "HTTP API"; clients find out by the
  * text "group does not exist" that there is such an API. */
 #include "api_private.h"

@@ -89,7 +89,7 @@ struct state_entry {
     const Ruler__Group *state; /* NULL: it was never evaluated. */
 };
 
-/* The key of a document that is needed. */
+/* The key of a KV entry that is needed. */
 struct wanted {
     char key[TIDE__STATE_KEY_BYTES];
     struct state_entry *entry;
@@ -99,7 +99,7 @@ struct states {
     struct tide_arena *arena;
     struct state_entry *entries; /* One for each group of the set. */
     size_t count;
-    struct wanted *wanted; /* By rising key. */
+    struct wanted *wanted; /* Sorted by key. */
     size_t wanted_count;
     bool is_missing; /* There is no ruler. */
     enum tide_err err;

@@ -10,7 +10,7 @@
 #include "tide/proto/proto.h"
 
 #define NS_MS INT64_C(1000000)
-/* A step takes no further moments after this time. */
+/* A step takes no further evaluation times after this time. */
 #define STEP_MS 1000
 /* Groups are ordered for chains of this length. Groups that read each other have no right order. */
 #define LEVELS_MAX 16u
@@ -153,7 +153,8 @@ static enum tide_err read_time(const struct tide_http_exchange *x, const char *n
     return TIDE_OK;
 }
 
-/* Leaves the moments to the ruler that it is about to evaluate. It waits for their samples. */
+/* Leaves the evaluation times to the ruler that it is about to evaluate. It waits for their
+ * samples. */
 static void take_state(void *context, const struct tide_kv_entry *document)
 {
     struct tide__group_state *state = context;

@@ -10,10 +10,11 @@
 #define LATE_MAX 65536u
 /* Shards are not asked more often than this. */
 #define PAUSE_MS 100
-/* After a question that was long without an answer, rules are evaluated for this time without
+/* After a request that was long without a response, rules are evaluated for this time without
  * asking. Otherwise each group of the tenant would wait for the timeout, one after the other. */
 #define SILENCE_MS 10000
-/* Shards are asked about times that are at most so far from now, also when moments are made up. */
+/* Shards are asked about times that are at most so far from now, also when evaluation times are
+ * made up. */
 #define BEHIND_MS 30000
 #define AHEAD_MS 30000
 /* Others take the groups of a ruler over within this time. */
@@ -27,9 +28,9 @@ struct tide__arrival_tracker {
     int64_t until_ms;       /* Late samples are known up to this time. */
     int64_t asked_ms;       /* Monotonic clock. */
     int64_t silent_ms;      /* Monotonic clock: no questions until then. */
-    bool has_failed;        /* The last question got no answer. */
+    bool has_failed;        /* The last request got no response. */
     uint64_t delays;        /* Copied from struct tide_arrivals. */
-    struct tide_buf places; /* struct tide_arrivals_cursor, of the last answers. */
+    struct tide_buf places; /* struct tide_arrivals_cursor, of the last responses. */
     struct tide_late_samples *late;
     size_t late_count, late_capacity;
     uint64_t late_first; /* How many were found before late[0]. */

@@ -13,8 +13,8 @@ struct tide__arrival_tracker;
 struct tide__arrival_trackers;
 TIDE_CHECK_RESULT enum tide_err tide__arrival_trackers_new(struct tide__arrival_trackers **out);
 void tide__arrival_trackers_free(struct tide__arrival_trackers *trackers); /* NULL is allowed. */
-/* Returns the watch of a tenant, which lives as long as the watches; NULL if there is no memory.
- * Threads: any, as for all functions below. */
+/* Returns the arrival tracker of a tenant, which lives as long as the watches; NULL if there is no
+ * memory. Threads: any, as for all functions below. */
 struct tide__arrival_tracker *tide__arrival_tracker_of(struct tide__arrival_trackers *trackers,
                                                        struct tide_slice tenant);
 
@@ -22,7 +22,7 @@ struct tide__arrival_tracker *tide__arrival_tracker_of(struct tide__arrival_trac
  * wait_max_ms. *is_partial: samples usually come that are later than this. */
 int64_t tide__arrivals_wait_ms(struct tide__arrival_tracker *tracker, int64_t wait_max_ms,
                                bool *is_partial);
-/* Returns how long to wait before a call of tide__arrivals_begin(), so that groups share a question
+/* Returns how long to wait before a call of tide__arrivals_begin(), so that groups share a request
  * to the shards. */
 int64_t tide__arrivals_pause_ms(struct tide__arrival_tracker *tracker, int64_t data_ms);
 /* Call this before rules read the data of a time: samples up to it that arrive from now on are
@@ -32,7 +32,7 @@ TIDE_CHECK_RESULT enum tide_err tide__arrivals_begin(struct tide__arrival_tracke
                                                      int64_t data_ms, int64_t timeout_ms,
                                                      struct tide_diag *diag);
 /* Asks again about the same times, whose data rules have read meanwhile. Errors: those of the
- * source; TIDE_ERR_UNAVAILABLE if it did not answer the last question. */
+ * source; TIDE_ERR_UNAVAILABLE if it did not respond the last request. */
 TIDE_CHECK_RESULT enum tide_err tide__arrivals_refresh(struct tide__arrival_tracker *tracker,
                                                        const struct tide_source *source,
                                                        int64_t timeout_ms, struct tide_diag *diag);

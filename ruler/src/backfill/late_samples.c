@@ -73,7 +73,7 @@ int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run 
     return due_ns > now_ns || pause_ms == 0 ? due_ns : now_ns + pause_ms * NS_MS;
 }
 
-/* Notes that all recording rules have to be evaluated again from from_ms until before to_ms. */
+/* Records that all recording rules have to be evaluated again from from_ms until before to_ms. */
 static void mark_outdated(struct tide__group_state *state, int64_t from_ms, int64_t to_ms)
 {
     for (size_t i = 0; i < state->group->rule_count; i++) {
@@ -162,7 +162,7 @@ bool tide__run_has_new_samples(void *context, const struct tide__eval_context *e
     return moved;
 }
 
-/* ---- Repairs ---- */
+/* ---- Recomputations ---- */
 
 static bool take_stats(void *context, const union tide_source_response *answer)
 {

@@ -1,14 +1,14 @@
-/* Computes results of recording rules again, after samples came late. A range query gives the
- * results of many moments at once. They are compared with those that are stored, and only the
- * differences are written. Only results that the same expression has written are replaced, and none
- * is removed: a result that is missing now may only lack its deleted input. */
+/* Recomputes results of recording rules, after samples came late. A range query gives the
+ * results of many evaluation times at once. They are compared with those that are stored, and only
+ * the differences are written. Only results that the same expression has written are replaced, and
+ * none is removed: a result that is missing now may only lack its deleted input. */
 #include "recompute_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
-/* Moments that are computed at once, unless they have more values than this together. */
+/* Evaluation times that are computed at once, unless they have more values than this together. */
 #define STEPS_MAX 128u
 #define VALUES_MAX 1000000u
 /* Series that are read at once. */
@@ -17,7 +17,7 @@
 TIDE_COUNTER(recomputed_evaluations, "tide_ruler_rule_backfills_total", "",
              "Past evaluations of recording rules, for late samples or a requested backfill.");
 
-/* Returns the moment that has data of this time, or SIZE_MAX. */
+/* Returns the evaluation time that has data of this time, or SIZE_MAX. */
 static size_t step_at(const struct tide__recompute *r, int64_t time_ms)
 {
     const int64_t after_ms = time_ms - r->first_ms;
@@ -82,7 +82,7 @@ static enum tide_err add_result(struct tide__recompute *r, struct tide_labels fr
         if (m == SIZE_MAX || !tide_result_has(series, i))
             continue;
         /* The rule fails with two equal series, with labels that no shard accepts, and above its
-         * limit, as it would at a single moment. */
+         * limit, as it would at a single evaluation time. */
         if ((column->flags[m] & TIDE__HAS_RESULT) != 0 || !is_possible ||
             (limit > 0 && ++r->result_counts[m] > limit))
             r->failed[m] = true;
@@ -110,7 +110,7 @@ static enum tide_err add_results(struct tide__recompute *r, const struct tide_en
 
 /* ---- Stored results ---- */
 
-/* Compares a stored sample with the result of its moment. */
+/* Compares a stored sample with the result of its evaluation time. */
 static enum tide_err see_sample(const struct tide__recompute *r, struct tide__column *column,
                                 const struct tide_series_samples *s, size_t i)
 {
@@ -119,7 +119,8 @@ static enum tide_err see_sample(const struct tide__recompute *r, struct tide__co
     const bool is_marker = tide__sample_is_marker(s, i);
     struct tide_histogram *copy;
 
-    /* A rule of another group may have the same name. Its results have other times, and go on. */
+    /* A rule of another group may have the same name. Its results have other times, and continue.
+     */
     if (s->times_ms[i] < r->first_ms)
         column->had_value = !is_marker && s->times_ms[i] == r->first_ms - r->group->interval_ms;
     if (m == SIZE_MAX)
@@ -158,8 +159,8 @@ static bool is_regular_step(const struct tide_series_samples *s, size_t i)
     return false;
 }
 
-/* Marks the moments for which a stored series has results, also if these have other milliseconds or
- * a longer interval. More results there would change sums over time. */
+/* Marks the evaluation times for which a stored series has results, also if these have other
+ * milliseconds or a longer interval. More results there would change sums over time. */
 static void see_cover(const struct tide__recompute *r, struct tide__column *column,
                       const struct tide_series_samples *s)
 {
@@ -194,7 +195,7 @@ static enum tide_err see_series(struct tide__recompute *r, struct tide_labels la
     return err;
 }
 
-/* Returns the times of the stored samples that matter for the moments. */
+/* Returns the times of the stored samples that matter for the evaluation times. */
 static struct tide__time_range stored_times(const struct tide__recompute *r)
 {
     const int64_t around_ms =
@@ -243,7 +244,7 @@ static enum tide_err see_stored(struct tide__recompute *r, struct tide_series_se
     return err;
 }
 
-/* The next evaluation has to know which series the last moment has now. */
+/* The next evaluation has to know which series the last evaluation time has now. */
 static enum tide_err remember_last(const struct tide__recompute *r)
 {
     const size_t last = step_at(r, (r->state->stored_ns - r->group->offset_ms * 1000000) / 1000000);
@@ -292,7 +293,7 @@ static enum tide_err compare_and_write(struct tide__recompute *r,
 static enum tide_err recompute_steps(const struct tide__recompute *of, int64_t first_ms,
                                      size_t steps);
 
-/* Evaluates each half of the moments by itself. */
+/* Evaluates each half of the evaluation times by itself. */
 static enum tide_err recompute_halves(const struct tide__recompute *of, int64_t first_ms,
                                       size_t steps)
 {
@@ -304,8 +305,8 @@ static enum tide_err recompute_halves(const struct tide__recompute *of, int64_t 
                           : err;
 }
 
-/* Returns how long a query may take. Those of a single moment may take as long as any evaluation,
- * since they cannot be made smaller. */
+/* Returns how long a query may take. Those of a single evaluation time may take as long as any
+ * evaluation, since they cannot be made smaller. */
 static int64_t timeout_of(const struct tide__recompute *r, size_t steps)
 {
     const int64_t left_ms = r->until_ms - tide_clock_mono_ms();
@@ -313,7 +314,7 @@ static int64_t timeout_of(const struct tide__recompute *r, size_t steps)
     return steps == 1 || left_ms > r->env->timeout_ms ? r->env->timeout_ms : left_ms;
 }
 
-/* Leaves the results of a moment as they are, because the rule fails there. */
+/* Leaves the results of an evaluation time as they are, because the rule fails there. */
 static enum tide_err skip_step(const struct tide__recompute *r)
 {
     r->counts->failed++;
@@ -339,7 +340,8 @@ static enum tide_err recompute_steps(const struct tide__recompute *of, int64_t f
     enum tide_err err;
 
     env.timeout_ms = timeout_of(of, steps);
-    env.waits_for_memory = env.waits_for_memory && steps == 1; /* Fewer moments need less. */
+    env.waits_for_memory =
+        env.waits_for_memory && steps == 1; /* Fewer evaluation times need less. */
     if (steps > 1 && env.timeout_ms <= 0)
         return TIDE_ERR_TIMEOUT;
     r.first_ms = first_ms;
@@ -351,7 +353,7 @@ static enum tide_err recompute_steps(const struct tide__recompute *of, int64_t f
     if (tide__rule_error_is_transient(err) || err == TIDE_ERR_IO ||
         (err == TIDE_ERR_TIMEOUT && steps > 1))
         return err;
-    /* A rule may fail at some of the moments only. */
+    /* A rule may fail at some of the evaluation times only. */
     if (err != TIDE_OK && steps > 1)
         return recompute_halves(of, first_ms, steps);
     if (err == TIDE_OK && steps == 1 && result->kind != TIDE_RESULT_VECTOR &&
@@ -381,7 +383,7 @@ static int64_t data_ms(const struct tide__group *group, int64_t eval_time_ns)
     return (eval_time_ns - group->offset_ms * 1000000) / 1000000;
 }
 
-/* Returns the first moment whose data is not before a time. */
+/* Returns the first evaluation time whose data is not before a time. */
 static int64_t eval_time_from(const struct tide__group *group, int64_t time_ms)
 {
     return tide__rule_group_eval_time(group, (time_ms + group->offset_ms) * 1000000 - 1) +
@@ -410,7 +412,7 @@ static void note_late(struct tide__group_state *state, size_t i, int64_t backfil
         return;
     if (from_ms < oldest_ms - reads->needs.before_ms)
         from_ms = oldest_ms - reads->needs.before_ms;
-    /* The moment after them may need a staleness marker. */
+    /* The evaluation time after them may need a staleness marker. */
     to_ms = !reads->is_steady || to_ms > last_ms
                 ? last_ms
                 : to_ms + reads->needs.before_ms + group->interval_ms;
@@ -464,7 +466,8 @@ static bool has_time(const struct tide__time_ranges *spans, int64_t time_ms)
     return tide__time_ranges_overlap(spans, time_ms, time_ms + 1);
 }
 
-/* Returns how many moments from the first one on are wrong, and as foreign as the first one. */
+/* Returns how many evaluation times from the first one on are wrong, and as foreign as the first
+ * one. */
 static size_t steps_alike(const struct tide__recompute *r, size_t steps)
 {
     size_t count = 1;
@@ -475,8 +478,8 @@ static size_t steps_alike(const struct tide__recompute *r, size_t steps)
     return count;
 }
 
-/* Evaluates those rules again whose results may be wrong at these moments, in their order. Returns
- * TIDE_END if the time is over before all is done. */
+/* Evaluates those rules again whose results may be wrong at these evaluation times, in their order.
+ * Returns TIDE_END if the time is over before all is done. */
 static enum tide_err recompute_rules(struct tide__group_state *state,
                                      const struct tide__eval_context *env, int64_t first_ms,
                                      size_t steps, int64_t until_ms, struct tide_diag *diag)
@@ -511,7 +514,7 @@ static enum tide_err recompute_rules(struct tide__group_state *state,
             err = recompute_steps(&r, r.first_ms, step);
             if (err != TIDE_OK)
                 break;
-            /* Finished repairs are kept if the rest has to wait. */
+            /* Finished recomputations are kept if the rest has to wait. */
             tide__time_ranges_remove(&r.state->outdated, r.first_ms - interval_ms + 1, to_ms);
             if (r.is_foreign &&
                 !has_others) /* From now on, all results there are those of the rule. */
@@ -523,7 +526,8 @@ static enum tide_err recompute_rules(struct tide__group_state *state,
     return err;
 }
 
-/* Returns how many moments to compute at once: fewer if the rules have many results, or are slow.
+/* Returns how many evaluation times to compute at once: fewer if the rules have many results, or
+ * are slow.
  */
 static size_t steps_per_batch(const struct tide__group_state *state)
 {
@@ -556,7 +560,7 @@ enum tide_err tide__rule_group_recompute(struct tide__group_state *state,
         done_ms = first_ms + (int64_t)steps * interval_ms;
     }
     if (err == TIDE_OK && steps > 0) {
-        /* Rules that read later results need all results of one moment before the next. */
+        /* Rules that read later results need all results of one evaluation time before the next. */
         const size_t step = state->reads->reads_back ? 1 : steps;
 
         for (size_t m = 0; m < steps && err == TIDE_OK; m += step)

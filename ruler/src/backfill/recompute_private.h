@@ -7,36 +7,36 @@
 
 #include "tide/base/map.h"
 
-/* Flags of a series at a moment. */
+/* Flags of a series at an evaluation time. */
 enum {
     TIDE__HAS_RESULT = 1, /* The evaluation has a value. */
     TIDE__IS_STORED = 2,  /* The store has a sample. */
     TIDE__IS_MARKER = 4,  /* The stored sample is a staleness marker. */
     TIDE__IS_SAME = 8,    /* The stored sample equals the value of the evaluation. */
     TIDE__IS_LOWER = 16,  /* The value of the evaluation wins over it (tide_sample_wins()). */
-    TIDE__IS_COVERED = 32 /* Results that may be those of others stand for this moment. */
+    TIDE__IS_COVERED = 32 /* Results that may be those of others stand for this evaluation time. */
 };
 
 struct tide__column {
     struct tide_map_node node;
     struct tide_hash128 identity;
     struct tide_labels labels;
-    uint8_t *flags; /* One for each moment, like the following. */
+    uint8_t *flags; /* One for each evaluation time, like the following. */
     uint64_t *bits; /* The result, or the stored value if there is none. */
     const struct tide_histogram **histograms;
-    bool had_value; /* The series had a value at the last moment before them. */
+    bool had_value; /* The series had a value at the last evaluation time before them. */
 };
 
-/* The repair of one rule at some moments. */
+/* The recomputation of one rule at some evaluation times. */
 struct tide__recompute {
     const struct tide__eval_context *env;
     const struct tide__group *group;
     size_t rule; /* Index in the group. */
     struct tide__rule_state *state;
-    int64_t first_ms; /* The first moment. All times are those of the data. */
+    int64_t first_ms; /* The first evaluation time. All times are those of the data. */
     size_t steps;
-    /* Results may be stored for these moments that are not those of the rule. So only gaps are
-     * filled. */
+    /* Results may be stored for these evaluation times that are not those of the rule. So only gaps
+     * are filled. */
     bool is_foreign;
     bool *has_others; /* Set if there are such results, or if this is not known. */
     struct tide__recompute_counts *counts;
@@ -44,11 +44,11 @@ struct tide__recompute {
     struct tide__column *columns;
     size_t column_count;
     struct tide_map by_identity; /* The columns. */
-    uint32_t *result_counts;     /* Number of results at each moment. */
-    bool *failed;                /* The rule fails at this moment: no results, no markers. */
+    uint32_t *result_counts;     /* Number of results at each evaluation time. */
+    bool *failed; /* The rule fails at this evaluation time: no results, no markers. */
     /* Names that stored series of others have, but none of the results. */
     struct tide_buf foreign_names;
-    int64_t until_ms; /* Monotonic clock: the repair ends then. */
+    int64_t until_ms; /* Monotonic clock: the recomputation ends then. */
     struct tide_diag *diag;
 };
 

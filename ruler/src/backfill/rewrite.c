@@ -10,8 +10,8 @@
 
 enum change { KEEP, SET, END };
 
-/* Returns what must be done with a series at a moment.
- * had_value  It had a value at the last moment without a failure. */
+/* Returns what must be done with a series at an evaluation time.
+ * had_value  It had a value at the last evaluation time without a failure. */
 static enum change change_of(const struct tide__recompute *r, const struct tide__column *column,
                              size_t m, bool had_value)
 {
@@ -34,7 +34,7 @@ static bool is_held_by_blocks(const struct tide__column *column, size_t m, enum 
 
 struct writing {
     const struct tide__recompute *r;
-    uint8_t *changes;                   /* enum change: each column has all moments. */
+    uint8_t *changes;                   /* enum change: each column has all evaluation times. */
     uint32_t shard_count;               /* The following have an item for each shard. */
     struct tide_push_builder *builders; /* The pushes. */
     int64_t *old_ms; /* Blocks may have other results up to this time; INT64_MIN: they have none. */
@@ -108,8 +108,8 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
     }
 }
 
-/* Adds the changes of a series from moment `first` to `last` to the push. If `all` is set, also
- * adds the stored samples that stay. */
+/* Adds the changes of a series from evaluation time `first` to `last` to the push. If `all` is set,
+ * also adds the stored samples that stay. */
 static void add_column(const struct writing *w, size_t i, size_t first, size_t last, bool all)
 {
     const struct tide__recompute *r = w->r;

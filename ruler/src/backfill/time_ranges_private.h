@@ -14,7 +14,7 @@ struct tide__time_range {
 
 struct tide__time_ranges {
     struct tide__time_range
-        list[TIDE__TIME_RANGES_MAX]; /* By rising time, with gaps between them. */
+        list[TIDE__TIME_RANGES_MAX]; /* Sorted by time, with gaps between them. */
     size_t count;
 };
 

@@ -86,7 +86,7 @@ static enum tide_err ask(struct lint *l, struct tide_lint_result *out, struct ti
     return err;
 }
 
-/* Returns whether the vector in l->expr has series. After an error the answer is yes, so that
+/* Returns whether the vector in l->expr has series. After an error the response is yes, so that
  * nothing is reported. */
 static bool has_any(struct lint *l)
 {

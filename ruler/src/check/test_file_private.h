@@ -43,7 +43,7 @@ struct tide__expected_sample {
 struct tide__query_check {
     int64_t time_ms;
     struct tide_slice expr;
-    struct tide__expected_sample *samples; /* By rising labels. */
+    struct tide__expected_sample *samples; /* Sorted by labels. */
     size_t sample_count;
 };
 

@@ -5,7 +5,7 @@
 #include "rules_private.h"
 #include "tide/codec/yaml.h"
 
-/* Labels or annotations: names and texts, by rising name. */
+/* Labels or annotations: names and texts, sorted by name. */
 struct tide__named_texts {
     struct tide__named_text *list;
     size_t count;

@@ -396,7 +396,7 @@ void tide__rule_file_deinit(struct tide__rule_file *file)
     *file = (struct tide__rule_file){0};
 }
 
-/* ---- Moments ---- */
+/* ---- Evaluation times ---- */
 
 /* Appends a text with its length, as Prometheus encodes label sets in memory. */
 static void add_sized(struct tide_buf *to, struct tide_slice text)

@@ -19,7 +19,7 @@ struct tide__rule_set {
     size_t file_count;
     struct tide__group **groups; /* By file, name and tenant. Each occurs once. */
     size_t group_count;
-    struct tide__named_rule *named; /* All rules, by rising key. */
+    struct tide__named_rule *named; /* All rules, sorted by key. */
     size_t named_count;
     int64_t interval_ms, offset_ms; /* For groups that do not set them. */
 };
@@ -34,7 +34,7 @@ struct tide__managed_groups {
  * they keep their addresses. The caller calls tide__rule_set_deinit(), also after an error.
  *
  * files    NULL: the files of the old set stay.
- * managed  NULL: the managed groups of the old set stay. A group that cannot be read is left out,
+ * managed  NULL: the managed groups of the old set stay. A group that cannot be read is skipped,
  *          and the log says why.
  * Errors:  those of tide__rule_file_read(), with diag, which names the file.
  * Threads: one at a time for sets that share groups. */

@@ -5,7 +5,7 @@
 #include "tide/labels/labels.h"
 #include "tide/template/template.h"
 
-/* Most rules in one file. An alias in YAML can repeat a long list with a few bytes. */
+/* Maximum number of rules in one file. An alias in YAML can repeat a long list with a few bytes. */
 #define TIDE__RULES_MAX 100000u
 
 /* A label or an annotation. */
@@ -27,7 +27,7 @@ struct tide__rule {
     bool any_metric; /* It may read others, too. */
     int64_t for_ms;
     int64_t keep_firing_ms;
-    struct tide__named_text *labels; /* With those of the group, by rising name. */
+    struct tide__named_text *labels; /* With those of the group, sorted by name. */
     size_t label_count;
     struct tide__named_text *annotations;
     size_t annotation_count;
@@ -38,8 +38,8 @@ struct tide__group {
     struct tide_slice file; /* The path that the user wrote, or the namespace. */
     struct tide_slice name;
     int64_t interval_ms;
-    int64_t offset_ms; /* The data is read this long before its moment. */
-    uint32_t limit;    /* Most results of a rule; 0: none. */
+    int64_t offset_ms; /* The data is read this long before its evaluation time. */
+    uint32_t limit;    /* Maximum number of results of a rule; 0: none. */
     struct tide__rule *rules;
     size_t rule_count;
     bool is_managed;    /* A client manages it over HTTP; else it is from a file. */
@@ -52,7 +52,7 @@ struct tide__rule_file {
     struct tide__group *groups;
     size_t group_count;
     /* About what a ruler needs for the groups, without alerts and results. For a managed group, it
-     * also stands for the time to parse it. */
+     * also represents the time to parse it. */
     size_t memory_bytes;
 };
 
@@ -75,8 +75,8 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_file_read(struct tide_slice text,
                                                      struct tide_diag *diag);
 void tide__rule_file_deinit(struct tide__rule_file *file);
 
-/* Returns the last moment up to now_ns at which the group is evaluated. Prometheus spreads its
- * groups over the interval in the same way, so both record at the same milliseconds. */
+/* Returns the last evaluation time up to now_ns at which the group is evaluated. Prometheus spreads
+ * its groups over the interval in the same way, so both record at the same milliseconds. */
 int64_t tide__rule_group_eval_time(const struct tide__group *group, int64_t now_ns);
 
 #endif

@@ -56,7 +56,7 @@ void tide__alertmanager_configs_deinit(struct tide__alertmanager_configs *config
 enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                        void *out);
 
-/* relabel_config.c: reads a list of relabelling rules. `out` is a struct tide_relabel *, which the
+/* relabel_config.c: reads a list of relabeling rules. `out` is a struct tide_relabel *, which the
  * caller frees. */
 enum tide_err tide__yaml_relabel(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out);
 

@@ -1,5 +1,5 @@
 /* Finds the Alertmanagers of the configuration: fixed addresses, and those that files and DNS name
- * at the moment. Source: Prometheus documentation, "Configuration", alertmanager_config. */
+ * now. Source: Prometheus documentation, "Configuration", alertmanager_config. */
 #ifndef TIDE_RULER_NOTIFIER_DISCOVERY_PRIVATE_H
 #define TIDE_RULER_NOTIFIER_DISCOVERY_PRIVATE_H
 
@@ -20,13 +20,13 @@ void tide__discovery_write_json(struct tide__discovery *discovery, struct tide_j
 
 /* ---- dns.c ---- */
 
-/* Looks up a name and sets the addresses that it stands for, with the labels of Prometheus. *out is
+/* Looks up a name and sets the addresses that it represents, with the labels of Prometheus. *out is
  * empty if the name does not exist. Blocks for some seconds at most. Errors with diag:
  * TIDE_ERR_UNAVAILABLE, no usable answer; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
 tide__dns_lookup(struct tide_slice name, const struct tide__sd_config *lookup,
                  struct tide_arena *arena, struct tide__target_groups *out, struct tide_diag *diag);
-/* Reads the answer of a DNS server. *out borrows the name. Errors: as above. */
+/* Reads the response of a DNS server. *out borrows the name. Errors: as above. */
 TIDE_CHECK_RESULT enum tide_err tide__dns_read(struct tide_slice answer, struct tide_slice name,
                                                const struct tide__sd_config *lookup,
                                                struct tide_arena *arena,

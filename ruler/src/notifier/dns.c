@@ -15,7 +15,7 @@
 #define TRY_S 1
 #define TRIES 2
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 static int type_of(const struct tide__sd_config *lookup)
 {
@@ -53,7 +53,7 @@ static enum tide_err add_target(struct tide_arena *arena, struct tide_slice name
     return TIDE_OK;
 }
 
-/* Adds the address of a record. Others, such as aliases, are left out. */
+/* Adds the address of a record. Others, such as aliases, are skipped. */
 static enum tide_err add_record(const ns_msg *message, const ns_rr *record, struct tide_slice name,
                                 const struct tide__sd_config *lookup, struct tide_arena *arena,
                                 struct tide__target_groups *out)

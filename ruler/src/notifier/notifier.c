@@ -10,12 +10,12 @@
 
 #include <pthread.h>
 
-/* Most alerts in one request. */
+/* Maximum number of alerts in one request. */
 #define BATCH 256u
-/* Most alerts that wait for one Alertmanager. */
+/* Maximum number of alerts that wait for one Alertmanager. */
 #define PENDING_MAX 200000u
-/* Most bytes of the alerts that wait there for the managed groups of one tenant. Each counts as at
- * least a KiB, so that the tenant leaves most places to others. */
+/* Maximum number of bytes of the alerts that wait there for the managed groups of one tenant. Each
+ * counts as at least a KiB, so that the tenant leaves most places to others. */
 #define TENANT_BYTES_MAX ((size_t)32 << 20)
 #define ALERT_BYTES_MIN 1024u
 #define RETRY_MS_MIN 500
@@ -45,7 +45,7 @@ struct alertmanager {
     pthread_mutex_t lock; /* Guards the fields up to the blank line. */
     struct tide_ruler_settings *settings;
     const struct tide__alertmanager_config *config; /* One of the settings. */
-    struct pending *list;                           /* By rising key. */
+    struct pending *list;                           /* Sorted by key. */
     size_t count, capacity;
     size_t tenant_bytes[256]; /* For each bucket. */
     uint64_t serial;
@@ -54,8 +54,8 @@ struct alertmanager {
     /* For the worker alone. */
     struct tide_http_client *client;
     uint32_t failures; /* Consecutive failed requests. */
-    size_t batch_max;  /* Most alerts in the next request. */
-    bool refuses;      /* It has refused an alert since the last full batch. */
+    size_t batch_max;  /* Maximum number of alerts in the next request. */
+    bool refuses;      /* It has rejected an alert since the last full batch. */
 };
 
 struct tide__notifier {
@@ -271,8 +271,8 @@ static void back_off(struct alertmanager *m, int status, const struct tide_diag 
     tide_worker_sleep(m->worker, tide_backoff_ms(m->failures++, RETRY_MS_MIN, RETRY_MS_MAX));
 }
 
-/* An Alertmanager or a proxy refuses a whole request for one bad alert, or for its size. So a batch
- * is sent again in smaller ones, until only those alerts are given up that are refused alone. */
+/* An Alertmanager or a proxy rejects a whole request for one bad alert, or for its size. So a batch
+ * is sent again in smaller ones, until only those alerts are given up that are rejected alone. */
 static void take_refusal(struct alertmanager *m, const struct batch *batch, int status)
 {
     if (batch->count > 1) {

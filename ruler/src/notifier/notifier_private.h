@@ -1,4 +1,4 @@
-/* Tells Alertmanagers about alerts. Each has a thread and a list of its own, so that one that hangs
+/* Notifies Alertmanagers of alerts. Each has a thread and a list of its own, so that one that hangs
  * does not delay the others. The list has the newest state of each alert, which is sent until the
  * Alertmanager has taken it. Source: Alertmanager API v2, POST /api/v2/alerts. */
 #ifndef TIDE_RULER_NOTIFIER_NOTIFIER_PRIVATE_H
@@ -35,9 +35,8 @@ struct tide__alert_origin {
 };
 /* Queues the state of an alert in place of an older one with this key.
  *
- * config   Its Alertmanagers hear of the alert. NULL: all that have no alert_relabel_configs of
- *          their own.
- * Threads: any. */
+ * config   Its Alertmanagers are notified of the alert. NULL: all that have no
+ * alert_relabel_configs of their own. Threads: any. */
 void tide__notifier_add(struct tide__notifier *notifier,
                         const struct tide__alertmanager_config *config,
                         struct tide__alert_origin origin, struct tide_hash128 key,

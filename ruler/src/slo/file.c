@@ -11,7 +11,7 @@
 /* A burn rate over three days says little about a shorter period. */
 #define DAYS_MIN 7
 #define DAYS_MAX 365
-/* Most objectives in one file. Each has about 20 rules. */
+/* Maximum number of objectives in one file. Each has about 20 rules. */
 #define SLOS_MAX 2000u
 #define NAME_BYTES_MAX 100
 /* The smallest objective and the smallest budget. The rules have them with twelve decimals. */

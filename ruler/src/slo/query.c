@@ -221,7 +221,7 @@ enum unit {
     EVENTS_PER_SECOND
 };
 
-/* Returns whether a range or the range of a subquery stands for the minute that is counted. */
+/* Returns whether a range or the range of a subquery represents the minute that is counted. */
 static bool is_minute(const struct tide_duration *range)
 {
     return range->op == TIDE_DURATION_NUMBER && !range->is_duration && range->seconds == 60;

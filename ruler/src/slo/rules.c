@@ -101,9 +101,9 @@ static void record(struct writer *w, const char *name, const char *window, struc
 
 /* ---- Records ---- */
 
-/* The moments are a minute late, so that the last samples of the minute have arrived. The series do
- * not have the labels of the user: the sums over long windows would have gaps, or two results,
- * after a change of these. */
+/* The evaluation times are a minute late, so that the last samples of the minute have arrived. The
+ * series do not have the labels of the user: the sums over long windows would have gaps, or two
+ * results, after a change of these. */
 static enum tide_err write_events(struct writer *w)
 {
     const struct tide__sli *sli = &w->slo->sli;
@@ -181,7 +181,7 @@ static void write_budget(struct writer *w, const char *period)
         w->slo->spec, w->slo->objective * 100);
 }
 
-/* Records which bucket stands for the threshold of a latency objective. */
+/* Records which bucket represents the threshold of a latency objective. */
 static void write_latency(struct writer *w)
 {
     record_text(w, "slo:latency_threshold:seconds", "vector(%s)", w->threshold);

@@ -7,13 +7,14 @@
 
 /* ---- Queries ---- */
 
-/* The queries of an objective, in which {{.window}} stands for a range. */
+/* The queries of an objective, in which {{.window}} represents a range. */
 struct tide__sli {
     struct tide_slice errors; /* Events that failed. */
     struct tide_slice total;  /* All events. Empty: `errors` is the share of errors itself. */
 
-    /* Only for latency: the threshold, and a query for the bound of the classic bucket that stands
-     * for it. That is the lowest among all series, or 0 if one of them has no such bucket. */
+    /* Only for latency: the threshold, and a query for the bound of the classic bucket that
+     * represents it. That is the lowest among all series, or 0 if one of them has no such bucket.
+     */
     double threshold_s;
     struct tide_slice bucket;
 

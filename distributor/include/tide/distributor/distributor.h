@@ -1,5 +1,5 @@
-/* The distributor: takes remote_write requests, checks them, hashes each series to its shard and
- * answers when the shards have the samples on disk. Source: Prometheus Remote-Write 1.0 and 2.0
+/* The distributor: receives write requests, validates them, hashes each series to its shard and
+ * responds when the shards have the samples on disk. Source: Prometheus Remote-Write 1.0 and 2.0
  * specifications. */
 #ifndef TIDE_DISTRIBUTOR_DISTRIBUTOR_H
 #define TIDE_DISTRIBUTOR_DISTRIBUTOR_H
@@ -20,19 +20,19 @@ struct tide_distributor_options {
     uint64_t identity_seed; /* Seeds the identities of series. It is the same in the whole cluster
                                and never changes. */
     struct tide_write_limits limits;
-    struct tide_limits *tenant_limits; /* Where tenants have others. Borrowed. NULL: nowhere. */
+    struct tide_limits *tenant_limits; /* Per-tenant overrides. Borrowed. May be NULL. */
     struct tide_usage *usage;          /* Gets what tenants use of their limits. Borrowed. */
     struct tide_tenant_relabel
-        *tenant_relabel; /* Relabelling rules, or NULL. Copied as a reference. */
+        *tenant_relabel; /* Relabeling rules, or NULL. Copied as a reference. */
     uint32_t
         cache_series_max; /* Most series whose references are cached. Each takes about 32 bytes. */
-    /* Limit for the bodies of all requests that are not answered yet, as they were received. When
-     * it is reached, requests are refused with TIDE_ERR_UNAVAILABLE. While several tenants have
-     * requests, one that has used its share is refused with TIDE_ERR_LIMIT. The sender may try
+    /* Limit for the bodies of all in-flight requests, as they were received. When
+     * it is reached, requests are rejected with TIDE_ERR_UNAVAILABLE. While several tenants have
+     * requests, one that has used its share is rejected with TIDE_ERR_LIMIT. The sender may try
      * again at once in both cases. 0: 64 MiB. */
     uint64_t in_flight_bytes_max;
-    /* Called before a body is decoded, to refuse requests while memory or disk space is short. Any
-     * result but TIDE_OK refuses the request with this error, and diag says why. May be NULL. */
+    /* Called before a body is decoded, to reject requests while memory or disk space is short. Any
+     * result but TIDE_OK rejects the request with this error, and diag says why. May be NULL. */
     enum tide_err (*admit)(void *context, struct tide_diag *diag);
     void *admit_context;
     const struct tide_otlp_options
@@ -44,7 +44,7 @@ TIDE_CHECK_RESULT enum tide_err tide_distributor_new(const struct tide_distribut
 /* Sets the limits for requests that begin from now on. Threads: any. */
 void tide_distributor_limits_set(struct tide_distributor *distributor,
                                  const struct tide_write_limits *limits);
-/* Does the same for relabelling rules. sieve may be NULL. */
+/* Does the same for relabeling rules. tenant_relabel may be NULL. */
 void tide_distributor_relabel_set(struct tide_distributor *distributor,
                                   struct tide_tenant_relabel *tenant_relabel);
 /* Frees the distributor. The HTTP server must have stopped, and the sink must have answered all
@@ -64,7 +64,7 @@ void tide_distributor_otlp(void *context, struct tide_http_exchange *x);
 void tide_distributor_otlp_grpc(void *context, struct tide_http_exchange *x);
 
 /* The handlers for lines of text, as docs/api.md describes them: Prometheus' text format and
- * OpenMetrics; the same for clients of a Pushgateway, whose path goes on with `**`, as in
+ * OpenMetrics; the same for clients of a Pushgateway, whose path continues with `**`, as in
  * "/metrics/job/x"; and InfluxDB's line protocol. Threads: any number at once. */
 void tide_distributor_import(void *context, struct tide_http_exchange *x);
 void tide_distributor_push(void *context, struct tide_http_exchange *x);

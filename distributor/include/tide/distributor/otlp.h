@@ -111,7 +111,7 @@ TIDE_CHECK_RESULT enum tide_err tide_otlp_read(struct tide_otlp_reader *reader,
                                                struct tide_diag *diag);
 
 /* Gets the labels of a series: translated, checked and sorted. Valid until the next call. Returns
- * TIDE_END for a target_info that would say nothing: its sample is left out. Errors:
+ * TIDE_END for a target_info that would say nothing: its sample is skipped. Errors:
  * TIDE_ERR_INVALID, they cannot be stored, and diag says why; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_otlp_labels(struct tide_otlp_reader *reader,
                                                  const struct tide_otlp_series *series,
@@ -122,7 +122,7 @@ bool tide_otlp_metadata(struct tide_otlp_reader *reader, const struct tide_otlp_
                         struct tide_metadata *out);
 
 /* Translates a request in JSON (an OTLP/JSON object) to the protobuf message, which is appended to
- * out. A data point with an invalid value is refused when the message is read. Errors:
+ * out. A data point with an invalid value is rejected when the message is read. Errors:
  * TIDE_ERR_INVALID, with the fault in diag; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
                                                     struct tide_diag *diag);

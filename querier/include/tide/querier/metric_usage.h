@@ -1,5 +1,5 @@
-/* Remembers which metrics queries and rules ask for, so that people find those that nobody needs.
- * Each process adds what its queries ask for to a document of the tenant, which all processes of a
+/* Records which metrics are read by queries and rules, so that unused ones can be found.
+ * Each process adds its selectors to a KV entry of the tenant, which all processes of a
  * cluster share. */
 #ifndef TIDE_QUERIER_METRIC_USAGE_H
 #define TIDE_QUERIER_METRIC_USAGE_H
@@ -13,10 +13,10 @@ struct tide_metric_usage;
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_metric_usage_new(const struct tide_kv *documents,
                                                       struct tide_metric_usage **out);
-/* Forgets what the last minute has brought. NULL is allowed. */
+/* Discards what was recorded since the last write, a minute at most. NULL is allowed. */
 void tide_metric_usage_free(struct tide_metric_usage *usage);
 
-/* Notes that a query has read series of a selector. Implements tide_engine_options.selects: usage
+/* Records that a query has read series of a selector. Implements tide_engine_options.selects: usage
  * is a struct tide_metric_usage. tenant may name several, as in "a|b". Threads: any. */
 void tide_metric_usage_record(void *usage, struct tide_slice tenant,
                               const struct tide_selector *selector);

@@ -16,7 +16,7 @@ struct tide_querier;
 /* Calls for operators. All of them block. Deadlines are times of tide_clock_mono_ms(). */
 struct tide_querier_admin {
     void *context;
-    /* Writes all samples in memory into blocks, and merges blocks until nothing is left to merge.
+    /* Flushes all heads to blocks, and compacts until nothing is left to compact.
      * If wait is false, only starts this. */
     enum tide_err (*compact)(void *context, bool wait, int64_t deadline_ms, struct tide_diag *diag);
     /* Deletes samples. When it returns, no query sees them. tombstone->shard and index are ignored.
@@ -29,9 +29,9 @@ struct tide_querier_admin {
 
 struct tide_json;
 
-/* A question to one querier about the queries of a tenant. */
+/* A request to one querier about the queries of a tenant. */
 struct tide_querier_list_request {
-    /* "active_queries": those that run or wait; "top_queries": those that took the most time;
+    /* "active_queries": running and queued queries; "top_queries": those that took the most time;
      * "cancel": ends the query with the id `item`. */
     const char *about;
     struct tide_slice tenant;
@@ -44,15 +44,15 @@ struct tide_querier_list_request {
 struct tide_querier_peers {
     void *context;
     uint64_t process;    /* A random number: ids of queries begin with it. */
-    const char *address; /* The address of this process, for people. */
-    /* Asks all other queriers, and answers the request by tide_querier_lists_respond(), now or
-     * later. question is borrowed. own is the answer of this process, and the function takes
+    const char *address; /* The address of this process, for display. */
+    /* Sends the request to all other queriers, and responds with tide_querier_lists_respond(), now
+     * or later. question is borrowed. own is the response of this process, and the function takes
      * ownership of it. */
     void (*response)(void *context, struct tide_http_exchange *x,
                      const struct tide_querier_list_request *question, struct tide_buf *own);
 };
 
-/* Bounds of each call. They may change while the querier runs. */
+/* Limits of each call. They may change while the querier runs. */
 struct tide_querier_limits {
     int64_t timeout_ms;        /* Longest a query may take; the timeout parameter shortens it. */
     int64_t lookback_ms;       /* Default of the parameter lookback_delta. 0: the engine's. */
@@ -72,10 +72,10 @@ struct tide_querier_options {
     /* Returns the tenant of a request. Errors: TIDE_ERR_INVALID with diag. */
     enum tide_err (*tenant)(const struct tide_http_exchange *x, struct tide_slice *out,
                             struct tide_diag *diag);
-    struct tide_token_cluster tokens; /* Queries with tokens of other clusters are refused. */
+    struct tide_token_cluster tokens; /* Queries with tokens of other clusters are rejected. */
     struct tide_querier_limits bounds;
     struct tide_limits *tenant_limits; /* Borrowed until free. NULL: tenants have none. */
-    struct tide_usage *tenant_usage;   /* Gets what these limits refuse. Borrowed. May be NULL. */
+    struct tide_usage *tenant_usage;   /* Gets what these limits reject. Borrowed. May be NULL. */
     uint64_t total_memory_bytes_max;   /* For all queries together; 0: no limit. */
     const char *version;               /* The program's, like the next two. Borrowed. */
     const char *revision;              /* The commit. */
@@ -88,7 +88,7 @@ struct tide_querier_options {
 TIDE_CHECK_RESULT enum tide_err tide_querier_new(const struct tide_querier_options *options,
                                                  struct tide_querier **out);
 void tide_querier_free(struct tide_querier *querier); /* The HTTP server must have stopped. */
-/* Sets the bounds of calls that begin from now on. Threads: any. */
+/* Sets the limits of calls that begin from now on. Threads: any. */
 void tide_querier_limits_set(struct tide_querier *querier,
                              const struct tide_querier_limits *bounds);
 
@@ -97,7 +97,8 @@ void tide_querier_limits_set(struct tide_querier *querier,
 size_t tide_querier_routes(struct tide_querier *querier,
                            struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX]);
 
-/* Implements tide_http_options.patience_ms: returns the timeout of a call. context is the querier.
+/* Implements tide_http_options.queue_timeout_ms: returns the timeout of a call. context is the
+ * querier.
  */
 int64_t tide_querier_timeout_ms(void *context, const struct tide_http_exchange *x);
 
@@ -111,17 +112,17 @@ void tide_querier_list(struct tide_querier *querier, struct tide_http_server *se
                        const struct tide_querier_list_request *question, struct tide_buf *out);
 #define TIDE_QUERIER_LIST_BYTES_MAX (1u << 20)
 
-/* The answers of all processes to the same question. */
+/* The responses of all processes to the same request. */
 struct tide_querier_lists {
     const char *about;
     struct tide_slice item;
     const struct tide_slice *arrays; /* JSON; empty ones are skipped. */
     size_t array_count;
-    const char *const *silent; /* Addresses of processes whose answer is missing. */
+    const char *const *silent; /* Addresses of processes whose response is missing. */
     size_t silent_count;
     const char *failure; /* Why no other process could be asked; NULL: they were. */
 };
-/* Answers a request with the items of all arrays, and warns of what is missing. */
+/* Responds with the items of all arrays, and warns of what is missing. */
 void tide_querier_lists_respond(struct tide_http_exchange *x,
                                 const struct tide_querier_lists *lists);
 

@@ -1,5 +1,5 @@
-/* The ruler evaluates recording and alerting rules, writes their results to the store, and tells
- * Alertmanagers about alerts. Sources: Prometheus documentation, "Recording rules" and "Alerting
+/* The ruler evaluates recording and alerting rules, writes their results to the store, and notifies
+ * Alertmanagers of alerts. Sources: Prometheus documentation, "Recording rules" and "Alerting
  * rules"; Alertmanager API v2. */
 #ifndef TIDE_RULER_RULER_H
 #define TIDE_RULER_RULER_H
@@ -35,12 +35,12 @@ void tide_ruler_settings_free(struct tide_ruler_settings *settings); /* NULL is 
  * names the file: as tide_ruler_settings_read(), also if it is missing; TIDE_ERR_IO. */
 TIDE_CHECK_RESULT enum tide_err tide_ruler_check(const struct tide_ruler_settings *settings,
                                                  size_t *rule_count, struct tide_diag *diag);
-/* Appends the rule file that a file of objectives becomes. Errors with diag, which names the file:
+/* Appends the rule file that is generated from an SLO file. Errors with diag, which names the file:
  * those of tide_ruler_check(). */
 TIDE_CHECK_RESULT enum tide_err tide_ruler_slo_rules(const char *path, struct tide_buf *out,
                                                      struct tide_diag *diag);
 
-/* Returns whose data the rules read. It is borrowed from the settings. */
+/* Returns the tenant of the rule files. It is borrowed from the settings. */
 struct tide_slice tide_ruler_settings_tenant(const struct tide_ruler_settings *settings);
 
 /* The series of a result. */
@@ -57,7 +57,7 @@ struct tide_lint_source {
                            struct tide_lint_result *out, struct tide_diag *diag);
 };
 /* Looks for rules that cannot work with the data of a store: their metrics, labels or buckets do
- * not exist, for example. Appends a line for each fault, and for what may be one ("note:").
+ * not exist, for example. Appends a line for each problem, and for what may be one ("note:").
  * Errors: those of tide_ruler_check() and of the store. */
 TIDE_CHECK_RESULT enum tide_err tide_ruler_lint(const struct tide_ruler_settings *settings,
                                                 const struct tide_lint_source *store,
@@ -72,10 +72,11 @@ struct tide_ruler_options {
     const struct tide_source *source; /* Heads and blocks. */
     const struct tide_push_sink *sink;
     uint64_t identity_seed;
-    const struct tide_kv *documents; /* Keep the state of the groups. */
+    const struct tide_kv *documents; /* Stores the state of the groups. */
     bool is_shared;                  /* Other processes have rulers, too: they share the groups. */
-    bool evaluates;   /* If not, the ruler only answers questions about the rules of others. */
-    uint32_t threads; /* At least 2. One tenant never has all of them. Spare ones come on top. */
+    bool evaluates;                  /* If not, the ruler only serves the API. */
+    uint32_t
+        threads; /* At least 2. One tenant never has all of them. Spare threads are additional. */
     int64_t query_timeout_ms;
     uint64_t query_memory_bytes_max;
     /* Memory for the alerts and results of the groups that clients of one tenant manage. It is
@@ -84,10 +85,10 @@ struct tide_ruler_options {
     /* Returns the tenant of a request. Errors: TIDE_ERR_INVALID with diag. */
     enum tide_err (*tenant)(const struct tide_http_exchange *x, struct tide_slice *out,
                             struct tide_diag *diag);
-    char url[288]; /* The default of external_url: where people reach this process. */
-    /* Learns after each change of the rules whether there are any. May be NULL. */
+    char url[288]; /* The default of external_url: the address of this process for users. */
+    /* Called after each change of the rules. May be NULL. */
     void (*report_rules)(void *context, bool has_rules);
-    /* Gets the last time in which senders had no way to write although shards answered, by
+    /* Gets the last period in which no distributor was available although the shards were, in
      * tide_clock_mono_ms(). Returns false if there was none. May be NULL. */
     bool (*write_outage)(void *context, int64_t *start_ms, int64_t *end_ms);
     void *context; /* For these two. */
@@ -101,8 +102,8 @@ struct tide_ruler_options {
 TIDE_CHECK_RESULT enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
                                                struct tide_ruler_settings *settings,
                                                struct tide_ruler **out, struct tide_diag *diag);
-/* Goes on with other settings, which it takes over on TIDE_OK, and reads the rule files again.
- * After an error the old rules stay in force. Waits for the groups that are being evaluated.
+/* Continues with other settings, which it takes over on TIDE_OK, and reads the rule files again.
+ * After an error the old rules stay in effect. Waits for the groups that are being evaluated.
  * Threads: one at a time. */
 TIDE_CHECK_RESULT enum tide_err tide_ruler_reload(struct tide_ruler *ruler,
                                                   struct tide_ruler_settings *settings,
@@ -111,7 +112,7 @@ TIDE_CHECK_RESULT enum tide_err tide_ruler_reload(struct tide_ruler *ruler,
 void tide_ruler_stop(struct tide_ruler *ruler); /* NULL is allowed. */
 void tide_ruler_free(struct tide_ruler *ruler); /* NULL is allowed. */
 
-/* Keys of the documents with groups that clients manage begin with this and the tenant. Each value
+/* Keys of the KV entries with groups that clients manage begin with this and the tenant. Each value
  * is a message Managed of proto/ruler.proto. */
 #define TIDE_RULER_MANAGED_KEYS "ruler/managed/"
 /* The same for the states of all groups. Each value is a ruler.Group. */

@@ -1,5 +1,5 @@
-/* Tells a collector of OpenTelemetry how long requests and parts of them took. Until
- * tide_tracing_start(), beginning a span costs one look at a flag. */
+/* Records spans of requests and exports them to an OpenTelemetry collector. Until
+ * tide_tracing_start(), beginning a span costs one atomic load. */
 #ifndef TIDE_TRACING_TRACE_H
 #define TIDE_TRACING_TRACE_H
 
@@ -21,7 +21,7 @@ void tide__span_of_request(struct tide_trace_span *span, struct tide_slice trace
 void tide__span_of_parent(struct tide_trace_span *span, const struct tide_trace_context *parent);
 
 /* Begins the span of a request, whose header `traceparent` may be empty or invalid. A valid header
- * says whether the span is recorded; without one, it is by chance. */
+ * says whether the span is recorded; without one, the request is sampled at random. */
 static inline void tide_trace_begin_request(struct tide_trace_span *span,
                                             struct tide_slice traceparent)
 {
@@ -55,7 +55,7 @@ struct tide_tracing_options {
     double sampling_fraction; /* Of the requests without a trace that start one: 0 to 1. */
 };
 
-/* Starts the exporter. It sends spans every second and tries each only once. Spans that do not fit
+/* Starts the exporter. It sends spans every second without retries. Spans that do not fit
  * into its 4 MiB are dropped and counted. Call it at most once. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_tracing_start(const struct tide_tracing_options *options);
 /* Sends what is left, for a second at most. Spans that end later are lost. Allowed without a start.
