@@ -41,7 +41,7 @@ class Lists(unittest.TestCase):
         self.assertEqual(self.tide.write(v1_series({"__name__": "a"}, [(now, 2.0)]), tenant="a").status, 400)
         (sender,) = self.data("senders", "a")
         self.assertEqual([sender[key] for key in ("address", "requests", "requestsRefused", "samplesStored", "samplesRefused")], ["127.0.0.1", 2, 1, 2, 1])
-        self.assertRegex(sender["lastError"], "^400 .*another value")
+        self.assertRegex(sender["lastError"], "^400 .*a different value")
         self.assertEqual(self.data("senders"), [])
 
 
