@@ -10,13 +10,13 @@
 
 #define PREVIOUS_MAX 32
 
-/* Numbers texts. `fresh` has those that are still to be sent. */
+/* Numbers texts. `unsent` has those that are still to be sent. */
 struct dictionary {
     struct tide_symbols symbols;
     /* The numbers in the previous series, by position. The next series often has the same. */
     uint32_t previous[PREVIOUS_MAX];
-    struct tide_buf fresh;
-    uint64_t fresh_count;
+    struct tide_buf unsent;
+    uint64_t unsent_count;
 };
 
 struct tide_labels_encoder {
@@ -33,7 +33,7 @@ struct tide_labels_encoder *tide_labels_encoder_new(void)
 static void dictionary_deinit(struct dictionary *d)
 {
     tide_symbols_deinit(&d->symbols);
-    tide_buf_deinit(&d->fresh);
+    tide_buf_deinit(&d->unsent);
 }
 
 void tide_labels_encoder_free(struct tide_labels_encoder *encoder)
@@ -59,8 +59,8 @@ static enum tide_err put_number(struct dictionary *d, size_t position, struct ti
         if (err != TIDE_OK)
             return err;
         if (*number == count) {
-            tide_buf_bytes(&d->fresh, text);
-            d->fresh_count++;
+            tide_buf_bytes(&d->unsent, text);
+            d->unsent_count++;
         }
     }
     tide_buf_uvarint(out, *number);
@@ -85,20 +85,20 @@ enum tide_err tide_labels_encoder_add(struct tide_labels_encoder *encoder,
 
 size_t tide_labels_encoder_bytes(const struct tide_labels_encoder *encoder)
 {
-    return encoder->names.fresh.len + encoder->values.fresh.len + encoder->series.len;
+    return encoder->names.unsent.len + encoder->values.unsent.len + encoder->series.len;
 }
 
 static void take_texts(struct dictionary *d, struct tide_buf *out)
 {
-    tide_buf_uvarint(out, d->fresh_count);
-    tide_buf_slice(out, tide_buf_view(&d->fresh));
-    d->fresh.len = 0;
-    d->fresh_count = 0;
+    tide_buf_uvarint(out, d->unsent_count);
+    tide_buf_slice(out, tide_buf_view(&d->unsent));
+    d->unsent.len = 0;
+    d->unsent_count = 0;
 }
 
 enum tide_err tide_labels_encoder_take(struct tide_labels_encoder *encoder, struct tide_buf *out)
 {
-    if (encoder->names.fresh.failed || encoder->values.fresh.failed || encoder->series.failed)
+    if (encoder->names.unsent.failed || encoder->values.unsent.failed || encoder->series.failed)
         return TIDE_ERR_NO_MEMORY;
     take_texts(&encoder->names, out);
     take_texts(&encoder->values, out);
@@ -132,10 +132,10 @@ size_t tide_label_table_bytes(const struct tide_label_table *table)
 static enum tide_err add_texts(struct tide_label_table *table, struct tide_reader *r,
                                struct tide_slice **texts, size_t *count, size_t *capacity)
 {
-    const size_t fresh = tide_get_count(r, 1);
-    enum tide_err err = tide_mem_grow((void **)texts, capacity, *count + fresh, sizeof(**texts));
+    const size_t added = tide_get_count(r, 1);
+    enum tide_err err = tide_mem_grow((void **)texts, capacity, *count + added, sizeof(**texts));
 
-    for (size_t i = 0; err == TIDE_OK && i < fresh; i++) {
+    for (size_t i = 0; err == TIDE_OK && i < added; i++) {
         const struct tide_slice text = tide_get_bytes(r);
 
         (*texts)[*count] = table->borrows ? text : tide_arena_copy(table->texts, text);

@@ -92,10 +92,10 @@ static void put_xor(struct tide_buf *out, uint64_t x)
         tide_buf_byte(out, (uint8_t)x);
 }
 
-/* Appends the layout of the histogram if it differs from the current one. *fresh is set to whether
+/* Appends the layout of the histogram if it differs from the current one. *is_new is set to whether
  * it does. */
 static enum tide_err put_layout(struct tide_histogram_chunk *chunk, const struct tide_histogram *h,
-                                size_t count_count, bool *fresh)
+                                size_t count_count, bool *is_new)
 {
     struct tide_buf *out = &chunk->stream;
     size_t start = out->len;
@@ -107,8 +107,8 @@ static enum tide_err put_layout(struct tide_histogram_chunk *chunk, const struct
     if (err != TIDE_OK)
         return err;
     layout = (struct tide_slice){out->ptr + start, out->len - start};
-    *fresh = !tide_slice_eq(layout, tide_buf_view(&chunk->layout));
-    if (!*fresh) {
+    *is_new = !tide_slice_eq(layout, tide_buf_view(&chunk->layout));
+    if (!*is_new) {
         out->len = start;
         return TIDE_OK;
     }
@@ -137,16 +137,16 @@ static enum tide_err put_histogram(struct tide_histogram_chunk *chunk, int64_t s
     const bool integers = are_integers(&parts);
     const size_t start = out->len;
     double *before;
-    bool fresh = false;
+    bool is_new = false;
     enum tide_err err;
 
     tide_buf_byte(out, 0); /* Placeholder for the flags. */
     tide_buf_varint(out, step);
-    err = put_layout(chunk, h, parts.total, &fresh);
+    err = put_layout(chunk, h, parts.total, &is_new);
     if (err != TIDE_OK)
         return err;
     out->ptr[start] = (uint8_t)((unsigned)h->reset | (integers ? FLAG_INTEGERS : 0u) |
-                                (fresh ? FLAG_LAYOUT : 0u));
+                                (is_new ? FLAG_LAYOUT : 0u));
     put_xor(out, tide_value_bits(h->sum) ^ chunk->sum_bits);
     chunk->sum_bits = tide_value_bits(h->sum);
     before = chunk->counts;

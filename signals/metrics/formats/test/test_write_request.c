@@ -452,7 +452,7 @@ static void test_write_request__names_the_label_that_is_bad(void **state)
     tide_write_v2_encoder_free(encoder);
 }
 
-/* Encodes the labels unchanged in both versions, and checks what is read. */
+/* Encodes the given labels in both versions, and checks what is read. */
 static void check_repaired(struct tide_labels sent, unsigned repairs, struct tide_labels expected)
 {
     struct tide_write_scanner *scanner = scanner_of(&tide_write_limits_default);

@@ -525,7 +525,7 @@ enum tide_err tide_head_count_pairs(struct tide_head *head, struct tide_slice na
 {
     struct tide_buf found = {0};
     struct tide_index *index;
-    union tide_source_response answer;
+    union tide_source_response response;
     enum tide_err err;
 
     tide__head_lock_read(head);
@@ -534,9 +534,9 @@ enum tide_err tide_head_count_pairs(struct tide_head *head, struct tide_slice na
     tide__head_unlock(head);
     err = tide_buf_ok(&found);
     /* The receiver may wait for another process, so it must not do so under the lock. */
-    for (size_t at = 0; err == TIDE_OK && at < found.len; at += sizeof(answer.pair)) {
-        memcpy(&answer.pair, found.ptr + at, sizeof(answer.pair));
-        if (!sink.take(sink.context, &answer))
+    for (size_t at = 0; err == TIDE_OK && at < found.len; at += sizeof(response.pair)) {
+        memcpy(&response.pair, found.ptr + at, sizeof(response.pair));
+        if (!sink.take(sink.context, &response))
             break;
     }
     tide_buf_deinit(&found);

@@ -32,7 +32,7 @@ enum {
 #define METADATA_BYTES_MIN (1 + 1 + 1 + 1)
 #define HA_REPLICA_BYTES_MIN (1 + 1 + 4 + 4 + 4)
 
-/* Maximum number of labels of a series, and most bytes of a name or a value. */
+/* Maximum number of labels of a series, and maximum bytes of a name or a value. */
 #define LABELS_MAX 1024u
 #define LABEL_BYTES_MAX 65535u
 
@@ -213,12 +213,12 @@ void tide_push_builder_deinit(struct tide_push_builder *b)
  * omitted. */
 static void encode_starts(const struct tide_buf *starts, uint32_t count, struct tide_buf *out)
 {
-    uint32_t told = (uint32_t)(starts->len / sizeof(int64_t));
+    uint32_t start_count = (uint32_t)(starts->len / sizeof(int64_t));
 
-    TIDE_ASSERT(told <= count);
-    tide_buf_uvarint(out, told);
-    if (told > 0)
-        tide__push_times_encode(starts, told, out);
+    TIDE_ASSERT(start_count <= count);
+    tide_buf_uvarint(out, start_count);
+    if (start_count > 0)
+        tide__push_times_encode(starts, start_count, out);
 }
 
 static uint8_t parts_of(const struct tide_push_builder *b)
@@ -451,16 +451,16 @@ static enum tide_err decode_histograms(struct tide_reader *r, struct tide_arena 
 static enum tide_err decode_starts(struct tide_reader *r, struct tide_arena *arena, size_t count,
                                    const int64_t **out)
 {
-    const uint64_t told = tide_get_uvarint_max(r, count);
+    const uint64_t start_count = tide_get_uvarint_max(r, count);
     int64_t *starts;
 
-    if (told == 0)
+    if (start_count == 0)
         return tide_get_ok(r);
     starts = tide_arena_new_array(arena, count, sizeof(*starts));
     if (starts == NULL)
         return TIDE_ERR_NO_MEMORY;
     *out = starts;
-    return tide__push_times_decode(r, starts, (size_t)told);
+    return tide__push_times_decode(r, starts, (size_t)start_count);
 }
 
 static enum tide_err decode_exemplars(struct tide_reader *r, struct tide_arena *arena,

@@ -18,7 +18,7 @@ TIDE_CHECK_RESULT enum tide_err tide__push_refs_decode(struct tide_reader *r, ui
                                                        size_t count);
 TIDE_CHECK_RESULT enum tide_err tide__push_values_decode(struct tide_reader *r, uint64_t *out,
                                                          size_t count);
-/* A column unchanged, count items of item_bytes each. */
+/* An uncompressed column: count items of item_bytes each. */
 TIDE_CHECK_RESULT enum tide_err tide__push_raw_decode(struct tide_reader *r, void *out,
                                                       size_t count, size_t item_bytes);
 

@@ -9,7 +9,7 @@
 
 #define LABEL TIDE_SLICE("__tenant_id__")
 /* The new name of such a label that a series has already. */
-#define FORMER_LABEL TIDE_SLICE("original___tenant_id__")
+#define ORIGINAL_LABEL TIDE_SLICE("original___tenant_id__")
 
 /* ---- The tenants of a selection ---- */
 
@@ -87,7 +87,7 @@ static enum tide_err add_tenant(struct tide_labels labels, struct tide_slice ten
     for (size_t i = 0; i < labels.count; i++) {
         pairs[i] = labels.pairs[i];
         if (tide_slice_eq(pairs[i].name, LABEL))
-            pairs[i].name = FORMER_LABEL;
+            pairs[i].name = ORIGINAL_LABEL;
     }
     pairs[labels.count] = (struct tide_label){LABEL, tenant};
     tide_labels_sort(pairs, labels.count + 1);
@@ -113,7 +113,7 @@ static enum tide_err set_label_values(struct tide_series_set *set, size_t first,
 
     if (!tide_slice_eq(name, LABEL))
         return tide_concat_label_values(set, first, count,
-                                        tide_slice_eq(name, FORMER_LABEL) ? LABEL : name, out);
+                                        tide_slice_eq(name, ORIGINAL_LABEL) ? LABEL : name, out);
     for (size_t i = 0; i < count; i++) {
         size_t at = first + i;
 

@@ -12,7 +12,7 @@
 #include <stdio.h>
 
 /* Memory that a query charges before it allocates it. Smaller pieces are counted afterwards. */
-#define ALLOC_ASK_BYTES ((size_t)1 << 20)
+#define ALLOC_PRECHARGE_BYTES ((size_t)1 << 20)
 
 /* See tide_engine_options.matrix_bytes_max. An operator holds three matrices at a time. */
 #define MATRIX_BYTES_MAX (UINT64_C(256) << 20)
@@ -127,7 +127,7 @@ static void *alloc_in(struct tide__eval *eval, struct tide_arena *arena, uint64_
     void *memory;
 
     /* Charge first: a query of another process may have billions of steps. */
-    if (bytes > ALLOC_ASK_BYTES) {
+    if (bytes > ALLOC_PRECHARGE_BYTES) {
         if (tide__charge(eval, bytes) != TIDE_OK)
             return NULL;
         tide__release(eval, bytes);

@@ -326,7 +326,7 @@ TIDE_CHECK_RESULT enum tide_err tide__grid_new(struct tide__eval *eval, int64_t 
                                                int64_t step_ms, size_t step_count,
                                                const struct tide__grid **out);
 
-/* ---- client.c ---- */
+/* ---- pushdown/client.c ---- */
 
 /* Sets eval->plan. Errors: as tide__eval_no_memory(). */
 TIDE_CHECK_RESULT enum tide_err tide__pushdown_plan(struct tide__eval *eval);

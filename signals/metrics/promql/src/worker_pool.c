@@ -16,10 +16,10 @@ struct pool_job {
 };
 
 struct tide__pool {
-    pthread_mutex_t lock; /* Protects the members below. No other lock is taken while it is held;
-                             see docs/LOCKS.md. */
-    pthread_cond_t work;  /* Signals a new job, or `stop`. */
-    pthread_cond_t done;  /* Signals that a job's `active` decreased. */
+    /* Protects the members below. No other lock is taken while it is held; see docs/LOCKS.md. */
+    pthread_mutex_t lock;
+    pthread_cond_t work; /* Signals a new job, or `stop`. */
+    pthread_cond_t done; /* Signals that a job's `active` decreased. */
     struct pool_job *jobs;
     bool stop;
 

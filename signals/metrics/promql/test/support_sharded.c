@@ -31,7 +31,7 @@ static bool take(void *context, const union tide_source_response *answer)
     return s->sink.take(s->sink.context, &(union tide_source_response){.text = text});
 }
 
-static enum tide_err divided_request(void *context, const struct tide_source_request *request,
+static enum tide_err sharded_request(void *context, const struct tide_source_request *request,
                                      struct tide_query_limits *limits,
                                      struct tide_response_sink sink, struct tide_diag *diag)
 {
@@ -64,7 +64,7 @@ void support_sharded_init(struct support_sharded *sharded, const struct support_
 {
     TIDE_ASSERT(shard_count <= SUPPORT_SHARDS_MAX);
     *sharded = (struct support_sharded){
-        .source = {.context = sharded, .select = sharded_select, .request = divided_request},
+        .source = {.context = sharded, .select = sharded_select, .request = sharded_request},
         .all = all,
         .shard_count = shard_count,
     };

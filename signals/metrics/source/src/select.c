@@ -290,7 +290,7 @@ static enum tide_err blocks_select(struct selection *s, size_t *count, struct ti
     return err;
 }
 
-/* Merges the series of blocks with recent, which is ownership is transferred, and counts those that
+/* Merges the series of blocks with recent, of which it takes ownership, and counts those that
  * recent lacks. */
 static enum tide_err select_all(struct selection *s, struct tide_series_set *recent,
                                 struct tide_series_set **out, struct tide_diag *diag)

@@ -17,8 +17,8 @@ TIDE_COUNTER(needed_bytes, "tide_block_needed_bytes_total", "",
 #define PREFETCH_ITEMS 6
 /* The limits of the query are checked after about this many chunks. */
 #define CHECK_CHUNKS 512u
-/* Maximum bytes of timestamps kept between reads, and most as a fraction of the query's memory
- * limit. */
+/* Maximum bytes of timestamps kept between reads, and their limit as a fraction of the query's
+ * memory limit. */
 #define KEPT_TIMES_BYTES (32u << 20)
 #define KEPT_TIMES_PART 16
 /* If hardly any series share timestamps, only this much is kept, so that the memory stays in the

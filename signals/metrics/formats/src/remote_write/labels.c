@@ -4,7 +4,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-/* Maximum bytes of a label set and of one name, and most labels, that a message quotes. */
+/* Limits on what a message quotes: bytes of a label set, bytes of one name, and labels. */
 #define QUOTE_LABELS_BYTES_MAX 200
 #define QUOTE_NAME_BYTES_MAX 64
 #define QUOTE_LABELS_MAX 16

@@ -353,17 +353,17 @@ stale:
 
 /* Returns the reset hint of a histogram. A stored hint is kept only if comparing the counts would
  * give a different result. */
-static enum tide_counter_reset hint(uint64_t told, const struct tide_histogram *before,
+static enum tide_counter_reset hint(uint64_t stored, const struct tide_histogram *before,
                                     const struct tide_histogram *h)
 {
     if (tide_histogram_is_stale(h))
         return TIDE_RESET_UNKNOWN;
-    if (told == TSDB_RESET_GAUGE)
+    if (stored == TSDB_RESET_GAUGE)
         return TIDE_RESET_GAUGE;
-    if (told == TSDB_RESET_YES)
+    if (stored == TSDB_RESET_YES)
         return tide__histogram_shows_reset(before, h) ? TIDE_RESET_UNKNOWN : TIDE_RESET_YES;
-    return told == TSDB_RESET_NO && tide__histogram_shows_reset(before, h) ? TIDE_RESET_NO
-                                                                           : TIDE_RESET_UNKNOWN;
+    return stored == TSDB_RESET_NO && tide__histogram_shows_reset(before, h) ? TIDE_RESET_NO
+                                                                             : TIDE_RESET_UNKNOWN;
 }
 
 static enum tide_err decode_histograms(struct histograms *h, size_t count,
@@ -376,7 +376,7 @@ static enum tide_err decode_histograms(struct histograms *h, size_t count,
     struct tide_histogram *items = tide_arena_new_array(arena, count + 1, sizeof(*items));
     const struct tide_histogram **histograms =
         tide_arena_new_array(arena, count + 1, sizeof(struct tide_histogram *));
-    uint64_t told = take(&h->bits, 8) & TSDB_RESET_MASK;
+    uint64_t stored = take(&h->bits, 8) & TSDB_RESET_MASK;
     enum tide_err err = take_layout(h);
 
     if (times_ms == NULL || values == NULL || items == NULL || histograms == NULL)
@@ -388,9 +388,9 @@ static enum tide_err decode_histograms(struct histograms *h, size_t count,
             err = h->bits.over ? cut_off(h->diag) : check_time(times_ms, i, h->diag);
         if (err != TIDE_OK)
             break;
-        items[i].reset = hint(told, before, &items[i]);
-        if (told != TSDB_RESET_GAUGE)
-            told = TSDB_RESET_NO; /* There is no reset within a chunk. */
+        items[i].reset = hint(stored, before, &items[i]);
+        if (stored != TSDB_RESET_GAUGE)
+            stored = TSDB_RESET_NO; /* There is no reset within a chunk. */
         histograms[i] = before = &items[i];
     }
     *out = (struct tide_series_samples){

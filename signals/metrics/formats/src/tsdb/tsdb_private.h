@@ -137,8 +137,8 @@ struct tide_tsdb_reader {
     struct tsdb_file segment;
     uint64_t segment_number; /* Counted from 0; UINT64_MAX if none is open. */
 
-    struct tide_arena *chunks[2]; /* Used in turn, because decoding a chunk needs the last histogram
-                                     of the previous one. */
+    /* Used in turn, because decoding a chunk needs the last histogram of the previous one. */
+    struct tide_arena *chunks[2];
     unsigned turn;
     struct tide_series_samples samples; /* Samples of the current chunk. */
     size_t sample_next;

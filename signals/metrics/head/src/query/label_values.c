@@ -13,7 +13,7 @@
 #define FIRST_SLICE_REFS 64u
 /* Maximum number of series that are checked to find one with a sample for each value. The lock is
  * held meanwhile. */
-#define LOOKS_MAX 16384u
+#define PROBES_MAX 16384u
 
 /* Adds a text to a buffer. It borrows from the index. */
 static bool keep_text(void *context, struct tide_slice text)
@@ -100,7 +100,7 @@ static enum tide_err add_values(struct strings *s, const struct tide_index_refs 
     const struct tide_index_filter wanted = {is_known, has_newest_in_range, fetch,
                                              emit,     add_candidate,       s};
     enum tide_err err =
-        tide_index_list_filtered(s->index, refs, s->name, &wanted, LOOKS_MAX, complete);
+        tide_index_list_filtered(s->index, refs, s->name, &wanted, PROBES_MAX, complete);
 
     if (err == TIDE_OK && !*complete) {
         struct tide_buf given = s->found;

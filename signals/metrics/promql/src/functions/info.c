@@ -11,14 +11,15 @@ struct info_join {
     size_t matcher_count;
     struct tide_slice *data_names; /* The labels to add. Empty means all labels. */
     size_t data_name_count;
-    bool must_join; /* A matcher on an added label rejects an absent label. Series without info
-                       series are then dropped. */
+    /* A matcher on an added label rejects an absent label. Series without info series are then
+     * dropped. */
+    bool must_join;
 
     struct tide__matrix *base;
     struct tide__matrix *info; /* Each value is the time of the sample. */
     struct tide__label_map map;
-    uint32_t *base_group; /* The group of each row, by its identifying labels. UINT32_MAX if it has
-                             none. */
+    /* The group of each row, by its identifying labels. UINT32_MAX if it has none. */
+    uint32_t *base_group;
     uint32_t *info_group;
     uint32_t *info_head; /* For each group: index + 1 of its first info series. */
     uint32_t *info_next;

@@ -19,9 +19,9 @@ struct tide__rate_plan {
     double *sampled;  /* Seconds between the first and the last sample. */
     double *to_start; /* Seconds to extrapolate before the first and after the last sample. */
     double *to_end;
-    double *factor; /* Multiplier of the difference, unless the counter's zero point shortens the
-                       extrapolation. */
-    double *limit;  /* A value slightly above to_start. */
+    /* Multiplier of the difference, unless the counter's zero point shortens the extrapolation. */
+    double *factor;
+    double *limit; /* A value slightly above to_start. */
 };
 
 void *tide__rate_prepare(const struct tide__windows *w, struct tide_arena *arena);

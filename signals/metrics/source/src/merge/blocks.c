@@ -9,7 +9,7 @@
 /* The limits are checked after this many series. */
 #define CHECK_SERIES 1024u
 /* A series is not read in shorter batches, because a chunk is always decoded as a whole. */
-#define PART_MS_MIN 60000u
+#define BATCH_MS_MIN 60000u
 
 struct input {
     const struct tide_block_merge_source *source;
@@ -234,8 +234,8 @@ static enum tide_err batch_read(struct tide_block_merge *m, uint64_t bytes_max,
     for (;; m->batch_ms /= 2) {
         end_ms = batch_end(m);
         err = fragments_read(m, m->from_ms, end_ms,
-                             m->batch_ms <= PART_MS_MIN ? UINT64_MAX : bytes_max, diag);
-        if (err != TIDE_ERR_TOO_LARGE || m->batch_ms <= PART_MS_MIN)
+                             m->batch_ms <= BATCH_MS_MIN ? UINT64_MAX : bytes_max, diag);
+        if (err != TIDE_ERR_TOO_LARGE || m->batch_ms <= BATCH_MS_MIN)
             break;
     }
     /* Later samples may be far apart. */

@@ -20,7 +20,7 @@
 /* Several series are read ahead when each input has few samples of a series: at most this many
  * samples together, so that they stay in the processor's cache. */
 #define AHEAD_SAMPLES ((size_t)512 << 10)
-#define AHEAD_PART_SAMPLES 1024u
+#define AHEAD_INPUT_SAMPLES 1024u
 
 /* The read-ahead hint for an input covers at most this many merged series. */
 #define ANNOUNCED_SERIES_MAX 1024u
@@ -58,7 +58,7 @@ struct reader {
     size_t next, read_end;    /* Series that were read and not handed out yet, */
     int64_t mint_ms, maxt_ms; /* and the range that was read. */
     size_t announced_end;     /* The caller said that it will read up to here. */
-    size_t row_samples;       /* Mean samples of a series; 0: not known yet. */
+    size_t mean_samples;      /* Mean samples of a series; 0: not known yet. */
     /* Room in the caller's arena for a series that is read alone. Inputs put its values there side
      * by side if they can, and timestamps that they do not keep. */
     double *room;
@@ -76,7 +76,7 @@ struct reader {
     struct tide_buf replaced;
     uint8_t *matched; /* For each tombstone, whether its matchers accept the series. */
 };
-enum { NOT_ASKED, MATCHES, OTHER };
+enum { NOT_TESTED, MATCHES, OTHER };
 
 /* ---- Fragments ---- */
 
@@ -86,7 +86,7 @@ static enum tide_err match_find(struct reader *rd, size_t series, size_t tombsto
     const struct tide_tombstone *t = &rd->merge->tombstones[tombstone];
     enum tide_err err = TIDE_OK;
 
-    if (rd->matched[tombstone] != NOT_ASKED)
+    if (rd->matched[tombstone] != NOT_TESTED)
         return TIDE_OK;
     rd->matched[tombstone] = MATCHES;
     for (size_t i = 0; i < t->matcher_count && rd->matched[tombstone] == MATCHES; i++) {
@@ -237,7 +237,7 @@ static enum tide_err fragments_gather(struct reader *rd, size_t series)
     enum tide_err err = TIDE_OK;
 
     rd->fragments.count = rd->share_count = 0;
-    memset(rd->matched, NOT_ASKED, merge->tombstone_count);
+    memset(rd->matched, NOT_TESTED, merge->tombstone_count);
     for (; err == TIDE_OK && word < end; word++) {
         const struct tide__merge_input *input = &merge->inputs[word->input];
         struct input_read *read = &rd->inputs[word->input];
@@ -587,10 +587,10 @@ static size_t run_length(const struct reader *rd, size_t first, size_t count)
     const size_t announced = rd->announced_end > first ? rd->announced_end - first : 0;
     size_t run;
 
-    if (rd->row_samples == 0 || rd->ranges.count == 0 ||
-        rd->row_samples / rd->ranges.count > AHEAD_PART_SAMPLES)
+    if (rd->mean_samples == 0 || rd->ranges.count == 0 ||
+        rd->mean_samples / rd->ranges.count > AHEAD_INPUT_SAMPLES)
         return count;
-    run = AHEAD_SAMPLES / rd->row_samples;
+    run = AHEAD_SAMPLES / rd->mean_samples;
     run = run < announced ? run : announced;
     /* A read that went beyond the end of the run would make it be read again. */
     return run > count && count > 0 ? run - run % count : count;
@@ -599,7 +599,7 @@ static size_t run_length(const struct reader *rd, size_t first, size_t count)
 static enum tide_err room_make(struct reader *rd, struct tide_arena *arena)
 {
     /* A little more, since not all series have the same number of samples. */
-    rd->room_count = rd->row_samples + rd->row_samples / 64;
+    rd->room_count = rd->mean_samples + rd->mean_samples / 64;
     rd->room = tide_arena_alloc(arena, rd->room_count * sizeof(*rd->room));
     rd->times_room = tide_arena_alloc(arena, rd->room_count * sizeof(*rd->times_room));
     return rd->room == NULL || rd->times_room == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
@@ -642,7 +642,7 @@ static enum tide_err run_read(struct reader *rd, size_t first, size_t count, int
     rd->read_end = 0; /* Stays so after a failure. */
     rd->room = NULL;
     rd->room_used = 0;
-    if (run == 1 && rd->row_samples > 0)
+    if (run == 1 && rd->mean_samples > 0)
         err = room_make(rd, arena);
     if (err != TIDE_OK)
         return err;
@@ -656,7 +656,7 @@ static enum tide_err run_read(struct reader *rd, size_t first, size_t count, int
     rd->mint_ms = mint_ms;
     rd->maxt_ms = maxt_ms;
     samples = run_samples(rd); /* The next series may need all. */
-    rd->row_samples = (size_t)(samples / run) + 1;
+    rd->mean_samples = (size_t)(samples / run) + 1;
     return charge_held(rd);
 }
 
@@ -683,7 +683,7 @@ static enum tide_err run_forget(struct reader *rd, size_t first)
     rd->overlaps = false;
     rd->reads_all = true;
     rd->read_end = 0;
-    rd->row_samples = 0; /* Series have far more samples now. */
+    rd->mean_samples = 0; /* Series have far more samples now. */
     inputs_end(rd);
     return tide_query_count_samples(rd->limits, 0 - counted);
 }
