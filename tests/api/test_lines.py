@@ -130,7 +130,7 @@ class Lines(unittest.TestCase):
             self.assertEqual(self.held(tenant), {"cpu_%s%s host=a b" % (name, db): (value, last)
                                                  for name, value in (("idle", "1.5"), ("n", "2"), ("up", "1"))})
         reply = self.post("/write?precision=ms", "a v=1 %d\nb v= 1\nc v=2 %d\n" % (at, at), 400, tenant="influx3")
-        self.assertIn("partial write: line 2, b v= 1: the value of a field", reply.json()["error"])
+        self.assertIn("partial write: line 2, b v= 1: a field value is not", reply.json()["error"])
         self.assertEqual(set(self.held("influx3")), {"a_v", "c_v"})
         self.assertIn("precision", self.post("/write?precision=days", "a v=1", 400).json()["message"])
 
