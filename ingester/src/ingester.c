@@ -315,7 +315,8 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
 
     if (options->cluster == NULL &&
         (options->shard_count == 0 || options->shard_count > TIDE__SHARDS_MAX_STANDALONE))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "%u shards: 1 to %u are possible",
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "invalid number of shards %u: must be between 1 and %u",
                              options->shard_count, TIDE__SHARDS_MAX_STANDALONE);
     ingester = tide_mem_new(sizeof(*ingester));
     if (ingester == NULL)
@@ -380,7 +381,7 @@ void tide_ingester_close(struct tide_ingester *ingester)
     /* Without this checkpoint the next start replays the log instead: nothing is lost. */
     if (tide_raft_node_health(ingester->node) == TIDE_OK &&
         tide_ingester_checkpoint(ingester, NULL) != TIDE_OK)
-        tide_log(TIDE_LOG_WARN, "ingester", "closing without a last checkpoint", "error=%s",
+        tide_log(TIDE_LOG_WARN, "ingester", "closing without a final checkpoint", "error=%s",
                  "see above");
     destroy(ingester);
 }

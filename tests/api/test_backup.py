@@ -307,7 +307,7 @@ class Backups(unittest.TestCase):
             reply = self.start("shards: 1\n").request("POST", "/api/v1/admin/restore/block", f.read())
         self.assertEqual((reply.status, "another store" in reply.json()["error"]), (400, True))
         memory = self.start("blocks: {store: none}\n")
-        self.assertIn("there is no store of blocks", run("backup", memory, self.place, code=1))
+        self.assertIn("no object store is configured", run("backup", memory, self.place, code=1))
 
 
 if __name__ == "__main__":

@@ -133,7 +133,7 @@ class OwnDisks(unittest.TestCase):
         self.assertGreater(sum(node.metrics()["tide_peerstore_corrupted_reads_total"] for node in readers), 0)
 
         def found(node):
-            return set(re.findall(r"is damaged, copying it again from another node.* block=(\S+)", node.log()))
+            return set(re.findall(r"is corrupted; copying it from another node.* block=(\S+)", node.log()))
 
         self.wait_until("damage that was found is repaired", lambda: any(map(found, damaged)) and not any(
             found(node).intersection(self.differing(node, good)) for node in damaged))

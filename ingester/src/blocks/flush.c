@@ -72,12 +72,11 @@ static void report_object_store(struct flusher *flusher, enum tide_err err,
     tide_metric_set(&unusable, err != TIDE_OK);
     if (err != TIDE_OK && before != (uint32_t)err)
         tide_log(TIDE_LOG_ERROR, "ingester",
-                 "archiving is paused, samples stay in memory: the store of blocks cannot be used",
+                 "object store is unavailable; flushing is paused and samples stay in memory",
                  "error=%s", cause->text[0] != '\0' ? cause->text : tide_err_text(err));
     if (err == TIDE_OK && before != TIDE_OK)
-        tide_log(TIDE_LOG_INFO, "ingester",
-                 "archiving continues: the store of blocks is available again", "paused_by=%s",
-                 tide_err_name((enum tide_err)before));
+        tide_log(TIDE_LOG_INFO, "ingester", "object store is available again; flushing resumes",
+                 "paused_by=%s", tide_err_name((enum tide_err)before));
 }
 
 /* Checks the object store. Called before blocks are made, before they are published, before each
@@ -117,8 +116,7 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, b
     struct tide_buf item = {0};
 
     if (tide_clock_mono_ms() - started_ms > TIDE_BLOCK_PUBLISH_MS)
-        return tide_diag_err(diag, TIDE_ERR_TIMEOUT,
-                             "putting the blocks into the store took too long");
+        return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "timed out uploading the blocks");
     TIDE_ASSERT(seal > 0);
     publish.seal = seal;
     publish.evicts = evicts;
@@ -133,7 +131,7 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, b
 static void end_seal(struct tide_shard *shard)
 {
     if (propose_seal(shard, TIDE_SIGNAL_METRICS, INT64_MIN, NULL) != TIDE_OK)
-        tide_log(TIDE_LOG_DEBUG, "ingester", "cannot end a seal now", "shard=%u", shard->id);
+        tide_log(TIDE_LOG_DEBUG, "ingester", "failed to abort a flush", "shard=%u", shard->id);
 }
 
 /* Moves all samples before cut_ms from the heads of a shard into blocks. After a failure, the sweep
@@ -172,7 +170,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct tide_shard *sha
     tide_buf_deinit(&m.blocks);
     tide_metric_observe(&flush_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
     if (err == TIDE_OK)
-        tide_log(TIDE_LOG_INFO, "ingester", "moved old samples to blocks",
+        tide_log(TIDE_LOG_INFO, "ingester", "flushed samples to blocks",
                  "shard=%u blocks=%u seconds=%.3f", shard->id, m.count,
                  (double)(tide_clock_mono_ns() - start_ns) / 1e9);
     return err;
@@ -235,7 +233,7 @@ static enum tide_err flush_due(struct flusher *flusher)
             continue;
         tide_metric_add(&failures, 1);
         tide_log(TIDE_LOG_WARN, "ingester",
-                 "cannot move old samples to blocks, they stay in memory", "shard=%u error=%s", id,
+                 "failed to flush samples to blocks; they stay in memory", "shard=%u error=%s", id,
                  cause.text[0] != '\0' ? cause.text : tide_err_text(err));
     }
     return err;
@@ -251,7 +249,7 @@ static void sweep(struct flusher *flusher)
     if (err == TIDE_OK)
         tide__gc(flusher->ingester, &flusher->stop);
     else if (err != TIDE_ERR_EXISTS && err != TIDE_ERR_CANCELED)
-        tide_log(TIDE_LOG_WARN, "ingester", "cannot remove unused objects from the store",
+        tide_log(TIDE_LOG_WARN, "ingester", "failed to delete unused objects from the object store",
                  "error=%s", diag.text);
 }
 
@@ -362,7 +360,7 @@ static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct
     struct tide_shard *shard;
 
     if (ingester->flusher == NULL || !tide_objects_is_configured(ingester->options.objects)) {
-        tide_diag_set(diag, "there is no store of blocks (blocks.store)");
+        tide_diag_set(diag, "no object store is configured (blocks.store)");
         return TIDE_ERR_UNSUPPORTED;
     }
     shard = tide__shard_use(ingester, id);

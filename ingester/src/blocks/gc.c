@@ -107,7 +107,8 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
         count++;
     }
     if (count > 0)
-        tide_log(TIDE_LOG_ERROR, "ingester", "the store lacks blocks: queries that need them fail",
+        tide_log(TIDE_LOG_ERROR, "ingester",
+                 "blocks are missing from the object store; queries that need them will fail",
                  "shard=%u blocks=%llu first=%s", shard, (unsigned long long)count, first);
     tide_mem_free(suspects.names);
     return count;
@@ -144,7 +145,8 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
         if (tide_objects_remove(ingester->options.objects, name, &diag) == TIDE_OK)
             tide_metric_add(&swept, !c->again);
         else
-            tide_log(TIDE_LOG_WARN, "ingester", "cannot remove an object", "error=%s", diag.text);
+            tide_log(TIDE_LOG_WARN, "ingester", "failed to delete an object", "error=%s",
+                     diag.text);
     }
     tide_pinned_release(&pinned);
     return lacks;
@@ -160,7 +162,8 @@ void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop)
 
     if (tide_objects_list(ingester->options.objects, "", see_object, &c, &diag) != TIDE_OK) {
         c.whole = false;
-        tide_log(TIDE_LOG_WARN, "ingester", "cannot list the object store", "error=%s", diag.text);
+        tide_log(TIDE_LOG_WARN, "ingester", "failed to list the object store", "error=%s",
+                 diag.text);
     }
     if (c.count > 1)
         qsort(c.list, c.count, sizeof(*c.list), by_name);

@@ -381,7 +381,7 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
     if (pass->pending_count > 1)
         qsort(pass->pending, pass->pending_count, sizeof(*pass->pending), newest_first);
     if (pass->pending_count > 0)
-        tide_log(TIDE_LOG_INFO, "ingester", "copying blocks from the former store",
+        tide_log(TIDE_LOG_INFO, "ingester", "migrating blocks from the previous object store",
                  "blocks=%zu bytes=%llu", pass->pending_count, (unsigned long long)bytes);
     for (size_t i = 0; i < pass->pending_count && !tide_worker_stopping(migration->worker); i++) {
         struct tide_diag diag = {{0}};
@@ -397,7 +397,7 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
             return err;
         tide_metric_add(&failures, 1);
         tide_log(TIDE_LOG_WARN, "ingester",
-                 "cannot copy a block from the former store, trying again later",
+                 "failed to migrate a block from the previous object store; will retry",
                  "shard=%u block=%s error=%s", pass->pending[i].shard, pass->pending[i].name,
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
         first = first == TIDE_OK ? err : first;
@@ -420,7 +420,7 @@ static void close_previous(struct migration *migration)
     if (migration->ingester->replicas != NULL &&
         tide_objects_release(migration->previous, &owner, &diag) != TIDE_OK)
         tide_log(TIDE_LOG_WARN, "ingester",
-                 "cannot remove the mark of the former store, which is no longer used", "error=%s",
+                 "failed to remove the ownership marker of the previous object store", "error=%s",
                  diag.text);
     migration->closed = migration->mark;
 }
@@ -441,7 +441,7 @@ static enum tide_err run_pass(struct migration *migration, bool *again)
     err = count(migration, &pass, &diag);
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
         tide_log(TIDE_LOG_WARN, "ingester",
-                 "cannot find out which blocks the new store lacks, trying again later", "error=%s",
+                 "failed to determine which blocks must be migrated; will retry", "error=%s",
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
     if (err == TIDE_OK)
         err = copy_all(migration, &pass);

@@ -368,7 +368,7 @@ int64_t tide__quota_rounds_turn(struct tide_ingester *ingester)
     err = arena == NULL ? TIDE_ERR_NO_MEMORY : run(&round, arena);
     tide_arena_free(arena);
     if (err != TIDE_OK)
-        tide_log(TIDE_LOG_DEBUG, "ingester", "cannot divide limits of series now, trying again",
+        tide_log(TIDE_LOG_DEBUG, "ingester", "failed to rebalance series quotas; will retry",
                  "limits=%u answers=%u shards=%u error=%s", round.count, round.answers,
                  round.shards, tide_err_text(err));
     rounds->pause_ms = err == TIDE_OK                        ? RETRY_MS

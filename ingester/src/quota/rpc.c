@@ -142,8 +142,9 @@ enum tide_err tide_ingester_quotas_update(struct tide_ingester *ingester,
             err = conclude(led[i], request->list[i], arena, answers);
         tide__shard_release(led[i]);
     }
-    return err == TIDE_OK ? TIDE_OK
-                          : tide_diag_err(diag, err, "quotas of series: %s", tide_err_text(err));
+    return err == TIDE_OK
+               ? TIDE_OK
+               : tide_diag_err(diag, err, "failed to update series quotas: %s", tide_err_text(err));
 }
 
 /* ---- At the node that divides ---- */

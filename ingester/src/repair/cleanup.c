@@ -93,7 +93,7 @@ static size_t remove_files(struct repair *repair, const struct leftovers *left)
         if (!left->is_there[i] && !is_unlisted(repair, file))
             continue;
         if (tide_objects_remove(repair->folder, file->name, &diag) != TIDE_OK) {
-            tide_log(TIDE_LOG_WARN, "ingester", "cannot remove a block that another store has",
+            tide_log(TIDE_LOG_WARN, "ingester", "failed to delete a migrated local block",
                      "block=%s error=%s", file->name, diag.text);
             break;
         }
@@ -122,6 +122,7 @@ void tide__repair_cleanup(struct repair *repair)
     tide_mem_free(left.is_there);
     tide__files_clear(&left.files);
     if (count > 0)
-        tide_log(TIDE_LOG_INFO, "ingester", "removed blocks from this node: another store has them",
-                 "blocks=%zu", count);
+        tide_log(TIDE_LOG_INFO, "ingester",
+                 "deleted local blocks that were migrated to another object store", "blocks=%zu",
+                 count);
 }

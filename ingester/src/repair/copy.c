@@ -40,9 +40,7 @@ static enum tide_err copy_from(struct repair *repair, uint32_t node, uint32_t sh
     if (err == TIDE_OK && file.size != repair_task->bytes) {
         tide_blob_close(&file);
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                            "%s of node %u has another size than its shard "
-                            "says",
-                            name, node);
+                            "the size of %s on node %u does not match the catalog", name, node);
     } else if (err == TIDE_OK) {
         err = tide__block_verify(repair->ingester, shard, name, &file, diag);
     }
@@ -79,7 +77,7 @@ static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
             return err;
         if (err == TIDE_ERR_CORRUPT)
             tide_log(TIDE_LOG_WARN, "ingester",
-                     "the copy of a block on another node is damaged, trying the next node",
+                     "the copy of a block on another node is corrupted; trying the next node",
                      "block=%.*s node=%u error=%s", TIDE_SLICE_ARGS(repair_task->name), node->id,
                      diag->text);
         if (err == TIDE_ERR_UNAVAILABLE)
@@ -87,7 +85,7 @@ static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
         all_answered = all_answered && (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT);
     }
     if (all_answered)
-        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "no node has a good copy");
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "no node has an intact copy");
     return TIDE_ERR_UNAVAILABLE;
 }
 
@@ -148,14 +146,13 @@ static void note_failure(struct repair *repair, struct repair_task *repair_task,
     if (lost && !has_lost(&repair->repairs[shard])) {
         tide_log(TIDE_LOG_ERROR, "ingester",
                  repair_task->damaged
-                     ? "a block is damaged here and no other node has a good copy: queries that "
-                       "need its damaged part fail"
-                     : "no node has a good copy of a block: queries that need it fail",
+                     ? "a local block is corrupted and no other node has an intact copy; queries "
+                       "that need the corrupted part will fail"
+                     : "no node has an intact copy of a block; queries that need it will fail",
                  "shard=%u block=%.*s", shard, TIDE_SLICE_ARGS(repair_task->name));
     } else if (!lost && now_ms >= repair->next_log_ms) {
         repair->next_log_ms = now_ms + LOG_INTERVAL_MS;
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "cannot copy a block that this node lacks, trying again",
+        tide_log(TIDE_LOG_WARN, "ingester", "failed to copy a missing block; will retry",
                  "shard=%u block=%.*s error=%s", shard, TIDE_SLICE_ARGS(repair_task->name),
                  diag->text[0] != '\0' ? diag->text : tide_err_text(err));
     }

@@ -36,9 +36,9 @@ enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32
         is_clearing(repair)) {
         if (shard != NULL)
             tide__shard_release(shard);
-        return tide_diag_err(
-            diag, TIDE_ERR_UNAVAILABLE,
-            "shard %u: this node has no replica that is up to date, or keeps no blocks", id);
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "shard %u: this node has no up-to-date replica, or stores no blocks",
+                             id);
     }
     state = tide__shard_state(shard);
     pthread_mutex_lock(&repair->lock);
@@ -121,8 +121,9 @@ static void remove_moved(struct repair *repair, uint32_t shard, const char *name
     if (err == TIDE_OK)
         tide_metric_add(&removed, 1);
     else
-        tide_log(TIDE_LOG_WARN, "ingester", "cannot remove a block that has moved to other nodes",
-                 "block=%s error=%s", name, diag.text);
+        tide_log(TIDE_LOG_WARN, "ingester",
+                 "failed to delete a block that was handed off to other nodes", "block=%s error=%s",
+                 name, diag.text);
 }
 
 bool tide__handoff(struct repair *repair, struct files *files)

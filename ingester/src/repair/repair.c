@@ -167,7 +167,7 @@ static void repairs_tell(struct repair *repair, uint32_t id)
     tide__shard_release(shard);
     if ((before == 0) != (repairs->count == 0))
         tide_log(TIDE_LOG_INFO, "ingester",
-                 before == 0 ? "copying blocks from other nodes: this node lacks some"
+                 before == 0 ? "blocks are missing on this node; copying them from other nodes"
                              : "this node has all blocks of the shard again",
                  "shard=%u blocks=%zu bytes=%llu", id, repairs->count, (unsigned long long)bytes);
 }
@@ -321,7 +321,7 @@ static void look(struct repair *repair)
             again_ms = LOOK_SOON_MS;
     } else {
         again_ms = LOOK_SOON_MS;
-        tide_log(TIDE_LOG_WARN, "ingester", "cannot list the blocks of this node, trying again",
+        tide_log(TIDE_LOG_WARN, "ingester", "failed to list the local blocks; will retry",
                  "error=%s", diag.text);
     }
     tide__files_clear(&files);

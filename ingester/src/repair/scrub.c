@@ -33,8 +33,7 @@ static void check(struct repair *repair, uint32_t shard, const char *name)
     if (err != TIDE_ERR_CORRUPT && err != TIDE_ERR_IO)
         return;
     tide_metric_add(&damaged, 1);
-    tide_log(TIDE_LOG_ERROR, "ingester",
-             "a block on this node is damaged, copying it again from another node",
+    tide_log(TIDE_LOG_ERROR, "ingester", "a local block is corrupted; copying it from another node",
              "shard=%u block=%s error=%s", shard, name, diag.text);
     if (shard < repair->map->shard_count)
         tide__repair_corrupted(repair, shard, name);

@@ -74,7 +74,8 @@ enum tide_err tide__disk_space_check(const struct tide_ingester *ingester, uint6
     if (err != TIDE_OK || (free_bytes >= keep && free_bytes - keep >= bytes))
         return err;
     return tide_diag_err(
-        diag, TIDE_ERR_DISK_FULL, "%llu bytes are free, %s of %llu would not leave %llu",
+        diag, TIDE_ERR_DISK_FULL,
+        "%llu bytes are free; %s of %llu bytes would not leave the reserve of %llu",
         (unsigned long long)free_bytes, what, (unsigned long long)bytes, (unsigned long long)keep);
 }
 
@@ -89,7 +90,7 @@ static enum tide_err fetch_file(struct tide_shard *shard, const struct fetch *fe
         tide__manifest_read((struct tide_slice){fetch->manifest, fetch->manifest_bytes}, &manifest);
 
     if (err != TIDE_OK)
-        return tide_diag_err(diag, err, "the manifest of a checkpoint is damaged");
+        return tide_diag_err(diag, err, "the manifest of a checkpoint is corrupted");
     err = tide__disk_space_check(shard->ingester, manifest.bytes, "a checkpoint", diag);
     if (err != TIDE_OK)
         return err;
@@ -114,7 +115,7 @@ static void fetch_one(struct tide_shard *shard, const struct fetch *fetch)
     enum tide_err err = fetch_file(shard, fetch, &diag);
 
     tide_log(err == TIDE_OK || err == TIDE_ERR_CANCELED ? TIDE_LOG_INFO : TIDE_LOG_WARN, "ingester",
-             err == TIDE_OK ? "fetched a checkpoint" : "cannot fetch a checkpoint",
+             err == TIDE_OK ? "fetched a checkpoint" : "failed to fetch a checkpoint",
              "shard=%u node=%u index=%llu error=%s", shard->id, TIDE_RAFT_NODE_OF(fetch->from),
              (unsigned long long)fetch->index,
              diag.text[0] != '\0' ? diag.text : tide_err_text(err));

@@ -42,7 +42,7 @@ static bool shard_transfer(struct tide_shard *shard, bool ask)
         return false;
     to = successor(&members, shard->replica);
     if (to != 0 && ask && tide_raft_change(shard->group, TIDE_RAFT_TRANSFER, to, 1) != TIDE_OK)
-        tide_log(TIDE_LOG_DEBUG, "ingester", "cannot transfer leadership yet, trying again",
+        tide_log(TIDE_LOG_DEBUG, "ingester", "failed to transfer leadership; will retry",
                  "shard=%u", shard->id);
     return to != 0;
 }

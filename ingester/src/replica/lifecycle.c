@@ -298,7 +298,7 @@ static void work(struct tide_ingester *ingester, uint32_t id, enum work what, ui
         return;
     slot->retry_ms = tide_clock_mono_ms() + RETRY_MS;
     tide_log(TIDE_LOG_ERROR, "ingester",
-             what == WORK_DESTROY ? "cannot remove a replica" : "cannot open a replica",
+             what == WORK_DESTROY ? "failed to remove a replica" : "failed to open a replica",
              "shard=%u replica=%u error=%s", id, (uint32_t)replica,
              diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }

@@ -290,8 +290,8 @@ static void map_act(struct tide_ingester *ingester)
 
     if (err != TIDE_OK)
         tide_log(TIDE_LOG_ERROR, "ingester",
-                 "cannot apply a new cluster map completely, trying again", "version=%llu error=%s",
-                 (unsigned long long)map->version,
+                 "failed to apply a new cluster map completely; will retry",
+                 "version=%llu error=%s", (unsigned long long)map->version,
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 

@@ -59,7 +59,7 @@ static enum tide_err check_remote(struct tide_ingester *ingester, struct write *
     if (now_ms >= atomic_load_explicit(&ingester->next_log_ms, memory_order_relaxed)) {
         atomic_store_explicit(&ingester->next_log_ms, now_ms + LOG_INTERVAL_MS,
                               memory_order_relaxed);
-        tide_log(TIDE_LOG_WARN, "ingester", "refused a push from another process",
+        tide_log(TIDE_LOG_WARN, "ingester", "rejected an invalid push from another process",
                  "shard=%u bytes=%zu error=%s", write->shard, write->bytes.len, diag.text);
     }
     return err;

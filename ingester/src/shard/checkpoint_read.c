@@ -25,7 +25,7 @@ static enum tide_err restore_head(struct shard_state *state, uint32_t version,
                              "tenant %.*s has data of signal %u, which this process does not store",
                              TIDE_SLICE_ARGS(tenant), id);
     if (tide__state_head_find(state, signal->id, tenant) != NULL)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "tenant %.*s is there twice",
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "tenant %.*s occurs twice",
                              TIDE_SLICE_ARGS(tenant));
     return tide__state_head_restore(state, signal, tenant, ref_base, r, diag);
 }
@@ -145,8 +145,9 @@ enum tide_err tide__checkpoint_read(const struct tide_shard *shard, uint64_t ind
     if (err != TIDE_OK)
         return err;
     if (map.bytes.len != manifest->bytes || tide_crc32c(0, map.bytes) != manifest->crc)
-        err = tide_diag_err(&cause, TIDE_ERR_CORRUPT,
-                            "size or CRC-32C is not what was written (%zu bytes)", map.bytes.len);
+        err =
+            tide_diag_err(&cause, TIDE_ERR_CORRUPT,
+                          "size or CRC-32C does not match the manifest (%zu bytes)", map.bytes.len);
     if (err == TIDE_OK)
         err = tide__state_new(shard->ingester, &state);
     if (err == TIDE_OK)
@@ -274,11 +275,10 @@ enum tide_err tide__checkpoint_check(const struct tide_shard *shard, uint64_t la
         name = (struct tide_slice){name.ptr + sizeof(TIDE__CHECKPOINT_PREFIX) - 1,
                                    name.len - (sizeof(TIDE__CHECKPOINT_PREFIX) - 1)};
         if (tide_number_parse_i64(name, &index) && index >= 0 && (uint64_t)index > last_index)
-            err =
-                tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                              "shard %u: the log ends at %llu, but %s%s is there: the log was lost "
-                              "or is not the one of this directory",
-                              shard->id, (unsigned long long)last_index, path, entry->d_name);
+            err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                                "shard %u: the Raft log ends at %llu, but %s%s exists: the log was "
+                                "lost or belongs to another directory",
+                                shard->id, (unsigned long long)last_index, path, entry->d_name);
     }
     closedir(dir);
     return err;
@@ -305,8 +305,7 @@ void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched)
             continue;
         tide__shard_path(shard, entry->d_name, path, sizeof(path));
         if (unlink(path) == 0)
-            tide_log(TIDE_LOG_INFO, "ingester", "removed a checkpoint that no log names", "path=%s",
-                     path);
+            tide_log(TIDE_LOG_INFO, "ingester", "removed an obsolete checkpoint", "path=%s", path);
     }
     shard->leftovers = shard->leftovers && shard->unsure;
     pthread_mutex_unlock(&shard->files_lock);

@@ -115,8 +115,8 @@ static enum tide_err store_check(struct tide_ingester *ingester, const char *lin
                              cluster == NULL
                                  ? "%s/store: the directory belongs to a member of a cluster, and "
                                    "this process has no cluster"
-                                 : "%s/store: the directory belongs to a process alone, and this "
-                                   "is a member of a cluster",
+                                 : "%s/store: the directory belongs to a standalone process, and "
+                                   "this is a member of a cluster",
                              dir);
     if (cluster == NULL && number != expected)
         return tide_diag_err(diag, TIDE_ERR_INVALID,

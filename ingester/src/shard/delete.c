@@ -205,7 +205,7 @@ enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the regular expressions are too large for a deletion: split them");
     if (has_nameless(tombstone))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "a matcher of a deletion names no label");
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "a matcher of the deletion has no label name");
     shard = tide__shard_use(ingester, id);
     if (shard != NULL && tide__shard_proposes(shard))
         err = delete_from(shard, tombstone);
@@ -214,10 +214,10 @@ enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
     if (err == TIDE_ERR_NOT_LEADER)
         return tide_diag_err(diag, err, "this node does not lead shard %u", id);
     if (err == TIDE_ERR_LIMIT)
-        return tide_diag_err(diag, err,
-                             "shard %u: too many deletions wait for a merge of its blocks: call "
-                             "clean_tombstones first",
-                             id);
+        return tide_diag_err(
+            diag, err,
+            "shard %u: too many tombstones are waiting for compaction: call clean_tombstones first",
+            id);
     return err == TIDE_OK ? TIDE_OK
                           : tide_diag_err(diag, err, "shard %u: %s", id, tide_err_text(err));
 }

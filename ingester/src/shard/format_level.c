@@ -77,6 +77,7 @@ void tide__format_keep(struct tide_ingester *ingester)
     if (ingester->format.level == before.level)
         return;
     tide_format_set(ingester->format.level);
-    tide_log(TIDE_LOG_INFO, "ingester", "a new format level begins: older programs cannot open it",
-             "level=%u", ingester->format.level);
+    tide_log(TIDE_LOG_INFO, "ingester",
+             "raised the format level; older versions cannot open this data directory", "level=%u",
+             ingester->format.level);
 }

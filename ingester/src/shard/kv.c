@@ -196,11 +196,10 @@ enum tide_err tide_ingester_kv_put(struct tide_ingester *ingester, uint32_t id,
 
     if (put->key.len == 0 || put->key.len > TIDE_KV_KEY_BYTES_MAX ||
         put->value.len > TIDE_KV_VALUE_BYTES_MAX)
-        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
-                             "a document has a key of %zu bytes and a value of %zu, at most %u and "
-                             "%u are possible",
-                             put->key.len, put->value.len, TIDE_KV_KEY_BYTES_MAX,
-                             TIDE_KV_VALUE_BYTES_MAX);
+        return tide_diag_err(
+            diag, TIDE_ERR_TOO_LARGE,
+            "KV entry has a key of %zu bytes and a value of %zu bytes; the limits are %u and %u",
+            put->key.len, put->value.len, TIDE_KV_KEY_BYTES_MAX, TIDE_KV_VALUE_BYTES_MAX);
     shard = tide__shard_use(ingester, id);
     if (shard != NULL && tide__shard_proposes(shard)) {
         tide__item_write(TIDE__ITEM_PUT, put, &item);
@@ -209,7 +208,7 @@ enum tide_err tide_ingester_kv_put(struct tide_ingester *ingester, uint32_t id,
     if (shard != NULL)
         tide__shard_release(shard);
     return err == TIDE_OK ? TIDE_OK
-                          : tide_diag_err(diag, err, "shard %u: a document was not written: %s", id,
+                          : tide_diag_err(diag, err, "shard %u: failed to write a KV entry: %s", id,
                                           tide_err_text(err));
 }
 

@@ -99,7 +99,7 @@ static enum tide_err not_answered(const struct confirmation *confirmation,
 {
     const char *detail = confirmation->err == TIDE_ERR_NOT_LEADER
                              ? "not led by this node"
-                             : "cannot be proven to be led by this node";
+                             : "failed to confirm that this node is the leader";
 
     return missing(confirmation->id, confirmation->err, detail, limits, diag);
 }
@@ -214,11 +214,11 @@ static const char *not_fresh(uint32_t shard, const struct tide_read_consistency 
                              const struct tide_raft_group_stats *stats)
 {
     if (stats->applied_index < tide_read_consistency_index(read_consistency, shard))
-        return "this replica does not have the write of the token yet";
+        return "this replica has not applied the write of the consistency token yet";
     if (stats->leads)
         return NULL;
     if (stats->complete_ms == 0)
-        return "this replica has not been complete since its node was started";
+        return "this replica has not caught up since its node started";
     return read_consistency->consistency == TIDE_CONSISTENCY_BOUNDED &&
                    tide_clock_mono_ms() - (int64_t)stats->complete_ms >
                        read_consistency->staleness_ms_max

@@ -110,7 +110,7 @@ static void log_expired(void *context, struct tide_slice tenant, const struct ex
     tide__catalog_note_change(shard);
     count_deleted(shard, gone->samples);
     tide_log(TIDE_LOG_INFO, "ingester",
-             by_size ? "deleted the oldest blocks of a tenant that has more than its retention size"
+             by_size ? "deleted the oldest blocks of a tenant that exceeds its retention size"
                      : "deleted blocks older than the retention",
              "tenant=%.*s shard=%u blocks=%llu samples=%llu bytes=%llu newest=%s",
              TIDE_SLICE_ARGS(tenant), shard->id, (unsigned long long)gone->blocks,

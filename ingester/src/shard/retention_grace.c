@@ -27,7 +27,7 @@ static void risk_add(void *context, struct tide_slice tenant, const struct expir
     risk->samples += gone->samples;
     if (risk->logs)
         tide_log(TIDE_LOG_WARN, "ingester",
-                 "the new retention will delete data after a grace period, unless it is taken back",
+                 "the new retention will delete data after a grace period, unless it is reverted",
                  "tenant=%.*s shard=%u where=%s samples_max=%llu blocks=%llu bytes_max=%llu "
                  "in_minutes=%lld",
                  TIDE_SLICE_ARGS(tenant), risk->shard->id, gone->blocks > 0 ? "blocks" : "memory",

@@ -89,9 +89,9 @@ void tide__entry_skipped(void *context, uint64_t index, struct tide_slice bytes)
     if (err == TIDE_OK)
         err = tide_file_save(path, bytes, &diag);
     if (err == TIDE_OK)
-        tide_log(TIDE_LOG_WARN, "ingester", "kept a broken log entry for inspection",
+        tide_log(TIDE_LOG_WARN, "ingester", "saved a corrupted Raft log entry for inspection",
                  "shard=%u path=%s", shard->id, path);
     else
-        tide_log(TIDE_LOG_WARN, "ingester", "cannot keep a broken log entry",
+        tide_log(TIDE_LOG_WARN, "ingester", "failed to save a corrupted Raft log entry",
                  "shard=%u index=%llu error=%s", shard->id, (unsigned long long)index, diag.text);
 }

@@ -15,7 +15,7 @@ static enum tide_err check_ha_replicas(const struct tide_push *push, struct tide
                                          push->ha_replicas[i].replica};
 
         if (!tide_push_labels_are_valid((struct tide_labels){&names, 1}))
-            return broken(diag, "names a sender in a way that no distributor accepts");
+            return broken(diag, "has an invalid HA cluster or replica name");
     }
     return TIDE_OK;
 }
@@ -28,7 +28,7 @@ static enum tide_err check_rule_range(const struct tide_push *push, struct tide_
     if (range == NULL)
         return TIDE_OK;
     if (!tide_push_labels_are_valid(range->labels))
-        return broken(diag, "has a span with labels that no rule has");
+        return broken(diag, "has a rule range with invalid labels");
     for (uint32_t i = 0; i < push->sample_count + push->histogram_count; i++) {
         const int64_t ts_ms = i < push->sample_count
                                   ? push->times_ms[i]
@@ -36,7 +36,7 @@ static enum tide_err check_rule_range(const struct tide_push *push, struct tide_
 
         if (ts_ms < range->min_ms || ts_ms > range->max_ms ||
             ((uint64_t)ts_ms - (uint64_t)range->min_ms) % (uint64_t)range->step_ms != 0)
-            return broken(diag, "has samples outside of its span");
+            return broken(diag, "has samples outside of its rule range");
     }
     return TIDE_OK;
 }
@@ -50,10 +50,10 @@ static enum tide_err check_series(const struct ingest *ingest, const struct tide
         const uint32_t key = (uint32_t)(series->identity.hi >> 32);
 
         if (!tide_push_labels_are_valid(series->labels))
-            return broken(diag, "has labels that no distributor accepts");
+            return broken(diag, "has invalid labels");
         if (!tide_hash128_eq(series->identity, tide_labels_identity(push->tenant, series->labels,
                                                                     ingest->identity_seed)))
-            return broken(diag, "has a series whose identity is not that of its labels");
+            return broken(diag, "has a series whose identity does not match its labels");
         keys->first = key < keys->first ? key : keys->first;
         keys->last = key > keys->last ? key : keys->last;
     }

@@ -234,7 +234,7 @@ static enum tide_err source_ask(void *context, const struct tide_source_request 
     tide_label_collector_deinit(&listing);
     tide_selector_tombstones_release(&filter.tombstones);
     tide_pinned_release(&pinned);
-    return err == TIDE_OK ? TIDE_OK : failed(diag, err, "asking the heads");
+    return err == TIDE_OK ? TIDE_OK : failed(diag, err, "querying the heads");
 }
 
 /* Implements tide_source.changes. */
