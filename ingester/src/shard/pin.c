@@ -17,7 +17,7 @@
 
 void tide_pinned_release(struct tide_pinned *pinned)
 {
-    for (size_t i = 0; i < pinned->count; i++) {
+    for (size_t i = 0; pinned->pins != NULL && i < pinned->count; i++) {
         tide__state_head_unref(pinned->pins[i].head);
         tide__state_unref(pinned->pins[i].state);
     }

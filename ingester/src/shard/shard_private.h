@@ -413,8 +413,8 @@ void tide__state_head_unref(struct head *head); /* NULL is allowed. */
 /* Returns the head after this one, or the first for NULL. For the applier, or under state->lock. */
 struct head *tide__state_head_next(const struct shard_state *state, const struct head *head);
 #define TIDE__EACH_HEAD(name, state)                                                               \
-    for (struct head *name = tide__state_head_next(state, NULL); name != NULL;                     \
-         name = tide__state_head_next(state, name))
+    for (struct head * (name) = tide__state_head_next(state, NULL); (name) != NULL;                \
+         (name) = tide__state_head_next(state, name))
 struct tide_head_usage tide__state_head_usage(const struct head *head);
 /* Invalidates the cached query results of a time range. */
 void tide__state_head_invalidate(const struct head *head, int64_t min_ms, int64_t max_ms);
