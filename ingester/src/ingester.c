@@ -391,11 +391,6 @@ uint64_t tide_ingester_identity_seed(const struct tide_ingester *ingester)
     return ingester->identity_seed;
 }
 
-const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *ingester)
-{
-    return &ingester->sink;
-}
-
 const struct tide_catalog *tide_ingester_catalog(const struct tide_ingester *ingester)
 {
     return &ingester->catalog;

@@ -113,3 +113,8 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
     if (shard != NULL)
         tide__shard_release(shard);
 }
+
+const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *ingester)
+{
+    return &ingester->sink;
+}
