@@ -3,11 +3,11 @@
 #include "quota_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
 
-#define BUCKETS 1024u
 #define NEEDS_MAX 100000u
 /* A need is asked for again after this time. */
 #define ASK_MS 1000
@@ -22,7 +22,7 @@
 #define RETRY_MS 100
 
 struct need {
-    struct need *next;
+    struct tide_map_node node;
     struct quota_key key; /* Its texts follow this structure. */
     uint32_t shard;
     uint32_t series;    /* Most that a single push has lacked since the last answer. */
@@ -35,8 +35,7 @@ struct need {
 
 struct quota_demand {
     pthread_mutex_t lock; /* Guards what follows; taken alone. */
-    struct need *buckets[BUCKETS];
-    uint32_t count;
+    struct tide_map map;
 };
 
 enum tide_err tide__quota_demand_new(struct quota_demand **out)
@@ -54,27 +53,33 @@ void tide__quota_demand_free(struct quota_demand *needs)
 {
     if (needs == NULL)
         return;
-    for (size_t i = 0; i < BUCKETS; i++)
-        while (needs->buckets[i] != NULL) {
-            struct need *need = needs->buckets[i];
-
-            needs->buckets[i] = need->next;
-            tide_mem_free(need);
-        }
+    tide_map_clear(&needs->map, tide_mem_free);
     pthread_mutex_destroy(&needs->lock);
     tide_mem_free(needs);
 }
 
-/* Returns the link to the need of a shard; it leads to NULL if there is none. */
-static struct need **find(struct quota_demand *needs, uint32_t shard, const struct quota_key *key)
+/* Returns the need of a shard, or NULL. */
+static struct need *find(const struct quota_demand *needs, uint32_t shard,
+                         const struct quota_key *key)
 {
-    const uint64_t hash = tide_hash64(key->value, tide_hash64(key->tenant, shard));
-    struct need **link = &needs->buckets[hash % BUCKETS];
+    const struct tide_hash128 id = tide__quota_key_id(key, shard);
 
-    while (*link != NULL &&
-           ((*link)->shard != shard || tide__quota_key_cmp(&(*link)->key, key) != 0))
-        link = &(*link)->next;
-    return link;
+    return tide_map_get(&needs->map, TIDE_MAP_KEY(id));
+}
+
+/* Returns a new need, or NULL if there is no memory. */
+static struct need *need_add(struct quota_demand *needs, uint32_t shard,
+                             const struct quota_key *key)
+{
+    const struct tide_hash128 id = tide__quota_key_id(key, shard);
+    struct need *need =
+        tide_map_add(&needs->map, TIDE_MAP_KEY(id), sizeof(*need) + tide__quota_key_bytes(key));
+
+    if (need != NULL) {
+        need->key = tide__quota_key_copy(key, (uint8_t *)(need + 1));
+        need->shard = shard;
+    }
+    return need;
 }
 
 /* Notes that the push being applied has exceeded a quota. Returns whether the shard may get a
@@ -83,20 +88,13 @@ static bool demand_add(struct tide_shard *shard, const struct quota_key *key)
 {
     struct quota_demand *needs = shard->ingester->quota_demand;
     const int64_t now_ms = tide_clock_mono_ms();
-    struct need **link, *need;
+    struct need *need;
     bool is_scarce = true, asks = false;
 
     pthread_mutex_lock(&needs->lock);
-    link = find(needs, shard->id, key);
-    if (*link == NULL && needs->count < NEEDS_MAX) {
-        *link = tide_mem_new(sizeof(*need) + tide__quota_key_bytes(key));
-        if (*link != NULL) {
-            (*link)->key = tide__quota_key_copy(key, (uint8_t *)(*link + 1));
-            (*link)->shard = shard->id;
-            needs->count++;
-        }
-    }
-    need = *link;
+    need = find(needs, shard->id, key);
+    if (need == NULL && needs->map.count < NEEDS_MAX)
+        need = need_add(needs, shard->id, key);
     if (need != NULL) {
         if (need->push != shard->client_index)
             need->in_push = 0;
@@ -134,7 +132,7 @@ void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const S
     struct need *need;
 
     pthread_mutex_lock(&needs->lock);
-    need = *find(needs, shard, &key);
+    need = find(needs, shard, &key);
     if (need != NULL) {
         need->series = 0;
         need->asked_ms = 0;
@@ -148,10 +146,9 @@ void tide__quota_demand_reset(struct tide_ingester *ingester, uint32_t shard)
     struct quota_demand *needs = ingester->quota_demand;
 
     pthread_mutex_lock(&needs->lock);
-    for (size_t i = 0; i < BUCKETS; i++)
-        for (struct need *need = needs->buckets[i]; need != NULL; need = need->next)
-            if (need->shard == shard)
-                need->full_ms = need->asked_ms = 0;
+    TIDE_MAP_EACH (struct need, need, &needs->map)
+        if (need->shard == shard)
+            need->full_ms = need->asked_ms = 0;
     pthread_mutex_unlock(&needs->lock);
 }
 
@@ -227,22 +224,15 @@ static enum tide_err gather(struct quota_demand *needs, struct request *request)
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&needs->lock);
-    for (size_t i = 0; i < BUCKETS; i++)
-        for (struct need **link = &needs->buckets[i]; *link != NULL;) {
-            struct need *need = *link;
-
-            if (now_ms - need->refused_ms >= FORGET_MS) {
-                *link = need->next;
-                needs->count--;
-                tide_mem_free(need);
-                continue;
-            }
-            if (err == TIDE_OK && request->count < ASK_MAX && is_due(need, now_ms)) {
-                err = add(request, need);
-                need->asked_ms = err == TIDE_OK ? now_ms : 0;
-            }
-            link = &need->next;
+    TIDE_MAP_EACH (struct need, need, &needs->map) {
+        if (now_ms - need->refused_ms >= FORGET_MS) {
+            tide_map_remove(&needs->map, &need->node);
+            tide_mem_free(need);
+        } else if (err == TIDE_OK && request->count < ASK_MAX && is_due(need, now_ms)) {
+            err = add(request, need);
+            need->asked_ms = err == TIDE_OK ? now_ms : 0;
         }
+    }
     pthread_mutex_unlock(&needs->lock);
     return err;
 }
@@ -254,7 +244,7 @@ static void forget_asked(struct quota_demand *needs, const struct tide_quotas *a
     for (size_t s = 0; s < asked->count; s++)
         for (size_t i = 0; i < asked->list[s]->n_quotas; i++) {
             const struct quota_key key = tide__quota_key(asked->list[s]->quotas[i]);
-            struct need *need = *find(needs, asked->list[s]->shard, &key);
+            struct need *need = find(needs, asked->list[s]->shard, &key);
 
             if (need != NULL)
                 need->asked_ms = 0;
@@ -277,10 +267,10 @@ int64_t tide__quota_demand_send(struct tide_ingester *ingester)
     struct quota_demand *needs = ingester->quota_demand;
     struct request request = {.arena = NULL};
     enum tide_err err = TIDE_OK;
-    uint32_t count;
+    size_t count;
 
     pthread_mutex_lock(&needs->lock);
-    count = needs->count;
+    count = needs->map.count;
     pthread_mutex_unlock(&needs->lock);
     if (count == 0)
         return TIDE_WORKER_IDLE;

@@ -5,6 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
@@ -13,7 +14,6 @@
 #define ROUND_MAX 200u
 /* Limit for the memory of all limits that are being divided: so many parts, of some bytes each. */
 #define PARTS_MAX (4u << 20)
-#define BUCKETS 1024u
 /* Places that a shard has asked for are kept for it so long, even if it does not use them: a
  * distributor waits before it sends again. */
 #define HOLD_MS 3000
@@ -36,7 +36,7 @@ struct part {
 
 /* A limit that is being divided. */
 struct division {
-    struct division *next;
+    struct tide_map_node node;
     struct quota_key key; /* Its texts follow the parts. */
     uint32_t limit;
     bool is_ready; /* All shards have this limit in their settings. */
@@ -47,8 +47,7 @@ struct division {
 
 struct quota_rounds {
     pthread_mutex_t lock; /* Guards the table, and what shards need. Taken alone. */
-    struct division *buckets[BUCKETS];
-    uint32_t count;
+    struct tide_map divisions;
 
     /* For the worker alone. */
     uint64_t round; /* The last one that it knows of. */
@@ -70,13 +69,7 @@ void tide__quota_rounds_free(struct quota_rounds *rounds)
 {
     if (rounds == NULL)
         return;
-    for (size_t i = 0; i < BUCKETS; i++)
-        while (rounds->buckets[i] != NULL) {
-            struct division *division = rounds->buckets[i];
-
-            rounds->buckets[i] = division->next;
-            tide_mem_free(division);
-        }
+    tide_map_clear(&rounds->divisions, tide_mem_free);
     pthread_mutex_destroy(&rounds->lock);
     tide_mem_free(rounds);
 }
@@ -86,20 +79,16 @@ void tide__quota_rounds_free(struct quota_rounds *rounds)
 static struct division *find_or_add(struct quota_rounds *rounds, const struct quota_key *key,
                                     uint32_t shards)
 {
-    const uint64_t hash = tide_hash64(key->value, tide_hash64(key->tenant, 0));
-    struct division **link = &rounds->buckets[hash % BUCKETS], *division;
+    const struct tide_hash128 id = tide__quota_key_id(key, 0);
+    struct division *division = tide_map_get(&rounds->divisions, TIDE_MAP_KEY(id));
     const size_t bytes = sizeof(*division) + shards * sizeof(struct part);
 
-    while (*link != NULL && tide__quota_key_cmp(&(*link)->key, key) != 0)
-        link = &(*link)->next;
-    if (*link != NULL || rounds->count >= PARTS_MAX / shards)
-        return *link;
-    division = tide_mem_new(bytes + tide__quota_key_bytes(key));
-    if (division == NULL)
-        return NULL;
-    division->key = tide__quota_key_copy(key, (uint8_t *)division + bytes);
-    *link = division;
-    rounds->count++;
+    if (division != NULL || rounds->divisions.count >= PARTS_MAX / shards)
+        return division;
+    division =
+        tide_map_add(&rounds->divisions, TIDE_MAP_KEY(id), bytes + tide__quota_key_bytes(key));
+    if (division != NULL)
+        division->key = tide__quota_key_copy(key, (uint8_t *)division + bytes);
     return division;
 }
 
@@ -184,20 +173,14 @@ static bool choose(struct quota_rounds *rounds, struct round *round)
     bool some;
 
     pthread_mutex_lock(&rounds->lock);
-    for (size_t i = 0; i < BUCKETS && rounds->count > 0; i++)
-        for (struct division **link = &rounds->buckets[i]; *link != NULL;) {
-            struct division *division = *link;
-
-            if (now_ms - division->asked_ms < FORGET_MS) {
-                consider(round, division, now_ms);
-                link = &division->next;
-                continue;
-            }
-            *link = division->next;
-            rounds->count--;
+    TIDE_MAP_EACH (struct division, division, &rounds->divisions)
+        if (now_ms - division->asked_ms < FORGET_MS) {
+            consider(round, division, now_ms);
+        } else {
+            tide_map_remove(&rounds->divisions, &division->node);
             tide_mem_free(division);
         }
-    some = rounds->count > 0;
+    some = rounds->divisions.count > 0;
     pthread_mutex_unlock(&rounds->lock);
     return some;
 }

@@ -23,6 +23,11 @@ int tide__quota_key_cmp(const struct quota_key *a, const struct quota_key *b)
     return order != 0 ? order : tide_slice_cmp(a->value, b->value);
 }
 
+struct tide_hash128 tide__quota_key_id(const struct quota_key *key, uint32_t number)
+{
+    return tide_hash128(key->value, tide_hash64(key->name, tide_hash_keyed(key->tenant) + number));
+}
+
 struct quota_key tide__quota_key(const Store__Quota *message)
 {
     return (struct quota_key){tide_proto_slice(message->tenant), tide_proto_slice(message->name),

@@ -4,6 +4,7 @@
 
 #include "store.pb-c.h"
 
+#include "tide/base/hash.h"
 #include "tide/labels/labels.h"
 
 #include "tide/ingester/quotas.h"
@@ -18,6 +19,8 @@ struct quota_key {
     struct tide_slice name, value; /* Empty: all series. */
 };
 int tide__quota_key_cmp(const struct quota_key *a, const struct quota_key *b);
+/* Identifies a key together with a number, for maps. Only valid within this process. */
+struct tide_hash128 tide__quota_key_id(const struct quota_key *key, uint32_t number);
 /* Returns the length of its texts, and a copy whose texts are in so many bytes. */
 size_t tide__quota_key_bytes(const struct quota_key *key);
 struct quota_key tide__quota_key_copy(const struct quota_key *key, uint8_t *bytes);
