@@ -20,7 +20,6 @@
 #include "cluster.pb-c.h"
 
 #include <stdio.h>
-#include <time.h>
 
 /* Time limit for transferring leadership before this node stops. It takes one or two rounds of
  * messages for each shard. If it fails, the writers of that shard wait for an election. */
@@ -176,7 +175,6 @@ static enum tide_err store_mark(void *context, uint64_t proposed, uint64_t *mark
 
     while (true) {
         const struct tide_cluster_map *map = tide_cluster_view_map(self->view);
-        const struct timespec pause = {0, MARK_POLL_MS * 1000000L};
 
         *mark = map->store_mark;
         tide_cluster_view_release(self->view, map);
@@ -188,7 +186,7 @@ static enum tide_err store_mark(void *context, uint64_t proposed, uint64_t *mark
         if (tide_clock_mono_ms() >= deadline_ms)
             return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                                  "the cluster has not agreed on a block store yet");
-        nanosleep(&pause, NULL); /* Wait until the new map has arrived. */
+        tide_clock_sleep_ms(MARK_POLL_MS); /* Wait until the new map has arrived. */
     }
 }
 

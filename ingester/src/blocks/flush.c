@@ -4,6 +4,7 @@
 #include "blocks_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -54,7 +55,7 @@ struct flusher {
     /* Guarded by the lock. */
     uint32_t next; /* The shard that is looked at next. */
     struct dirty_tracker dirty;
-    int64_t pause_ms; /* After the last failure; 0: none. */
+    uint32_t retries; /* Consecutive failed flushes. */
     int64_t retry_ms; /* tide_clock_mono_ms() before which nothing is due. */
 
     /* The same for sweeping, and for looking at the store. Requests change them, too. */
@@ -261,12 +262,10 @@ static void run_locked(struct flusher *flusher)
         return;
     if (now_ms >= flusher->retry_ms) {
         if (flush_due(flusher) == TIDE_OK) {
-            flusher->pause_ms = 0;
+            flusher->retries = 0;
         } else {
-            flusher->pause_ms = flusher->pause_ms == 0                 ? RETRY_MS_MIN
-                                : flusher->pause_ms * 2 < RETRY_MS_MAX ? flusher->pause_ms * 2
-                                                                       : RETRY_MS_MAX;
-            flusher->retry_ms = tide_clock_mono_ms() + flusher->pause_ms;
+            flusher->retry_ms = tide_clock_mono_ms() +
+                                tide_backoff_ms(flusher->retries++, RETRY_MS_MIN, RETRY_MS_MAX);
         }
     }
     tide__replaced_gc(flusher->ingester);

@@ -9,7 +9,6 @@
 #include "tide/object/owner.h"
 
 #include <stdio.h>
-#include <time.h>
 
 /* When the store of a cluster is changed, this node may hear of it only after others have removed
  * the ownership marker of the previous store. So a store without the mark is looked at again for
@@ -75,7 +74,6 @@ enum tide_err tide__ownership_check(const struct tide_ingester *ingester, struct
     const int64_t until_ms = tide_clock_mono_ms() + FOLLOW_MS;
 
     while (true) {
-        const struct timespec pause = {0, FOLLOW_POLL_MS * 1000000L};
         struct tide_diag cause = {{0}};
         const enum tide_err err = check_once(ingester, &cause);
 
@@ -86,6 +84,6 @@ enum tide_err tide__ownership_check(const struct tide_ingester *ingester, struct
         /* The caller did not ask for an object, so this is not "not found". */
         if (ingester->replicas == NULL || tide_clock_mono_ms() >= until_ms)
             return tide_diag_err(diag, TIDE_ERR_IO, "%s", cause.text);
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(FOLLOW_POLL_MS);
     }
 }

@@ -3,6 +3,7 @@
 #include "quota_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/map.h"
@@ -50,8 +51,8 @@ struct quota_rounds {
     struct tide_map divisions;
 
     /* For the worker alone. */
-    uint64_t round; /* The last one that it knows of. */
-    int64_t pause_ms;
+    uint64_t round;    /* The last one that it knows of. */
+    uint32_t failures; /* Consecutive failed rounds. */
 };
 
 enum tide_err tide__quota_rounds_new(struct quota_rounds **out)
@@ -354,8 +355,6 @@ int64_t tide__quota_rounds_turn(struct tide_ingester *ingester)
         tide_log(TIDE_LOG_DEBUG, "ingester", "failed to rebalance series quotas; will retry",
                  "limits=%u answers=%u shards=%u error=%s", round.count, round.answers,
                  round.shards, tide_err_text(err));
-    rounds->pause_ms = err == TIDE_OK                        ? RETRY_MS
-                       : rounds->pause_ms * 2 > RETRY_MS_MAX ? RETRY_MS_MAX
-                                                             : rounds->pause_ms * 2 + 1;
-    return rounds->pause_ms;
+    rounds->failures = err == TIDE_OK ? 0 : rounds->failures + 1;
+    return tide_backoff_ms(rounds->failures, RETRY_MS, RETRY_MS_MAX);
 }

@@ -1,6 +1,7 @@
 /* Copies blocks that this node lacks from other nodes. */
 #include "repair_private.h"
 
+#include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
@@ -133,14 +134,12 @@ static void note_failure(struct repair *repair, struct repair_task *repair_task,
                          enum tide_err err, const struct tide_diag *diag)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    const int64_t pause_ms = (int64_t)RETRY_MS_MIN
-                             << (repair_task->failures < 10 ? repair_task->failures : 10);
     /* At the first time, a compaction may have replaced the block a moment ago. */
     const bool lost = err == TIDE_ERR_NOT_FOUND && repair_task->failures > 0;
     const int64_t most_ms = lost ? LOST_MS_MAX : RETRY_MS_MAX;
 
-    repair_task->retry_ms = now_ms + (pause_ms < most_ms ? pause_ms : most_ms);
-    repair_task->failures++;
+    repair_task->retry_ms =
+        now_ms + tide_backoff_ms(repair_task->failures++, RETRY_MS_MIN, most_ms);
     if (err == TIDE_ERR_DISK_FULL)
         repair->free_ms = now_ms + FULL_MS;
     if (lost && !has_lost(&repair->repairs[shard])) {

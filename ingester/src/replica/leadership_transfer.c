@@ -5,8 +5,6 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 
-#include <time.h>
-
 /* Time between two checks of who leads. */
 #define LOOK_MS 10
 /* A transfer that has not happened after this many checks is requested again, perhaps to another
@@ -49,7 +47,6 @@ static bool shard_transfer(struct tide_shard *shard, bool ask)
 
 void tide_ingester_transfer_leadership(struct tide_ingester *ingester, int64_t timeout_ms)
 {
-    const struct timespec pause = {0, LOOK_MS * 1000000L};
     const int64_t start_ms = tide_clock_mono_ms();
     uint32_t before = 0, left = 0;
 
@@ -69,7 +66,7 @@ void tide_ingester_transfer_leadership(struct tide_ingester *ingester, int64_t t
             before = left;
         if (left == 0 || tide_clock_mono_ms() - start_ms >= timeout_ms)
             break;
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(LOOK_MS);
     }
     tide_log(left == 0 ? TIDE_LOG_INFO : TIDE_LOG_WARN, "ingester", "transferred leadership",
              "shards=%u left=%u milliseconds=%lld", before, left,

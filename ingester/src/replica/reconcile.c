@@ -4,6 +4,7 @@
 #include "replica_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/log.h"
@@ -13,9 +14,9 @@
 #define STEP_MS 100
 #define IDLE_MS 1000
 /* Pause before the leadership of a shard is transferred again, if a transfer failed or leadership
- * came back. It doubles with each try, for TRANSFER_BACKOFFS_MAX tries. */
+ * came back. It doubles with each try. */
 #define TRANSFER_BACKOFF_MS 2000
-#define TRANSFER_BACKOFFS_MAX 5u
+#define TRANSFER_BACKOFF_MS_MAX 64000
 /* During a transfer a shard has no leader for a moment, so only this many run at a time. */
 #define TRANSFERS_MAX 2u
 #define TRANSFER_TIME_MS 1000
@@ -191,9 +192,8 @@ static bool transfer_begin(struct transfer *transfer, uint32_t *under_way)
     if (now_ms < transfer->after_ms || *under_way >= TRANSFERS_MAX)
         return false;
     transfer->start_ms = now_ms;
-    transfer->after_ms = now_ms + ((int64_t)TRANSFER_BACKOFF_MS << transfer->tries);
-    if (transfer->tries < TRANSFER_BACKOFFS_MAX)
-        transfer->tries++;
+    transfer->after_ms =
+        now_ms + tide_backoff_ms(transfer->tries++, TRANSFER_BACKOFF_MS, TRANSFER_BACKOFF_MS_MAX);
     (*under_way)++;
     return true;
 }

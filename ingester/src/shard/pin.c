@@ -6,8 +6,6 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
-#include <time.h>
-
 /* Limit for one proof, which takes a round of messages, whatever the deadline of the query: after
  * it the caller looks for another leader. */
 #define PROOF_TIMEOUT_MS 5000
@@ -197,12 +195,11 @@ static enum tide_err await_token(struct tide_shard *shard, const struct tide_que
                                  int64_t until_ms, struct tide_raft_group_stats *out)
 {
     const uint64_t index = tide_read_consistency_index(limits->read_consistency, shard->id);
-    const struct timespec pause = {.tv_nsec = 2000000};
     enum tide_err err = TIDE_OK;
 
     tide_raft_group_stats(shard->group, out);
     while (err == TIDE_OK && out->applied_index < index && tide_clock_mono_ms() < until_ms) {
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(2);
         tide_raft_group_stats(shard->group, out);
         err = tide_query_check(limits);
     }
