@@ -8,8 +8,6 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#define CHECK_KEY "crc32c "
-
 /* ---- One file ---- */
 
 enum tide_err tide__text_write(const struct tide_ingester *ingester, const char *name,
@@ -21,23 +19,10 @@ enum tide_err tide__text_write(const struct tide_ingester *ingester, const char 
 
     snprintf(path, sizeof(path), "%s/%s", ingester->data_dir, name);
     tide_buf_printf(&text, "tidemark-%s 1\n%s", name, lines);
-    tide_buf_printf(&text, CHECK_KEY "%08x\n", tide_crc32c(0, tide_buf_view(&text)));
+    err = tide_file_save_checksummed(path, &text, diag);
     TIDE_ASSERT(text.len < TIDE__TEXT_BYTES);
-    err = tide_buf_ok(&text);
-    if (err == TIDE_OK)
-        err = tide_file_save(path, tide_buf_view(&text), diag);
     tide_buf_deinit(&text);
     return err;
-}
-
-static bool check_ok(const char *text)
-{
-    const char *line = strstr(text, CHECK_KEY);
-    unsigned crc;
-
-    /* NOLINTNEXTLINE(cert-err34-c): a number out of range is no valid checksum. */
-    return line != NULL && sscanf(line + sizeof(CHECK_KEY) - 1, "%8x\n", &crc) == 1 &&
-           crc == tide_crc32c(0, (struct tide_slice){(const uint8_t *)text, (size_t)(line - text)});
 }
 
 enum tide_err tide__text_read(const struct tide_ingester *ingester, const char *name,
@@ -51,16 +36,12 @@ enum tide_err tide__text_read(const struct tide_ingester *ingester, const char *
 
     lines[0] = '\0';
     snprintf(path, sizeof(path), "%s/%s", ingester->data_dir, name);
-    err = tide_file_read(path, TIDE__TEXT_BYTES - 1, &text, &cause);
+    err = tide_file_read_checksummed(path, TIDE__TEXT_BYTES - 1, &text, &cause);
     if (err == TIDE_ERR_NOT_FOUND)
         return TIDE_OK;
-    tide_buf_byte(&text, 0);
-    if (err == TIDE_OK)
-        err = tide_buf_ok(&text);
     first_len = (size_t)snprintf(first, sizeof(first), "tidemark-%s 1\n", name);
-    if (err == TIDE_OK && (!check_ok((const char *)text.ptr) ||
-                           strncmp((const char *)text.ptr, first, first_len) != 0))
-        err = tide_diag_err(&cause, TIDE_ERR_CORRUPT, "%s: damaged, or of another kind", path);
+    if (err == TIDE_OK && !tide_slice_starts(tide_buf_view(&text), tide_slice_str(first)))
+        err = tide_diag_err(&cause, TIDE_ERR_CORRUPT, "%s: unknown file type or version", path);
     if (err == TIDE_OK)
         snprintf(lines, TIDE__TEXT_BYTES, "%s", (const char *)text.ptr + first_len);
     tide_buf_deinit(&text);
