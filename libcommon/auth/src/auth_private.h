@@ -1,11 +1,11 @@
 /* The structure of this library:
  *
- *   struct tide_auth       one for a process; counts wrong passwords (login_throttle.c)
- *     struct state             one version of the file; immutable, replaced as a whole
+ *   struct tide_auth         one per process; counts failed logins (login_throttle.c)
+ *     struct state           one version of the file; immutable, replaced as a whole
  *       users.c              passwords, tokens and certificates of users
  *       jwt.c, keys.c        signed tokens and the keys that check them
  *       tls.c                certificates of the server
- *       logins               verified credentials, so that each password is hashed once
+ *       login_cache.c        verified credentials, so that each password is hashed once
  */
 #ifndef TIDE_AUTH_AUTH_PRIVATE_H
 #define TIDE_AUTH_AUTH_PRIVATE_H

@@ -16,8 +16,8 @@ struct tide_regex {
  * anchors. */
 #define ANCHOR_START "^(?:"
 #define ANCHOR_END ")$"
-/* Most classes such as \pL in a pattern. RE2 needs several KiB for each while it parses, before its
- * limit of memory applies. */
+/* Maximum number of classes such as \pL in a pattern. RE2 needs several KiB for each while it
+ * parses, before its limit of memory applies. */
 #define UNICODE_CLASSES_MAX 1000u
 
 /* Returns the index behind the character class that opens at pattern.ptr[at], or SIZE_MAX if it is

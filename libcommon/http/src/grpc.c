@@ -99,7 +99,7 @@ static bool is_grpc(const struct tide_http_exchange *x)
 }
 
 /* Sends the response of the exchange. An error has no message, so flow control cannot delay it. */
-static void response(struct tide__http_stream *stream)
+static void respond(struct tide__http_stream *stream)
 {
     struct tide_http_exchange *x = stream->x;
     nghttp2_session *session = stream->h2->session;
@@ -132,7 +132,7 @@ static void respond_if_refused(struct tide__http_stream *stream)
     if (stream->x->refused == 0)
         return;
     tide__http_respond_refusal(stream->x);
-    response(stream);
+    respond(stream);
 }
 
 /* ---- Requests ---- */
@@ -271,7 +271,7 @@ void tide__grpc_continue(struct tide__http_stream *stream)
     if (stream->x->state == TIDE__HTTP_LOGGED_IN)
         receive(stream);
     else
-        response(stream);
+        respond(stream);
 }
 
 bool tide__grpc_expire(struct tide__http_stream *stream, int64_t now_ms)

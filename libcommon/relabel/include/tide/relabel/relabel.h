@@ -39,10 +39,10 @@ void tide_relabel_free(struct tide_relabel *relabel); /* NULL is allowed. */
  *
  * labels   Their texts must be valid UTF-8.
  * arena    Gets new texts and the pairs of *out, which also borrows from labels.
- * out      The new labels, sorted. They may be invalid in two ways: a label without a name, which
- * labelmap can produce, and a missing metric name. Returns  TIDE_OK; TIDE_END if a rule drops the
- * series, and then *out is not set. Errors:  TIDE_ERR_TOO_LARGE, a limit above was exceeded;
- * TIDE_ERR_NO_MEMORY. */
+ * out      The new labels, sorted. They may be invalid: labelmap can produce an empty name, and
+ *          the metric name may be missing.
+ * Returns  TIDE_OK; TIDE_END if a rule drops the series, and then *out is not set.
+ * Errors:  TIDE_ERR_TOO_LARGE, a limit above was exceeded; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_relabel_apply(const struct tide_relabel *relabel,
                                                    struct tide_labels labels,
                                                    struct tide_arena *arena,
