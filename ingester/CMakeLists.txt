@@ -1,11 +1,15 @@
-tide_library(ingester DEPS base labels tenant signal object raft cluster)
+tide_library(ingester DEPS base labels tenant signal object raft cluster shardrpc)
 target_link_libraries(tide_ingester_support PUBLIC tide_signal_support)
 
 # These tests write samples. The others, test_toy among them, link no real signal.
 foreach(test admission checkpoint cluster digest dirty flush flush_policy format_level golden ingester quotas readiness repair
-        retention_grace throttle unreadable)
+        retention_grace shard_service throttle unreadable)
     target_link_libraries(ingester_test_${test} PRIVATE tide_ingest_support)
 endforeach()
+
+target_link_libraries(ingester_test_toy PRIVATE tide_compactor tide_backup)
+# A view of the cluster that the test controls leads to a real RPC server.
+target_link_libraries(ingester_test_shard_service PRIVATE tide_shardrpc_support)
 
 add_test(NAME ingester/test_folders COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/test/test_folders.py)
 set_tests_properties(ingester/test_folders PROPERTIES LABELS unit)

@@ -4,6 +4,7 @@
  * shards, which also tells their owners that the shards are being served. */
 #include "compactor_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
@@ -63,6 +64,7 @@ static int64_t pause_ms(const struct tide_compactor *c)
 static void nothing_to_do(struct tide_compactor *c, struct tide__shard *shard)
 {
     pthread_mutex_lock(&c->lock);
+    TIDE_ASSERT(shard->busy && shard->work.job_count == 0);
     if (shard->merged < shard->until)
         shard->merged = shard->until;
     shard->next_ms = tide_clock_mono_ms() + (shard->requested > shard->merged ? 0 : pause_ms(c));
@@ -74,7 +76,7 @@ static void nothing_to_do(struct tide_compactor *c, struct tide__shard *shard)
     pthread_mutex_unlock(&c->lock);
 }
 
-/* Reads the blocks of a shard. Leaves the survey empty if they are not the business of this
+/* Reads the blocks of a shard. Leaves the planner empty if the shard is not assigned to this
  * compactor now. */
 static enum tide_err planner(struct tide_compactor *c, struct tide__shard *shard, int64_t mono_ms,
                              struct tide_diag *diag)
@@ -236,10 +238,12 @@ static int64_t turn(void *context)
         pthread_mutex_unlock(&c->lock);
         return learn ? shards_init(c) : wait_ms;
     }
+    TIDE_ASSERT(!shard->busy);
     shard->busy = true;
     pthread_mutex_unlock(&c->lock);
     visit(c, shard);
     pthread_mutex_lock(&c->lock);
+    TIDE_ASSERT(shard->busy);
     shard->busy = false;
     pthread_mutex_unlock(&c->lock);
     return 0;
@@ -449,6 +453,7 @@ void tide_compactor_free(struct tide_compactor *c)
         return;
     tide_compactor_stop(c);
     tide_worker_free(c->threads);
+    TIDE_ASSERT(c->merging == 0 && c->disk_bytes == 0);
     for (uint32_t i = 0; i < c->shard_count; i++) {
         tide__planner_deinit(&c->shards[i].planner);
         tide__work_deinit(&c->shards[i].work);
@@ -483,6 +488,7 @@ static void init(struct tide_compactor *c, const struct tide_compactor_options *
         c->options.block_bytes_max = BLOCK_BYTES_MAX;
     c->env.catalog = options->catalog;
     c->env.objects = options->objects;
+    c->env.signals = options->signals;
     c->env.identity_seed = options->identity_seed;
     c->env.throttle.bytes_per_s = options->bytes_per_s;
     c->env.memory_bytes = memory_bytes < MERGE_MEMORY_BYTES ? memory_bytes : MERGE_MEMORY_BYTES;
@@ -517,7 +523,7 @@ enum tide_err tide_compactor_new(const struct tide_compactor_options *options,
         c->slots[i].compactor = c;
     if (tide_worker_new(turn, c, c->options.threads + 1, &c->threads) != TIDE_OK) {
         tide_compactor_free(c);
-        return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "compactor: cannot start a thread");
+        return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "compactor: failed to start a thread");
     }
     *out = c;
     return TIDE_OK;

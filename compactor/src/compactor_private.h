@@ -10,7 +10,7 @@
 /* The state of one shard. At most one thread works on a shard at a time. */
 struct tide__shard {
     uint32_t number;
-    bool busy;          /* A thread works on the shard and owns the members from `survey` on. */
+    bool busy;          /* A thread works on the shard and owns the members from `planner` on. */
     int64_t next_ms;    /* When to check the shard again, in monotonic time. */
     bool is_empty;      /* It had no blocks at the last check, or another process served it. */
     uint32_t seen;      /* See tide_catalog.changed. */
@@ -32,7 +32,7 @@ struct tide__shard {
     struct tide__planner planner;
     struct tide__work work;
     /* The tenant of the last large job. Tenants take turns. */
-    char served[TIDE_BLOCK_TENANT_BYTES_MAX + 1];
+    char served[TIDE_TENANT_BYTES_MAX + 1];
     uint64_t until; /* `asked` at the last check; 0 if nothing was asked for. */
 };
 

@@ -1,14 +1,12 @@
 /* Selects the blocks to downsample. */
 #include "downsample_private.h"
 
-#include "tide/source/downsampled.h"
-
-/* A fortnight is downsampled when a quarter of its length has passed since its end. Merges use the
- * same rule. */
-#define DOWNSAMPLE_DELAY_MS (TIDE__BLOCK_RANGE_MS / 4)
+/* A block range is downsampled when a quarter of its length has passed since its end. Merges use
+ * the same rule. */
+#define DOWNSAMPLE_DELAY_MS (TIDE_BLOCK_RANGE_MS / 4)
 
 /* Returns true if a larger block has samples of the same days. Only one of the blocks of a day can
- * have rows, because rows end with the day. */
+ * be downsampled, because intervals end with the day. */
 static bool is_beside_larger(const struct tide__plan_block *blocks, size_t count, size_t at)
 {
     const struct tide__plan_block *b = &blocks[at];
@@ -27,11 +25,11 @@ bool tide__downsample_is_due(const struct tide__plan_block *blocks, size_t count
                              const struct tide__plan_options *options)
 {
     const struct tide__plan_block *b = &blocks[at];
-    const int64_t range = tide__range_of(b->min_ms, TIDE__BLOCK_RANGE_MS);
+    const int64_t range = tide__range_of(b->min_ms, TIDE_BLOCK_RANGE_MS);
     const int64_t until_ms = options->now_ms - (options->all ? 0 : DOWNSAMPLE_DELAY_MS);
 
-    return b->merge == 0 && range == tide__range_of(b->max_ms, TIDE__BLOCK_RANGE_MS) &&
-           range < tide__range_of(until_ms, TIDE__BLOCK_RANGE_MS) &&
-           b->min_ms > -TIDE_DOWNSAMPLE_SHIFT_MS / 4 && b->max_ms < TIDE_DOWNSAMPLE_SHIFT_MS / 4 &&
+    return b->merge == 0 && range == tide__range_of(b->max_ms, TIDE_BLOCK_RANGE_MS) &&
+           range < tide__range_of(until_ms, TIDE_BLOCK_RANGE_MS) &&
+
            !is_beside_larger(blocks, count, at);
 }

@@ -4,8 +4,8 @@
 
 #include "policy_private.h"
 
-#include "tide/block/name.h"
 #include "tide/compactor/compactor.h"
+#include "tide/signal/block_name.h"
 
 /* ---- throttle.c: limits the read rate ---- */
 
@@ -22,7 +22,7 @@ TIDE_CHECK_RESULT enum tide_err tide__throttle_wrap(struct tide__throttle *throt
 
 /* ---- planner.c: the blocks of one shard and their history ---- */
 
-/* Kept for a block or tombstone between surveys. */
+/* Kept for a block or tombstone between listings. */
 struct tide__block_history {
     uint64_t key;      /* Hash of a block's name or of a tombstone's index. */
     int64_t seen_ms;   /* When it was first seen, in monotonic time. */
@@ -30,14 +30,14 @@ struct tide__block_history {
                           higher. */
     int64_t retry_ms;  /* After a failed merge: do not try again before this monotonic time. */
     uint32_t failures; /* Consecutive failed merges. */
-    uint64_t searched; /* The standing tombstones for which a search of the block found nothing, as
+    uint64_t searched; /* The retention tombstones for which a search of the block found nothing, as
                           a hash. 0: none. */
 };
 
-/* A new block. */
 struct tide__new_block {
-    struct tide_block_info info;
+    struct tide_block_entry entry; /* Borrows its tenant from the job, and its name from below. */
     struct tide_block_name name;
+    const char *path; /* Its temporary file. NULL after the job. */
 };
 
 struct tide__planner_block {
@@ -65,28 +65,29 @@ struct tide__planner {
 void tide__planner_deinit(struct tide__planner *planner);
 /* Reads the shard's blocks from the catalog. Keeps the history of blocks that still exist. all:
  * everything is to be merged now. Errors: those of tide_catalog.list; TIDE_ERR_NO_MEMORY. On an
- * error the survey does not change. */
+ * error the planner does not change. */
 TIDE_CHECK_RESULT enum tide_err tide__planner_refresh(struct tide__planner *planner,
                                                       const struct tide_catalog *catalog,
                                                       uint32_t shard, int64_t mono_ms, bool all,
                                                       struct tide_diag *diag);
 
-/* Blocks of one tenant to merge, downsample or clean. It borrows from the survey. */
+/* Blocks of one tenant to merge, downsample or clean. It borrows from the planner. */
 struct tide__job {
-    size_t *blocks; /* Indices into the survey's blocks. */
+    size_t *blocks; /* Indices into the planner's blocks. */
     size_t count;
     struct tide_slice tenant;
+    enum tide_signal_id signal;
     const struct tide__planner_tombstone *tombstones; /* Those of the tenant. */
     size_t tombstone_count;
     uint64_t bytes;
-    bool erases; /* Rewrite one block to erase deleted samples. */
-    bool rows;   /* Downsample one block. */
+    enum tide_compaction_kind kind;
 };
 /* The work in a shard. Initialise it with zeros. */
 struct tide__work {
     /* The next job of each tenant that has any, sorted by tenant. They can run in any order, or at
      * once. A tenant has only one, because the catalog accepts one change of a tenant for each
-     * survey. Downsampling comes last, because a merge drops the rows of its sources. */
+     * listing. Downsampling comes last, because a merge drops the downsampled blocks of its
+     * sources. */
     struct tide__job *jobs;
     size_t job_count, job_capacity;
     size_t *blocks;         /* Memory of the jobs' blocks. */
@@ -122,25 +123,26 @@ void tide__planner_clear_backoff(struct tide__planner *planner);
 struct tide__job_env {
     const struct tide_catalog *catalog;
     struct tide_objects *objects;
+    struct tide_signals signals;
     uint64_t identity_seed;
     struct tide__throttle throttle;
     uint64_t memory_bytes; /* For one merge. */
 };
 
 struct tide__job_result {
-    struct tide__new_block *made; /* The new blocks in order of time. None if no sample was left.
-                                The caller frees the array. */
-    size_t count;
-    bool from_catalog; /* The catalog returned the error. Read the shard's blocks again. */
-    const struct tide_block_entry *bad; /* The block of the survey that cannot be read, or NULL. */
+    /* The new blocks in order of time. None if no data was left. The caller frees the array. */
+    struct tide__new_block *blocks;
+    size_t count, capacity;
+    bool from_catalog; /* The catalog has returned the result. List the shard's blocks again. */
+    const struct tide_block_entry *bad; /* The planner's entry of an unreadable block, or NULL. */
 };
 
-/* Carries out a job. A merge replaces the blocks with one for each fortnight that has samples.
- * Downsampling adds blocks of rows next to the block.
+/* Carries out a job. A merge replaces the blocks with one for each block range that has samples.
+ * Downsampling adds downsampled blocks next to the raw one.
  * path  Prefix of the temporary files. They are removed before the function returns.
  * Returns TIDE_END if a job to erase samples found none; the catalog then has recorded that.
  * Errors, with a message in diag: any. The catalog is then unchanged, except after
- * TIDE_ERR_UNAVAILABLE with out->decided set, where its state is unknown. */
+ * TIDE_ERR_UNAVAILABLE with out->from_catalog set, where its state is unknown. */
 TIDE_CHECK_RESULT enum tide_err
 tide__job_run(struct tide__job_env *env, const struct tide__planner *planner,
               const struct tide__job *job, const char *path, struct tide_query_limits *limits,

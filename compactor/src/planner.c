@@ -1,6 +1,7 @@
 #include "downsample_private.h"
 #include "job_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -14,7 +15,7 @@
 /* A tenant that reaches its size limit has at least this many blocks in a shard. */
 #define TENANT_BLOCKS_MIN 8u
 
-/* ---- State that is kept between surveys ---- */
+/* ---- State that is kept between listings ---- */
 
 static uint64_t key_of_block(struct tide_slice name)
 {
@@ -58,7 +59,7 @@ static enum tide_err history_all(const struct tide__planner *planner,
 /* ---- Reading the catalog ---- */
 
 struct listing {
-    struct tide__planner *planner; /* The new survey. */
+    struct tide__planner *planner; /* The new state. */
     struct tide__block_history *history;
     size_t history_count;
     int64_t mono_ms;
@@ -132,19 +133,29 @@ void tide__planner_deinit(struct tide__planner *planner)
     *planner = (struct tide__planner){.arena = NULL};
 }
 
+/* Blocks and tombstones are planned together if they have the same tenant and signal. */
+static int group_compare(struct tide_slice tenant, enum tide_signal_id signal,
+                         struct tide_slice other_tenant, enum tide_signal_id other_signal)
+{
+    const int order = tide_slice_cmp(tenant, other_tenant);
+
+    return order != 0 ? order : (signal > other_signal) - (signal < other_signal);
+}
+
 static int by_tenant(const void *a, const void *b)
 {
-    const struct tide__planner_block *x = a, *y = b;
-    const int order = tide_slice_cmp(x->entry.tenant, y->entry.tenant);
+    const struct tide_block_entry *x = &((const struct tide__planner_block *)a)->entry,
+                                  *y = &((const struct tide__planner_block *)b)->entry;
+    const int order = group_compare(x->tenant, x->signal, y->tenant, y->signal);
 
-    return order != 0 ? order : tide_slice_cmp(x->entry.name, y->entry.name);
+    return order != 0 ? order : tide_slice_cmp(x->name, y->name);
 }
 
 static int tombstones_by_tenant(const void *a, const void *b)
 {
     const struct tide_tombstone *x = &((const struct tide__planner_tombstone *)a)->tombstone,
                                 *y = &((const struct tide__planner_tombstone *)b)->tombstone;
-    const int order = tide_slice_cmp(x->tenant, y->tenant);
+    const int order = group_compare(x->tenant, x->signal, y->tenant, y->signal);
 
     return order != 0 ? order : (x->index > y->index) - (x->index < y->index);
 }
@@ -181,45 +192,54 @@ enum tide_err tide__planner_refresh(struct tide__planner *planner,
 
 /* ---- Planning ---- */
 
-/* The blocks of one tenant. */
+/* The blocks of one tenant and signal. */
 struct tenant_plan {
-    size_t first, end;               /* Its blocks in the survey. */
-    struct tide__job job;            /* The best so far. Its count is 0 if there is none. */
-    struct tide__plan_block *blocks; /* Blocks with samples. */
-    struct tide__plan_block *rows;   /* Blocks with rows. */
+    size_t first, end;                    /* Its blocks in the planner. */
+    struct tide__job job;                 /* The best so far. Its count is 0 if there is none. */
+    struct tide__plan_block *blocks;      /* Raw blocks. */
+    struct tide__plan_block *downsampled; /* Downsampled blocks. */
     struct tide__plan_tombstone *tombstones;
-    size_t block_count, row_count, tombstone_count;
+    size_t block_count, downsampled_count, tombstone_count;
 };
 
-/* Moves on to the tenant whose blocks begin at tenant->end. */
+static int tombstone_compare(const struct tide__planner *planner, size_t i,
+                             const struct tide__job *job)
+{
+    const struct tide_tombstone *t = &planner->tombstones[i].tombstone;
+
+    return group_compare(t->tenant, t->signal, job->tenant, job->signal);
+}
+
+/* Moves on to the tenant and signal whose blocks start at tenant->end. */
 static void tenant_next(const struct tide__planner *planner, struct tide__work *work,
                         struct tenant_plan *tenant)
 {
-    const struct tide_slice name = planner->blocks[tenant->end].entry.tenant;
+    const struct tide_block_entry *first = &planner->blocks[tenant->end].entry;
+    struct tide__job *job = &tenant->job;
     size_t low = 0, high = planner->tombstone_count;
 
     tenant->first = tenant->end;
     while (tenant->end < planner->block_count &&
-           tide_slice_eq(planner->blocks[tenant->end].entry.tenant, name))
+           planner->blocks[tenant->end].entry.signal == first->signal &&
+           tide_slice_eq(planner->blocks[tenant->end].entry.tenant, first->tenant))
         tenant->end++;
-    tenant->job = (struct tide__job){.blocks = &work->blocks[tenant->first], .tenant = name};
-    TIDE_SEARCH(low, high, mid,
-                tide_slice_cmp(planner->tombstones[mid].tombstone.tenant, name) < 0);
-    for (high = low; high < planner->tombstone_count &&
-                     tide_slice_eq(planner->tombstones[high].tombstone.tenant, name);)
+    *job = (struct tide__job){
+        .blocks = &work->blocks[tenant->first], .tenant = first->tenant, .signal = first->signal};
+    TIDE_SEARCH(low, high, mid, tombstone_compare(planner, mid, job) < 0);
+    for (high = low; high < planner->tombstone_count && tombstone_compare(planner, high, job) == 0;)
         high++;
-    tenant->job.tombstones = high > low ? &planner->tombstones[low] : NULL;
-    tenant->job.tombstone_count = high - low;
+    job->tombstones = high > low ? &planner->tombstones[low] : NULL;
+    job->tombstone_count = high - low;
 }
 
 static void tenant_fill(const struct tide__planner *planner,
                         const struct tide__plan_options *options, uint64_t until,
                         struct tenant_plan *tenant, struct tide__work *work)
 {
-    tenant->block_count = tenant->row_count = tenant->tombstone_count = 0;
+    tenant->block_count = tenant->downsampled_count = tenant->tombstone_count = 0;
     for (size_t i = tenant->first; i < tenant->end; i++) {
         const struct tide__planner_block *b = &planner->blocks[i];
-        const bool rows = tide_level_resolution_ms(b->entry.level) > 0;
+        const bool downsampled = tide_level_resolution_ms(b->entry.level) > 0;
 
         if (b->entry.level == 0 && b->history.index > until)
             continue;
@@ -228,7 +248,8 @@ static void tenant_fill(const struct tide__planner *planner,
             work->failed++;
             continue;
         }
-        *(rows ? &tenant->rows[tenant->row_count++] : &tenant->blocks[tenant->block_count++]) =
+        *(downsampled ? &tenant->downsampled[tenant->downsampled_count++]
+                      : &tenant->blocks[tenant->block_count++]) =
             (struct tide__plan_block){.id = i,
                                       .min_ms = b->entry.min_ms,
                                       .max_ms = b->entry.max_ms,
@@ -262,29 +283,30 @@ static void merges_plan(struct tenant_plan *tenant, const struct tide__plan_opti
             job->blocks[job->count++] = tenant->blocks[i].id;
     }
     job->bytes = plan.next_bytes;
-    job->erases = plan.next_erases;
+    job->kind = plan.next_erases ? TIDE_COMPACTION_ERASE : TIDE_COMPACTION_MERGE;
+    TIDE_ASSERT((job->count > 0) == (plan.next != 0) && job->count <= options->blocks_max);
 }
 
-/* Counts a job with a single block, and selects it if it comes before the current one. */
+/* Counts a job with a single block, and selects it if it precedes the current one: merges come
+ * first, then erasing, then downsampling; of the same kind, the smallest block. */
 static void single_add(struct tide__work *work, struct tide__job *job,
-                       const struct tide__plan_block *block, bool rows)
+                       const struct tide__plan_block *block, enum tide_compaction_kind kind)
 {
+    TIDE_ASSERT(kind != TIDE_COMPACTION_MERGE && block->merge == 0);
     work->merges++;
     work->bytes += block->bytes;
-    if (job->count > 0 && (rows > job->rows || (rows == job->rows && !rows && !job->erases) ||
-                           (rows == job->rows && block->bytes >= job->bytes)))
+    if (job->count > 0 && (kind > job->kind || (kind == job->kind && block->bytes >= job->bytes)))
         return;
     job->blocks[0] = block->id;
     job->count = 1;
     job->bytes = block->bytes;
-    job->rows = rows;
-    job->erases = !rows;
+    job->kind = kind;
 }
 
-/* Returns true if the samples that rows were made from still exist. Deleted samples are then erased
- * there, and the rows are made again. */
-static bool has_samples(const struct tide__planner *planner, size_t first, size_t end,
-                        uint64_t index)
+/* Returns true if the raw block of a downsampled block still exists. Deleted data is then erased
+ * there, and it is downsampled again. */
+static bool has_raw_block(const struct tide__planner *planner, size_t first, size_t end,
+                          uint64_t index)
 {
     for (size_t i = first; i < end; i++)
         if (planner->blocks[i].entry.index == index &&
@@ -293,26 +315,26 @@ static bool has_samples(const struct tide__planner *planner, size_t first, size_
     return false;
 }
 
-/* Returns true if any day of the block already has rows, even if their samples are gone. Two rows
- * for the same time would have the same timestamp, and only one would count. */
+/* Returns true if any day of the block is already downsampled, even if the raw block is gone. Two
+ * aggregates of the same interval would have the same timestamp, and only one would count. */
 static bool has_downsampled(const struct tide__planner *planner, size_t first, size_t end,
                             const struct tide_block_entry *entry)
 {
     for (size_t i = first; i < end; i++) {
-        const struct tide_block_entry *rows = &planner->blocks[i].entry;
+        const struct tide_block_entry *downsampled = &planner->blocks[i].entry;
 
-        if (tide_level_resolution_ms(rows->level) > 0 &&
-            tide__range_of(rows->min_ms, TIDE__DAY_MS) <=
+        if (tide_level_resolution_ms(downsampled->level) > 0 &&
+            tide__range_of(downsampled->min_ms, TIDE__DAY_MS) <=
                 tide__range_of(entry->max_ms, TIDE__DAY_MS) &&
-            tide__range_of(rows->max_ms, TIDE__DAY_MS) >=
+            tide__range_of(downsampled->max_ms, TIDE__DAY_MS) >=
                 tide__range_of(entry->min_ms, TIDE__DAY_MS))
             return true;
     }
     return false;
 }
 
-/* Returns true if the block has deleted samples that are not erased yet. Adding rows gives the
- * block a newer index, and the deletion would no longer apply to it. A standing tombstone still
+/* Returns true if the block has deleted samples that are not erased yet. Downsampling gives the
+ * block a newer index, and the deletion would no longer apply to it. A retention tombstone still
  * would. */
 static bool is_deleted_in(const struct tide__job *job, const struct tide_block_entry *entry)
 {
@@ -326,31 +348,32 @@ static bool is_deleted_in(const struct tide__job *job, const struct tide_block_e
     return false;
 }
 
-/* Plans which rows of one tenant to create and to erase. */
+/* Plans which downsampled blocks of one tenant to create and to erase. */
 static void downsampling_plan(const struct tide__planner *planner, struct tenant_plan *tenant,
-                              bool downsamples, const struct tide__plan_options *options,
-                              struct tide__work *work)
+                              bool (*can_downsample)(int64_t min_ms, int64_t max_ms),
+                              const struct tide__plan_options *options, struct tide__work *work)
 {
-    for (size_t i = 0; i < tenant->row_count; i++) {
-        const struct tide__plan_block *rows = &tenant->rows[i];
+    for (size_t i = 0; i < tenant->downsampled_count; i++) {
+        const struct tide__plan_block *downsampled = &tenant->downsampled[i];
 
-        if (tide__plan_deleted(rows, tenant->tombstones, tenant->tombstone_count, options) &&
-            !has_samples(planner, tenant->first, tenant->end, rows->index))
-            single_add(work, &tenant->job, rows, false);
+        if (tide__plan_deleted(downsampled, tenant->tombstones, tenant->tombstone_count, options) &&
+            !has_raw_block(planner, tenant->first, tenant->end, downsampled->index))
+            single_add(work, &tenant->job, downsampled, TIDE_COMPACTION_ERASE);
     }
-    for (size_t i = 0; downsamples && i < tenant->block_count; i++) {
+    for (size_t i = 0; can_downsample != NULL && i < tenant->block_count; i++) {
         const struct tide__plan_block *b = &tenant->blocks[i];
 
-        if (tide__downsample_is_due(tenant->blocks, tenant->block_count, i, options) &&
+        if (can_downsample(b->min_ms, b->max_ms) &&
+            tide__downsample_is_due(tenant->blocks, tenant->block_count, i, options) &&
             !has_downsampled(planner, tenant->first, tenant->end, &planner->blocks[b->id].entry) &&
             !is_deleted_in(&tenant->job, &planner->blocks[b->id].entry))
-            single_add(work, &tenant->job, b, true);
+            single_add(work, &tenant->job, b, TIDE_COMPACTION_DOWNSAMPLE);
     }
 }
 
 /* ---- Retention by selector ---- */
 
-/* Returns a hash of the standing tombstones for which the block is to be rewritten, or 0. It waits
+/* Returns a hash of the retention tombstones for which the block is to be rewritten, or 0. It waits
  * until all its samples are past the retention: otherwise it would be rewritten again and again. A
  * request to merge everything erases what is past it now. */
 static uint64_t retention_hash(const struct tide__planner *planner, const struct tide__job *job,
@@ -379,7 +402,7 @@ static void retention_plan(const struct tide__planner *planner, struct tide__job
     const uint64_t retention = block->merge == 0 ? retention_hash(planner, job, &b->entry) : 0;
 
     if (retention != 0 && retention != b->history.searched)
-        single_add(work, job, block, false);
+        single_add(work, job, block, TIDE_COMPACTION_ERASE);
 }
 
 /* Returns the options for one tenant. If its total size is limited, its blocks must be small,
@@ -424,33 +447,41 @@ enum tide_err tide__planner_plan(const struct tide__planner *planner,
         compactor->downsamples != NULL && compactor->downsamples(compactor->context);
     struct tenant_plan tenant = {
         .blocks = tide_mem_array(planner->block_count, sizeof(*tenant.blocks)),
-        .rows = tide_mem_array(planner->block_count, sizeof(*tenant.rows)),
+        .downsampled = tide_mem_array(planner->block_count, sizeof(*tenant.downsampled)),
         .tombstones = tide_mem_array(planner->tombstone_count, sizeof(*tenant.tombstones))};
     enum tide_err err = TIDE_OK;
 
     tide__work_deinit(work);
     work->blocks = tide_mem_array(planner->block_count, sizeof(*work->blocks));
-    if (tenant.blocks == NULL || tenant.rows == NULL || tenant.tombstones == NULL ||
+    if (tenant.blocks == NULL || tenant.downsampled == NULL || tenant.tombstones == NULL ||
         work->blocks == NULL)
         err = TIDE_ERR_NO_MEMORY;
     while (err == TIDE_OK && tenant.end < planner->block_count) {
         const struct tide__plan_options own =
             options_of(compactor, options, planner->blocks[tenant.end].entry.tenant);
+        const struct tide_block_ops *ops =
+            tide_signals_block_ops(&compactor->signals, planner->blocks[tenant.end].entry.signal);
 
         tenant_next(planner, work, &tenant);
+        if (ops == NULL)
+            continue;
         tenant_fill(planner, options, until, &tenant, work);
         merges_plan(&tenant, &own, work);
-        downsampling_plan(planner, &tenant, downsamples, options, work);
+        downsampling_plan(planner, &tenant, downsamples ? ops->can_downsample : NULL, options,
+                          work);
         for (size_t i = 0; i < tenant.block_count; i++)
             retention_plan(planner, &tenant.job, &tenant.blocks[i], work);
-        for (size_t i = 0; i < tenant.row_count; i++)
-            if (!has_samples(planner, tenant.first, tenant.end, tenant.rows[i].index))
-                retention_plan(planner, &tenant.job, &tenant.rows[i], work);
-        if (tenant.job.count > 0)
+        for (size_t i = 0; i < tenant.downsampled_count; i++)
+            if (!has_raw_block(planner, tenant.first, tenant.end, tenant.downsampled[i].index))
+                retention_plan(planner, &tenant.job, &tenant.downsampled[i], work);
+        /* A tenant's other signals wait for the next listing. */
+        if (tenant.job.count > 0 &&
+            (work->job_count == 0 ||
+             !tide_slice_eq(work->jobs[work->job_count - 1].tenant, tenant.job.tenant)))
             err = job_add(work, &tenant.job);
     }
     tide_mem_free(tenant.blocks);
-    tide_mem_free(tenant.rows);
+    tide_mem_free(tenant.downsampled);
     tide_mem_free(tenant.tombstones);
     return err;
 }
@@ -479,6 +510,7 @@ void tide__planner_searched(struct tide__planner *planner, const struct tide__jo
 {
     struct tide__planner_block *block = &planner->blocks[job->blocks[0]];
 
+    TIDE_ASSERT(job->kind == TIDE_COMPACTION_ERASE && job->count == 1);
     block->history.searched = retention_hash(planner, job, &block->entry);
 }
 

@@ -3,19 +3,19 @@
 #include <stdlib.h>
 #include <string.h>
 
-/* The levels of time ranges: everything, fortnights and days. */
+/* The levels of time ranges: everything, block ranges and days. */
 enum { EVERYTHING, FORTNIGHTS, DAYS, LEVELS };
-static const int64_t range_ms[LEVELS] = {0, TIDE__BLOCK_RANGE_MS, TIDE__DAY_MS};
+static const int64_t range_ms[LEVELS] = {0, TIDE_BLOCK_RANGE_MS, TIDE__DAY_MS};
 /* Marks a block that no single range of a level contains. */
 #define NONE INT64_MAX
 
-/* A range may be merged when 1/DELAY_DIVISOR of its length has passed since its end. Most late
- * samples have arrived by then. */
+/* A range may be merged when 1/DELAY_DIVISOR of its length has passed since its end. Most
+ * out-of-order samples have arrived by then. */
 #define DELAY_DIVISOR 4
 /* New blocks that make up less than 1/REWRITE_DIVISOR of a range are not merged into it at once,
  * because the whole range must be written again. They wait for 1/WAIT_DIVISOR of the range's age,
- * within the limits below. However often late samples arrive, the range is thus rewritten only each
- * time its age has doubled. */
+ * within the limits below. However often out-of-order samples arrive, the range is thus rewritten
+ * only each time its age has doubled. */
 #define REWRITE_DIVISOR 4
 #define WAIT_DIVISOR 2
 #define WAIT_MS_MIN TIDE__DAY_MS
@@ -23,7 +23,7 @@ static const int64_t range_ms[LEVELS] = {0, TIDE__BLOCK_RANGE_MS, TIDE__DAY_MS};
 /* If a range that cannot be merged as a whole has more blocks than this, the small ones are merged
  * with each other. Heads create twelve blocks a day. */
 #define WAITING_BLOCKS_MAX 16u
-/* If some samples always arrive late, each block of a head spans several fortnights and must be
+/* If some samples always arrive late, each block of a head spans several block ranges and must be
  * split. Such blocks are collected for this long. */
 #define SPLIT_WAIT_MS (TIDE__DAY_MS / 2)
 
@@ -184,11 +184,11 @@ static bool needs_split(const struct tide__plan_block *block)
 /* Half of the limit for sparse blocks, so that merging several of them reduces their number. */
 static bool is_small(const struct tide__plan_block *block)
 {
-    return block->bytes < TIDE__SPARSE_BYTES / 2;
+    return block->bytes < TIDE_BLOCK_SPARSE_BYTES / 2;
 }
 
-/* Plans the blocks that span several fortnights. Blocks of heads are split. The sparse blocks that
- * remain are merged if there are many. */
+/* Plans the blocks that span several block ranges. Blocks of heads are split. The sparse blocks
+ * that remain are merged if there are many. */
 static void plan_wide(struct planner *p, size_t first, size_t end)
 {
     const size_t sparse = part(p, first, end, needs_split);
@@ -199,7 +199,7 @@ static void plan_wide(struct planner *p, size_t first, size_t end)
         seen_ms = p->blocks[i].seen_ms < seen_ms ? p->blocks[i].seen_ms : seen_ms;
     if (sparse > first && (p->options->all || sparse - first > WAITING_BLOCKS_MAX ||
                            p->options->mono_ms - seen_ms >= SPLIT_WAIT_MS)) {
-        /* Split first. A fortnight that is merged before would be written again for its new part.
+        /* Split first. A block range that is merged before would be written again for its new part.
          */
         p->out->next = 0;
         merge_smallest(p, first, sparse, 1, 1);
@@ -239,8 +239,8 @@ static bool fits(const struct planner *p, const struct run *run)
     return run->bytes <= p->options->bytes_max && run->end - run->first <= p->options->blocks_max;
 }
 
-/* Plans a fortnight that is too large for one block: as many consecutive days as fit become one. No
- * day is divided, because only one block of a day can be downsampled. */
+/* Plans a block range that is too large for one block: as many consecutive days as fit become one.
+ * No day is divided, because only one block of a day can be downsampled. */
 static void plan_large(struct planner *p, size_t first, size_t end)
 {
     const int64_t fortnight = p->blocks[first].ranges[FORTNIGHTS - 1];

@@ -1,25 +1,20 @@
-/* The planner selects which blocks of one tenant in one shard to merge. It is a pure function
- * without clock, I/O or memory of its own.
- * Time ranges are days and fortnights, aligned to multiples since 1970. After its end, a range
- * becomes one block. A block that spans several fortnights is split into one block for each
- * fortnight, or for several fortnights with little data. README.md, "What it writes", explains how
- * the cost is limited. */
+/* The compaction policy selects which blocks of one tenant in one shard to merge. It is a pure
+ * function without clock, I/O or memory of its own. Time ranges are days and block ranges, aligned
+ * to multiples since 1970. After its end, a range becomes one block. A block that spans several
+ * block ranges is split into one block for each block range, or for several block ranges with
+ * little data. README.md, "Write amplification", explains how the cost is limited. */
 #ifndef TIDE_COMPACTOR_POLICY_PRIVATE_H
 #define TIDE_COMPACTOR_POLICY_PRIVATE_H
 
 #include "tide/base/err.h"
-#include "tide/block/name.h"
+#include "tide/signal/block_name.h"
+#include "tide/signal/block_ops.h"
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
 #define TIDE__DAY_MS (INT64_C(24) * 3600 * 1000)
-#define TIDE__BLOCK_RANGE_MS TIDE_BLOCK_RANGE_MS
-
-/* A merge lets fortnights share a block only if each has fewer bytes than this. Otherwise rare
- * samples would give a block each. */
-#define TIDE__SPARSE_BYTES ((uint64_t)64 << 10)
 
 /* Deletions often come in groups. Those that arrive within this time are erased together. */
 #define TIDE__ERASE_WAIT_MS (INT64_C(3600) * 1000)
@@ -40,7 +35,7 @@ struct tide__plan_block {
     /* When this block, or the first of the blocks it was merged from, was first seen. Monotonic
      * time. */
     int64_t seen_ms;
-    bool merged; /* A merge created the block. If it spans fortnights, it is sparse. */
+    bool merged; /* A merge created the block. If it spans block ranges, it is sparse. */
 
     /* Result: the number of the merge that includes the block, from 1. 0 if the block stays. */
     uint32_t merge;

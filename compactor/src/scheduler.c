@@ -1,9 +1,10 @@
 /* Decides which jobs run, and runs them. Shards with jobs take turns in the order in which they
  * asked. In its turn a shard runs the small jobs of all tenants, and then one large job, for which
- * the tenants take turns, too. So one survey serves thousands of small tenants, and no tenant's
+ * the tenants take turns, too. So one listing serves thousands of small tenants, and no tenant's
  * backlog holds up the others. */
 #include "compactor_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
@@ -30,7 +31,7 @@ struct turn {
     /* Protected by the compactor's lock. */
     size_t next;  /* The next job to look at. */
     bool retries; /* A job has failed, and has scheduled the next check of the shard. */
-    bool ends;    /* No more jobs begin: the survey may be out of date, or the compactor stops. */
+    bool ends;    /* No more jobs begin: the listing may be out of date, or the compactor stops. */
 };
 
 /* ---- One job ---- */
@@ -40,32 +41,37 @@ static struct tide__slot *slot_take(struct tide_compactor *c)
     struct tide__slot *slot = c->slots;
 
     pthread_mutex_lock(&c->lock);
-    while (slot->busy)
+    while (slot->busy) {
         slot++;
+        /* threads * small_jobs_max does not exceed the number of slots. */
+        TIDE_ASSERT(slot < c->slots + TIDE_COMPACTOR_THREADS_MAX);
+    }
+    TIDE_ASSERT(slot->merge.blocks == 0);
     slot->busy = true;
     pthread_mutex_unlock(&c->lock);
     return slot;
 }
 
 static void job_record_locked(struct turn *turn, const struct tide__job *job,
-                              const struct tide__job_result *made, enum tide_err err,
+                              const struct tide__job_result *result, enum tide_err err,
                               const struct tide_diag *diag)
 {
     struct tide__shard *shard = turn->shard;
 
     if (err == TIDE_OK) {
-        tide__planner_merged(&shard->planner, job, made->made, made->count);
+        TIDE_ASSERT(result->from_catalog);
+        tide__planner_merged(&shard->planner, job, result->blocks, result->count);
     } else if (err == TIDE_END) {
         tide__planner_searched(&shard->planner, job);
     } else if (err == TIDE_ERR_CANCELED) {
         turn->ends = true;
     } else {
-        if (!made->from_catalog)
-            tide__planner_failed(&shard->planner, job, made->bad, tide_clock_mono_ms());
-        if (!made->from_catalog || !turn->ends)
-            tide__shard_retry_locked(shard, !made->from_catalog, err, diag);
+        if (!result->from_catalog)
+            tide__planner_failed(&shard->planner, job, result->bad, tide_clock_mono_ms());
+        if (!result->from_catalog || !turn->ends)
+            tide__shard_retry_locked(shard, !result->from_catalog, err, diag);
         turn->retries = true;
-        turn->ends = turn->ends || made->from_catalog;
+        turn->ends = turn->ends || result->from_catalog;
     }
 }
 
@@ -74,7 +80,7 @@ static void job_run(struct turn *turn, const struct tide__job *job)
     struct tide_compactor *c = turn->compactor;
     struct tide__slot *slot = slot_take(c);
     char path[TIDE__TEMP_PATH_BYTES];
-    struct tide__job_result made;
+    struct tide__job_result result;
     struct tide_diag diag = {""};
     enum tide_err err;
 
@@ -82,18 +88,19 @@ static void job_run(struct turn *turn, const struct tide__job *job)
              (unsigned)(slot - c->slots));
     tide__status_begin(slot, turn->shard, job);
     err = tide__job_run(&c->env, &turn->shard->planner, job, path, &slot->limits, &slot->bytes_read,
-                        &made, &diag);
-    tide__status_end(slot, &made, err);
+                        &result, &diag);
+    tide__status_end(slot, &result, err);
     if (err != TIDE_OK && err != TIDE_END && err != TIDE_ERR_CANCELED) {
         tide_diag_set(&diag, "%s", tide_err_text(err));
-        if (err != TIDE_ERR_BUSY || !made.from_catalog)
+        if (err != TIDE_ERR_BUSY || !result.from_catalog)
             tide__status_failure(c, turn->shard->number, job->tenant, diag.text);
     }
     pthread_mutex_lock(&c->lock);
-    job_record_locked(turn, job, &made, err, &diag);
+    job_record_locked(turn, job, &result, err, &diag);
+    TIDE_ASSERT(slot->busy);
     slot->busy = false;
     pthread_mutex_unlock(&c->lock);
-    tide_mem_free(made.made);
+    tide_mem_free(result.blocks);
 }
 
 /* ---- The jobs of a turn ---- */
@@ -179,6 +186,7 @@ static bool turn_begin(struct turn *turn)
     begins = tide__schedule_next_locked(c) == shard;
     if (begins) {
         shard->ticket = 0;
+        TIDE_ASSERT(c->merging < c->options.threads);
         c->merging++;
         c->disk_bytes += turn->disk_bytes;
         tide_worker_wake(c->threads); /* The next shard in the queue may begin, too. */
@@ -192,6 +200,7 @@ static void turn_end(const struct turn *turn)
     struct tide_compactor *c = turn->compactor;
 
     pthread_mutex_lock(&c->lock);
+    TIDE_ASSERT(c->merging > 0 && c->disk_bytes >= turn->disk_bytes);
     c->merging--;
     c->disk_bytes -= turn->disk_bytes;
     if (!turn->retries) {
@@ -205,6 +214,7 @@ bool tide__schedule_turn(struct tide_compactor *c, struct tide__shard *shard)
 {
     struct turn turn = {.compactor = c, .shard = shard};
 
+    TIDE_ASSERT(shard->work.job_count > 0);
     turn_plan(&turn);
     if (!turn_begin(&turn))
         return false;

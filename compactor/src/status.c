@@ -61,14 +61,14 @@ static struct tide_metric *outcome_of(enum tide_err err, bool from_catalog)
     return err == TIDE_ERR_BUSY && from_catalog ? &merges_conflicted : &merges_failed;
 }
 
-void tide__status_end(struct tide__slot *slot, const struct tide__job_result *made,
+void tide__status_end(struct tide__slot *slot, const struct tide__job_result *result,
                       enum tide_err err)
 {
     const struct tide_compactor_merge merge = slot->merge; /* No other thread changes it. */
     const int64_t took_ms = tide_clock_wall_ms() - merge.since_ms;
     const uint64_t read = atomic_load_explicit(&slot->bytes_read, memory_order_relaxed);
     uint64_t bytes = 0, samples = 0;
-    bool rows = false;
+    bool downsampled = false;
 
     pthread_mutex_lock(&slot->compactor->lock);
     slot->merge.blocks = 0;
@@ -76,21 +76,21 @@ void tide__status_end(struct tide__slot *slot, const struct tide__job_result *ma
     tide_metric_add(&read_bytes, (int64_t)read);
     if (err == TIDE_ERR_CANCELED)
         return;
-    tide_metric_add(outcome_of(err, made->from_catalog), 1);
+    tide_metric_add(outcome_of(err, result->from_catalog), 1);
     tide_metric_observe(&merge_seconds, (double)took_ms / 1000);
     if (err != TIDE_OK)
         return;
-    for (size_t i = 0; i < made->count; i++) {
-        bytes += made->made[i].info.bytes;
-        samples += made->made[i].info.samples;
-        rows = rows || tide_level_resolution_ms(made->made[i].info.level) > 0;
+    for (size_t i = 0; i < result->count; i++) {
+        bytes += result->blocks[i].entry.bytes;
+        samples += result->blocks[i].entry.samples;
+        downsampled = downsampled || tide_level_resolution_ms(result->blocks[i].entry.level) > 0;
     }
     tide_metric_add(&written_bytes, (int64_t)bytes);
     tide_metric_add(&written_samples, (int64_t)samples);
-    tide_log(TIDE_LOG_INFO, "compactor", rows ? "downsampled a block" : "merged blocks",
+    tide_log(TIDE_LOG_INFO, "compactor", downsampled ? "downsampled a block" : "merged blocks",
              "tenant=%s shard=%u blocks=%u into=%zu from_ms=%lld to_ms=%lld bytes=%llu "
              "read_bytes=%llu into_bytes=%llu samples=%llu took_ms=%lld",
-             merge.tenant, (unsigned)merge.shard, (unsigned)merge.blocks, made->count,
+             merge.tenant, (unsigned)merge.shard, (unsigned)merge.blocks, result->count,
              (long long)merge.min_ms, (long long)merge.max_ms, (unsigned long long)merge.bytes,
              (unsigned long long)read, (unsigned long long)bytes, (unsigned long long)samples,
              (long long)took_ms);
@@ -103,7 +103,7 @@ void tide__status_failure(struct tide_compactor *compactor, uint32_t shard,
 {
     struct tide_compactor_failure *failure;
 
-    tide_log(TIDE_LOG_WARN, "compactor", "merging blocks failed, will retry",
+    tide_log(TIDE_LOG_WARN, "compactor", "compaction failed, will retry",
              "tenant=%.*s shard=%u error=%s", TIDE_SLICE_ARGS(tenant), (unsigned)shard, text);
     pthread_mutex_lock(&compactor->lock);
     failure = &compactor->failures[compactor->failure_count++ % TIDE_COMPACTOR_FAILURES_KEPT];

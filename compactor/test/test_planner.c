@@ -9,9 +9,13 @@
 #include "job_private.h"
 
 #define HOUR_MS (INT64_C(3600) * 1000)
-#define BEGIN_MS (1000 * TIDE__BLOCK_RANGE_MS)
+#define BEGIN_MS (1000 * TIDE_BLOCK_RANGE_MS)
 
-/* A shard with one merged block of a day, and a standing tombstone. */
+/* Planning reads no block. */
+static const struct tide_block_ops no_ops;
+static const struct tide_signal any_signal = {.blocks = &no_ops};
+
+/* A shard with one merged block of a day, and a retention tombstone. */
 struct shard {
     int64_t hidden_until_ms;
     uint64_t setting; /* The lower part of the tombstone's index. */
@@ -50,8 +54,9 @@ static enum tide_err list(void *context, uint32_t number, const struct tide_cata
 static bool is_due(struct shard *shard, int64_t mono_ms, bool all)
 {
     const struct tide_catalog catalog = {.context = shard, .list = list};
-    const struct tide_compactor_options compactor = {.threads = 1};
-    const struct tide__plan_options options = {.now_ms = BEGIN_MS + 100 * TIDE__BLOCK_RANGE_MS,
+    const struct tide_compactor_options compactor = {
+        .threads = 1, .signals.of[TIDE_SIGNAL_METRICS] = &any_signal};
+    const struct tide__plan_options options = {.now_ms = BEGIN_MS + 100 * TIDE_BLOCK_RANGE_MS,
                                                .mono_ms = mono_ms,
                                                .all = all,
                                                .bytes_max = 1 << 30,
@@ -65,7 +70,7 @@ static bool is_due(struct shard *shard, int64_t mono_ms, bool all)
     if (shard->work.job_count == 0)
         return false;
     assert_int_equal(shard->work.jobs[0].count, 1);
-    assert_true(shard->work.jobs[0].erases);
+    assert_int_equal(shard->work.jobs[0].kind, TIDE_COMPACTION_ERASE);
     return true;
 }
 

@@ -61,7 +61,7 @@ static int64_t fortnight(int64_t ts_ms)
     return tide__range_of(ts_ms, WEEKS_MS);
 }
 
-/* Replaces the blocks by one for each fortnight between min and max. Most samples are in the
+/* Replaces the blocks by one for each block range between min and max. Most samples are in the
  * last. */
 static void add_result(struct store *s, const struct tide__plan_block *result)
 {
@@ -133,7 +133,7 @@ static void run(struct store *s)
     s->blocks_most = s->count > s->blocks_most ? s->count : s->blocks_most;
 }
 
-/* Each block is of one fortnight, and each fortnight has one block. */
+/* Each block is of one block range, and each block range has one block. */
 static void assert_one_each(const struct store *s)
 {
     for (size_t i = 0; i < s->count; i++) {
@@ -181,7 +181,7 @@ static void test_policy__keeps_results_within_their_bound(void **state)
     for (int64_t i = 0; i < (int64_t)28 * 12; i++)
         bring(s, START_MS + i * 2 * HOUR_MS, START_MS + (i + 1) * 2 * HOUR_MS - 1, 1);
     run(s);                         /* step() asserts the bound. */
-    assert_int_equal(s->count, 14); /* A fortnight has 168 bytes, and two days have 24. */
+    assert_int_equal(s->count, 14); /* A block range has 168 bytes, and two days have 24. */
     for (size_t i = 0; i < s->count; i++)
         assert_int_equal(s->blocks[i].max_ms - s->blocks[i].min_ms, 2 * TIDE__DAY_MS - 1);
     test_free(s);
@@ -236,7 +236,7 @@ static void test_policy__writes_what_comes_in_time_twice(void **state)
         pass(s, 1000 + draw(s, 200));
         run(s);
     }
-    /* Days and fortnights that are over, and what the last ones have. */
+    /* Days and block ranges that are over, and what the last ones have. */
     assert_true(s->blocks_most <= 26 + 14 + 4 + 12 + 4);
     s->options.now_ms += WEEKS_MS;
     run(s);
@@ -333,7 +333,7 @@ static double late_year(uint64_t seed, uint64_t often)
         }
         run(s);
     }
-    /* One a fortnight, one late one for each of its days, and a few more. */
+    /* One a block range, one late one for each of its days, and a few more. */
     assert_true(s->blocks_most < (size_t)26 * (1 + 14 + 4));
     written = (double)s->written / (double)s->brought;
     s->options.now_ms += 4 * WEEKS_MS;
@@ -390,7 +390,7 @@ static void test_policy__sparse_blocks_are_not_cut_again(void **state)
     for (size_t i = 0; i < 17; i++) {
         tide__plan(s->blocks, s->count, NULL, 0, &s->options, &plan);
         assert_int_equal(plan.merges, 0);
-        bring(s, -(int64_t)i * WEEKS_MS, START_MS, i == 5 ? TIDE__SPARSE_BYTES : 1000 + i);
+        bring(s, -(int64_t)i * WEEKS_MS, START_MS, i == 5 ? TIDE_BLOCK_SPARSE_BYTES : 1000 + i);
         s->blocks[s->count - 1].merged = true;
     }
     tide__plan(s->blocks, s->count, NULL, 0, &s->options, &plan);
@@ -400,7 +400,7 @@ static void test_policy__sparse_blocks_are_not_cut_again(void **state)
     tide__plan(s->blocks, s->count, NULL, 0, &s->options, &plan);
     assert_int_equal(plan.merges, 1);
     for (size_t i = 0; i < s->count; i++)
-        assert_int_equal(s->blocks[i].merge, s->blocks[i].bytes < TIDE__SPARSE_BYTES);
+        assert_int_equal(s->blocks[i].merge, s->blocks[i].bytes < TIDE_BLOCK_SPARSE_BYTES);
     test_free(s);
 }
 

@@ -11,8 +11,11 @@
 #include "support_dir.h"
 #include "support_toy.h"
 
+#include "tide/backup/backup.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
+#include "tide/compactor/compactor.h"
+#include "tide/ingester/shard_service.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -248,6 +251,85 @@ static void test_toy__limits_of_the_ingester_apply(void **state)
     assert_int_equal(toy_push(node->ingester, 0, "", &record, 1), TIDE_ERR_INVALID);
 }
 
+/* ---- Compaction, backup and restore ---- */
+
+static void node_compact(struct node *node)
+{
+    char dir[96];
+    const struct tide_compactor_options options = {.catalog = tide_ingester_catalog(node->ingester),
+                                                   .objects = node->options.objects,
+                                                   .signals = node->options.signals,
+                                                   .temp_dir = dir};
+    struct tide_compactor *compactor;
+
+    snprintf(dir, sizeof(dir), "%s/compactor", node->dir);
+    assert_int_equal(tide_compactor_new(&options, &compactor, NULL), TIDE_OK);
+    assert_int_equal(tide_compactor_compact_all(compactor, INT64_MAX, NULL), TIDE_OK);
+    tide_compactor_free(compactor);
+}
+
+/* Backs up tenant "a", and restores it as tenant "b". */
+static void node_back_up_and_restore(struct node *node)
+{
+    const struct tide_shard_client client = tide_ingester_shard_client(node->ingester);
+    const struct tide_backup_store_options store_options = {
+        .client = &client,
+        .objects = node->options.objects,
+        .signals = node->options.signals,
+        .sharding = {tide_ingester_identity_seed(node->ingester), SHARDS},
+        .temp_dir = node->dir};
+    struct tide_repository repository;
+    struct tide_backup_options options = {.repository = &repository,
+                                          .signals = node->options.signals};
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_backup_store *store;
+    struct tide_backup_result backup;
+    uint64_t restored;
+    char dir[96];
+
+    snprintf(dir, sizeof(dir), "%s/backups", node->dir);
+    assert_int_equal(
+        tide_repository_open(&(struct tide_repository_options){.url = dir, .writes = true},
+                             &repository, NULL),
+        TIDE_OK);
+    assert_int_equal(tide_backup_store_new(&store_options, &store), TIDE_OK);
+    options.store = store;
+    assert_int_equal(tide_backup_copy(&options, arena, &backup, NULL), TIDE_OK);
+    assert_int_equal(tide_backup_restore(&options, backup.manifest, &store_options.sharding,
+                                         TIDE_SLICE("b"), &restored, NULL),
+                     TIDE_OK);
+    assert_int_equal(restored, model_count);
+    tide_backup_store_free(store);
+    tide_repository_close(&repository);
+    tide_arena_free(arena);
+}
+
+static void test_toy__is_compacted_backed_up_and_restored(void **state)
+{
+    struct node *node = *state;
+    const int64_t day_ms = (node->now_ms / DAY_MS - 2) * DAY_MS;
+    struct toy_contents compacted = {.blocks = 0}, restored = {.blocks = 0};
+
+    for (int64_t i = 0; i < 3; i++) {
+        node_write(node, day_ms + 20 * i, 20);
+        node_flush(node);
+    }
+    node_compact(node);
+    for (uint32_t shard = 0; shard < SHARDS; shard++)
+        assert_int_equal(toy_read(node->ingester, node->options.objects, shard, "a", &compacted),
+                         TIDE_OK);
+    assert_in_range(compacted.blocks, 1, SHARDS);
+    expect_model(&compacted, 0);
+
+    node_write(node, node->now_ms, 10); /* The backup flushes these. */
+    node_back_up_and_restore(node);
+    node_open(node);
+    for (uint32_t shard = 0; shard < SHARDS; shard++)
+        assert_int_equal(toy_read(node->ingester, node->options.objects, shard, "b", &restored),
+                         TIDE_OK);
+    expect_model(&restored, 0);
+}
+
 /* ---- A cluster ---- */
 
 static int cluster_setup(void **state)
@@ -362,6 +444,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_toy__expires_after_the_grace_period, node_setup,
                                         node_teardown),
         cmocka_unit_test_setup_teardown(test_toy__limits_of_the_ingester_apply, node_setup,
+                                        node_teardown),
+        cmocka_unit_test_setup_teardown(test_toy__is_compacted_backed_up_and_restored, node_setup,
                                         node_teardown),
         cmocka_unit_test_setup_teardown(test_toy__moves_to_another_node, cluster_setup,
                                         cluster_teardown),

@@ -75,7 +75,7 @@ class Backups(unittest.TestCase):
         expected = {tenant: samples(tide, tenant) for tenant in ("a", "b", "anonymous")}
         self.assertEqual([len(series) for series in expected.values()], [21] * 3)
         said = run("backup", tide, self.place)
-        self.assertIn("1 groups of rules", said)
+        self.assertIn("1 rule groups", said)
         self.assertEqual({tenant: samples(tide, tenant) for tenant in expected}, expected)
 
         for config in ("shards: 1\n", "shards: 7\n"):
@@ -184,7 +184,7 @@ class Backups(unittest.TestCase):
         self.assertEqual(run("backup", tide, self.place, "--keep", "1").count("deleting backup"), 3)
         self.assertEqual({path.split("/")[-3] for path in blocks(self.place)}, {"b"})
         self.assertEqual([path for path in others if not os.path.exists(path)], [])
-        self.assertIn("are sound", run("restore", tide, self.place, "--check"))
+        self.assertIn("are intact", run("restore", tide, self.place, "--check"))
 
     def test_a_damaged_backup_is_refused(self):
         tide, other = self.start("shards: 1\n"), self.start("shards: 1\n")
@@ -292,13 +292,13 @@ class Backups(unittest.TestCase):
         self.addCleanup(proxy.close)
         proxy.always["GET"] = object_store.change_answer(hide)
         run("backup", tide, "s3://blocks/x", "--keep", "1", env={"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % proxy.port})
-        self.assertIn("are sound", run("restore", other, "s3://blocks/x", "--check", env=env))
+        self.assertIn("are intact", run("restore", other, "s3://blocks/x", "--check", env=env))
 
     def test_what_is_wrong_is_named(self):
         tide = self.start("shards: 1\n")
         write(tide, "a", START, START + HOUR, 1)
         admin(tide, "compact?wait=true")
-        self.assertIn("is the store of blocks of a Tidemark", run("backup", tide, tide.data_dir + "/blocks", code=1))
+        self.assertIn("is the block store of a Tidemark", run("backup", tide, tide.data_dir + "/blocks", code=1))
         self.assertIn("has no backup", run("restore", tide, self.place, code=1))
         self.assertIn("--as needs --tenant", run("restore", tide, self.place, "--as", "x", code=2))
         run("backup", tide, self.place)

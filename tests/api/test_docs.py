@@ -21,7 +21,7 @@ def page(name):
 def route_paths():
     """Returns the paths in the route tables of the sources, and those of the web application."""
     paths = {"/", "/icon.svg"}
-    for source in ("querier/src/querier.c", "maintenance/src/backup.c", "tidemark/src/routes.c"):
+    for source in ("querier/src/querier.c", "tidemark/admin/src/backup_api.c", "tidemark/src/routes.c"):
         paths.update(re.findall(r'\{"[A-Z,]+",\s*"(/[^"]*)"', (ROOT / source).read_text(encoding="utf-8")))
     return paths
 
@@ -121,7 +121,7 @@ class Docs(unittest.TestCase):
     def test_every_metric_of_the_sources_is_exposed_from_the_start(self):
         names = set(re.findall(r"^# TYPE (\S+) ", self.exposition, re.M)) | {"tide_allocator_bytes"}
         written = set()
-        for part in ("libcommon", "signals", "distributor", "ingester", "querier", "maintenance", "tidemark"):
+        for part in ("libcommon", "signals", "distributor", "ingester", "querier", "tidemark"):
             for source in (ROOT / part).glob("**/src/**/*.c"):
                 if {"block", "object"} & set(source.relative_to(ROOT).parts[1:3]):
                     continue  # Not parts of the program yet.

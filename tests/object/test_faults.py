@@ -152,7 +152,7 @@ class Faults(unittest.TestCase):
                 self.proxy.next(method, fault)
                 answer = self.put("spoiled", size)[1]
                 self.assertEqual(answer.status, "IO")
-                self.assertIn("other data", answer.text)
+                self.assertIn("checksum of the uploaded data", answer.text)
                 self.assertEqual(self.store.objects(), {})
 
     def test_digests_of_other_kinds_are_not_compared(self):

@@ -4,11 +4,11 @@
 #include "cluster_set.h"
 #include "config.h"
 #include "options.h"
+#include "tide/admin/cluster_status.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/number.h"
-#include "tide/maintenance/client.h"
-#include "tide/maintenance/status.h"
+#include "tide/shardrpc/client.h"
 
 #include <inttypes.h>
 #include <stdio.h>

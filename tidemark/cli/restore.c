@@ -1,24 +1,24 @@
 #include "cli.h"
 
+#include "backup_client.h"
 #include "options.h"
-#include "restore.h"
+#include "signals.h"
+#include "tide/backup/backup.h"
 #include "tide/base/clock.h"
-#include "tide/base/mem.h"
-#include "tide/base/number.h"
+#include "tide/model/push.h"
+#include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
 
+#include "backup.pb-c.h"
 #include "ruler.pb-c.h"
 
 #include <inttypes.h>
 #include <stdio.h>
 
-#define PROGRESS_MS 10000
-#define LIST_BYTES_MAX ((size_t)1 << 30)
-
 enum { EXIT_DONE = 0, EXIT_FAILED = 1 };
 
 static const char usage_text[] =
-    "tidemark restore: brings the data of a backup into a running Tidemark\n"
+    "tidemark restore: restores a backup into a running Tidemark\n"
     "\n"
     "Usage: tidemark restore --from DIR|s3://BUCKET/PREFIX [options]\n"
     "  The Tidemark may be empty or in use, and may have any number of shards and processes. What "
@@ -45,23 +45,24 @@ static const char usage_text[] =
     "It may be repeated after a failure: samples that are there twice count once.\n";
 
 struct flags {
-    struct backup_place_options place;
+    struct tide_repository_options repository;
     struct http_client_options client;
     const char *tenant, *as;
     int64_t at_ms;
     bool lists, checks;
 };
 
-void restore_tell(struct restore *restore, const char *what, size_t done)
-{
-    const int64_t now_ms = tide_clock_mono_ms();
-
-    if (now_ms - restore->printed_ms < PROGRESS_MS)
-        return;
-    restore->printed_ms = now_ms;
-    printf("  %s %zu of %zu blocks\n", what, done, restore->block_count);
-    fflush(stdout);
-}
+struct restore {
+    const char *tenant; /* The tenant whose data is restored. NULL: all tenants. */
+    const char *as;     /* The tenant that gets it. NULL: the same. */
+    struct tide_repository repository;
+    struct tide_arena *arena; /* Holds both messages. */
+    Backup__Backup *backup;
+    const Backup__Backup *store; /* What the store had before the restore. */
+    struct backup_client *client;
+    struct backup_progress progress;
+    struct tide_backup_options options;
+};
 
 /* ---- Choosing a backup ---- */
 
@@ -73,8 +74,8 @@ static void print_backup(const char *name, const Backup__Backup *backup)
         samples += backup->blocks[i]->samples;
         bytes += backup->blocks[i]->bytes;
     }
-    printf("%s  %s%.*s: %zu blocks, %" PRIu64 " samples, %" PRIu64 " bytes\n", backup_title(name),
-           backup->tenant.len == 0 ? "all tenants" : "tenant ",
+    printf("%s  %s%.*s: %zu blocks, %" PRIu64 " samples, %" PRIu64 " bytes\n",
+           tide_manifest_title(name), backup->tenant.len == 0 ? "all tenants" : "tenant ",
            TIDE_SLICE_ARGS(tide_proto_slice(backup->tenant)), backup->n_blocks, samples, bytes);
 }
 
@@ -93,16 +94,17 @@ static enum tide_err choose(struct restore *restore, const struct flags *flags,
 {
     size_t count = 0;
 
-    for (size_t i = restore->place.count; i-- > 0;) {
-        const char *name = restore->place.list[i].name;
+    for (size_t i = restore->repository.count; i-- > 0;) {
+        const char *name = restore->repository.list[i].name;
         struct tide_diag cause = {""};
         enum tide_err err;
 
-        if (!backup_is_one(&restore->place.list[i]))
+        if (!tide_is_manifest(&restore->repository.list[i]))
             continue;
         count++;
         tide_arena_reset(restore->arena);
-        err = backup_read(&restore->place, name, restore->arena, &restore->backup, &cause);
+        err = tide_manifest_read(&restore->repository, name, restore->arena, &restore->backup,
+                                 &cause);
         if (err == TIDE_ERR_CORRUPT && flags->lists) {
             printf("%s\n", cause.text);
             continue;
@@ -121,118 +123,122 @@ static enum tide_err choose(struct restore *restore, const struct flags *flags,
     return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
                          count == 0 ? "%s has no backup"
                                     : "%s has no backup of this data and time: see --list",
-                         flags->place.url);
+                         flags->repository.url);
 }
 
-/* Makes the lists of blocks and tombstones that are restored. */
-static enum tide_err take_lists(struct restore *restore, struct tide_diag *diag)
+/* ---- Blocks ---- */
+
+static void print_bad_block(void *context, struct tide_slice name, const char *why)
 {
-    const Backup__Backup *backup = restore->backup;
-    const struct tide_slice tenant = tide_slice_str(restore->tenant == NULL ? "" : restore->tenant);
-    enum tide_err err = TIDE_OK;
-
-    restore->blocks = tide_mem_array(backup->n_blocks, sizeof(*restore->blocks));
-    restore->tombstones = tide_mem_array(backup->n_tombstones, sizeof(*restore->tombstones));
-    if (restore->blocks == NULL || restore->tombstones == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; err == TIDE_OK && i < backup->n_blocks; i++) {
-        struct tide_block_entry *block = &restore->blocks[restore->block_count];
-
-        err = tide_block_entry_from_message(backup->blocks[i], block);
-        if (err == TIDE_OK && (tenant.len == 0 || tide_slice_eq(block->tenant, tenant)))
-            restore->block_count++;
-    }
-    for (size_t i = 0; err == TIDE_OK && i < backup->n_tombstones; i++) {
-        err = tide_tombstone_from_message(backup->tombstones[i], restore->arena,
-                                          &restore->tombstones[restore->tombstone_count]);
-        restore->tombstone_count += err == TIDE_OK;
-    }
-    return err == TIDE_OK ? TIDE_OK
-                          : tide_diag_err(diag, err, "the list of the backup is unreadable");
+    (void)context;
+    (void)name;
+    fprintf(stderr, "tidemark restore: %s\n", why);
 }
 
-/* ---- Checking ---- */
-
-static enum tide_err check_block(const struct restore *restore,
-                                 const struct tide_block_entry *block, struct tide_diag *diag)
+static enum tide_err verify_blocks(struct restore *restore, size_t *count, struct tide_diag *diag)
 {
-    char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
-    struct tide_blob file;
-    enum tide_err err;
+    size_t bad;
+    const enum tide_err err =
+        tide_backup_verify(&restore->options, restore->backup, count, &bad, diag);
 
-    snprintf(name, sizeof(name), "%.*s", TIDE_SLICE_ARGS(block->name));
-    err = tide_objects_get(restore->place.objects, name, &file, diag);
-    return err == TIDE_OK ? backup_check_block(&file, block, diag) : err;
+    return err != TIDE_OK || bad == 0
+               ? err
+               : tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                               "%zu of %zu blocks of the backup are missing or damaged: "
+                               "nothing was restored. --at TIME chooses an older backup",
+                               bad, *count);
 }
 
-/* Reads all blocks. Those that are missing or damaged are printed. */
-static enum tide_err check_all(struct restore *restore, struct tide_diag *diag)
+/* Gets the sharding of the store, and the blocks that it has. */
+static enum tide_err list_store(struct restore *restore, struct tide_diag *diag)
 {
-    size_t bad = 0;
-
-    for (size_t i = 0; i < restore->block_count; i++) {
-        struct tide_diag cause = {""};
-
-        restore_tell(restore, "checked", i);
-        if (check_block(restore, &restore->blocks[i], &cause) == TIDE_OK)
-            continue;
-        bad++;
-        fprintf(stderr, "tidemark restore: %s\n", cause.text);
-    }
-    return bad == 0 ? TIDE_OK
-                    : tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                                    "%zu of %zu blocks of the backup are missing or damaged: "
-                                    "nothing was restored. --at TIME chooses an older backup",
-                                    bad, restore->block_count);
-}
-
-/* ---- The store that gets the data ---- */
-
-static enum tide_err begin_answer(void *context, struct tide_diag *diag)
-{
-    (void)diag;
-    tide_buf_reset(context);
-    return TIDE_OK;
-}
-
-static enum tide_err take_answer(void *context, struct tide_slice bytes, struct tide_diag *diag)
-{
-    struct tide_buf *answer = context;
-
-    if (bytes.len > LIST_BYTES_MAX - answer->len)
-        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the server's answer is too large");
-    tide_buf_slice(answer, bytes);
-    return tide_buf_ok(answer);
-}
-
-/* Asks how the store divides its series among shards, and which blocks it has. */
-static enum tide_err meet_store(struct restore *restore, const struct http_client_options *options,
-                                struct tide_diag *diag)
-{
-    struct http_client *client = NULL;
+    const struct tide_backup_store *store = restore->options.store;
+    const struct tide_backup_listing listing = {.shard = TIDE_BACKUP_ALL_SHARDS};
     struct tide_buf bytes = {0};
-    const struct http_sink sink = {begin_answer, take_answer, &bytes};
-    struct http_answer answer;
-    enum tide_err err = http_client_new(options, &client, diag);
+    enum tide_err err = store->list(store->context, &listing, &bytes, diag);
 
-    if (err == TIDE_OK)
-        err = http_client_post(client, "/api/v1/admin/backup?flush=false", TIDE_SLICE("-"), &sink,
-                               &answer, diag);
-    if (err == TIDE_OK && answer.status != 200)
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the server answers with status %ld: %s",
-                            answer.status, answer.text);
     if (err == TIDE_OK)
         restore->store = tide_proto_read(&backup__backup__descriptor, tide_buf_view(&bytes),
                                          restore->arena, &err);
-    if (restore->store != NULL) {
-        restore->identity_seed = restore->store->identity_seed;
-        restore->shard_count = restore->store->shards;
-    }
-    http_client_free(client);
     tide_buf_deinit(&bytes);
-    return err == TIDE_OK && restore->shard_count == 0
+    return err == TIDE_OK && restore->store->shards == 0
                ? tide_diag_err(diag, TIDE_ERR_INVALID, "the server has no shards")
                : err;
+}
+
+static enum tide_err restore_blocks(struct restore *restore, uint64_t *samples,
+                                    struct tide_diag *diag)
+{
+    const struct tide_sharding sharding = {restore->store->identity_seed, restore->store->shards};
+
+    restore->progress.verb = "restored";
+    return tide_backup_restore(&restore->options, restore->backup, &sharding,
+                               tide_slice_str(restore->as == NULL ? "" : restore->as), samples,
+                               diag);
+}
+
+/* ---- Metadata, exemplars and states of rules ---- */
+
+static bool is_restored(const struct restore *restore, struct tide_slice tenant)
+{
+    return restore->tenant == NULL || tide_slice_eq(tenant, tide_slice_str(restore->tenant));
+}
+
+static enum tide_err restore_push(const struct restore *restore, struct tide_slice push,
+                                  struct tide_diag *diag)
+{
+    struct tide_slice tenant;
+    bool some_series;
+
+    if (!tide_push_peek(push, &tenant, &some_series))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "metadata and exemplars in the backup are unreadable");
+    if (!is_restored(restore, tenant))
+        return TIDE_OK;
+    return backup_client_post(restore->client, "/api/v1/admin/restore/push?tenant=",
+                              restore->as == NULL ? tenant : tide_slice_str(restore->as), push,
+                              NULL, diag);
+}
+
+/* Returns whether the store had no blocks of the tenant. Then it has just been set up, and alerts
+ * of its rule files have only restarted because their state was missing. */
+static bool is_new_to_store(const struct restore *restore, struct tide_slice tenant)
+{
+    for (size_t i = 0; i < restore->store->n_blocks; i++)
+        if (tide_slice_eq(tide_proto_slice(restore->store->blocks[i]->tenant), tenant))
+            return false;
+    return true;
+}
+
+/* A state that cannot be read is left out: the ruler would not use it either. */
+static enum tide_err restore_rule_state(const struct restore *restore, const Store__KvEntry *state,
+                                        struct tide_diag *diag)
+{
+    const struct tide_slice value = tide_proto_slice(state->value);
+    struct tide_arena *arena;
+    enum tide_err err;
+    const Ruler__Group *group = tide_proto_read_new(&ruler__group__descriptor, value, &arena, &err);
+
+    if (group != NULL && is_restored(restore, tide_proto_slice(group->tenant)))
+        err = backup_client_post(restore->client,
+                                 is_new_to_store(restore, tide_proto_slice(group->tenant))
+                                     ? "/api/v1/admin/restore/rule_state?replace=true&key="
+                                     : "/api/v1/admin/restore/rule_state?key=",
+                                 tide_proto_slice(state->key), value, NULL, diag);
+    tide_arena_free(arena);
+    return group == NULL && err == TIDE_ERR_CORRUPT ? TIDE_OK : err;
+}
+
+static enum tide_err restore_state(const struct restore *restore, struct tide_diag *diag)
+{
+    const Backup__Backup *backup = restore->backup;
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < backup->n_pushes; i++)
+        err = restore_push(restore, tide_proto_slice(backup->pushes[i]), diag);
+    for (size_t i = 0; err == TIDE_OK && restore->as == NULL && i < backup->n_rule_states; i++)
+        err = restore_rule_state(restore, backup->rule_states[i], diag);
+    return err;
 }
 
 /* ---- Rules ---- */
@@ -254,7 +260,7 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
     char tenant[TIDE_TENANT_BYTES_MAX + 1];
     struct http_answer answer = {.status = 0};
     size_t namespace_end;
-    enum tide_err err = tide_tenant_check("the tenant of a group of rules in the backup",
+    enum tide_err err = tide_tenant_check("the tenant of a rule group in the backup",
                                           tide_proto_slice(group->tenant), diag);
 
     if (err != TIDE_OK) /* It becomes a header of a request. */
@@ -278,10 +284,9 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
                                &answer, diag);
     }
     if (err == TIDE_OK && answer.status > 299)
-        err = tide_diag_err(diag, TIDE_ERR_INVALID,
-                            "group of rules \"%.*s\": the server answers with status %ld: %s",
-                            TIDE_SLICE_ARGS(tide_proto_slice(group->name)), answer.status,
-                            answer.text);
+        err = tide_diag_err(
+            diag, TIDE_ERR_INVALID, "rule group \"%.*s\": the server responded with status %ld: %s",
+            TIDE_SLICE_ARGS(tide_proto_slice(group->name)), answer.status, answer.text);
     http_client_free(client);
     tide_buf_deinit(&path);
     return err;
@@ -299,7 +304,7 @@ static enum tide_err restore_rules(const struct restore *restore, const struct f
         bool is_new = false;
 
         if (group == NULL)
-            return tide_diag_err(diag, err, "a group of rules in the backup is unreadable");
+            return tide_diag_err(diag, err, "failed to decode a rule group in the backup");
         if (flags->tenant == NULL ||
             tide_slice_eq(tide_proto_slice(group->tenant), tide_slice_str(flags->tenant)))
             err = restore_group(flags, group, &is_new, diag);
@@ -314,48 +319,56 @@ static enum tide_err restore_all(struct restore *restore, const struct flags *fl
                                  struct tide_diag *diag)
 {
     size_t groups = 0;
-    enum tide_err err = meet_store(restore, &flags->client, diag);
+    uint64_t samples = 0;
+    enum tide_err err = backup_client_new(&flags->client, &restore->client, diag);
 
+    if (err == TIDE_OK) {
+        restore->options.store = backup_client_store(restore->client);
+        err = list_store(restore, diag);
+    }
     if (err == TIDE_OK)
-        err = restore_blocks(restore, &flags->client, diag);
+        err = restore_blocks(restore, &samples, diag);
     /* Before the groups are created, so that their first evaluation finds their alerts. */
     if (err == TIDE_OK)
-        err = restore_state(restore, &flags->client, diag);
+        err = restore_state(restore, diag);
     if (err == TIDE_OK && flags->as == NULL)
         err = restore_rules(restore, flags, &groups, diag);
-    printf("restored %" PRIu64 " samples and %zu groups of rules\n", restore->samples, groups);
+    printf("restored %" PRIu64 " samples and %zu rule groups\n", samples, groups);
     return err;
 }
 
 static int run(const struct flags *flags)
 {
-    struct restore restore = {.tenant = flags->tenant,
-                              .as = flags->as,
-                              .arena = tide_arena_new(0),
-                              .printed_ms = tide_clock_mono_ms()};
+    struct restore restore = {
+        .tenant = flags->tenant,
+        .as = flags->as,
+        .arena = tide_arena_new(0),
+        .progress = {"checked", tide_clock_mono_ms()},
+        .options = {.repository = &restore.repository,
+                    .signals = *process_signals(),
+                    .tenant = tide_slice_str(flags->tenant == NULL ? "" : flags->tenant),
+                    .context = &restore.progress,
+                    .progress = backup_progress_print,
+                    .bad_block = print_bad_block}};
+    size_t count = 0;
     struct tide_diag diag = {""};
     enum tide_err err = restore.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     if (err == TIDE_OK)
-        err = backup_place_open(&flags->place, &restore.place, &diag);
+        err = tide_repository_open(&flags->repository, &restore.repository, &diag);
     if (err == TIDE_OK)
         err = choose(&restore, flags, &diag);
     if (err == TIDE_OK && !flags->lists)
-        err = take_lists(&restore, &diag);
-    if (err == TIDE_OK && !flags->lists)
-        err = check_all(&restore, &diag);
+        err = verify_blocks(&restore, &count, &diag);
     if (err == TIDE_OK && flags->checks)
-        printf("%zu blocks are sound\n", restore.block_count);
+        printf("%zu blocks are intact\n", count);
     else if (err == TIDE_OK && !flags->lists)
         err = restore_all(&restore, flags, &diag);
     if (err != TIDE_OK)
         fprintf(stderr, "tidemark restore: %s\n",
                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
-    for (size_t i = 0; i < restore.tombstone_count; i++)
-        tide_tombstone_release(&restore.tombstones[i]);
-    tide_mem_free(restore.tombstones);
-    tide_mem_free(restore.blocks);
-    backup_place_close(&restore.place);
+    backup_client_free(restore.client);
+    tide_repository_close(&restore.repository);
     tide_arena_free(restore.arena);
     return err == TIDE_OK ? EXIT_DONE : EXIT_FAILED;
 }
@@ -364,14 +377,14 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
                                     struct tide_diag *diag)
 {
     const struct option_row rows[] = {
-        {"--from", OPTION_TEXT, &flags->place.url},
+        {"--from", OPTION_TEXT, &flags->repository.url},
         {"--url", OPTION_TEXT, &flags->client.url},
         {"--at", OPTION_TIMESTAMP, &flags->at_ms},
         {"--tenant", OPTION_TEXT, &flags->tenant},
         {"--as", OPTION_TEXT, &flags->as},
         {"--list", OPTION_FLAG, &flags->lists},
         {"--check", OPTION_FLAG, &flags->checks},
-        {"--path-style", OPTION_FLAG, &flags->place.path_style},
+        {"--path-style", OPTION_FLAG, &flags->repository.path_style},
         {"--timeout", OPTION_TIME, &flags->client.retry_for_ms},
         {"--http-config-file", OPTION_TEXT, &flags->client.login},
     };
@@ -383,7 +396,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct flags *flags,
         err = tide_tenant_check("--as", tide_slice_str(flags->as), diag);
     if (err != TIDE_OK)
         return err;
-    if (flags->place.url == NULL)
+    if (flags->repository.url == NULL)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the source is missing: --from DIR or --from s3://BUCKET/PREFIX");
     if (flags->as != NULL && flags->tenant == NULL)

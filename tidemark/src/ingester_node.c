@@ -3,19 +3,21 @@
 #include "memory.h"
 #include "process.h"
 #include "pushdown.h"
+#include "signals.h"
 #include "store_migration.h"
+#include "tide/admin/cluster_status.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/ingest/ingest.h"
-#include "tide/maintenance/client.h"
-#include "tide/maintenance/service.h"
-#include "tide/maintenance/status.h"
+#include "tide/ingester/shard_service.h"
+#include "tide/peerstore/peerstore.h"
+#include "tide/shardrpc/client.h"
 #include "tide/shardrpc/fetch.h"
-#include "tide/shardrpc/peerstore.h"
 #include "tide/shardrpc/push.h"
 #include "tide/shardrpc/raft_transport.h"
-#include "tide/shardrpc/read.h"
+
+#include "tide/shardrpc/read_server.h"
 
 #include "cluster.pb-c.h"
 
@@ -52,6 +54,7 @@ struct node {
     struct tide_alarms *alarms;
     struct tide_ingester *ingester;
     struct tide_compactor *compactor;
+    struct tide_shard_compactor shard_compactor;
 };
 
 /* ---- What control, the ingester and the peers call ---- */
@@ -250,10 +253,12 @@ static void tell_votes(void *context, struct tide_raft_read_vote_sink sink)
 static enum tide_err serve(struct node *self, struct tide_diag *diag)
 {
     /* A query of years may take seconds. Short ones share the processors with it. */
-    const struct tide_read_server_options read = {.source = pushdown_source(self->pushdown),
-                                                  .votes = tell_votes,
-                                                  .votes_context = self,
-                                                  .threads = 4 * self->config->query_threads};
+    const struct tide_read_server_options read = {
+        .services[TIDE_SIGNAL_METRICS] = {process_signals()->of[TIDE_SIGNAL_METRICS]->reads,
+                                          pushdown_source(self->pushdown)},
+        .votes = tell_votes,
+        .votes_context = self,
+        .threads = 4 * self->config->query_threads};
     struct tide_rpc_server *server;
     enum tide_err err = tide_rpc_server_new(self->env, &self->server);
 
@@ -349,9 +354,11 @@ static enum tide_err start_compactor(struct node *self, struct tide_diag *diag)
     options.on_demand = on_demand;
     options.on_demand_context = self;
     err = tide_compactor_new(&options, &self->compactor, diag);
-    if (err == TIDE_OK)
-        tide_shard_service_compactor_set(self->shard_service, self->compactor);
-    return err;
+    if (err != TIDE_OK)
+        return err;
+    self->shard_compactor = tide_admin_shard_compactor(self->compactor);
+    tide_shard_service_compactor_set(self->shard_service, &self->shard_compactor);
+    return TIDE_OK;
 }
 
 enum tide_err node_open(const struct config *config, struct cluster_settings *cluster_settings,

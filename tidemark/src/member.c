@@ -4,9 +4,9 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/object/migration.h"
-#include "tide/shardrpc/peerstore.h"
+#include "tide/peerstore/peerstore.h"
+#include "tide/readrpc/readrpc.h"
 #include "tide/shardrpc/push.h"
-#include "tide/shardrpc/read.h"
 
 #include <pthread.h>
 #include <signal.h>

@@ -2,6 +2,7 @@
 
 #include "build_info.h"
 #include "memory.h"
+#include "signals.h"
 #include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/ingest/ingest.h"
@@ -38,7 +39,7 @@ struct tide_ingester_options process_ingester_options(const struct config *confi
                                           .tenants_max = config->tenants_max + 1,
                                           .ahead_max_ms = config->ahead_max_ms,
                                           .limits = config->limits,
-                                          .signals.of[TIDE_SIGNAL_METRICS] = &tide_metrics_signal,
+                                          .signals = *process_signals(),
                                           .exemplars_max = config->exemplars_per_tenant_max,
                                           .objects = objects,
                                           .flush_delay_ms = config->blocks_after_ms,
@@ -51,7 +52,8 @@ struct tide_compactor_options process_compactor_options(const struct config *con
                                                         struct cluster_settings *cluster_settings,
                                                         uint64_t identity_seed)
 {
-    return (struct tide_compactor_options){.objects = cluster_settings_objects(cluster_settings),
+    return (struct tide_compactor_options){.signals = *process_signals(),
+                                           .objects = cluster_settings_objects(cluster_settings),
                                            .identity_seed = identity_seed,
                                            .threads = config->blocks_compaction_concurrency,
                                            .bytes_per_s = config->blocks_merge_bytes_per_s,
@@ -251,8 +253,9 @@ void process_drop_results_cache(void *context)
 /* Makes what queriers and rulers keep in the logs of the shards. */
 static enum tide_err make_kv(struct process *process)
 {
-    process->kv_client = (struct tide_shard_client){
-        process->ingester, process->member == NULL ? NULL : member_view(process->member)};
+    process->kv_client = process->member == NULL
+                             ? tide_ingester_shard_client(process->ingester)
+                             : (struct tide_shard_client){.view = member_view(process->member)};
     process->documents = tide_shard_client_kv(&process->kv_client);
     return tide_metric_usage_new(&process->documents, &process->usage);
 }
@@ -299,19 +302,19 @@ static enum tide_err make_querier(struct process *process)
 
 static enum tide_err make_backup(struct process *process)
 {
-    const struct tide_backup_options options = {
-        .client = &process->kv_client,
-        .documents = &process->documents,
+    const struct tide_backup_api_options options = {
+        .store = {.client = &process->kv_client,
+                  .objects = cluster_settings_objects(process->cluster_settings),
+                  .signals = *process_signals(),
+                  .sharding = {process->identity_seed, process->shard_count},
+                  .temp_dir = process->config->data_dir},
+        .kv = &process->documents,
         .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),
         .rule_states = TIDE_SLICE(TIDE_RULER_STATE_KEYS),
         .source = process->source,
-        .sink = process->sink,
-        .objects = cluster_settings_objects(process->cluster_settings),
-        .identity_seed = process->identity_seed,
-        .shard_count = process->shard_count,
-        .data_dir = process->config->data_dir};
+        .sink = process->sink};
 
-    return tide_backup_new(&options, &process->backup);
+    return tide_backup_api_new(&options, &process->backup);
 }
 
 /* Makes what evaluates queries, and the ruler, which also serves the rules API on queriers. */

@@ -7,14 +7,14 @@
 #include "config.h"
 #include "member.h"
 
+#include "tide/admin/admin.h"
+#include "tide/admin/backup_api.h"
 #include "tide/distributor/distributor.h"
 #include "tide/ingester/ingester.h"
-#include "tide/maintenance/admin.h"
-#include "tide/maintenance/backup.h"
-#include "tide/maintenance/documents.h"
 #include "tide/querier/querier.h"
 #include "tide/ruler/ruler.h"
 #include "tide/ruler/self_scrape.h"
+#include "tide/shardrpc/client.h"
 #include "tide/source/storage.h"
 #include "tide/tenant/usage.h"
 
@@ -48,9 +48,9 @@ struct process {
     struct tide_shard_client kv_client; /* These three for queriers and rulers. */
     struct tide_kv documents;
     struct tide_metric_usage *usage;
-    struct tide_ruler *ruler;   /* NULL: this process has no rules. */
-    struct tide_backup *backup; /* NULL without the role of a querier. */
-    struct tide_auth *auth;     /* NULL: connections are plain, and there are no users. */
+    struct tide_ruler *ruler;       /* NULL: this process has no rules. */
+    struct tide_backup_api *backup; /* NULL without the role of a querier. */
+    struct tide_auth *auth;         /* NULL: connections are plain, and there are no users. */
     struct tide_http_server *server;
     struct tide_self_scrape *own_metrics; /* NULL: they are not stored. */
     bool memory_watched;

@@ -1,12 +1,12 @@
 #include "process.h"
 
 #include "reload.h"
+#include "tide/admin/admin.h"
+#include "tide/admin/cluster_status.h"
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
 #include "tide/codec/json.h"
-#include "tide/maintenance/admin.h"
-#include "tide/maintenance/client.h"
-#include "tide/maintenance/status.h"
+#include "tide/shardrpc/client.h"
 #include "tide/web/web.h"
 
 #include <unistd.h>
@@ -438,7 +438,7 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         options.concurrent_context = process->querier;
     }
     if (process->backup != NULL)
-        count += tide_backup_routes(process->backup, &routes[count]);
+        count += tide_backup_api_routes(process->backup, &routes[count]);
     if (process->ruler != NULL)
         count += tide_ruler_routes(process->ruler, &routes[count]);
     count += add_pages(process, &routes[count]);

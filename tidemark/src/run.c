@@ -208,7 +208,7 @@ static void stop_all(struct process *process)
         NULL) /* Calls that wait for an unreachable store would delay the stop. */
         tide_objects_cancel(cluster_settings_objects(process->cluster_settings));
     tide_querier_free(process->querier);
-    tide_backup_free(process->backup);
+    tide_backup_api_free(process->backup);
     memory_reclaimer_remove(process->engine);
     tide_ruler_free(process->ruler);
     tide_engine_free(process->engine);

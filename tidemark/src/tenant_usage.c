@@ -8,7 +8,9 @@
 #include "tide/base/random.h"
 #include "tide/base/worker.h"
 #include "tide/ingester/quotas.h"
-#include "tide/maintenance/client.h"
+#include "tide/shardrpc/client.h"
+
+#include "shard.pb-c.h"
 
 #include <stddef.h>
 #include <stdio.h>

@@ -46,7 +46,7 @@ enum tide_err tide__block_verify(struct tide_ingester *ingester, uint32_t shard,
     else
         signal = tide__signal(ingester, tide_block_name_signal(name));
     if (signal != NULL)
-        return signal->blocks->verify(file, is_listed ? &entry : NULL, diag);
+        return signal->blocks->verify(file, is_listed ? &entry : NULL, 0, diag);
     tide_blob_close(file);
     return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
                          "%s is of a signal that this process does not store", name);

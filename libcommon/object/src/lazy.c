@@ -64,7 +64,7 @@ static enum tide_err open_locked(struct lazy *lazy)
     return TIDE_OK;
 }
 
-/* Gets the actual store, and opens it if necessary. It stays valid as long as the late store. */
+/* Gets the actual store, and opens it if necessary. It stays valid as long as the lazy store. */
 static enum tide_err use(struct tide_objects *objects, struct tide_objects **out,
                          struct tide_diag *diag)
 {

@@ -7,8 +7,8 @@
 
 struct migration {
     struct tide_objects objects;
-    struct tide_objects *current, *previous; /* Stores that are opened late. */
-    /* The mark of the former store. 0: there is none, or the stores are being set. */
+    struct tide_objects *current, *previous; /* Stores that are opened lazily. */
+    /* The mark of the previous store. 0: there is none, or the stores are being set. */
     _Atomic uint64_t mark;
     _Atomic uint64_t sets; /* Raised before and after the stores are set, so it is odd meanwhile. */
 };
@@ -40,7 +40,7 @@ static enum tide_err get_once(const struct migration *migration, const char *nam
         if (previous_err == TIDE_OK)
             return TIDE_OK;
         if (err == TIDE_ERR_NOT_FOUND && previous_err != TIDE_ERR_NOT_FOUND)
-            return tide_diag_err(diag, previous_err, "the former store of blocks: %s",
+            return tide_diag_err(diag, previous_err, "the previous block store: %s",
                                  previous_why.text);
     }
     return tide_diag_err(diag, err, "%s", current_why.text);

@@ -67,7 +67,7 @@ static enum tide_err check_name(const char *name, struct tide_diag *diag)
 {
     if (tide_object_name_ok(name))
         return TIDE_OK;
-    return tide_diag_err(diag, TIDE_ERR_INVALID, "\"%.*s\" cannot be the name of an object",
+    return tide_diag_err(diag, TIDE_ERR_INVALID, "\"%.*s\" is not a valid object name",
                          (int)TIDE_OBJECT_NAME_BYTES_MAX, name);
 }
 
@@ -82,7 +82,8 @@ enum tide_err tide__objects_open_now(const struct tide_objects_options *options,
         return tide__s3_open(options, out, diag);
     if (strstr(options->url, "://") != NULL)
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "%s: an object store is a folder's path or s3://BUCKET", options->url);
+                             "%s: an object store must be a directory or s3://BUCKET",
+                             options->url);
     return tide__folder_open(options->url, !options->skip_check, out, diag);
 }
 
@@ -184,9 +185,23 @@ enum tide_err tide_objects_list(struct tide_objects *objects, const char *prefix
         if (strlen(prefix) < TIDE_OBJECT_NAME_BYTES_MAX)
             snprintf(name, sizeof(name), "%sx", prefix);
         if (!tide_object_name_ok(name))
-            return tide_diag_err(diag, TIDE_ERR_INVALID,
-                                 "no name of an object starts with \"%.*s\"",
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "invalid prefix of object names: \"%.*s\"",
                                  (int)TIDE_OBJECT_NAME_BYTES_MAX, prefix);
     }
     return counted(LIST, objects->kind->list(objects, prefix, sink, context, diag));
+}
+
+bool tide_object_prefix_copy(struct tide_slice bytes, char out[TIDE_OBJECT_NAME_BYTES_MAX + 1])
+{
+    if (bytes.len > TIDE_OBJECT_NAME_BYTES_MAX)
+        return false;
+    if (bytes.len > 0)
+        memcpy(out, bytes.ptr, bytes.len);
+    out[bytes.len] = '\0';
+    return strlen(out) == bytes.len;
+}
+
+bool tide_object_name_copy(struct tide_slice bytes, char out[TIDE_OBJECT_NAME_BYTES_MAX + 1])
+{
+    return tide_object_prefix_copy(bytes, out) && tide_object_name_ok(out);
 }

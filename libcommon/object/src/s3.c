@@ -86,8 +86,8 @@ static enum tide_err s3_get(struct tide_objects *objects, const char *name, stru
     if (err != TIDE_OK)
         return err;
     if (response.size == UINT64_MAX)
-        return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: the answer has no Content-Length", s3->place,
-                             name);
+        return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: the response has no Content-Length",
+                             s3->place, name);
     return object_open(s3, name, response.size, response.etag, out);
 }
 
@@ -157,7 +157,7 @@ static enum tide_err get_page(struct tide__s3 *s3, const char *prefix, int objec
     if (err == TIDE_OK) {
         err = tide__s3_read_page(tide_buf_view(&body), page);
         if (err == TIDE_ERR_CORRUPT)
-            err = tide_diag_err(diag, TIDE_ERR_IO, "%s: the answer is not a list of objects",
+            err = tide_diag_err(diag, TIDE_ERR_IO, "%s: the response is not a list of objects",
                                 s3->place);
     }
     tide_buf_deinit(&query);

@@ -81,9 +81,9 @@ static void renew_locked(struct tide__s3 *s3)
     pthread_mutex_unlock(&s3->keys_lock);
     err = tide__s3_fetch_credentials(s3, &keys, &why);
     if (err != TIDE_OK && had_keys && !atomic_load_explicit(&s3->canceled, memory_order_relaxed))
-        tide_log(TIDE_LOG_WARN, "object", "cannot renew the keys for S3, using the old ones",
-                 "store=%s error=%s", s3->place,
-                 why.text[0] != '\0' ? why.text : tide_err_text(err));
+        tide_log(TIDE_LOG_WARN, "object",
+                 "failed to refresh the S3 credentials, using the old ones", "store=%s error=%s",
+                 s3->place, why.text[0] != '\0' ? why.text : tide_err_text(err));
     pthread_mutex_lock(&s3->keys_lock);
     s3->renewing = false;
     if (err == TIDE_OK) {
@@ -117,7 +117,7 @@ enum tide_err tide__s3_credentials_get(struct tide__s3 *s3, int64_t deadline_ms,
         s3->keys->uses++;
         *out = s3->keys;
     } else if (s3->renewing) {
-        err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "fetching the keys takes too long");
+        err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "timed out fetching the credentials");
     } else {
         err = s3->keys_err;
         tide_diag_set(diag, "no access key is configured, and none can be fetched: %s",

@@ -116,7 +116,7 @@ struct tide__s3_request {
     uint64_t offset;
     size_t range_bytes;
     uint64_t object_bytes; /* If not 0: an object of another size is TIDE_ERR_CORRUPT. */
-    /* Receives the body of the answer, up to this size. NULL to ignore it. */
+    /* Receives the body of the response, up to this size. NULL to ignore it. */
     struct tide_buf *into;
     size_t into_bytes_max;
     int64_t deadline_ms; /* 0 for the store's default. */

@@ -64,7 +64,8 @@ static void remove_corrupt(struct tide__s3 *s3, const char *name)
 
 static enum tide_err corrupt_upload(const struct upload *upload, struct tide_diag *diag)
 {
-    return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: the server received other data than was sent",
+    return tide_diag_err(diag, TIDE_ERR_IO,
+                         "%s%s: the checksum of the uploaded data does not match",
                          upload->s3->place, upload->name);
 }
 
@@ -100,7 +101,7 @@ static enum tide_err begin(struct upload *upload, struct tide_diag *diag)
         !tide__s3_read_element(tide_buf_view(&body), "InitiateMultipartUploadResult/UploadId",
                                upload->id, sizeof(upload->id)))
         err = tide_diag_err(diag, TIDE_ERR_IO,
-                            "%s%s: the answer to starting an upload has no upload id",
+                            "%s%s: the response to CreateMultipartUpload has no upload id",
                             upload->s3->place, upload->name);
     tide_buf_deinit(&body);
     return err;
@@ -133,7 +134,7 @@ static enum tide_err put_part(struct upload *upload, size_t number, struct tide_
         return err;
     /* The ETag is inserted into XML as it is. */
     if (response.etag[0] == '\0' || strpbrk(response.etag, "<>&") != NULL)
-        return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: part %zu was answered without an ETag",
+        return tide_diag_err(diag, TIDE_ERR_IO, "%s%s: the response for part %zu has no ETag",
                              upload->s3->place, upload->name, number);
     if (!etag_matches(&response, response.md5, 0))
         return corrupt_upload(upload, diag);
@@ -181,7 +182,7 @@ static enum tide_err complete(struct upload *upload, struct tide_diag *diag)
     request.body = tide_buf_view(&upload->parts);
     if (err == TIDE_OK)
         err = tide__s3_send(upload->s3, &request, &response, &why);
-    /* If the answer to an earlier try was lost, the upload may already be complete. Then it does
+    /* If the response to an earlier try was lost, the upload may already be complete. Then it does
      * not exist any more, but the object does. */
     if (err == TIDE_OK || (err == TIDE_ERR_NOT_FOUND && response.repeated))
         err = check_whole(upload, diag);

@@ -142,8 +142,8 @@ struct page_reading {
     struct tide_buf key; /* Fields of the object that is being read. */
     uint64_t size;
     int64_t modified_ms;
-    bool listing; /* The root element was found. Otherwise the answer must not be taken for an empty
-                     store. */
+    bool listing; /* The root element was found. Otherwise the response must not be taken for an
+                     empty store. */
     bool more;
     bool bad;
 };

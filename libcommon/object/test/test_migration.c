@@ -129,7 +129,7 @@ static void test_migration__an_unavailable_store_hides_no_object_of_the_other(vo
     put("a/3");
     /* It may be in the store that does not answer, so it is not called missing. */
     assert_int_equal(tide_objects_get(migration, "a/2", &blob, &diag), TIDE_ERR_IO);
-    assert_non_null(strstr(diag.text, "former store"));
+    assert_non_null(strstr(diag.text, "previous block store"));
 }
 
 static void *swap(void *stop)

@@ -1,6 +1,5 @@
-/* Property: any bytes are a message of the read protocol or corrupt, whichever is asked for; what
- * decodes may be used, and samples come back from what they are encoded to. The first byte says
- * which decoder reads the rest. */
+/* Property: any bytes are a request or a response of the read protocol, or corrupt. What decodes
+ * can be encoded again. The first byte selects the decoder. */
 #include "read_wire_private.h"
 
 #include "tide/base/assert.h"
@@ -14,85 +13,28 @@ static void check_err(enum tide_err err)
 
 static void check_request(struct tide_slice bytes, struct tide_arena *arena)
 {
-    struct tide_source_request question, same;
-    const Read__Request *request;
-    const struct tide__read_call_options call_options = {.timeout_ms = 1};
+    struct tide_read_consistency consistency;
+    struct tide_query_limits limits = {.read_consistency = &consistency};
+    struct tide_read_fanout fanout = {.limits = &limits};
+    struct tide__read_call_options options = {.timeout_ms = 1};
+    const Read__Request *request, *same;
     struct tide_buf again = {0};
-    enum tide_err err = tide__read_request_read(bytes, arena, &question, &request, NULL);
+    const enum tide_err err = tide__read_request_read(bytes, arena, &request, &consistency);
 
-    TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_CORRUPT || err == TIDE_ERR_INVALID ||
-                err == TIDE_ERR_UNSUPPORTED);
+    check_err(err);
     if (err != TIDE_OK)
         return;
-    TIDE_ASSERT(tide__read_request_write(&question, NULL, &call_options, &again) == TIDE_OK);
-    TIDE_ASSERT(tide__read_request_read(tide_buf_view(&again), arena, &same, &request, NULL) ==
+    fanout.tenant = tide_proto_slice(request->tenant);
+    options.shards = request->shards;
+    options.shard_count = request->n_shards;
+    TIDE_ASSERT(tide__read_request_write(&fanout, &options, &again) == TIDE_OK);
+    TIDE_ASSERT(tide__read_request_read(tide_buf_view(&again), arena, &same, &consistency) ==
                 TIDE_OK);
-    TIDE_ASSERT(same.kind == question.kind);
-    TIDE_ASSERT(same.select.shard_count == question.select.shard_count);
-    TIDE_ASSERT(same.select.matcher_count == question.select.matcher_count);
-    for (size_t i = 0; i < question.select.matcher_count; i++)
-        TIDE_ASSERT(
-            tide_slice_eq(question.select.matchers[i].value, same.select.matchers[i].value));
-    tide_matchers_release(question.select.matchers, question.select.matcher_count);
-    tide_matchers_release(same.select.matchers, same.select.matcher_count);
+    TIDE_ASSERT(same->n_shards == request->n_shards && same->n_after == request->n_after);
     tide_buf_deinit(&again);
 }
 
-static void check_labels(struct tide_slice bytes, struct tide_arena *arena)
-{
-    struct tide_label_table table = {0};
-    const enum tide_err err = tide_label_table_add(&table, bytes);
-
-    check_err(err);
-    for (size_t i = 0; err == TIDE_OK && i < table.series_count; i++) {
-        struct tide_labels labels;
-
-        TIDE_ASSERT(tide_label_table_get(&table, i, arena, &labels) == TIDE_OK);
-        for (size_t k = 0; k < labels.count; k++)
-            (void)tide_hash64(labels.pairs[k].value, 0);
-        (void)tide_label_table_value(&table, i, TIDE_SLICE("job"));
-    }
-    tide_label_table_deinit(&table);
-}
-
-static void check_samples(struct tide_slice bytes, struct tide_arena *arena)
-{
-    struct tide__read_samples response, hedge;
-    struct tide_batch batch = {.arena = arena};
-    struct tide_series_samples *same;
-    struct tide_buf again = {0};
-    size_t done;
-    enum tide_err err = tide__read_samples_open(bytes, &response);
-
-    check_err(err);
-    if (err != TIDE_OK)
-        return;
-    batch.count = response.series_count;
-    batch.series = tide_arena_new_array(arena, batch.count, sizeof(*batch.series));
-    same = tide_arena_new_array(arena, batch.count, sizeof(*same));
-    TIDE_ASSERT(batch.series != NULL && same != NULL);
-    err = tide__read_samples_decode(&response, arena, batch.series);
-    check_err(err);
-    if (err != TIDE_OK)
-        return;
-    TIDE_ASSERT(tide__read_batch_encode(response.id, &batch, &again, &done) == TIDE_OK);
-    TIDE_ASSERT(tide__read_samples_open((struct tide_slice){again.ptr + 1, again.len - 1},
-                                        &hedge) == TIDE_OK);
-    TIDE_ASSERT(hedge.series_count == done);
-    TIDE_ASSERT(tide__read_samples_decode(&hedge, arena, same) == TIDE_OK);
-    for (size_t i = 0; i < done; i++) {
-        const struct tide_series_samples *a = &batch.series[i];
-
-        TIDE_ASSERT(a->count == same[i].count);
-        TIDE_ASSERT(a->count == 0 ||
-                    (memcmp(a->times_ms, same[i].times_ms, a->count * sizeof(int64_t)) == 0 &&
-                     memcmp(a->values, same[i].values, a->count * sizeof(double)) == 0));
-        TIDE_ASSERT((a->histograms == NULL) == (same[i].histograms == NULL));
-    }
-    tide_buf_deinit(&again);
-}
-
-/* What is told can be told again. */
+/* A decoded catalog can be encoded and decoded again. */
 static void check_catalog(struct tide_slice catalog)
 {
     struct tide_buf again = {0}, third = {0};
@@ -106,51 +48,31 @@ static void check_catalog(struct tide_slice catalog)
     tide_buf_deinit(&third);
 }
 
-/* An answer is one to a single question, and can be given again. */
-static void check_found(struct tide_slice bytes, struct tide_arena *arena)
+static void check_response(struct tide_slice bytes, struct tide_arena *arena)
 {
     enum tide_err err;
-    const Read__Found *found = tide_proto_read(&read__found__descriptor, bytes, arena, &err);
-    struct tide_buf again = {0};
-    unsigned questions = 0;
+    const Read__Response *response =
+        tide_proto_read(&read__response__descriptor, bytes, arena, &err);
+    struct tide_raft_read_vote vote;
 
-    if (found == NULL) {
+    (void)tide__read_part_of(tide__read_responses_of(bytes).rest);
+    if (response == NULL)
         check_err(err);
-        return;
-    }
-    if (found->found_case == READ__FOUND__FOUND_CATALOG)
-        check_catalog(tide_proto_slice(found->catalog));
-    for (unsigned ask = TIDE_REQUEST_LABELS; ask <= TIDE_REQUEST_ARRIVALS; ask++) {
-        union tide_source_response response;
-
-        if (ask == TIDE_REQUEST_PUSHDOWN) /* Its answers look like those to LABELS. */
-            continue;
-        err = tide__read_response_of((enum tide_request_kind)ask, found, arena, &response);
-        check_err(err);
-        if (err != TIDE_OK)
-            continue;
-        questions++;
-        TIDE_ASSERT(tide__read_response_write((enum tide_request_kind)ask, &response, arena,
-                                              &again) == TIDE_OK);
-    }
-    TIDE_ASSERT(questions <= 1);
-    tide_buf_deinit(&again);
+    else if (response->part_case == READ__RESPONSE__PART_CATALOG)
+        check_catalog(tide_proto_slice(response->catalog));
+    else if (response->part_case == READ__RESPONSE__PART_VOTE)
+        (void)tide__read_vote_of(response->vote, &vote);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_slice bytes = {data + 1, size - 1};
 
     TIDE_ASSERT(arena != NULL);
-    if (size > 0 && data[0] % 4 == 0)
-        check_request(bytes, arena);
-    else if (size > 0 && data[0] % 4 == 1)
-        check_labels(bytes, arena);
-    else if (size > 0 && data[0] % 4 == 2)
-        check_samples(bytes, arena);
+    if (size > 0 && data[0] % 2 == 0)
+        check_request((struct tide_slice){data + 1, size - 1}, arena);
     else if (size > 0)
-        check_found(bytes, arena);
+        check_response((struct tide_slice){data + 1, size - 1}, arena);
     tide_arena_free(arena);
     return 0;
 }

@@ -42,7 +42,7 @@ void tide__compress(struct tide_buf *message, uint8_t mark)
         tide_buf_deinit(&packed);
         return;
     }
-    /* Gives up, and answers 0, when it takes more. */
+    /* Returns 0 if the result would be larger. */
     bytes = LZ4_compress_fast((const char *)message->ptr, (char *)packed.ptr + packed.len, (int)raw,
                               (int)worth, ACCELERATION);
     if (bytes <= 0) {

@@ -144,11 +144,11 @@ static enum tide_err take_piece(struct fetch *f, struct tide_slice message, stru
         return tide_diag_err(diag, err, "%s from node %u: wrong checksum at %llu", f->request.name,
                              f->node, (unsigned long long)f->request.offset);
     if (offset != f->request.offset || piece.len > f->size - offset)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "%s from node %u: %llu bytes at %llu come where %llu of %llu are",
-                             f->request.name, f->node, (unsigned long long)piece.len,
-                             (unsigned long long)offset, (unsigned long long)f->request.offset,
-                             (unsigned long long)f->size);
+        return tide_diag_err(
+            diag, TIDE_ERR_CORRUPT,
+            "%s from node %u: unexpected piece of %llu bytes at %llu after %llu of %llu bytes",
+            f->request.name, f->node, (unsigned long long)piece.len, (unsigned long long)offset,
+            (unsigned long long)f->request.offset, (unsigned long long)f->size);
     err = tide_file_writer_add(f->writer, piece, diag);
     if (err != TIDE_OK)
         return err;
@@ -225,9 +225,9 @@ static enum tide_err take_messages(struct fetch *f, struct attempt *a,
         if (err == TIDE_END)
             return check_attempt(f, a->err, a->detail, diag);
         if (err == TIDE_ERR_TIMEOUT)
-            return check_attempt(f, err, "nothing comes", diag);
+            return check_attempt(f, err, "no data received", diag);
         if (err != TIDE_OK)
-            return tide_diag_err(diag, err, "told to stop");
+            return tide_diag_err(diag, err, "canceled");
         err = first ? take_size(f, tide_buf_view(&message), diag)
                     : take_piece(f, tide_buf_view(&message), diag);
         tide_buf_deinit(&message);
@@ -319,7 +319,7 @@ enum tide_err tide__fetch(struct tide_cluster_view *view, uint32_t node, uint32_
     enum tide_err err;
 
     if (!tide_object_name_ok(name))
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "%s: not a valid name of a file", name);
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "%s: invalid file name", name);
     memcpy(f.request.name, name, strlen(name));
     err = tide_file_writer_begin(path, &f.writer, diag);
     if (err != TIDE_OK)

@@ -136,7 +136,7 @@ static enum tide_err read_piece(struct transfer *t, struct tide_diag *diag)
             return tide_diag_err(diag, TIDE_ERR_IO, "%s of shard %u: reading at %llu: %s",
                                  t->request.name, t->request.shard,
                                  (unsigned long long)t->offset + got,
-                                 n == 0 ? "the file ends there" : strerror(errno));
+                                 n == 0 ? "unexpected end of file" : strerror(errno));
         got += (size_t)n;
     }
     tide__fetch_piece_end(&t->piece, t->offset, len);
@@ -239,7 +239,7 @@ static void message(void *context, struct tide_rpc_stream *stream, struct tide_b
     } else {
         t->done = true;
         tide_rpc_stream_finish(stream, err == TIDE_OK ? TIDE_ERR_INVALID : err,
-                               "not one request for a file");
+                               "expected exactly one file request");
     }
     pthread_mutex_unlock(&server->lock);
 }
@@ -261,7 +261,7 @@ static void closed(void *context, enum tide_err err, const char *detail)
     struct tide_fetch_server *server = t->server;
 
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
-        tide_log(TIDE_LOG_INFO, "remote", "cannot send a file", "error=%s",
+        tide_log(TIDE_LOG_INFO, "remote", "failed to send a file", "error=%s",
                  detail[0] != '\0' ? detail : tide_err_text(err));
     pthread_mutex_lock(&server->lock);
     t->stream = NULL; /* The worker frees it. */

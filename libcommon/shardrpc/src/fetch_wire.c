@@ -11,21 +11,6 @@
 /* A piece begins with its offset and checksum. */
 #define PIECE_HEAD_BYTES 12
 
-bool tide__name_part_read(struct tide_slice bytes, char out[TIDE_OBJECT_NAME_BYTES_MAX + 1])
-{
-    if (bytes.len > TIDE_OBJECT_NAME_BYTES_MAX)
-        return false;
-    if (bytes.len > 0)
-        memcpy(out, bytes.ptr, bytes.len);
-    out[bytes.len] = '\0';
-    return strlen(out) == bytes.len;
-}
-
-bool tide__name_read(struct tide_slice bytes, char out[TIDE_OBJECT_NAME_BYTES_MAX + 1])
-{
-    return tide__name_part_read(bytes, out) && tide_object_name_ok(out);
-}
-
 void tide__fetch_request_write(struct tide_buf *out, const struct tide__fetch_request *request)
 {
     Push__Fetch fetch = PUSH__FETCH__INIT;
@@ -42,7 +27,7 @@ enum tide_err tide__fetch_request_read(struct tide_slice bytes, struct tide__fet
     enum tide_err err;
     const Push__Fetch *fetch = tide_proto_read_new(&push__fetch__descriptor, bytes, &arena, &err);
 
-    if (fetch != NULL && !tide__name_read(tide_proto_slice(fetch->name), out->name)) {
+    if (fetch != NULL && !tide_object_name_copy(tide_proto_slice(fetch->name), out->name)) {
         err = TIDE_ERR_CORRUPT;
     } else if (fetch != NULL) {
         out->shard = fetch->shard;

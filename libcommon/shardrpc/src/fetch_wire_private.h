@@ -14,24 +14,19 @@ struct tide__fetch_request {
     uint64_t offset; /* Offset of the first byte to send. */
 };
 
-/* Copy a received text. tide__name_part_read() returns false if it is longer than a name or has a
- * NUL, tide__name_read() also if it breaks the rules for names in tide/object/object.h. */
-bool tide__name_part_read(struct tide_slice bytes, char out[TIDE_OBJECT_NAME_BYTES_MAX + 1]);
-bool tide__name_read(struct tide_slice bytes, char out[TIDE_OBJECT_NAME_BYTES_MAX + 1]);
-
 void tide__fetch_request_write(struct tide_buf *out, const struct tide__fetch_request *request);
 /* Write and read a request. Errors: TIDE_ERR_CORRUPT, also if the name is not allowed;
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__fetch_request_read(struct tide_slice bytes,
                                                          struct tide__fetch_request *out);
 
-/* Write and read the first answer: the size of the file. Errors: TIDE_ERR_CORRUPT;
+/* Write and read the first response: the size of the file. Errors: TIDE_ERR_CORRUPT;
  * TIDE_ERR_UNSUPPORTED, the pieces have another format; TIDE_ERR_NO_MEMORY. */
 void tide__fetch_size_write(struct tide_buf *out, uint64_t size);
 TIDE_CHECK_RESULT enum tide_err tide__fetch_size_read(struct tide_slice bytes, uint64_t *size);
 
 /* Write one of the other answers, a piece of the file. begin returns where the caller must put len
- * bytes, or NULL if there is no memory. end completes the answer. */
+ * bytes, or NULL if there is no memory. end completes the response. */
 uint8_t *tide__fetch_piece_begin(struct tide_buf *out, size_t len);
 void tide__fetch_piece_end(struct tide_buf *out, uint64_t offset, size_t len);
 /* Reads a piece, which borrows from bytes. Errors: TIDE_ERR_CORRUPT, also if the checksum is wrong.

@@ -31,7 +31,7 @@ static enum tide_err check_cluster(const struct tide_cluster_map *map, struct ti
     char theirs[2 * sizeof(map->cluster_id) + 1], ours[sizeof(theirs)];
 
     if (id.len != sizeof(map->cluster_id))
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the first message names no cluster");
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the handshake has no cluster id");
     if (memcmp(id.ptr, map->cluster_id, id.len) == 0)
         return TIDE_OK;
     tide_hex_encode(id.ptr, id.len, theirs);
@@ -49,7 +49,7 @@ enum tide_err tide__hello_read(struct tide_cluster_view *view, struct tide_slice
     const Push__Hello *hello = tide_proto_read_new(&push__hello__descriptor, bytes, &arena, &err);
 
     if (hello == NULL)
-        tide_diag_set(diag, "cannot read the first message: %s", tide_err_text(err));
+        tide_diag_set(diag, "failed to decode the handshake: %s", tide_err_text(err));
     else if (map == NULL)
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "this node has no cluster map yet");
     else

@@ -6,7 +6,7 @@
 
 struct tide__hello {
     uint32_t from, to;
-    bool places; /* The sender reads the places of pushes in answers. */
+    bool places; /* The sender reads the log indexes of pushes in responses. */
 };
 
 /* Writes a hello. from is the node of this process (0: it is no ingester), and to is the node that

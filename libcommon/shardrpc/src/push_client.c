@@ -1,12 +1,12 @@
-/* Sends pushes to the leaders of their shards. A push is in one of three places:
+/* Sends pushes to the leaders of their shards. A push is in one of three states:
  *
  *   parked   at its shard, if no leader is known or the last one did not accept the push. The timer
  *            tries it again after a pause.
- *   linked   at the link to its leader, waiting to be sent or for its answer
+ *   linked   at the link to its leader, waiting to be sent or for its response
  *   local    in the sink of this process, if this process leads the shard
  *
  * It leaves when it is answered, when its deadline has passed, or when the sink is freed. Its bytes
- * are kept until then. Each try has its own id, so a late answer to an earlier try is ignored. */
+ * are kept until then. Each try has its own id, so a late response to an earlier try is ignored. */
 #include "tide/shardrpc/push.h"
 
 #include "hello_private.h"
@@ -24,7 +24,8 @@
 /* A frame takes no more pushes once it has this many bytes. */
 #define FRAME_BYTES ((size_t)1 << 20)
 #define TICK_MS 20
-/* If a push has no answer after this time, the sink looks whether its shard has another leader. */
+/* If a push has no response after this time, the sink checks whether its shard has another leader.
+ */
 #define SUSPECT_MS 250
 /* Pause of a push whose old samples have to wait until its shard has written blocks, which takes
  * seconds. */
@@ -50,7 +51,7 @@ struct push {
     struct tide_push_client *sink;
     struct push *all_before, *all_next; /* All pushes of the sink, oldest first, which is also the
                                            order of their deadlines. */
-    struct push *before, *next;         /* Neighbours in the list of its place. */
+    struct push *before, *next;         /* Neighbours in the list of its state. */
     enum place place;
     struct link *link; /* WAITING, SENT. */
     uint64_t id;       /* SENT: number of this attempt. */
@@ -164,7 +165,7 @@ static void all_remove(struct push *push)
     tide_metric_set(&in_flight, (int64_t)sink->bytes);
 }
 
-/* ---- Places; with the lock ---- */
+/* ---- States; with the lock ---- */
 
 static struct push **slot_of(const struct link *link, uint64_t id)
 {
@@ -213,7 +214,7 @@ static void leave(struct push *push)
     push->link = NULL;
 }
 
-/* Parks a push that is in no place: it is tried again after the shard's pause. */
+/* Parks a push that is in no state's list: it is tried again after the shard's pause. */
 static void park(struct push *push, enum tide_err why, int64_t now_ms)
 {
     struct shard_state *shard = &push->sink->shards[push->shard];
@@ -234,7 +235,7 @@ static void wake_timer(struct tide_push_client *sink)
     sink->asleep = false;
 }
 
-/* Fails a push that has left its place and the list of all pushes. The timer calls its done(). */
+/* Fails a push that has left its state and the list of all pushes. The timer calls its done(). */
 static void give_up(struct push *push, enum tide_err err)
 {
     push->why = err;
@@ -262,7 +263,7 @@ static void complete_failed(struct push_list *over)
     }
 }
 
-/* Takes the result of an attempt; the push has left its place. Returns true if that is its final
+/* Takes the result of an attempt; the push has left its state. Returns true if that is its final
  * result, and false if it was parked to be tried again. */
 static bool answered(struct push *push, enum tide_err err, int64_t now_ms)
 {
@@ -341,7 +342,7 @@ static enum tide_err take_responses(void *context, struct tide_buf *message)
     return err == TIDE_END ? TIDE_OK : err;
 }
 
-/* Parks all pushes of the link, since their answers can no longer come. */
+/* Parks all pushes of the link, since their responses can no longer come. */
 static void on_closed(void *context, enum tide_err err, const char *detail)
 {
     struct link *link = context;
@@ -434,9 +435,9 @@ static void local_done(void *context, const struct tide_push_result *result)
     pthread_mutex_unlock(&sink->lock);
 }
 
-/* Finds the next place of a push: the link to the leader of its shard, or the sink of this process
- * if that leads the shard. If neither is there, parks the push. Pushes for the sink of this process
- * are added to local, for dispatch_local() after the lock is released. The lock is held. */
+/* Finds the next destination of a push: the link to the leader of its shard, or the sink of this
+ * process if that leads the shard. If neither is there, parks the push. Pushes for the sink of this
+ * process are added to local, for dispatch_local() after the lock is released. The lock is held. */
 static void route(struct push *push, int64_t now_ms, struct push_list *local)
 {
     struct tide_push_client *sink = push->sink;

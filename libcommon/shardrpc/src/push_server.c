@@ -16,7 +16,8 @@
 /* When one peer's unanswered pushes have this many bytes, its stream is not read until some are
  * answered. */
 #define UNANSWERED_BYTES_MAX ((size_t)64 << 20)
-/* When this many bytes of answers wait for a peer that does not read them, its stream is ended. */
+/* When this many bytes of responses wait for a peer that does not read them, its stream is ended.
+ */
 #define RESPONSES_BYTES_MAX ((size_t)16 << 20)
 
 TIDE_COUNTER(received, "tide_shardrpc_pushes_received_total", "",
@@ -39,11 +40,11 @@ struct tide_push_server {
 struct peer {
     struct tide_push_server *server;
     bool known;  /* It has said hello. Only on_message() uses it. */
-    bool places; /* Its answers tell the places of pushes in the log. Set before the first push. */
+    bool places; /* Its responses have the log indexes of pushes. Set before the first push. */
     pthread_mutex_t lock;
     struct tide_rpc_stream *stream; /* NULL: closed. */
     struct tide_buf responses;      /* Not sent yet. */
-    uint64_t last_id;               /* Id of the last answer in answers. */
+    uint64_t last_id;               /* Id of the last response in answers. */
     bool sending;                   /* A message is being sent; on_drained() sends the next. */
     bool listed;                    /* It is in the server's list. */
     bool ending;                    /* The stream is canceled; no more answers are kept. */
@@ -86,7 +87,7 @@ static void end_locked(struct peer *peer)
     tide_rpc_stream_cancel(peer->stream);
 }
 
-/* Sends the answers that wait, unless a message is being sent: then on_drained() does it. */
+/* Sends the responses that wait, unless a message is being sent: then on_drained() does it. */
 static void send_responses_locked(struct peer *peer)
 {
     enum tide_err err;
@@ -240,7 +241,7 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
         return;
     tide_log(TIDE_LOG_WARN, "remote", "rejected pushes from another process", "error=%s",
              tide_err_name(err));
-    tide_rpc_stream_finish(stream, err, "cannot take a frame of pushes");
+    tide_rpc_stream_finish(stream, err, "failed to process a frame of pushes");
 }
 
 static void on_end(void *context, struct tide_rpc_stream *stream)

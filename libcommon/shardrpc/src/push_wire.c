@@ -9,7 +9,7 @@
 /* This byte in place of the version marks a frame that is compressed as an LZ4 block. */
 #define WIRE_COMPRESSED 2
 
-/* This byte says what follows in an answer. */
+/* This byte says what follows in a response. */
 enum { RESPONSE_STORED = 0, RESPONSE_DETAILS = 1, RESPONSE_FAILED = 2, RESPONSE_PLACE = 3 };
 
 /* ---- Frames ---- */

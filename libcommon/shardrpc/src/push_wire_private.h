@@ -2,7 +2,7 @@
 #ifndef TIDE_SHARDRPC_PUSH_WIRE_PRIVATE_H
 #define TIDE_SHARDRPC_PUSH_WIRE_PRIVATE_H
 
-#include "tide/model/push.h"
+#include "tide/signal/push_sink.h"
 
 /* ---- From the client: pushes ---- */
 
@@ -52,14 +52,14 @@ TIDE_CHECK_RESULT enum tide_err tide__push_responses_next(struct tide__push_resp
                                                           struct tide_arena *arena, uint64_t *id,
                                                           struct tide_push_result *out);
 
-/* ---- What an answer means for its push ---- */
+/* ---- What a response means for its push ---- */
 
 /* How long a push waits for another leader while its leader's disk is full. Such a leader does not
  * resign. */
 #define TIDE__PUSH_DISK_FULL_MS 2000
 
 /* Returns whether a push that was answered with err is sent again. full_ms: for how long its
- * leader's disk has been full; 0: this is the first answer that says so. */
+ * leader's disk has been full; 0: this is the first response that says so. */
 bool tide__push_is_retryable(enum tide_err err, int64_t full_ms);
 /* Returns how long a shard waits before it is tried again, after this many failures in a row. */
 int64_t tide__retry_delay_ms(uint32_t failures);

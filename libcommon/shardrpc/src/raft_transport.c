@@ -320,7 +320,7 @@ static void server_message(void *context, struct tide_rpc_stream *stream, struct
     if (inbound->from != 0) {
         err = take_frames(inbound, message);
         if (err != TIDE_OK)
-            tide_diag_set(&diag, "cannot read the Raft frames");
+            tide_diag_set(&diag, "failed to decode the Raft frames");
     } else {
         err = accept_hello(inbound, tide_buf_view(message), &diag);
         if (err == TIDE_OK)

@@ -1,5 +1,5 @@
 /* Asks all nodes that lead the wanted shards, each of them once for all its shards. Shards without
- * an answer are asked for again while there is time. */
+ * a response are asked for again while there is time. */
 #include "read_round_private.h"
 
 #include "compress_private.h"
@@ -97,20 +97,19 @@ static bool retry_sequentially(struct tide__read_round *round, enum tide_err err
 }
 
 enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node, size_t count,
-                              struct tide__read_call *primary)
+                              struct tide_read_call *primary)
 {
-    struct tide__read_fanout *fan = round->fan;
-    struct tide_source_request question = *fan->question;
-    struct tide_rpc_channel *channel = tide_cluster_view_channel(fan->options->view, node);
-    struct tide__read_call *call;
+    struct tide_read_fanout *fan = round->fan;
+    struct tide_rpc_channel *channel = tide_cluster_view_channel(fan->view, node);
+    struct tide_read_call *call;
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
-    question.select.shards = round->shards;
-    question.select.shard_count = count;
     if (channel != NULL)
         err = tide__read_call_open(
-            fan->session, channel, node, &question,
-            (struct tide__read_call_options){.memory_bytes_max = memory_share(round),
+            fan, channel, node,
+            (struct tide__read_call_options){.shards = round->shards,
+                                             .shard_count = count,
+                                             .memory_bytes_max = memory_share(round),
                                              .votes = round->by_votes && primary == NULL,
                                              .anywhere = primary != NULL},
             &call);
@@ -119,7 +118,7 @@ enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node, siz
     tide_metric_add(&calls_sent, 1);
     call->primary = primary;
     err = tide_mem_grow((void **)&fan->calls, &fan->call_capacity, fan->call_count + 1,
-                        sizeof(struct tide__read_call *));
+                        sizeof(struct tide_read_call *));
     if (err != TIDE_OK)
         tide__read_call_release(call);
     else
@@ -147,24 +146,11 @@ static void on_local_missing(void *context, uint32_t shard, enum tide_err why, c
         mark_missing(wanted, why, tide_slice_str(detail == NULL ? "" : detail));
 }
 
-/* Hands an answer to the caller's sink. */
-static bool give(void *context, const union tide_source_response *response)
-{
-    struct tide__read_fanout *fan = context;
-
-    fan->given++;
-    fan->stopped = fan->stopped || !fan->sink.take(fan->sink.context, response);
-    return !fan->stopped;
-}
-
 /* Asks the source of this process. */
 static enum tide_err run_local(struct tide__read_round *round, size_t count)
 {
-    struct tide__read_fanout *fan = round->fan;
-    struct tide__read_local *local = tide_mem_new(sizeof(*local));
-    const struct tide_source *source = fan->options->local;
-    const uint64_t given = fan->given;
-    struct tide_source_request question = *fan->question;
+    struct tide_read_fanout *fan = round->fan;
+    struct tide_read_local *local = tide_mem_new(sizeof(*local));
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
@@ -177,8 +163,6 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
         return TIDE_ERR_NO_MEMORY;
     memcpy(local->shards, round->shards, count * sizeof(*local->shards));
     local->shard_count = count;
-    question.select.shards = local->shards;
-    question.select.shard_count = count;
     local->limits.whole = fan->limits;
     if (fan->limits != NULL) {
         local->limits.deadline_mono_ms = fan->limits->deadline_mono_ms;
@@ -189,15 +173,11 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
     }
     local->limits.missing = on_local_missing;
     local->limits.missing_context = round;
-    err =
-        question.kind == TIDE_REQUEST_SERIES
-            ? source->select(source->context, &question.select, &local->limits, &local->set, &diag)
-            : source->request(source->context, &question, &local->limits,
-                              (struct tide_response_sink){fan, give}, &diag);
+    err = fan->handler->run_local(fan->context, local, &diag);
     local->limits.missing = NULL;
     if (err == TIDE_OK)
         return TIDE_OK;
-    if (!is_retryable(err) && (fan->given > given || !retry_sequentially(round, err)))
+    if (!is_retryable(err) && (local->has_results || !retry_sequentially(round, err)))
         return tide_diag_err(fan->diag, err, "%s", diag.text);
     for (size_t i = 0; i < count; i++)
         mark_missing(wanted_of(round, local->shards[i]), err, tide_slice_str(diag.text));
@@ -206,7 +186,7 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
 
 static enum tide_err send_all(struct tide__read_round *round)
 {
-    const struct tide_cluster_source_options *options = round->fan->options;
+    const struct tide_read_fanout *fan = round->fan;
     enum tide_err err = TIDE_OK;
     bool local = false;
 
@@ -220,7 +200,7 @@ static enum tide_err send_all(struct tide__read_round *round)
         if (wanted->answered || wanted->asked)
             continue;
         node = wanted->node;
-        if (node != 0 && node == options->local_node && options->local != NULL) {
+        if (node != 0 && node == fan->local_node && fan->has_local) {
             local = true;
             continue;
         }
@@ -232,7 +212,7 @@ static enum tide_err send_all(struct tide__read_round *round)
             return err;
     }
     if (err == TIDE_OK && local) { /* Meanwhile the other nodes work. */
-        const size_t count = gather(round, options->local_node);
+        const size_t count = gather(round, fan->local_node);
 
         if (count > 0)
             err = run_local(round, count);
@@ -243,11 +223,10 @@ static enum tide_err send_all(struct tide__read_round *round)
 /* ---- Answers ---- */
 
 /* Returns whether one of the call's shards has another leader now. */
-static bool leader_changed(struct tide__read_round *round, const struct tide__read_call *call)
+static bool leader_changed(struct tide__read_round *round, const struct tide_read_call *call)
 {
     for (size_t i = 0; i < call->shard_count; i++) {
-        const uint32_t leader =
-            tide_cluster_view_leader(round->fan->options->view, call->shards[i], NULL);
+        const uint32_t leader = tide_cluster_view_leader(round->fan->view, call->shards[i], NULL);
 
         if (leader != 0 && leader != call->node)
             return true;
@@ -257,14 +236,14 @@ static bool leader_changed(struct tide__read_round *round, const struct tide__re
 
 static enum tide_err wait_all(struct tide__read_round *round)
 {
-    struct tide__read_fanout *fan = round->fan;
+    struct tide_read_fanout *fan = round->fan;
     const int64_t start_ms = tide_clock_mono_ms();
     enum tide_err err = TIDE_OK;
     int64_t waited_ms;
 
     pthread_mutex_lock(&fan->session->lock);
     for (size_t i = round->first_call; err == TIDE_OK && i < fan->call_count;) {
-        struct tide__read_call *call = fan->calls[i];
+        struct tide_read_call *call = fan->calls[i];
 
         if (tide__read_is_done_locked(round, call)) {
             i++;
@@ -284,7 +263,7 @@ static enum tide_err wait_all(struct tide__read_round *round)
         }
         if (call->first == NULL && waited_ms > PROBE_MS && tide__read_any_replica(fan))
             tide__read_call_probe_locked(call);
-        tide__read_session_wait_locked(fan->session);
+        tide_read_session_wait_locked(fan->session);
         if (fan->limits != NULL)
             err = tide_query_check(fan->limits);
     }
@@ -292,90 +271,72 @@ static enum tide_err wait_all(struct tide__read_round *round)
     return err;
 }
 
-static enum tide_err take_found(struct tide__read_round *round, const Read__Found *found,
-                                struct tide_arena *arena)
+static enum tide_err take_response(struct tide__read_round *round, struct tide_slice bytes,
+                                   struct tide_arena *arena)
 {
-    const struct tide_source_request *question = round->fan->question;
+    const struct tide_read_fanout *fan = round->fan;
+    const Read__Response__PartCase part = tide__read_part_of(bytes);
+    const Read__Response *response;
     struct tide__read_shard *wanted;
-    union tide_source_response response;
     enum tide_err err;
 
-    switch (found->found_case) {
-    case READ__FOUND__FOUND_MISSING:
-        wanted = wanted_of(round, found->missing->shard);
-        if (wanted != NULL)
-            mark_missing(wanted, tide__error_of_code(found->missing->error),
-                         tide_slice_str(found->missing->detail));
+    if (part == READ__RESPONSE__PART__NOT_SET)
+        return fan->handler->result(fan->context, bytes, arena);
+    if (part == READ__RESPONSE__PART_VOTE) /* See take_votes(). */
         return TIDE_OK;
-    case READ__FOUND__FOUND_CATALOG:
-        return question->select.catalog == NULL
-                   ? TIDE_ERR_CORRUPT
-                   : tide_catalog_decode(tide_proto_slice(found->catalog),
-                                         question->select.catalog);
-    case READ__FOUND__FOUND_VOTE:
-        return TIDE_OK;
-    default:
-        err = tide__read_response_of(question->kind, found, arena, &response);
-        if (err == TIDE_OK && !round->fan->stopped)
-            give(round->fan, &response);
+    response = tide_proto_read(&read__response__descriptor, bytes, arena, &err);
+    if (response == NULL)
         return err;
-    }
+    if (response->part_case == READ__RESPONSE__PART_CATALOG && fan->catalog != NULL)
+        return tide_catalog_decode(tide_proto_slice(response->catalog), fan->catalog);
+    if (response->part_case != READ__RESPONSE__PART_MISSING)
+        return TIDE_ERR_CORRUPT;
+    wanted = wanted_of(round, response->missing->shard);
+    if (wanted != NULL)
+        mark_missing(wanted, tide__error_of_code(response->missing->error),
+                     tide_slice_str(response->missing->detail));
+    return TIDE_OK;
 }
 
-static enum tide_err take_all_found(struct tide__read_round *round, struct tide_slice messages,
-                                    struct tide_arena *arena)
+/* Decodes one message that precedes the pages. *index_bytes is the memory of the index so far. */
+static enum tide_err take_message(struct tide__read_round *round, struct tide_read_call *call,
+                                  struct tide_slice message, struct tide_arena *arena,
+                                  uint64_t *index_bytes)
 {
-    struct tide_reader r = tide_reader(messages);
+    struct tide_reader responses = tide__read_responses_of(message), r = tide_reader(message);
+    const uint8_t kind = tide_get_byte(&r);
     enum tide_err err = TIDE_OK;
 
-    while (err == TIDE_OK && r.rest.len > 0) {
-        const Read__Found *found = NULL;
-        const struct tide_slice bytes = tide_get_bytes(&r);
+    while (err == TIDE_OK && responses.rest.len > 0) {
+        const struct tide_slice bytes = tide_get_bytes(&responses);
 
         tide_arena_reset(arena);
-        err = tide_get_ok(&r);
+        err = tide_get_ok(&responses);
         if (err == TIDE_OK)
-            found = tide_proto_read(&read__found__descriptor, bytes, arena, &err);
-        if (found != NULL)
-            err = take_found(round, found, arena);
+            err = take_response(round, bytes, arena);
     }
-    return err;
-}
-
-/* Reads one message that came before the samples. */
-static enum tide_err take_message(struct tide__read_round *round, struct tide__read_call *call,
-                                  struct tide_slice message, struct tide_arena *arena)
-{
-    struct tide_reader r = tide_reader((struct tide_slice){message.ptr + 1, message.len - 1});
-    enum tide_err err;
-
-    switch (message.ptr[0]) {
-    case TIDE__READ_FOUND:
-        return take_all_found(round, r.rest, arena);
-    case TIDE__READ_SMALL:
-        err = take_all_found(round, tide_get_bytes(&r), arena);
-        return err == TIDE_OK ? tide_label_table_add(&call->table, r.rest) : err;
-    case TIDE__READ_LABELS:
-        return tide_label_table_add(&call->table, r.rest);
-    case TIDE__READ_SELECTED:
-        return TIDE_OK;
-    default:
+    if (err != TIDE_OK || kind == TIDE__READ_RESPONSES || kind == TIDE__READ_OPENED)
+        return err;
+    if (kind == TIDE__READ_SMALL)
+        (void)tide_get_bytes(&r);
+    if (r.failed || (kind != TIDE__READ_SMALL && kind != TIDE__READ_INDEX) ||
+        call->handler->index == NULL)
         return TIDE_ERR_CORRUPT;
-    }
+    return call->handler->index(call->state, r.rest, index_bytes);
 }
 
 /* Reads what a node has answered, and frees the messages. */
-static enum tide_err take_call(struct tide__read_round *round, struct tide__read_call *call)
+static enum tide_err take_call(struct tide__read_round *round, struct tide_read_call *call)
 {
-    struct tide__read_fanout *fan = round->fan;
+    struct tide_read_fanout *fan = round->fan;
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-    int64_t bytes;
+    uint64_t bytes = 0;
 
     for (struct tide__read_message *m = call->first; err == TIDE_OK && m != NULL; m = m->next) {
-        err = tide__decompress(&m->bytes, TIDE__READ_PACKED);
+        err = tide__decompress(&m->bytes, TIDE__READ_COMPRESSED);
         if (err == TIDE_OK)
-            err = take_message(round, call, tide_buf_view(&m->bytes), arena);
+            err = take_message(round, call, tide_buf_view(&m->bytes), arena, &bytes);
         if (err == TIDE_OK)
             err = tide_query_check(fan->limits);
     }
@@ -384,21 +345,20 @@ static enum tide_err take_call(struct tide__read_round *round, struct tide__read
     call->first = call->last = NULL;
     if (err != TIDE_OK || fan->limits == NULL)
         return err;
-    bytes = (int64_t)tide_label_table_bytes(&call->table);
-    err = tide_query_charge(fan->limits, bytes - (int64_t)call->bytes);
+    err = tide_query_charge(fan->limits, (int64_t)bytes - (int64_t)call->bytes);
     if (err == TIDE_OK)
-        call->bytes = (uint64_t)bytes;
+        call->bytes = bytes;
     return err;
 }
 
 /* Returns whether the node has answered, and sets *err to why not. */
-static bool has_answered(struct tide__read_call *call, enum tide_err *err)
+static bool has_answered(struct tide_read_call *call, enum tide_err *err)
 {
     bool ok;
 
     pthread_mutex_lock(&call->session->lock);
     *err = call->is_abandoned ? TIDE_ERR_UNAVAILABLE : call->err;
-    ok = !call->is_abandoned && (call->selected || (call->over && call->err == TIDE_OK));
+    ok = !call->is_abandoned && (call->opened || (call->over && call->err == TIDE_OK));
     pthread_mutex_unlock(&call->session->lock);
     return ok;
 }
@@ -406,7 +366,7 @@ static bool has_answered(struct tide__read_call *call, enum tide_err *err)
 /* Gathers the votes of this round. They count only for its answers. */
 static enum tide_err take_votes(struct tide__read_round *round)
 {
-    const struct tide__read_fanout *fan = round->fan;
+    const struct tide_read_fanout *fan = round->fan;
     enum tide_err err = TIDE_OK, why;
 
     round->votes.count = 0;
@@ -417,15 +377,15 @@ static enum tide_err take_votes(struct tide__read_round *round)
     return err;
 }
 
-/* Reads the answers of this round. Calls that failed are released. */
+/* Reads the responses of this round. Calls that failed are released. */
 static enum tide_err take_responses(struct tide__read_round *round)
 {
-    struct tide__read_fanout *fan = round->fan;
+    struct tide_read_fanout *fan = round->fan;
     size_t kept = round->first_call;
     enum tide_err err = take_votes(round);
 
     for (size_t i = round->first_call; i < fan->call_count; i++) {
-        struct tide__read_call *call = fan->calls[i];
+        struct tide_read_call *call = fan->calls[i];
         enum tide_err call_err;
         bool ok = has_answered(call, &call_err);
 
@@ -449,7 +409,7 @@ static enum tide_err take_responses(struct tide__read_round *round)
         for (size_t k = 0; k < call->shard_count; k++)
             mark_missing(wanted_of(round, call->shards[k]),
                          call_err == TIDE_ERR_NOT_LEADER ? call_err : TIDE_ERR_UNAVAILABLE,
-                         call->is_abandoned ? TIDE_SLICE("its node does not answer")
+                         call->is_abandoned ? TIDE_SLICE("its node does not respond")
                                             : tide_slice_str(call->detail));
         tide__read_call_release(call);
     }
@@ -472,14 +432,14 @@ static size_t unanswered(const struct tide__read_round *round)
 static bool pause_before_next(const struct tide__read_round *round, uint32_t rounds,
                               enum tide_err *err)
 {
-    const struct tide__read_fanout *fan = round->fan;
+    const struct tide_read_fanout *fan = round->fan;
     const int64_t end_ms = tide_clock_mono_ms() + tide__retry_delay_ms(rounds);
 
     if (end_ms > round->until_ms)
         return false;
     pthread_mutex_lock(&fan->session->lock);
     while (*err == TIDE_OK && tide_clock_mono_ms() < end_ms) {
-        tide__read_session_wait_locked(fan->session);
+        tide_read_session_wait_locked(fan->session);
         if (fan->limits != NULL)
             *err = tide_query_check(fan->limits);
     }
@@ -505,14 +465,15 @@ static void set_retry_deadline(struct tide__read_round *round)
 static enum tide_err fail_for(const struct tide__read_round *round,
                               const struct tide__read_shard *wanted)
 {
-    const struct tide__read_fanout *fan = round->fan;
+    const struct tide_read_fanout *fan = round->fan;
 
     if (round->waited_long && fan->limits != NULL &&
-        tide_cluster_view_lost_quorum(fan->options->view, wanted->shard)) {
+        tide_cluster_view_lost_quorum(fan->view, wanted->shard)) {
         atomic_store(&fan->limits->shard_lost, true);
-        return tide_diag_err(fan->diag, TIDE_ERR_UNAVAILABLE,
-                             "shard %u: it has no leader, since most of its ingesters are silent",
-                             wanted->shard);
+        return tide_diag_err(
+            fan->diag, TIDE_ERR_UNAVAILABLE,
+            "shard %u: it has no leader, because a quorum of its ingesters is unreachable",
+            wanted->shard);
     }
     return tide_diag_err(fan->diag, wanted->why, "shard %u: %s", wanted->shard,
                          wanted->detail[0] != '\0' ? wanted->detail : tide_err_text(wanted->why));
@@ -520,7 +481,7 @@ static enum tide_err fail_for(const struct tide__read_round *round,
 
 static enum tide_err report_missing(const struct tide__read_round *round)
 {
-    const struct tide__read_fanout *fan = round->fan;
+    const struct tide_read_fanout *fan = round->fan;
 
     for (size_t i = 0; i < round->wanted_count; i++) {
         const struct tide__read_shard *wanted = &round->wanted[i];
@@ -572,18 +533,18 @@ static int shard_order(const void *a, const void *b)
 /* Lists the wanted shards that exist, each once. */
 static enum tide_err wanted_init(struct tide__read_round *round)
 {
-    const struct tide_select *select = &round->fan->question->select;
-    struct tide_cluster_view *view = round->fan->options->view;
+    const struct tide_read_fanout *fan = round->fan;
+    struct tide_cluster_view *view = round->fan->view;
     const struct tide_cluster_map *map = tide_cluster_view_map(view);
     size_t asked, kept = 0;
 
     if (map == NULL)
         return tide_diag_err(round->fan->diag, TIDE_ERR_UNAVAILABLE, "no cluster map is known");
-    asked = select->shards == NULL ? map->shard_count : select->shard_count;
+    asked = fan->shards == NULL ? map->shard_count : fan->shard_count;
     round->wanted = tide_mem_array(asked, sizeof(*round->wanted));
     round->shards = tide_mem_array(asked, sizeof(*round->shards));
     for (size_t i = 0; round->wanted != NULL && i < asked; i++) {
-        const uint32_t shard = select->shards == NULL ? (uint32_t)i : select->shards[i];
+        const uint32_t shard = fan->shards == NULL ? (uint32_t)i : fan->shards[i];
 
         if (shard < map->shard_count)
             round->wanted[kept++].shard = shard;
@@ -599,7 +560,7 @@ static enum tide_err wanted_init(struct tide__read_round *round)
     return TIDE_OK;
 }
 
-enum tide_err tide__read_fanout_run(struct tide__read_fanout *fan)
+enum tide_err tide_read_fanout_run(struct tide_read_fanout *fan)
 {
     struct tide__read_round round = {.fan = fan};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
@@ -615,17 +576,17 @@ enum tide_err tide__read_fanout_run(struct tide__read_fanout *fan)
     return err;
 }
 
-void tide__read_fanout_deinit(struct tide__read_fanout *fan)
+void tide_read_fanout_deinit(struct tide_read_fanout *fan)
 {
     for (size_t i = 0; i < fan->call_count; i++)
         tide__read_call_release(fan->calls[i]);
     tide_mem_free(fan->calls);
     while (fan->locals != NULL) {
-        struct tide__read_local *local = fan->locals;
+        struct tide_read_local *local = fan->locals;
 
         fan->locals = local->next;
-        if (local->set != NULL)
-            local->set->ops->free(local->set);
+        if (local->cursor != NULL)
+            fan->handler->local_free(local->cursor);
         tide_mem_free(local->shards);
         tide_mem_free(local);
     }

@@ -1,6 +1,6 @@
-/* Second tries. If a node takes much longer than the others, other replicas are asked for its
+/* Hedged reads. If a node takes much longer than the others, other replicas are asked for its
  * shards, too. They need not lead: each proves that it has everything that was acknowledged. The
- * first call goes on, and the side that has answered first wins. */
+ * first call continues, and the side that has answered first wins. */
 #include "read_round_private.h"
 
 #include "compress_private.h"
@@ -10,7 +10,7 @@
 #include "tide/base/metrics.h"
 
 /* A node is slow if it takes this many times as long as another one for each shard, and this much
- * longer. So a second try costs little compared with the first, and short queries have none. */
+ * longer. So a hedged read costs little compared with the first, and short queries have none. */
 #define SLOW_TIMES 3
 #define SLOW_MS 250
 
@@ -19,25 +19,23 @@ TIDE_COUNTER(hedged_reads, "tide_shardrpc_reads_hedged_total", "",
 TIDE_COUNTER(hedge_successes, "tide_shardrpc_reads_hedged_won_total", "",
              "Hedged reads that responded before the original read.");
 
-static bool is_good(const struct tide__read_call *call)
+static bool is_good(const struct tide_read_call *call)
 {
-    return !call->is_abandoned && (call->selected || (call->over && call->err == TIDE_OK));
+    return !call->is_abandoned && (call->opened || (call->over && call->err == TIDE_OK));
 }
 
 bool tide__read_is_slow_locked(const struct tide__read_round *round,
-                               const struct tide__read_call *call)
+                               const struct tide_read_call *call)
 {
-    const struct tide__read_fanout *fan = round->fan;
+    const struct tide_read_fanout *fan = round->fan;
     const int64_t now_ms = tide_clock_mono_ms();
     int64_t usual_ms = -1;
 
-    /* Whoever tells how samples arrive remembers what is late from then on, so the leader has to.
-     */
     if (call->primary != NULL || call->is_hedged || tide__read_any_replica(fan) ||
-        fan->question->kind == TIDE_REQUEST_ARRIVALS)
+        fan->leaders_only)
         return false;
     for (size_t i = round->first_call; i < fan->call_count; i++) {
-        const struct tide__read_call *other = fan->calls[i];
+        const struct tide_read_call *other = fan->calls[i];
         const int64_t ms = (other->done_ms - other->begun_ms) * (int64_t)call->shard_count /
                            (int64_t)other->shard_count;
 
@@ -59,7 +57,7 @@ static bool is_among(const uint32_t *nodes, size_t count, uint32_t node)
 
 /* Returns another node with a replica of the shard, if possible one of the first `count` nodes that
  * were chosen already; 0: there is none. */
-static uint32_t other_node(const struct tide__read_round *round, const struct tide__read_call *slow,
+static uint32_t other_node(const struct tide__read_round *round, const struct tide_read_call *slow,
                            const struct tide_cluster_shard *shard, const uint32_t *chosen,
                            size_t count)
 {
@@ -68,7 +66,7 @@ static uint32_t other_node(const struct tide__read_round *round, const struct ti
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[i].id);
 
-        if (node == slow->node || node == round->fan->options->local_node ||
+        if (node == slow->node || node == round->fan->local_node ||
             shard->replicas[i].state == TIDE_REPLICA_JOINING)
             continue;
         if (is_among(chosen, count, node))
@@ -79,10 +77,10 @@ static uint32_t other_node(const struct tide__read_round *round, const struct ti
 }
 
 /* Chooses a node for each shard of the slow call. Returns false if a shard has no other one. */
-static bool choose_nodes(const struct tide__read_round *round, const struct tide__read_call *slow,
+static bool choose_nodes(const struct tide__read_round *round, const struct tide_read_call *slow,
                          uint32_t *nodes)
 {
-    struct tide_cluster_view *view = round->fan->options->view;
+    struct tide_cluster_view *view = round->fan->view;
     const struct tide_cluster_map *map = tide_cluster_view_map(view);
     bool all = map != NULL;
 
@@ -96,9 +94,9 @@ static bool choose_nodes(const struct tide__read_round *round, const struct tide
 }
 
 /* Leaves the shards of the slow call to it alone. Those who were asked already have only some. */
-static void give_up(const struct tide__read_round *round, const struct tide__read_call *slow)
+static void give_up(const struct tide__read_round *round, const struct tide_read_call *slow)
 {
-    const struct tide__read_fanout *fan = round->fan;
+    const struct tide_read_fanout *fan = round->fan;
 
     pthread_mutex_lock(&fan->session->lock);
     for (size_t i = round->first_call; i < fan->call_count; i++)
@@ -107,7 +105,7 @@ static void give_up(const struct tide__read_round *round, const struct tide__rea
     pthread_mutex_unlock(&fan->session->lock);
 }
 
-enum tide_err tide__read_hedge(struct tide__read_round *round, struct tide__read_call *slow)
+enum tide_err tide__read_hedge(struct tide__read_round *round, struct tide_read_call *slow)
 {
     uint32_t *nodes = tide_mem_array(slow->shard_count, sizeof(*nodes));
     enum tide_err err = nodes == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
@@ -136,39 +134,31 @@ enum tide_err tide__read_hedge(struct tide__read_round *round, struct tide__read
 
 /* ---- Who wins ---- */
 
-/* Returns whether a message says that a shard is missing in the answer. */
+/* Returns whether a message reports a missing shard. */
 static bool names_missing(struct tide_slice message)
 {
-    struct tide_reader r = tide_reader(message);
-    const uint8_t kind = tide_get_byte(&r);
+    struct tide_reader r = tide__read_responses_of(message);
 
-    if (kind != TIDE__READ_FOUND && kind != TIDE__READ_SMALL)
-        return false;
-    if (kind == TIDE__READ_SMALL)
-        r = tide_reader(tide_get_bytes(&r));
-    while (r.rest.len > 0 && !r.failed) {
-        const struct tide_slice found = tide_get_bytes(&r);
-
-        if (found.len > 0 && found.ptr[0] == (READ__FOUND__FOUND_MISSING << 3 | 2))
+    while (r.rest.len > 0 && !r.failed)
+        if (tide__read_part_of(tide_get_bytes(&r)) == READ__RESPONSE__PART_MISSING)
             return true;
-    }
     return r.failed;
 }
 
-/* Returns whether a second try has answered for all its shards. Nobody adds messages then. */
-static bool is_whole(struct tide__read_call *call)
+/* Returns whether a hedged read has answered for all its shards. Nobody adds messages then. */
+static bool is_whole(struct tide_read_call *call)
 {
     for (struct tide__read_message *m = call->first; m != NULL; m = m->next)
-        if (tide__decompress(&m->bytes, TIDE__READ_PACKED) != TIDE_OK ||
+        if (tide__decompress(&m->bytes, TIDE__READ_COMPRESSED) != TIDE_OK ||
             names_missing(tide_buf_view(&m->bytes)))
             return false;
     return true;
 }
 
-bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide__read_call *call)
+bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide_read_call *call)
 {
-    const struct tide__read_fanout *fan = round->fan;
-    const bool done = call->over || call->selected || call->is_abandoned;
+    const struct tide_read_fanout *fan = round->fan;
+    const bool done = call->over || call->opened || call->is_abandoned;
     bool any = false, all = true;
 
     if (call->primary != NULL) /* Its first try decides. */
@@ -176,7 +166,7 @@ bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide
     if (!call->is_hedged || is_good(call))
         return done;
     for (size_t i = round->first_call; i < fan->call_count; i++) {
-        const struct tide__read_call *hedge = fan->calls[i];
+        const struct tide_read_call *hedge = fan->calls[i];
 
         if (hedge->primary != call)
             continue;
@@ -190,7 +180,7 @@ bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide
     if (!any) /* Nobody else could be asked. */
         return done;
     for (size_t i = round->first_call; all && i < fan->call_count; i++) {
-        struct tide__read_call *hedge = fan->calls[i];
+        struct tide_read_call *hedge = fan->calls[i];
 
         if (hedge->primary == call && !is_whole(hedge)) {
             hedge->is_abandoned = true;
@@ -200,10 +190,10 @@ bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide
     return all;
 }
 
-/* Returns whether the second try for a call has succeeded, and the call has not. */
-static bool hedge_wins(const struct tide__read_round *round, const struct tide__read_call *call)
+/* Returns whether the hedged read for a call has succeeded, and the call has not. */
+static bool hedge_wins(const struct tide__read_round *round, const struct tide_read_call *call)
 {
-    const struct tide__read_fanout *fan = round->fan;
+    const struct tide_read_fanout *fan = round->fan;
     size_t count = 0;
     bool wins;
 
@@ -220,11 +210,11 @@ static bool hedge_wins(const struct tide__read_round *round, const struct tide__
 
 void tide__read_hedges_resolve(struct tide__read_round *round)
 {
-    struct tide__read_fanout *fan = round->fan;
+    struct tide_read_fanout *fan = round->fan;
     size_t kept = round->first_call;
 
     for (size_t i = round->first_call; i < fan->call_count; i++) {
-        struct tide__read_call *first = fan->calls[i];
+        struct tide_read_call *first = fan->calls[i];
 
         if (!first->is_hedged)
             continue;

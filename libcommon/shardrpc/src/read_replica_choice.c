@@ -23,9 +23,8 @@ static uint32_t untried(const struct tide__read_round *round, size_t chosen,
                         const struct tide__read_shard *wanted,
                         const struct tide_cluster_shard *shard, uint32_t turn)
 {
-    const uint32_t leader = wanted->tried == 0 ? 0
-                                               : tide_cluster_view_leader(round->fan->options->view,
-                                                                          wanted->shard, NULL);
+    const uint32_t leader =
+        wanted->tried == 0 ? 0 : tide_cluster_view_leader(round->fan->view, wanted->shard, NULL);
     uint32_t best = shard->replica_count;
     unsigned best_rank = 0;
 
@@ -62,7 +61,7 @@ static uint32_t choose_replica(const struct tide__read_round *round, size_t chos
 static bool votes_suffice(const struct tide__read_round *round, size_t chosen,
                           const struct tide_cluster_map *map)
 {
-    const uint32_t here = round->fan->options->local_node;
+    const uint32_t here = round->fan->local_node;
 
     for (size_t i = 0; i < round->wanted_count; i++) {
         const struct tide__read_shard *wanted = &round->wanted[i];
@@ -77,8 +76,8 @@ static bool votes_suffice(const struct tide__read_round *round, size_t chosen,
 void tide__read_choose_replicas(struct tide__read_round *round)
 {
     static atomic_uint turns; /* Relaxed: any number will do. */
-    const struct tide_cluster_source_options *options = round->fan->options;
-    const struct tide_cluster_map *map = tide_cluster_view_map(options->view);
+    const struct tide_read_fanout *fan = round->fan;
+    const struct tide_cluster_map *map = tide_cluster_view_map(fan->view);
     const bool any = map != NULL && tide__read_any_replica(round->fan);
     const uint32_t turn = any ? atomic_fetch_add_explicit(&turns, 1, memory_order_relaxed) : 0;
     size_t chosen = 0;
@@ -92,9 +91,9 @@ void tide__read_choose_replicas(struct tide__read_round *round)
             continue;
         wanted->node =
             any ? choose_replica(round, chosen, wanted, &map->shards[wanted->shard], turn)
-                : tide_cluster_view_leader(options->view, wanted->shard, NULL);
-        here = here || (wanted->node != 0 && wanted->node == options->local_node);
-        if (wanted->node != 0 && wanted->node != options->local_node &&
+                : tide_cluster_view_leader(fan->view, wanted->shard, NULL);
+        here = here || (wanted->node != 0 && wanted->node == fan->local_node);
+        if (wanted->node != 0 && wanted->node != fan->local_node &&
             !is_chosen(round, chosen, wanted->node))
             round->shards[chosen++] = wanted->node;
     }
@@ -103,12 +102,12 @@ void tide__read_choose_replicas(struct tide__read_round *round)
                       votes_suffice(round, chosen, map);
     round->unproven = false;
     if (map != NULL)
-        tide_cluster_view_release(options->view, map);
+        tide_cluster_view_release(fan->view, map);
 }
 
 bool tide__read_has_untried_replica(const struct tide__read_round *round)
 {
-    struct tide_cluster_view *view = round->fan->options->view;
+    struct tide_cluster_view *view = round->fan->view;
     const struct tide_cluster_map *map = tide_cluster_view_map(view);
     bool found = false;
 

@@ -1,4 +1,4 @@
-/* A question that is asked in rounds, until all wanted shards are answered (read_fanout.c). */
+/* A read that is sent in rounds, until all wanted shards have responded (read_fanout.c). */
 #ifndef TIDE_SHARDRPC_READ_ROUND_PRIVATE_H
 #define TIDE_SHARDRPC_READ_ROUND_PRIVATE_H
 
@@ -16,7 +16,7 @@ struct tide__read_shard {
 };
 
 struct tide__read_round {
-    struct tide__read_fanout *fan;
+    struct tide_read_fanout *fan;
     struct tide__read_shard *wanted;
     size_t wanted_count;
     uint32_t *shards;  /* Scratch: room for all wanted shards. */
@@ -34,7 +34,7 @@ struct tide__read_round {
 };
 
 /* Returns whether any replica may answer, and not only the leader of a shard. */
-static inline bool tide__read_any_replica(const struct tide__read_fanout *fan)
+static inline bool tide__read_any_replica(const struct tide_read_fanout *fan)
 {
     return fan->limits != NULL && fan->limits->read_consistency != NULL &&
            fan->limits->read_consistency->consistency != TIDE_CONSISTENCY_STRONG;
@@ -51,22 +51,22 @@ bool tide__read_has_untried_replica(const struct tide__read_round *round);
 /* Asks a node for the first count shards of round->shards. primary: a slow call for the same
  * shards, or NULL. Errors: TIDE_ERR_UNAVAILABLE, the node cannot be asked; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node,
-                                                size_t count, struct tide__read_call *primary);
+                                                size_t count, struct tide_read_call *primary);
 
-/* ---- Second tries (read_hedge.c) ---- */
+/* ---- Hedged reads (read_hedge.c) ---- */
 
-/* Returns whether a second try is due. Like the next function with `locked`, it needs the session's
- * lock. */
+/* Returns whether a hedged read is due. Like the next function with `locked`, it needs the
+ * session's lock. */
 bool tide__read_is_slow_locked(const struct tide__read_round *round,
-                               const struct tide__read_call *call);
-/* Returns whether there is nothing more to wait for: the node has answered or failed, or a second
- * try has an answer. */
-bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide__read_call *call);
+                               const struct tide_read_call *call);
+/* Returns whether there is nothing more to wait for: the node has answered or failed, or a hedged
+ * read has a response. */
+bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide_read_call *call);
 /* Asks other replicas for the shards of a slow call, if each shard has one. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__read_hedge(struct tide__read_round *round,
-                                                 struct tide__read_call *slow);
-/* Keeps the side of each second try that has an answer, and ends the other one. */
+                                                 struct tide_read_call *slow);
+/* Keeps the side of each hedged read that has a response, and ends the other one. */
 void tide__read_hedges_resolve(struct tide__read_round *round);
 
 #endif

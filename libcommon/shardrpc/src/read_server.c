@@ -1,9 +1,8 @@
-/* Offers the source of this process to others. Each stream is one call. Its messages are queued for
- * threads of their own, since a source may block. */
-#include "tide/shardrpc/read.h"
+/* Each stream is one call. Its messages are queued for dedicated threads, because a signal's
+ * operations may block. */
+#include "tide/shardrpc/read_server.h"
 
 #include "compress_private.h"
-#include "error_codes_private.h"
 #include "read_queue_private.h"
 #include "read_wire_private.h"
 
@@ -23,15 +22,8 @@
 #define TIMEOUT_MS_MAX 3600000
 /* Bytes that may wait for a slow client, beside one message. */
 #define QUEUE_BYTES_MAX ((size_t)8 << 20)
-/* Answers and label sets are gathered until they take this many bytes, and then sent. */
-#define CHUNK_BYTES ((size_t)1 << 20)
-/* A selection of so many series is sent in one message. */
-#define SMALL_SERIES 256u
-/* Series that are read at once, even if a range has more. */
-#define READ_SERIES_MAX 1024u
-/* Listed series are read one by one. This many earlier ones are searched for equal timestamps,
- * which are then sent once. */
-#define SHARED_SERIES_BACK 64u
+/* A cursor with up to this many entries is opened with a single message. */
+#define SMALL_ENTRIES 256u
 #define THREADS_MAX 64u
 
 TIDE_COUNTER(calls_total, "tide_shardrpc_reads_served_total", "",
@@ -69,35 +61,27 @@ struct call {
     struct tide_rpc_stream *stream; /* NULL once it is closed. */
     uint32_t tasks;
     bool asked;    /* The request has come. */
-    bool selected; /* set may be read. */
+    bool opened;   /* Pages may be requested. */
     uint32_t lane; /* Lane of the tenant, once the request has arrived. */
     bool failed;
 
-    struct tide_series_set *set;
-    struct tide_arena *arena; /* Holds the question. */
-    struct tide_source_request question;
+    const struct tide_read_ops *ops;
+    struct tide_read_cursor cursor;
+    struct tide_arena *arena; /* Holds the request. */
+    struct tide_slice tenant;
     struct tide_read_consistency read_consistency;
     struct tide_trace_span span; /* Below that of the querier. */
-};
-
-/* Buffers that a thread uses again for each range. */
-struct reader {
-    struct tide_batch batch;
-    struct tide_buf out;
 };
 
 /* ---- Calls ---- */
 
 static void end_span(const struct call *call)
 {
-    const struct tide_label tenant = {TIDE_SLICE("tenant"), call->question.select.tenant};
+    const struct tide_label tenant = {TIDE_SLICE("tenant"), call->tenant};
 
     if (tide_trace_is_recorded(&call->span.trace))
-        tide_trace_end(&call->span,
-                       call->question.kind == TIDE_REQUEST_PUSHDOWN ? "evaluate parts of a query"
-                       : call->question.kind == TIDE_REQUEST_SERIES ? "read series"
-                                                                    : "answer a question",
-                       TIDE_TRACE_SERVER, call->failed, (struct tide_labels){&tenant, 1});
+        tide_trace_end(&call->span, call->cursor.operation, TIDE_TRACE_SERVER, call->failed,
+                       (struct tide_labels){&tenant, 1});
 }
 
 static void call_free(struct call *call)
@@ -105,9 +89,8 @@ static void call_free(struct call *call)
     struct tide_read_server *server = call->server;
 
     end_span(call);
-    if (call->set != NULL)
-        call->set->ops->free(call->set);
-    tide_matchers_release(call->question.select.matchers, call->question.select.matcher_count);
+    if (call->cursor.state != NULL)
+        call->ops->close(call->cursor.state);
     tide_arena_free(call->arena);
     pthread_cond_destroy(&call->drained);
     pthread_mutex_destroy(&call->lock);
@@ -156,208 +139,118 @@ static void call_finish(struct call *call, enum tide_err err, const char *detail
     pthread_mutex_unlock(&call->lock);
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
-/* Gathers the answers of a call. */
-struct finder {
+/* Collects what precedes the index. */
+struct responses {
     struct call *call;
-    struct tide_arena *arena;
-    struct tide_buf message; /* TIDE__READ_FOUND; empty: nothing was found. */
+    struct tide_buf message; /* Starts with TIDE__READ_RESPONSES. */
     struct tide_buf catalog;
-    enum tide_err err; /* The first failure. */
 };
 
 /* Sends a message, compressed if that pays, and empties it. */
-static enum tide_err send_packed(struct call *call, struct tide_buf *message, bool last)
+static enum tide_err send_compressed(struct call *call, struct tide_buf *message, bool last)
 {
     enum tide_err err = tide_buf_ok(message);
 
     if (err == TIDE_OK) {
         if (tide__is_compressible(tide_buf_view(message)))
-            tide__compress(message, TIDE__READ_PACKED);
+            tide__compress(message, TIDE__READ_COMPRESSED);
         err = call_send(call, message, last);
     }
     tide_buf_deinit(message);
     return err;
 }
 
-static struct tide_buf *found_message(struct finder *finder)
-{
-    if (finder->message.len == 0)
-        tide_buf_byte(&finder->message, TIDE__READ_FOUND);
-    return &finder->message;
-}
-
 static void on_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)
 {
-    Read__Found found = READ__FOUND__INIT;
-    Read__Missing missing;
-
-    read__missing__init(
-        &missing); /* Its texts point into protobuf-c, which proto/ alone may use. */
-    found.found_case = READ__FOUND__FOUND_MISSING;
-    found.missing = &missing;
-    missing.shard = shard;
-    missing.error = tide__error_code(why);
-    missing.detail = (char *)(uintptr_t)(detail == NULL ? "" : detail);
-    tide_proto_write_sized(&found, found_message(context));
+    tide__read_missing_write(shard, why, detail, &((struct responses *)context)->message);
 }
 
 static void on_vote(void *context, const struct tide_raft_read_vote *vote)
 {
-    tide__read_vote_write(vote, found_message(context));
+    tide__read_vote_write(vote, &((struct responses *)context)->message);
 }
 
-static bool take_response(void *context, const union tide_source_response *response)
+/* Implements tide_read_request.flush. */
+static enum tide_err responses_flush(void *context)
 {
-    struct finder *finder = context;
-    struct call *call = finder->call;
+    struct responses *responses = context;
+    enum tide_err err = tide_query_check(&responses->call->limits);
 
-    if (finder->err == TIDE_OK)
-        finder->err = tide_query_check(&call->limits);
-    if (finder->err == TIDE_OK)
-        finder->err = tide__read_response_write(call->question.kind, response, finder->arena,
-                                                found_message(finder));
-    tide_arena_reset(finder->arena);
-    if (finder->err == TIDE_OK && finder->message.len >= CHUNK_BYTES)
-        finder->err = send_packed(call, &finder->message, false);
-    return finder->err == TIDE_OK;
-}
-
-/* Completes the message with what was found. */
-static enum tide_err found_end(struct finder *finder)
-{
-    Read__Found found = READ__FOUND__INIT;
-
-    if (finder->catalog.len > 0) {
-        found.found_case = READ__FOUND__FOUND_CATALOG;
-        found.catalog = tide_proto_bytes(tide_buf_view(&finder->catalog));
-        tide_proto_write_sized(&found, found_message(finder));
-    }
-    if (finder->err == TIDE_OK)
-        finder->err = tide_buf_ok(&finder->catalog);
-    return finder->err;
-}
-
-/* Sends what was found since the last message. last: the stream ends with it. */
-static enum tide_err found_send(struct finder *finder, bool last)
-{
-    enum tide_err err = found_end(finder);
-
-    if (err == TIDE_OK && finder->message.len > 0)
-        return send_packed(finder->call, &finder->message, last);
-    if (err == TIDE_OK && last)
-        call_finish(finder->call, TIDE_OK, NULL);
+    if (err != TIDE_OK || responses->message.len < TIDE_READ_CHUNK_BYTES)
+        return err;
+    err = send_compressed(responses->call, &responses->message, false);
+    tide_buf_byte(&responses->message, TIDE__READ_RESPONSES);
     return err;
 }
 
-static enum tide_err add_labels(struct call *call, struct tide_labels_encoder *encoder, size_t i,
-                                struct tide_arena *arena)
+/* Sends the remaining responses. last: the stream ends with them. */
+static enum tide_err responses_send(struct responses *responses, bool last)
 {
-    struct tide_labels labels;
-    enum tide_err err = call->set->ops->labels(call->set, i, arena, &labels);
-
-    if (err == TIDE_OK)
-        err = tide_labels_encoder_add(encoder, labels);
-    if (i % 64 == 63)
-        tide_arena_reset(arena);
-    return err;
+    if (responses->message.len > 1)
+        return send_compressed(responses->call, &responses->message, last);
+    if (last)
+        call_finish(responses->call, TIDE_OK, NULL);
+    return TIDE_OK;
 }
 
-/* Sends a small selection, and what was found, in one message. An empty one is over with it. */
-static enum tide_err send_small(struct finder *finder)
+/* ---- Cursors ---- */
+
+/* Sends the message after which the client may request pages. */
+static enum tide_err send_opened(struct call *call, struct tide_buf *message, bool last)
 {
-    struct call *call = finder->call;
-    struct tide_labels_encoder *encoder = tide_labels_encoder_new();
-    struct tide_slice found = {NULL, 0};
-    struct tide_buf message = {0};
-    enum tide_err err = encoder == NULL ? TIDE_ERR_NO_MEMORY : found_end(finder);
+    enum tide_err err = tide_buf_ok(message);
 
-    for (size_t i = 0; err == TIDE_OK && i < call->set->count; i++)
-        err = add_labels(call, encoder, i, finder->arena);
-    if (finder->message.len > 0)
-        found = (struct tide_slice){finder->message.ptr + 1, finder->message.len - 1};
-    tide_buf_byte(&message, TIDE__READ_SMALL);
-    tide_buf_bytes(&message, found);
-    if (err == TIDE_OK)
-        err = tide_labels_encoder_take(encoder, &message);
-    if (err == TIDE_OK)
-        err = call_send(call, &message, call->set->count == 0);
-    tide_buf_deinit(&message);
-    tide_labels_encoder_free(encoder);
-    return err;
-}
-
-static enum tide_err send_labels(struct call *call)
-{
-    struct tide_labels_encoder *encoder = tide_labels_encoder_new();
-    struct tide_arena *arena = tide_arena_new(0);
-    struct tide_buf message = {0};
-    enum tide_err err = encoder == NULL || arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < call->set->count; i++) {
-        if (i % 1024 == 0)
-            err = tide_query_check(&call->limits);
-        if (err == TIDE_OK)
-            err = add_labels(call, encoder, i, arena);
-        if (err == TIDE_OK &&
-            (tide_labels_encoder_bytes(encoder) >= CHUNK_BYTES || i + 1 == call->set->count)) {
-            tide_buf_byte(&message, TIDE__READ_LABELS);
-            err = tide_labels_encoder_take(encoder, &message);
-            if (err == TIDE_OK)
-                err = send_packed(call, &message, false);
-        }
-    }
-    tide_buf_deinit(&message);
-    tide_arena_free(arena);
-    tide_labels_encoder_free(encoder);
-    return err;
-}
-
-/* From now on the client may ask for samples. */
-static void call_selected(struct call *call)
-{
+    if (err != TIDE_OK)
+        return err;
     pthread_mutex_lock(&call->lock);
-    call->selected = true;
+    call->opened = true;
     pthread_mutex_unlock(&call->lock);
+    return call_send(call, message, last);
 }
 
-static enum tide_err run_select(struct finder *finder, struct tide_diag *diag)
+/* Sends the responses and the whole index in one message. An empty cursor ends with it. */
+static enum tide_err send_small(struct responses *responses)
 {
-    struct call *call = finder->call;
-    const struct tide_source *source = call->server->options.source;
+    struct call *call = responses->call;
     struct tide_buf message = {0};
-    enum tide_err err =
-        source->select(source->context, &call->question.select, &call->limits, &call->set, diag);
+    enum tide_err err;
 
-    call->limits.missing = NULL; /* Later reads need all shards of the set. */
-    if (err != TIDE_OK)
-        return err;
-    if (call->limits.proven && call->set->count <= SMALL_SERIES) {
-        call_selected(call);
-        return send_small(finder);
-    }
-    err = found_send(finder, false);
-    if (err == TIDE_OK)
-        err = send_labels(call);
-    if (err != TIDE_OK)
-        return err;
-    call_selected(call);
-    tide_buf_byte(&message, TIDE__READ_SELECTED);
-    err = call_send(call, &message, false);
+    tide_buf_byte(&message, TIDE__READ_SMALL);
+    tide_buf_bytes(&message,
+                   (struct tide_slice){responses->message.ptr + 1, responses->message.len - 1});
+    err = call->ops->index(call->cursor.state, true, &message);
+    TIDE_ASSERT(err != TIDE_OK); /* The index was requested as a whole. */
+    if (err == TIDE_END)
+        err = send_opened(call, &message, call->cursor.count == 0);
     tide_buf_deinit(&message);
     return err;
 }
 
-static enum tide_err run_question(struct finder *finder, struct tide_diag *diag)
+static enum tide_err send_index(struct responses *responses)
 {
-    struct call *call = finder->call;
-    const struct tide_source *source = call->server->options.source;
-    enum tide_err err = source->request(source->context, &call->question, &call->limits,
-                                        (struct tide_response_sink){finder, take_response}, diag);
+    struct call *call = responses->call;
+    struct tide_buf message = {0};
+    bool more = call->cursor.count > 0;
+    enum tide_err err = responses_send(responses, false);
 
-    return err == TIDE_OK ? found_send(finder, true) : err;
+    while (err == TIDE_OK && more) {
+        tide_buf_byte(&message, TIDE__READ_INDEX);
+        err = call->ops->index(call->cursor.state, false, &message);
+        more = err == TIDE_OK;
+        if (err == TIDE_OK || err == TIDE_END)
+            err = send_compressed(call, &message, false);
+    }
+    if (err == TIDE_OK) {
+        tide_buf_byte(&message, TIDE__READ_OPENED);
+        err = send_opened(call, &message, false);
+    }
+    tide_buf_deinit(&message);
+    return err;
 }
+
+/* ---- Tasks ---- */
 
 static void limits_set(struct call *call, const Read__Request *request)
 {
@@ -383,147 +276,111 @@ static void begin_span(struct call *call, const Read__Request *request)
                      &(struct tide_trace_context){.id = {trace[0], trace[1]}, .span = trace[2]});
 }
 
-static void run_open(struct call *call, struct tide_slice message)
+/* Passes a request to its signal. */
+static enum tide_err signal_open(struct responses *responses, const Read__Request *request,
+                                 struct tide_slice message, struct tide_diag *diag)
 {
-    struct finder finder = {.call = call, .arena = tide_arena_new(0)};
-    const struct tide_catalog_sink catalog = tide_catalog_encoder(&finder.catalog);
-    const Read__Request *request;
-    struct tide_diag diag = {{0}};
+    struct call *call = responses->call;
+    const struct tide_read_server_options *options = &call->server->options;
+    const struct tide_catalog_sink catalog = tide_catalog_encoder(&responses->catalog);
+    const struct tide_read_request read = {.message = message,
+                                           .arena = call->arena,
+                                           .tenant = call->tenant,
+                                           .shards = request->shards,
+                                           .shard_count = request->n_shards,
+                                           .limits = &call->limits,
+                                           .catalog = request->catalog ? &catalog : NULL,
+                                           .results = &responses->message,
+                                           .context = responses,
+                                           .flush = responses_flush};
+    enum tide_err err;
+
+    if (request->signal >= TIDE_SIGNALS || options->services[request->signal].ops == NULL)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "unknown signal %u", request->signal);
+    call->ops = options->services[request->signal].ops;
+    call->limits.anywhere = request->anywhere;
+    tide_buf_byte(&responses->message, TIDE__READ_RESPONSES);
+    if (request->votes && options->votes != NULL) /* Before the source looks at its data. */
+        options->votes(options->votes_context,
+                       (struct tide_raft_read_vote_sink){responses, on_vote});
+    /* Without any vote, the client assumes that the source has proven its leadership. */
+    call->limits.proven = responses->message.len > 1;
+    call->limits.missing = on_missing;
+    call->limits.missing_context = responses;
+    err = call->ops->open(options->services[request->signal].source, &read, &call->cursor, diag);
+    call->limits.missing = NULL; /* Pages need all shards of the cursor. */
+    if (err == TIDE_OK && responses->catalog.len > 0)
+        tide__read_catalog_write(tide_buf_view(&responses->catalog), &responses->message);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&responses->catalog);
+    return err == TIDE_OK ? tide_buf_ok(&responses->message) : err;
+}
+
+static enum tide_err run_open(struct call *call, struct tide_slice message, struct tide_diag *diag)
+{
+    struct responses responses = {.call = call};
+    const Read__Request *request = NULL;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     tide_metric_add(&calls_total, 1);
     call->arena = tide_arena_new(0);
-    if (call->arena != NULL && finder.arena != NULL)
-        err = tide__read_request_read(message, call->arena, &call->question, &request, &diag);
-    if (err == TIDE_OK)
-        err = tide__read_freshness(request, call->arena, &call->read_consistency);
-    if (err == TIDE_OK) {
-        begin_span(call, request);
-        limits_set(call, request);
-        call->limits.missing = on_missing;
-        call->limits.missing_context = &finder;
-        call->limits.anywhere = request->anywhere;
-        call->limits.proven = request->votes && call->server->options.votes != NULL;
-        if (call->limits.proven) /* Before the source looks at its data. */
-            call->server->options.votes(call->server->options.votes_context,
-                                        (struct tide_raft_read_vote_sink){&finder, on_vote});
-        /* Without any vote the querier takes it that the source proves that it leads. */
-        call->limits.proven = finder.message.len > 0;
-        call->question.select.catalog = request->catalog ? &catalog : NULL;
-        err = call->question.kind == TIDE_REQUEST_SERIES ? run_select(&finder, &diag)
-                                                         : run_question(&finder, &diag);
-    }
-    call->question.select.catalog = NULL;
-    tide_arena_free(finder.arena);
-    tide_buf_deinit(&finder.message);
-    tide_buf_deinit(&finder.catalog);
+    if (call->arena != NULL)
+        err = tide__read_request_read(message, call->arena, &request, &call->read_consistency);
     if (err != TIDE_OK)
-        call_finish(call, err, diag.text[0] != '\0' ? diag.text : tide_err_text(err));
-}
-
-/* ---- Samples ---- */
-
-/* Returns whether a range has series, and the selection has them all. */
-static bool is_selected(const Read__Range *range, size_t count)
-{
-    for (size_t i = 0; i < range->n_series; i++)
-        if (range->series[i] >= count)
-            return false;
-    return range->n_series > 0 ||
-           (range->count > 0 && range->first < count && range->count <= count - range->first);
-}
-
-/* Makes series i of a batch share the timestamps of a series shortly before it, if they are equal.
- */
-static void times_share(struct tide_batch *batch, size_t i)
-{
-    struct tide_series_samples *s = &batch->series[i];
-
-    for (size_t back = 1; s->count > 0 && back <= i && back <= SHARED_SERIES_BACK; back++) {
-        const struct tide_series_samples *other = s - back;
-
-        if (other->count == s->count && other->times_ms[0] == s->times_ms[0] &&
-            memcmp(other->times_ms, s->times_ms, s->count * sizeof(*s->times_ms)) == 0) {
-            s->times_ms = other->times_ms;
-            return;
-        }
-    }
-}
-
-/* Reads the first series that a range lists. The list is in the batch's arena. */
-static enum tide_err listed_read(struct tide_series_set *set, const Read__Range *range,
-                                 struct tide_batch *batch)
-{
-    const size_t count = range->n_series < READ_SERIES_MAX ? range->n_series : READ_SERIES_MAX;
-    struct tide_batch one = {.arena = tide_arena_new(0), .keeps = true};
-    enum tide_err err = TIDE_OK;
-
-    batch->series = tide_arena_new_array(batch->arena, count, sizeof(*batch->series));
-    if (one.arena == NULL || batch->series == NULL)
-        err = TIDE_ERR_NO_MEMORY;
-    for (batch->count = 0; err == TIDE_OK && batch->count < count; batch->count++) {
-        err =
-            set->ops->read(set, range->series[batch->count], 1, range->min_ms, range->max_ms, &one);
-        if (err == TIDE_OK)
-            err = tide_batch_copy(batch, batch->count, &one);
-        if (err == TIDE_OK)
-            times_share(batch, batch->count);
-    }
-    tide_batch_end(&one);
-    tide_arena_free(one.arena);
+        return err;
+    call->tenant = tide_proto_slice(request->tenant);
+    call->cursor.operation = "read";
+    begin_span(call, request);
+    limits_set(call, request);
+    err = signal_open(&responses, request, message, diag);
+    if (err == TIDE_OK && call->cursor.state == NULL)
+        err = responses_send(&responses, true);
+    else if (err == TIDE_OK && call->limits.proven && call->cursor.count <= SMALL_ENTRIES)
+        err = send_small(&responses);
+    else if (err == TIDE_OK)
+        err = send_index(&responses);
+    tide_buf_deinit(&responses.message);
+    tide_buf_deinit(&responses.catalog);
     return err;
 }
 
-static void run_range(struct call *call, struct tide_slice message, struct reader *reader)
+/* *scratch is the thread's arena, which is created on first use. */
+static enum tide_err run_page(struct call *call, struct tide_slice request,
+                              struct tide_arena **scratch, struct tide_diag *diag)
 {
-    const Read__Range *request = NULL;
-    Read__Range range;
-    size_t done;
-    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    struct tide_buf message = {0};
+    enum tide_err err = tide_query_check(&call->limits);
 
-    if (reader->batch.arena == NULL)
-        reader->batch.arena = tide_arena_new(0);
-    if (reader->batch.arena != NULL)
-        request = tide_proto_read(&read__range__descriptor, message, reader->batch.arena, &err);
-    if (request == NULL) {
-        call_finish(call, err, tide_err_text(err));
-        return;
-    }
-    if (!is_selected(request, call->set->count)) {
-        call_finish(call, TIDE_ERR_CORRUPT, "a range that the selection does not have");
-        return;
-    }
-    range = *request; /* Reading resets the arena. */
-    if (range.count > READ_SERIES_MAX)
-        range.count = READ_SERIES_MAX;
-    err = tide_query_check(&call->limits);
-    if (err == TIDE_OK && range.n_series > 0)
-        err = listed_read(call->set, &range, &reader->batch);
-    else if (err == TIDE_OK)
-        err = call->set->ops->read(call->set, (size_t)range.first, (size_t)range.count,
-                                   range.min_ms, range.max_ms, &reader->batch);
+    if (*scratch == NULL)
+        *scratch = tide_arena_new(0);
+    if (*scratch == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide_buf_byte(&message, TIDE__READ_PAGE);
     if (err == TIDE_OK)
-        err = tide__read_batch_encode(range.id, &reader->batch, &reader->out, &done);
+        err = call->ops->page(call->cursor.state, request, *scratch, &message, diag);
     if (err == TIDE_OK)
-        err = call_send(call, &reader->out, false);
+        err = call_send(call, &message, false);
     tide_metric_add(&batches_total, err == TIDE_OK);
-    tide_buf_deinit(&reader->out);
-    if (err != TIDE_OK)
-        call_finish(call, err, tide_err_text(err));
+    tide_buf_deinit(&message);
+    tide_arena_reset(*scratch);
+    return err;
 }
 
-static void run_task(struct tide__read_task *task, struct reader *reader)
+static void run_task(struct tide__read_task *task, struct tide_arena **scratch)
 {
-    if (task->opens)
-        run_open(task->call, tide_buf_view(&task->message));
-    else
-        run_range(task->call, tide_buf_view(&task->message), reader);
+    const struct tide_slice message = tide_buf_view(&task->message);
+    struct tide_diag diag = {""};
+    const enum tide_err err = task->opens ? run_open(task->call, message, &diag)
+                                          : run_page(task->call, message, scratch, &diag);
+
+    if (err != TIDE_OK)
+        call_finish(task->call, err, diag.text[0] != '\0' ? diag.text : tide_err_text(err));
 }
 
 static void *thread_main(void *context)
 {
     struct tide_read_server *server = context;
-    struct reader reader = {.batch.arena = NULL};
+    struct tide_arena *scratch = NULL;
 
     tide_thread_lower_priority(); /* Writes come first. */
     pthread_mutex_lock(&server->lock);
@@ -543,9 +400,7 @@ static void *thread_main(void *context)
         pthread_mutex_unlock(&server->lock);
         call = task->call;
         lane = task->lane;
-        run_task(task, &reader);
-        if (reader.batch.arena != NULL)
-            tide_arena_reset(reader.batch.arena);
+        run_task(task, &scratch);
         tide_buf_deinit(&task->message);
         tide_mem_free(task);
         pthread_mutex_lock(&call->lock);
@@ -555,8 +410,7 @@ static void *thread_main(void *context)
         tide__read_queue_done(&server->queue, lane);
     }
     pthread_mutex_unlock(&server->lock);
-    tide_buf_deinit(&reader.out);
-    tide_arena_free(reader.batch.arena);
+    tide_arena_free(scratch);
     return NULL;
 }
 
@@ -592,7 +446,7 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
     if (task->opens)
         call->lane = tide__read_lane_of(tide_buf_view(&task->message));
     task->lane = call->lane;
-    if (!task->opens && !call->selected)
+    if (!task->opens && !call->opened)
         err = TIDE_ERR_CORRUPT;
     else
         call->tasks++;
@@ -607,21 +461,23 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
     if (err == TIDE_OK)
         return;
     tide_rpc_stream_finish(stream, err,
-                           err == TIDE_ERR_UNAVAILABLE ? "too many reads wait" : "not selected");
+                           err == TIDE_ERR_UNAVAILABLE ? "too many reads are queued"
+                                                       : "no cursor is open");
     tide_buf_deinit(&task->message);
     tide_mem_free(task);
 }
 
-/* The client sends no more. That ends a selection; other calls end after their last answer. */
+/* The client has half-closed the stream. That ends a cursor; other calls end after their last
+ * result. */
 static void on_end(void *context, struct tide_rpc_stream *stream)
 {
     struct call *call = context;
-    bool selected;
+    bool ends;
 
     pthread_mutex_lock(&call->lock);
-    selected = call->selected || !call->asked;
+    ends = call->opened || !call->asked;
     pthread_mutex_unlock(&call->lock);
-    if (selected)
+    if (ends)
         tide_rpc_stream_finish(stream, TIDE_OK, NULL);
 }
 
@@ -679,7 +535,7 @@ static void alive(void *context, struct tide_rpc_call *call, struct tide_buf *re
     tide_rpc_reply(call, TIDE_OK, NULL, NULL);
 }
 
-/* ---- Life ---- */
+/* ---- Creating and freeing ---- */
 
 static void threads_stop(struct tide_read_server *server)
 {

@@ -1,4 +1,4 @@
-/* The votes that come with the answers of a round. */
+/* The votes that come with the responses of a round. */
 #include "read_client_private.h"
 
 #include "compress_private.h"
@@ -27,32 +27,32 @@ bool tide__read_votes_suffice(const struct tide_cluster_shard *shard, const uint
     return asked > voters / 2;
 }
 
-enum tide_err tide__read_votes_take(struct tide__read_votes *votes, struct tide__read_call *call)
+enum tide_err tide__read_votes_take(struct tide__read_votes *votes, struct tide_read_call *call)
 {
     struct tide__read_message *first = call->first;
     struct tide_arena *arena;
     struct tide_reader r;
     enum tide_err err =
-        first == NULL ? TIDE_OK : tide__decompress(&first->bytes, TIDE__READ_PACKED);
+        first == NULL ? TIDE_OK : tide__decompress(&first->bytes, TIDE__READ_COMPRESSED);
 
-    if (err != TIDE_OK || first == NULL ||
-        (first->bytes.ptr[0] != TIDE__READ_FOUND && first->bytes.ptr[0] != TIDE__READ_SMALL))
+    if (err != TIDE_OK || first == NULL)
         return err;
     arena = tide_arena_new(0);
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    r = tide_reader((struct tide_slice){first->bytes.ptr + 1, first->bytes.len - 1});
-    if (first->bytes.ptr[0] == TIDE__READ_SMALL)
-        r = tide_reader(tide_get_bytes(&r));
+    r = tide__read_responses_of(tide_buf_view(&first->bytes));
     while (err == TIDE_OK && r.rest.len > 0) {
         const struct tide_slice bytes = tide_get_bytes(&r);
-        const Read__Found *found = tide_proto_read(&read__found__descriptor, bytes, arena, &err);
+        const Read__Response *response =
+            tide__read_part_of(bytes) != READ__RESPONSE__PART_VOTE
+                ? NULL
+                : tide_proto_read(&read__response__descriptor, bytes, arena, &err);
 
-        if (found == NULL || found->found_case != READ__FOUND__FOUND_VOTE)
+        if (response == NULL || response->part_case != READ__RESPONSE__PART_VOTE)
             break;
         err = tide_mem_grow((void **)&votes->list, &votes->capacity, votes->count + 1,
                             sizeof(*votes->list));
-        if (err == TIDE_OK && !tide__read_vote_of(found->vote, &votes->list[votes->count++]))
+        if (err == TIDE_OK && !tide__read_vote_of(response->vote, &votes->list[votes->count++]))
             err = TIDE_ERR_CORRUPT;
         call->has_voted = true;
         tide_arena_reset(arena);
@@ -61,8 +61,7 @@ enum tide_err tide__read_votes_take(struct tide__read_votes *votes, struct tide_
     return err;
 }
 
-bool tide__read_votes_prove(const struct tide__read_votes *votes,
-                            const struct tide__read_call *call)
+bool tide__read_votes_prove(const struct tide__read_votes *votes, const struct tide_read_call *call)
 {
     if (!call->has_voted)
         return true;

@@ -416,10 +416,10 @@ static void test_fetch__takes_nothing_that_is_wrong(void **state)
         const char *says;
     } cases[] = {
         {"checksum", TIDE_ERR_CORRUPT, "file from node 2: wrong checksum at 0"},
-        {"offset", TIDE_ERR_CORRUPT, "600 bytes at 7 come where 0 of 1000"},
+        {"offset", TIDE_ERR_CORRUPT, "600 bytes at 7 after 0 of 1000"},
         {"short", TIDE_ERR_CORRUPT, "file from node 2: ends at 600 of 1000"},
-        {"too much", TIDE_ERR_CORRUPT, "600 bytes at 600 come where 600 of 1000"},
-        {"silence", TIDE_ERR_UNAVAILABLE, "file from node 2 at 0: nothing comes"},
+        {"too much", TIDE_ERR_CORRUPT, "600 bytes at 600 after 600 of 1000"},
+        {"silence", TIDE_ERR_UNAVAILABLE, "file from node 2 at 0: no data received"},
     };
 
     (void)state;

@@ -116,12 +116,13 @@ enum tide_err toy_block_read(struct tide_blob *blob, struct tide_buf *records,
 }
 
 static enum tide_err verify(struct tide_blob *blob, const struct tide_block_entry *entry,
-                            struct tide_diag *diag)
+                            uint64_t memory_bytes, struct tide_diag *diag)
 {
     struct tide_buf file = {0}, records = {0};
     struct tide_block_entry found;
     enum tide_err err = load(blob, &file, &records, &found, diag);
 
+    (void)memory_bytes;
     if (err == TIDE_OK && entry != NULL && entry->tail_hash != found.tail_hash)
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "it is another toy block");
     tide_buf_deinit(&file);

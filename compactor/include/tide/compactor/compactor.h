@@ -5,9 +5,9 @@
 #ifndef TIDE_COMPACTOR_COMPACTOR_H
 #define TIDE_COMPACTOR_COMPACTOR_H
 
-#include "tide/block/block.h"
 #include "tide/object/object.h"
-#include "tide/signal/catalog.h"
+#include "tide/signal/signal.h"
+#include "tide/tenant/tenant.h"
 
 #define TIDE_COMPACTOR_THREADS_MAX 16u
 
@@ -16,7 +16,8 @@ struct tide_compactor;
 struct tide_compactor_options {
     const struct tide_catalog *catalog; /* Borrowed until tide_compactor_free(), like `objects`. */
     struct tide_objects *objects;
-    uint64_t identity_seed; /* The identity seed of the store or the cluster. */
+    struct tide_signals signals; /* Blocks of other signals are left alone. */
+    uint64_t identity_seed;      /* The identity seed of the store or the cluster. */
     /* Directory for blocks that are being written. It is created if necessary, and files of an
      * earlier process are removed. Only one compactor may use it at a time. */
     const char *temp_dir;
@@ -31,12 +32,12 @@ struct tide_compactor_options {
     /* About how much memory all merges may use. A merge takes up to 64 MiB, whatever the size of
      * its blocks. With less it is slower. 0 means no limit. */
     uint64_t memory_bytes_max;
-    /* Returns whether to merge only what is asked for, because others merge the rest. The answer
+    /* Returns whether to merge only what is asked for, because others merge the rest. The response
      * may change. NULL means no. Threads: called from any thread. */
     bool (*on_demand)(void *on_demand_context);
     void *on_demand_context;
-    /* Returns whether to downsample completed fortnights to rows of 5 minutes and of 1 hour. The
-     * answer may change. NULL means no. Threads: called from any thread. */
+    /* Returns whether to downsample completed block ranges. The response may change. NULL means no.
+     * Threads: called from any thread. */
     bool (*downsamples)(void *context);
     /* Returns the most bytes that a tenant's blocks may have in each shard before the oldest are
      * dropped. 0 means no limit. Merges create blocks of at most an eighth of it, so that little is
@@ -80,7 +81,7 @@ TIDE_CHECK_RESULT enum tide_err tide_compactor_merge(struct tide_compactor *comp
 /* ---- Status ---- */
 
 struct tide_compactor_merge {
-    char tenant[TIDE_BLOCK_TENANT_BYTES_MAX + 1];
+    char tenant[TIDE_TENANT_BYTES_MAX + 1];
     uint32_t shard;
     uint32_t blocks;
     int64_t min_ms, max_ms; /* Time range of the samples. */
@@ -95,7 +96,7 @@ struct tide_compactor_failure {
     int64_t at_ms;
     uint32_t shard;
     /* Empty if the failure concerns the whole shard. */
-    char tenant[TIDE_BLOCK_TENANT_BYTES_MAX + 1];
+    char tenant[TIDE_TENANT_BYTES_MAX + 1];
     char text[256];
 };
 

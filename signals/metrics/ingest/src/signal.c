@@ -3,8 +3,8 @@
 
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
-#include "tide/block/block.h"
-#include "tide/signal/block_ops.h"
+#include "tide/compact/block_ops.h"
+#include "tide/readrpc/readrpc.h"
 
 /* ---- The state for an ingester ---- */
 
@@ -120,21 +120,6 @@ static enum tide_err truncate_before(void *head, int64_t before_ms)
 
 /* ---- Blocks ---- */
 
-static enum tide_err verify(struct tide_blob *file, const struct tide_block_entry *entry,
-                            struct tide_diag *diag)
-{
-    struct tide_block *block;
-    enum tide_err err = tide_block_open_entry(file, entry, NULL, &block, diag);
-
-    if (err != TIDE_OK)
-        return err;
-    err = tide_block_verify(block, diag);
-    tide_block_unref(block);
-    return err;
-}
-
-static const struct tide_block_ops block_ops = {.verify = verify};
-
 const struct tide_signal tide_metrics_signal = {
     .id = TIDE_SIGNAL_METRICS,
     .name = "metrics",
@@ -172,5 +157,6 @@ const struct tide_signal tide_metrics_signal = {
     .unseal = tide__unseal,
     .count_full = tide__count_full,
     .ended_before = tide__ended_before,
-    .blocks = &block_ops,
+    .blocks = &tide_metrics_block_ops,
+    .reads = &tide_metrics_read_ops,
 };

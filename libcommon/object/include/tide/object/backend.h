@@ -1,6 +1,6 @@
-/* Makes a new kind of object store. A store is a structure that begins with a struct tide_objects,
- * which points to the functions of its kind. Users call the functions of object.h, and need not
- * know the kind. */
+/* The interface of object store backends. A store is a structure that begins with a struct
+ * tide_objects, which points to the functions of its backend. Users call the functions of object.h,
+ * and need not know the backend. */
 #ifndef TIDE_OBJECT_BACKEND_H
 #define TIDE_OBJECT_BACKEND_H
 
@@ -38,6 +38,10 @@ struct tide_objects {
 
 /* Returns whether a name follows the rules in object.h. */
 bool tide_object_name_ok(const char *name);
+/* Copy a received text. The first returns false if it is longer than a name or contains a NUL, the
+ * second also if it is not a valid name. */
+bool tide_object_prefix_copy(struct tide_slice bytes, char out[TIDE_OBJECT_NAME_BYTES_MAX + 1]);
+bool tide_object_name_copy(struct tide_slice bytes, char out[TIDE_OBJECT_NAME_BYTES_MAX + 1]);
 
 /* A folder store keeps unfinished files in this folder inside it. No object can have this name.
  * When the store is opened, files there that have not changed for a day are deleted. */

@@ -1,20 +1,20 @@
-/* A store whose address changes while it is in use. New objects go into the newest store. Objects
- * that it lacks are read from the former one, until somebody has copied them and the former store
- * is no longer set. */
+/* A store whose address changes while it is in use. New objects go into the current store. Objects
+ * that it lacks are read from the previous one, until somebody has copied them and the previous
+ * store is no longer set. */
 #ifndef TIDE_OBJECT_MIGRATION_H
 #define TIDE_OBJECT_MIGRATION_H
 
 #include "tide/object/object.h"
 
-/* Creates a pair without any store. tide_objects_is_configured() tells whether it has a newest one.
- * Both are opened by the first call that needs them, as those of tide_objects_lazy().
+/* Creates a migrating store without any store. tide_objects_is_configured() tells whether it has a
+ * current one. Both are opened by the first call that needs them, as those of tide_objects_lazy().
  *
- * get asks the former store if the newest one lacks the object or fails. It returns
- * TIDE_ERR_NOT_FOUND only if both lack it. All other functions use the newest store alone: nothing
- * in the former store is ever changed. */
+ * get asks the previous store if the current one lacks the object or fails. It returns
+ * TIDE_ERR_NOT_FOUND only if both lack it. All other functions use the current store alone: nothing
+ * in the previous store is ever changed. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_migration(struct tide_objects **out);
 /* Sets the addresses and other options of both stores. A url of NULL means that there is none. If
- * newest is NULL, that store stays as it is. mark is that of the former store
+ * current is NULL, that store stays as it is. mark is that of the previous store
  * (tide/object/owner.h), or 0 if there is none. Calls in progress finish with the old stores.
  * Errors: TIDE_ERR_NO_MEMORY; then the caller sets them again. Threads: one at a time. */
 TIDE_CHECK_RESULT enum tide_err
@@ -25,10 +25,11 @@ tide_objects_migration_set(struct tide_objects *objects, const struct tide_objec
 void tide_objects_migration_set_peerstore(struct tide_objects *objects,
                                           struct tide_objects *cluster);
 
-/* Returns the newest store of a pair, and any other store itself. It lives as long as objects. */
+/* Returns the current store of a migrating store, and any other store itself. It lives as long as
+ * objects. */
 struct tide_objects *tide_objects_current(struct tide_objects *objects);
-/* Returns the former store of a pair and sets *mark; NULL if there is none, and for any other
- * store. It lives as long as objects. */
+/* Returns the previous store of a migrating store and sets *mark; NULL if there is none, and for
+ * any other store. It lives as long as objects. */
 struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *mark);
 
 #endif

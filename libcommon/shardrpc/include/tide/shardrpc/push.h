@@ -5,7 +5,7 @@
 #define TIDE_SHARDRPC_PUSH_H
 
 #include "tide/cluster/view.h"
-#include "tide/model/push.h"
+#include "tide/signal/push_sink.h"
 
 /* ---- Client ---- */
 
@@ -33,8 +33,8 @@ void tide_push_client_shutdown(struct tide_push_client *sink, int64_t wait_ms);
 /* Fails all unanswered pushes with TIDE_ERR_UNAVAILABLE, then frees sink, which may be NULL. */
 void tide_push_client_free(struct tide_push_client *sink);
 /* Returns the push interface, which lives as long as sink. A push is sent to its shard's leader,
- * and sent again when the leader has changed, the connection has broken or no answer has come.
- * Applying a push twice changes nothing. done() gets the last answer. */
+ * and sent again when the leader has changed, the connection has broken or no response has come.
+ * Applying a push twice changes nothing. done() gets the last response. */
 const struct tide_push_sink *tide_push_client_sink(const struct tide_push_client *sink);
 
 /* ---- Server ---- */
@@ -44,13 +44,13 @@ struct tide_push_server;
  * does not lead. Borrows view and sink until free. Peers of another cluster are refused with
  * TIDE_ERR_INVALID, and all peers with TIDE_ERR_UNAVAILABLE while view has no map. A peer may have
  * 64 MiB of unanswered pushes; then its stream is not read until there is room. The stream of a
- * peer that does not read 16 MiB of answers is ended. */
+ * peer that does not read 16 MiB of responses is ended. */
 TIDE_CHECK_RESULT enum tide_err tide_push_serve(struct tide_rpc_server *server,
                                                 struct tide_cluster_view *view,
                                                 const struct tide_push_sink *sink,
                                                 struct tide_push_server **out);
-/* Sends the answers that have gathered. Call it after the sink has answered pushes, unless that was
- * during a call of the sink. It never waits. Threads: any. */
+/* Sends the responses that have gathered. Call it after the sink has answered pushes, unless that
+ * was during a call of the sink. It never waits. Threads: any. */
 void tide_push_server_flush(struct tide_push_server *server);
 void tide_push_server_free(struct tide_push_server *server); /* The RPC server must have stopped. */
 

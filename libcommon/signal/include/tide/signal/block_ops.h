@@ -82,11 +82,11 @@ struct tide_reshard {
  * TIDE_ERR_NO_MEMORY and the errors of files, of blobs and of callbacks. */
 struct tide_block_ops {
     /* Reads a whole block, and checks that it is intact and matches the entry, which may be NULL.
-     * Takes over the blob, also on failure. Errors: TIDE_ERR_CORRUPT; TIDE_ERR_UNSUPPORTED for
-     * another format version.
+     * Takes over the blob, also on failure. memory_bytes is an approximate limit; 0 means a few
+     * MiB. Errors: TIDE_ERR_CORRUPT; TIDE_ERR_UNSUPPORTED for another format version.
      */
     enum tide_err (*verify)(struct tide_blob *blob, const struct tide_block_entry *entry,
-                            struct tide_diag *diag);
+                            uint64_t memory_bytes, struct tide_diag *diag);
 
     /* Writes new blocks, in order of time and without deleted data. There are none if no data is
      * left. Returns TIDE_END if the kind is TIDE_COMPACTION_ERASE and there is nothing to erase.

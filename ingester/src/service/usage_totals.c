@@ -1,0 +1,206 @@
+#include "usage_totals_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+#include "tide/proto/proto.h"
+
+#include <pthread.h>
+#include <string.h>
+
+#define PROCESSES_MAX 1024u
+/* A report of a process counts for this long. */
+#define VALID_MS 10000
+/* The refusals of a process are remembered for this long. */
+#define FORGET_MS 3600000
+/* Most different limits in a response about a tenant. */
+#define REFUSALS_MAX 64u
+
+/* The last report of a process. */
+struct process_report {
+    uint64_t process;
+    int64_t at_ms;
+    struct tide_arena *arena;
+    Shard__Request *request; /* In arena. */
+};
+
+struct tide__usage_totals {
+    pthread_mutex_t lock; /* Guards what follows; taken alone. */
+    struct process_report list[PROCESSES_MAX];
+    uint32_t count;
+};
+
+enum tide_err tide__usage_totals_new(struct tide__usage_totals **out)
+{
+    struct tide__usage_totals *usages = tide_mem_new(sizeof(*usages));
+
+    if (usages == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_mutex_init(&usages->lock, NULL);
+    *out = usages;
+    return TIDE_OK;
+}
+
+void tide__usage_totals_free(struct tide__usage_totals *usages)
+{
+    if (usages == NULL)
+        return;
+    for (uint32_t i = 0; i < usages->count; i++)
+        tide_arena_free(usages->list[i].arena);
+    pthread_mutex_destroy(&usages->lock);
+    tide_mem_free(usages);
+}
+
+/* Keeps a copy of the report of a process. */
+static enum tide_err store_report(struct tide__usage_totals *usages, const Shard__Request *request)
+{
+    struct process_report process_report = {.process = request->process,
+                                            .at_ms = tide_clock_mono_ms()};
+    struct tide_buf bytes = {0};
+    enum tide_err err;
+    uint32_t at = 0;
+
+    tide_proto_write(request, &bytes);
+    err = tide_buf_ok(&bytes);
+    if (err == TIDE_OK)
+        process_report.request = tide_proto_read_new(
+            &shard__request__descriptor, tide_buf_view(&bytes), &process_report.arena, &err);
+    tide_buf_deinit(&bytes);
+    if (err != TIDE_OK) {
+        tide_arena_free(process_report.arena);
+        return err;
+    }
+    pthread_mutex_lock(&usages->lock);
+    for (uint32_t i = 0; i < usages->count;) {
+        if (process_report.at_ms - usages->list[i].at_ms < FORGET_MS) {
+            i++;
+            continue;
+        }
+        tide_arena_free(usages->list[i].arena);
+        usages->list[i] = usages->list[--usages->count];
+    }
+    while (at < usages->count && usages->list[at].process != process_report.process)
+        at++;
+    if (at == PROCESSES_MAX)
+        at--;
+    if (at == usages->count)
+        usages->list[usages->count++] = (struct process_report){.arena = NULL};
+    tide_arena_free(usages->list[at].arena);
+    usages->list[at] = process_report;
+    pthread_mutex_unlock(&usages->lock);
+    return TIDE_OK;
+}
+
+/* Returns what a process has reported about a tenant, or NULL. */
+static const Shard__Usage *find(const struct process_report *process_report,
+                                struct tide_slice tenant)
+{
+    size_t low = 0, high = process_report->request->n_usage;
+
+    while (low < high) {
+        const size_t mid = low + (high - low) / 2;
+        const int order =
+            tide_slice_cmp(tide_proto_slice(process_report->request->usage[mid]->tenant), tenant);
+
+        if (order == 0)
+            return process_report->request->usage[mid];
+        if (order < 0)
+            low = mid + 1;
+        else
+            high = mid;
+    }
+    return NULL;
+}
+
+/* Adds the refusals of a process to those in sum, which has room for REFUSALS_MAX. */
+static enum tide_err add_refusals(const struct process_report *process_report,
+                                  const Shard__Usage *usage, struct tide_arena *arena,
+                                  Shard__Usage *sum)
+{
+    const uint64_t report_age_ms = (uint64_t)(tide_clock_mono_ms() - process_report->at_ms);
+
+    for (size_t i = 0; i < usage->n_refusals; i++) {
+        const Shard__Refusals *from = usage->refusals[i];
+        const uint64_t age_ms = from->age_ms + report_age_ms;
+        Shard__Refusals *to;
+        size_t at = 0;
+
+        while (at < sum->n_refusals && strcmp(sum->refusals[at]->limit, from->limit) != 0)
+            at++;
+        if (at == REFUSALS_MAX)
+            continue;
+        if (at == sum->n_refusals) {
+            sum->refusals[at] = tide_arena_alloc(arena, sizeof(*to));
+            if (sum->refusals[at] == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            shard__refusals__init(sum->refusals[at]);
+            sum->refusals[at]->limit = tide_arena_printf(arena, "%s", from->limit);
+            sum->refusals[at]->age_ms = UINT64_MAX;
+            sum->n_refusals++;
+        }
+        to = sum->refusals[at];
+        to->count += from->count;
+        if (age_ms < to->age_ms) {
+            to->age_ms = age_ms;
+            to->text = tide_arena_printf(arena, "%s", from->text);
+        }
+        if (to->limit == NULL || to->text == NULL)
+            return TIDE_ERR_NO_MEMORY;
+    }
+    return TIDE_OK;
+}
+
+/* Adds up what all processes have reported about a tenant. The name of out is borrowed. */
+static enum tide_err sum_up(const struct tide__usage_totals *usages, struct tide_arena *arena,
+                            Shard__Usage *out)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    enum tide_err err = TIDE_OK;
+
+    out->refusals = tide_arena_new_array(arena, REFUSALS_MAX, sizeof(Shard__Refusals *));
+    if (out->refusals == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (uint32_t i = 0; err == TIDE_OK && i < usages->count; i++) {
+        const struct process_report *process_report = &usages->list[i];
+        const Shard__Usage *usage = find(process_report, tide_proto_slice(out->tenant));
+
+        if (usage == NULL)
+            continue;
+        if (now_ms - process_report->at_ms < VALID_MS) {
+            out->samples_per_s += usage->samples_per_s;
+            out->bytes_per_s += usage->bytes_per_s;
+        }
+        err = add_refusals(process_report, usage, arena, out);
+    }
+    return err;
+}
+
+enum tide_err tide__usage_totals_handle(struct tide__usage_totals *usages,
+                                        const Shard__Request *request, struct tide_arena *arena,
+                                        struct tide_buf *response)
+{
+    Shard__Response message;
+    enum tide_err err = request->process == 0 ? TIDE_OK : store_report(usages, request);
+
+    shard__response__init(&message);
+    message.usage = tide_arena_new_array(arena, request->n_usage + 1, sizeof(Shard__Usage *));
+    if (message.usage == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    pthread_mutex_lock(&usages->lock);
+    for (size_t i = 0; err == TIDE_OK && i < request->n_usage; i++) {
+        Shard__Usage *sum = tide_arena_alloc(arena, sizeof(*sum));
+
+        if (sum == NULL) {
+            err = TIDE_ERR_NO_MEMORY;
+            break;
+        }
+        shard__usage__init(sum);
+        sum->tenant = request->usage[i]->tenant;
+        message.usage[message.n_usage++] = sum;
+        err = sum_up(usages, arena, sum);
+    }
+    pthread_mutex_unlock(&usages->lock);
+    if (err != TIDE_OK)
+        return err;
+    tide_proto_write(&message, response);
+    return tide_buf_ok(response);
+}

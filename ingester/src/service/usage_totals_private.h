@@ -1,0 +1,18 @@
+/* Adds up how much of their limits tenants use in all processes. Runs on the leader of shard 0. */
+#ifndef TIDE_INGESTER_USAGE_TOTALS_PRIVATE_H
+#define TIDE_INGESTER_USAGE_TOTALS_PRIVATE_H
+
+#include "tide/base/slice.h"
+
+#include "shard.pb-c.h"
+
+struct tide__usage_totals;
+TIDE_CHECK_RESULT enum tide_err tide__usage_totals_new(struct tide__usage_totals **out);
+void tide__usage_totals_free(struct tide__usage_totals *usages); /* NULL is allowed. */
+/* Answers a request USAGE. Threads: any. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__usage_totals_handle(struct tide__usage_totals *usages,
+                                                          const Shard__Request *request,
+                                                          struct tide_arena *arena,
+                                                          struct tide_buf *response);
+
+#endif

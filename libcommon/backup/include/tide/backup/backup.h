@@ -1,0 +1,58 @@
+/* Copies the blocks of a running store into a repository, and back into any store. */
+#ifndef TIDE_BACKUP_BACKUP_H
+#define TIDE_BACKUP_BACKUP_H
+
+#include "tide/backup/repository.h"
+#include "tide/backup/store.h"
+
+/* Everything is borrowed during a call. */
+struct tide_backup_options {
+    struct tide_repository *repository;
+    const struct tide_backup_store *store;
+    struct tide_signals signals;
+    struct tide_slice tenant; /* Only the data of this tenant. Empty: all tenants. */
+
+    /* The callbacks may be NULL. They are never called by two threads at once. */
+    void *context;
+    /* Reports that `done` of `count` blocks have been processed. */
+    void (*progress)(void *context, size_t done, size_t count);
+    /* Reports a block that is missing or corrupt. `why` may name the block, too. */
+    void (*bad_block)(void *context, struct tide_slice name, const char *why);
+};
+
+struct tide_backup_result {
+    /* Lists the blocks that are in the repository, sorted by tenant. The caller may add to it, and
+     * completes the backup with tide_manifest_write(). */
+    struct Backup__Backup *manifest;
+    uint64_t copied, copied_bytes; /* Blocks that the repository did not have yet. */
+    uint64_t skipped;              /* Blocks that are missing or corrupt in the store. */
+};
+
+/* Flushes all shards, and copies the blocks that the repository lacks. All data that was
+ * acknowledged before the call is in them. The manifest is in arena, which is reset. Errors with
+ * diag: those of the store and of the repository. */
+TIDE_CHECK_RESULT enum tide_err tide_backup_copy(const struct tide_backup_options *options,
+                                                 struct tide_arena *arena,
+                                                 struct tide_backup_result *out,
+                                                 struct tide_diag *diag);
+
+/* Reads and verifies the blocks of a backup, and counts them and those that are missing or corrupt.
+ * It does not use the store. Errors with diag: TIDE_ERR_CORRUPT for an invalid manifest;
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_backup_verify(const struct tide_backup_options *options,
+                                                   const struct Backup__Backup *manifest,
+                                                   size_t *count, size_t *bad,
+                                                   struct tide_diag *diag);
+
+/* Rewrites the blocks of a backup for the sharding of the store, without deleted data, and adds
+ * them to it. The store keeps what it has.
+ * as     The tenant that gets the data. Empty: the same tenant.
+ * items  Set to the number of items that were added, also after an error.
+ * Errors with diag: those of the repository, of files and of the store. */
+TIDE_CHECK_RESULT enum tide_err tide_backup_restore(const struct tide_backup_options *options,
+                                                    const struct Backup__Backup *manifest,
+                                                    const struct tide_sharding *sharding,
+                                                    struct tide_slice as, uint64_t *items,
+                                                    struct tide_diag *diag);
+
+#endif

@@ -1,0 +1,59 @@
+/* The running store that is backed up or restored into. tide_backup_store_new() implements the
+ * interface on top of the shards; the command line implements it with HTTP requests to a process
+ * that serves that implementation (docs/api.md, "Backups"). */
+#ifndef TIDE_BACKUP_STORE_H
+#define TIDE_BACKUP_STORE_H
+
+#include "tide/object/object.h"
+#include "tide/shardrpc/client.h"
+#include "tide/signal/block_ops.h"
+#include "tide/signal/signal.h"
+
+/* Most bytes of a block that one read returns. */
+#define TIDE_BACKUP_READ_BYTES_MAX ((size_t)16 << 20)
+#define TIDE_BACKUP_ALL_SHARDS UINT32_MAX
+
+struct tide_backup_listing {
+    struct tide_slice tenant; /* Empty: all tenants. */
+    uint32_t shard;           /* Or TIDE_BACKUP_ALL_SHARDS. */
+    bool flushes;             /* Flushes the heads into blocks first, which may take minutes. */
+};
+
+/* What a restored block's file does not say about itself. */
+struct tide_backup_upload {
+    enum tide_signal_id signal;
+    /* The time range of a downsampled block. min_ms > max_ms if it is unknown. */
+    int64_t min_ms, max_ms;
+};
+
+/* All functions describe their errors in diag. Threads: any. */
+struct tide_backup_store {
+    void *context;
+    /* Appends an encoded backup.Backup with the blocks, the deletions and the sharding. */
+    enum tide_err (*list)(void *context, const struct tide_backup_listing *listing,
+                          struct tide_buf *out, struct tide_diag *diag);
+    /* Appends 1 to TIDE_BACKUP_READ_BYTES_MAX bytes of a block. Errors: TIDE_ERR_NOT_FOUND;
+     * TIDE_ERR_CORRUPT if the store cannot read it, so that retrying does not help. */
+    enum tide_err (*read)(void *context, const char *name, uint64_t offset, struct tide_buf *out,
+                          struct tide_diag *diag);
+    /* Verifies a block and adds it to its shard. Errors: TIDE_ERR_INVALID if it is corrupt or was
+     * written for another sharding. */
+    enum tide_err (*add)(void *context, const struct tide_backup_upload *upload,
+                         struct tide_slice block, struct tide_diag *diag);
+};
+
+struct tide_backup_store_options {
+    const struct tide_shard_client *client;
+    struct tide_objects *objects;
+    struct tide_signals signals;
+    struct tide_sharding sharding;
+    const char *temp_dir; /* Holds the file of the block that is being added. */
+};
+
+/* Everything in options is borrowed until free. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide_backup_store_new(const struct tide_backup_store_options *options,
+                      struct tide_backup_store **out);
+void tide_backup_store_free(struct tide_backup_store *store); /* NULL is allowed. */
+
+#endif

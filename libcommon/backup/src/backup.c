@@ -1,0 +1,233 @@
+/* Copies the blocks of a store into a repository. */
+#include "verify_private.h"
+
+#include "tide/base/file.h"
+#include "tide/proto/proto.h"
+#include "tide/signal/block_name.h"
+
+#include "backup.pb-c.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+struct backup {
+    const struct tide_backup_options *options;
+    struct tide_arena *arena; /* Holds the manifest. */
+    struct tide_backup_result *result;
+    struct tide_buf response;
+    struct tide_buf lost; /* Names of blocks that cannot be copied, each between two newlines. */
+};
+
+/* ---- The list of blocks ---- */
+
+/* Sorts raw blocks directly before the downsampled blocks that were made from them. */
+static int by_origin(const void *a, const void *b)
+{
+    const Store__BlockEntry *x = *(Store__BlockEntry *const *)a,
+                            *y = *(Store__BlockEntry *const *)b;
+    const int order = tide_slice_cmp(tide_proto_slice(x->tenant), tide_proto_slice(y->tenant));
+
+    if (order != 0)
+        return order;
+    if (x->shard != y->shard)
+        return x->shard < y->shard ? -1 : 1;
+    if (x->index != y->index)
+        return x->index < y->index ? -1 : 1;
+    return (x->level > y->level) - (x->level < y->level);
+}
+
+/* Removes downsampled blocks whose raw block is in the list. They are recreated after a restore. */
+static void drop_downsampled(Backup__Backup *list)
+{
+    const Store__BlockEntry *raw = NULL;
+    size_t kept = 0;
+
+    if (list->n_blocks > 0)
+        qsort(list->blocks, list->n_blocks, sizeof(Store__BlockEntry *), by_origin);
+    for (size_t i = 0; i < list->n_blocks; i++) {
+        Store__BlockEntry *block = list->blocks[i];
+
+        if (tide_level_resolution_ms(block->level) == 0)
+            raw = block;
+        else if (raw != NULL && raw->index == block->index && raw->shard == block->shard &&
+                 tide_slice_eq(tide_proto_slice(raw->tenant), tide_proto_slice(block->tenant)))
+            continue;
+        list->blocks[kept++] = block;
+    }
+    list->n_blocks = kept;
+}
+
+static enum tide_err list_shards(struct backup *backup, uint32_t shard, bool flushes,
+                                 struct tide_diag *diag)
+{
+    const struct tide_backup_store *store = backup->options->store;
+    const struct tide_backup_listing listing = {backup->options->tenant, shard, flushes};
+
+    tide_buf_reset(&backup->response);
+    return store->list(store->context, &listing, &backup->response, diag);
+}
+
+/* Replaces the manifest by the store's current list of blocks. */
+static enum tide_err manifest_refresh(struct backup *backup, struct tide_diag *diag)
+{
+    enum tide_err err = list_shards(backup, TIDE_BACKUP_ALL_SHARDS, false, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    tide_arena_reset(backup->arena);
+    backup->result->manifest = tide_proto_read(
+        &backup__backup__descriptor, tide_buf_view(&backup->response), backup->arena, &err);
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "failed to decode the server's list of blocks");
+    drop_downsampled(backup->result->manifest);
+    return TIDE_OK;
+}
+
+/* Flushes one shard after the other, because a single request for all could time out. */
+static enum tide_err flush_shards(struct backup *backup, struct tide_diag *diag)
+{
+    enum tide_err err = manifest_refresh(backup, diag);
+
+    for (uint32_t i = 0; err == TIDE_OK && i < backup->result->manifest->shards; i++)
+        err = list_shards(backup, i, true, diag);
+    return err;
+}
+
+/* ---- Copying ---- */
+
+static enum tide_err download(struct backup *backup, const char *name, uint64_t bytes,
+                              struct tide_diag *diag)
+{
+    const struct tide_backup_store *store = backup->options->store;
+    struct tide_file_writer *writer;
+    enum tide_err err =
+        tide_file_writer_begin(backup->options->repository->temp_path, &writer, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    for (uint64_t at = 0; err == TIDE_OK && at < bytes; at += backup->response.len) {
+        tide_buf_reset(&backup->response);
+        err = store->read(store->context, name, at, &backup->response, diag);
+        if (err == TIDE_OK && backup->response.len == 0)
+            err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server sent an empty response");
+        if (err == TIDE_OK)
+            err = tide_file_writer_add(writer, tide_buf_view(&backup->response), diag);
+    }
+    if (err == TIDE_OK)
+        return tide_file_writer_commit(writer, diag);
+    tide_file_writer_abort(writer);
+    return err;
+}
+
+static enum tide_err copy_block(struct backup *backup, const struct tide_block_entry *block,
+                                const char *name, struct tide_diag *diag)
+{
+    const struct tide_repository *repository = backup->options->repository;
+    struct tide_blob file;
+    enum tide_err err = download(backup, name, block->bytes, diag);
+
+    if (err == TIDE_OK)
+        err = tide_blob_open_file(repository->temp_path, &file, diag);
+    if (err == TIDE_OK)
+        err = tide__backup_verify_block(&backup->options->signals, &file, block, diag);
+    if (err == TIDE_OK)
+        err = tide_objects_put(repository->objects, name, repository->temp_path, diag);
+    (void)unlink(repository->temp_path);
+    if (err != TIDE_OK)
+        return err;
+    backup->result->copied++;
+    backup->result->copied_bytes += block->bytes;
+    return TIDE_OK;
+}
+
+static void skip_block(struct backup *backup, const char *name, const struct tide_diag *why)
+{
+    if (backup->options->bad_block != NULL)
+        backup->options->bad_block(backup->options->context, tide_slice_str(name), why->text);
+    backup->result->skipped++;
+    tide_buf_printf(&backup->lost, "\n%s\n", name);
+}
+
+static bool is_skipped(const struct backup *backup, const char *name)
+{
+    char line[TIDE_BLOCK_NAME_BYTES_MAX + 3];
+
+    snprintf(line, sizeof(line), "\n%s\n", name);
+    return tide_slice_find(tide_buf_view(&backup->lost), tide_slice_str(line)) != SIZE_MAX;
+}
+
+/* Handles a block that does not exist. Usually a compaction has replaced it since it was listed,
+ * and a new list has all data of the old one. If that still has the block, the block is lost. */
+static enum tide_err handle_missing(struct backup *backup, const char *name,
+                                    const struct tide_diag *why, struct tide_diag *diag)
+{
+    const enum tide_err err = manifest_refresh(backup, diag);
+    const Backup__Backup *manifest = backup->result->manifest;
+
+    if (err != TIDE_OK)
+        return err;
+    for (size_t i = 0; i < manifest->n_blocks; i++)
+        if (tide_slice_eq(tide_proto_slice(manifest->blocks[i]->name), tide_slice_str(name)))
+            skip_block(backup, name, why);
+    return tide_repository_list(backup->options->repository, diag);
+}
+
+/* Copies the blocks that the repository lacks, and removes those that cannot be copied from the
+ * manifest. */
+static enum tide_err copy_blocks(struct backup *backup, struct tide_diag *diag)
+{
+    const struct tide_backup_options *options = backup->options;
+    size_t done = 0, kept = 0;
+
+    while (done < backup->result->manifest->n_blocks) {
+        Backup__Backup *manifest = backup->result->manifest;
+        const struct tide_repository_object *existing;
+        struct tide_diag cause = {""};
+        struct tide_block_entry block;
+        struct tide_block_name name;
+        enum tide_err err = TIDE_OK;
+
+        if (options->progress != NULL)
+            options->progress(options->context, done, manifest->n_blocks);
+        if (tide_block_entry_from_message(manifest->blocks[done], &block) != TIDE_OK)
+            return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server listed an invalid block");
+        snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(block.name));
+        existing = tide_repository_find(options->repository, block.name);
+        if ((existing == NULL || existing->bytes != block.bytes) && !is_skipped(backup, name.text))
+            err = copy_block(backup, &block, name.text, &cause);
+        if (err == TIDE_ERR_NOT_FOUND) {
+            err = handle_missing(backup, name.text, &cause, diag);
+            if (err != TIDE_OK)
+                return err;
+            done = kept = 0;
+            continue;
+        }
+        if (err == TIDE_ERR_CORRUPT)
+            skip_block(backup, name.text, &cause);
+        else if (err != TIDE_OK)
+            return tide_diag_err(diag, err, "%s", cause.text);
+        if (!is_skipped(backup, name.text))
+            manifest->blocks[kept++] = manifest->blocks[done];
+        done++;
+    }
+    backup->result->manifest->n_blocks = kept;
+    return tide_buf_ok(&backup->lost);
+}
+
+enum tide_err tide_backup_copy(const struct tide_backup_options *options, struct tide_arena *arena,
+                               struct tide_backup_result *out, struct tide_diag *diag)
+{
+    struct backup backup = {.options = options, .arena = arena, .result = out};
+    enum tide_err err;
+
+    *out = (struct tide_backup_result){.manifest = NULL};
+    err = flush_shards(&backup, diag);
+    if (err == TIDE_OK)
+        err = manifest_refresh(&backup, diag);
+    if (err == TIDE_OK)
+        err = copy_blocks(&backup, diag);
+    tide_buf_deinit(&backup.response);
+    tide_buf_deinit(&backup.lost);
+    return err;
+}

@@ -1,0 +1,260 @@
+/* Verifies and restores the blocks of a backup. The shard of an item depends on the store, so the
+ * signal rewrites the blocks for the store that gets them. It reads a group of blocks at a time:
+ * those of one tenant, signal, resolution and block range. Several threads take groups. */
+#include "verify_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/file.h"
+#include "tide/base/mem.h"
+#include "tide/base/thread.h"
+#include "tide/signal/block_name.h"
+
+#include "backup.pb-c.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#define THREADS 4u
+/* Most blocks that a thread reads at once. */
+#define GROUP_BLOCKS_MAX 64u
+
+struct restore {
+    const struct tide_backup_options *options;
+    struct tide_sharding sharding;
+    struct tide_slice as;
+    struct tide_arena *arena;
+    struct tide_block_entry *blocks;
+    size_t block_count;
+    struct tide_tombstone *tombstones;
+    size_t tombstone_count;
+
+    pthread_mutex_t lock; /* Guards the rest. Only the progress callback is called under it. */
+    size_t taken;         /* Blocks that threads have taken. */
+    uint64_t items;
+    enum tide_err err; /* The first error, which stops all threads. */
+    struct tide_diag diag;
+};
+
+/* ---- The manifest ---- */
+
+/* Decodes the blocks and tombstones to restore. Call restore_deinit() also after an error. */
+static enum tide_err restore_init(struct restore *restore, const Backup__Backup *manifest,
+                                  struct tide_diag *diag)
+{
+    const struct tide_slice tenant = restore->options->tenant;
+    enum tide_err err = TIDE_OK;
+
+    restore->arena = tide_arena_new(0);
+    restore->blocks = tide_mem_array(manifest->n_blocks, sizeof(*restore->blocks));
+    restore->tombstones = tide_mem_array(manifest->n_tombstones, sizeof(*restore->tombstones));
+    if (restore->arena == NULL || restore->blocks == NULL || restore->tombstones == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; err == TIDE_OK && i < manifest->n_blocks; i++) {
+        struct tide_block_entry *block = &restore->blocks[restore->block_count];
+
+        err = tide_block_entry_from_message(manifest->blocks[i], block);
+        if (err == TIDE_OK && (tenant.len == 0 || tide_slice_eq(block->tenant, tenant)))
+            restore->block_count++;
+    }
+    for (size_t i = 0; err == TIDE_OK && i < manifest->n_tombstones; i++) {
+        err = tide_tombstone_from_message(manifest->tombstones[i], restore->arena,
+                                          &restore->tombstones[restore->tombstone_count]);
+        restore->tombstone_count += err == TIDE_OK;
+    }
+    return err == TIDE_OK ? TIDE_OK
+                          : tide_diag_err(diag, err, "failed to decode the manifest of the backup");
+}
+
+static void restore_deinit(struct restore *restore)
+{
+    for (size_t i = 0; i < restore->tombstone_count; i++)
+        tide_tombstone_release(&restore->tombstones[i]);
+    tide_mem_free(restore->tombstones);
+    tide_mem_free(restore->blocks);
+    tide_arena_free(restore->arena);
+}
+
+static enum tide_err block_open(void *context, const struct tide_block_entry *entry,
+                                struct tide_blob *out, struct tide_diag *diag)
+{
+    const struct restore *restore = context;
+    struct tide_block_name name;
+
+    snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(entry->name));
+    return tide_objects_get(restore->options->repository->objects, name.text, out, diag);
+}
+
+static void report_progress(const struct restore *restore, size_t done)
+{
+    if (restore->options->progress != NULL)
+        restore->options->progress(restore->options->context, done, restore->block_count);
+}
+
+enum tide_err tide_backup_verify(const struct tide_backup_options *options,
+                                 const Backup__Backup *manifest, size_t *count, size_t *bad,
+                                 struct tide_diag *diag)
+{
+    struct restore restore = {.options = options};
+    const enum tide_err err = restore_init(&restore, manifest, diag);
+
+    *count = restore.block_count;
+    *bad = 0;
+    for (size_t i = 0; err == TIDE_OK && i < restore.block_count; i++) {
+        const struct tide_block_entry *block = &restore.blocks[i];
+        struct tide_diag cause = {""};
+        struct tide_blob file;
+
+        report_progress(&restore, i);
+        if (block_open(&restore, block, &file, &cause) == TIDE_OK &&
+            tide__backup_verify_block(&options->signals, &file, block, &cause) == TIDE_OK)
+            continue;
+        ++*bad;
+        if (options->bad_block != NULL)
+            options->bad_block(options->context, block->name, cause.text);
+    }
+    restore_deinit(&restore);
+    return err;
+}
+
+/* ---- Groups ---- */
+
+static int64_t range_of(int64_t ms)
+{
+    return ms / TIDE_BLOCK_RANGE_MS - (ms % TIDE_BLOCK_RANGE_MS < 0);
+}
+
+static int compare(int64_t a, int64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+/* Returns 0 for blocks of the same group. */
+static int by_group(const struct tide_block_entry *x, const struct tide_block_entry *y)
+{
+    int order = tide_slice_cmp(x->tenant, y->tenant);
+
+    if (order == 0)
+        order = compare(x->signal, y->signal);
+    if (order == 0)
+        order = compare(tide_level_resolution_ms(x->level), tide_level_resolution_ms(y->level));
+    if (order == 0)
+        order = compare(range_of(x->min_ms), range_of(y->min_ms));
+    return order != 0 ? order : compare(range_of(x->max_ms), range_of(y->max_ms));
+}
+
+static int by_group_and_time(const void *a, const void *b)
+{
+    const struct tide_block_entry *x = a, *y = b;
+    const int order = by_group(x, y);
+
+    return order != 0 ? order : compare(x->min_ms, y->min_ms);
+}
+
+/* Takes the next group. Returns false if there is none, or if a thread has failed. */
+static bool group_take(struct restore *restore, struct tide_block_input *out)
+{
+    pthread_mutex_lock(&restore->lock);
+    *out = (struct tide_block_input){
+        .entries = &restore->blocks[restore->taken], .context = restore, .open = block_open};
+    report_progress(restore, restore->taken);
+    while (restore->err == TIDE_OK && restore->taken < restore->block_count &&
+           out->count < GROUP_BLOCKS_MAX &&
+           by_group(out->entries, out->entries + out->count) == 0) {
+        out->count++;
+        restore->taken++;
+    }
+    pthread_mutex_unlock(&restore->lock);
+    return out->count > 0;
+}
+
+/* ---- Uploading ---- */
+
+static enum tide_err upload(void *context, const struct tide_block_entry *entry, const char *path,
+                            struct tide_diag *diag)
+{
+    struct restore *restore = context;
+    const struct tide_backup_store *store = restore->options->store;
+    const struct tide_backup_upload upload = {entry->signal, entry->min_ms, entry->max_ms};
+    struct tide_file_map file;
+    enum tide_err err = tide_file_map(path, &file, diag);
+
+    TIDE_ASSERT(entry->shard < restore->sharding.shard_count);
+    (void)unlink(path);
+    if (err != TIDE_OK)
+        return err;
+    err = store->add(store->context, &upload, file.bytes, diag);
+    tide_file_unmap(&file);
+    pthread_mutex_lock(&restore->lock);
+    restore->items += err == TIDE_OK ? entry->samples : 0;
+    pthread_mutex_unlock(&restore->lock);
+    return err;
+}
+
+static enum tide_err restore_group(struct restore *restore, struct tide_reshard *reshard,
+                                   struct tide_diag *diag)
+{
+    const struct tide_block_entry *first = &reshard->input.entries[0];
+    struct tide_tombstone *tombstones =
+        tide_mem_array(restore->tombstone_count, sizeof(*tombstones));
+    const struct tide_block_ops *ops = NULL;
+    enum tide_err err = tombstones == NULL ? TIDE_ERR_NO_MEMORY
+                                           : tide__backup_block_ops(&restore->options->signals,
+                                                                    first->signal, &ops, diag);
+
+    for (size_t i = 0; err == TIDE_OK && i < restore->tombstone_count; i++)
+        if (restore->tombstones[i].signal == first->signal &&
+            tide_slice_eq(restore->tombstones[i].tenant, first->tenant))
+            tombstones[reshard->input.tombstone_count++] = restore->tombstones[i];
+    reshard->input.tombstones = tombstones;
+    reshard->tenant = restore->as.len == 0 ? first->tenant : restore->as;
+    if (err == TIDE_OK)
+        err = ops->reshard(reshard, diag);
+    tide_mem_free(tombstones);
+    return err;
+}
+
+static void restore_groups(void *context, unsigned thread)
+{
+    struct restore *restore = context;
+    char prefix[TIDE_BLOCK_TEMP_PREFIX_BYTES_MAX];
+    struct tide_reshard reshard = {.output = {prefix, restore, upload},
+                                   .sharding = restore->sharding};
+
+    snprintf(prefix, sizeof(prefix), "%s-%u", restore->options->repository->temp_path, thread);
+    while (group_take(restore, &reshard.input)) {
+        struct tide_diag diag = {""};
+        const enum tide_err err = restore_group(restore, &reshard, &diag);
+
+        pthread_mutex_lock(&restore->lock);
+        if (restore->err == TIDE_OK) {
+            restore->err = err;
+            restore->diag = diag;
+        }
+        pthread_mutex_unlock(&restore->lock);
+    }
+}
+
+enum tide_err tide_backup_restore(const struct tide_backup_options *options,
+                                  const Backup__Backup *manifest,
+                                  const struct tide_sharding *sharding, struct tide_slice as,
+                                  uint64_t *items, struct tide_diag *diag)
+{
+    struct restore restore = {.options = options, .sharding = *sharding, .as = as};
+    enum tide_err err = restore_init(&restore, manifest, diag);
+
+    TIDE_ASSERT(sharding->shard_count > 0);
+    if (err == TIDE_OK && restore.block_count > 0) {
+        qsort(restore.blocks, restore.block_count, sizeof(*restore.blocks), by_group_and_time);
+        pthread_mutex_init(&restore.lock, NULL);
+        tide_thread_parallel_for(THREADS, restore_groups, &restore);
+        pthread_mutex_destroy(&restore.lock);
+        TIDE_ASSERT(restore.err != TIDE_OK || restore.taken == restore.block_count);
+        if (restore.err != TIDE_OK)
+            err = tide_diag_err(diag, restore.err, "%s", restore.diag.text);
+    }
+    *items = restore.items;
+    restore_deinit(&restore);
+    return err;
+}

@@ -1,0 +1,241 @@
+/* The store's side of a backup and of a restore: lists, reads and adds blocks. */
+#include "verify_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/file.h"
+#include "tide/base/mem.h"
+#include "tide/proto/proto.h"
+#include "tide/signal/block_name.h"
+#include "tide/tenant/tenant.h"
+
+#include "backup.pb-c.h"
+#include "shard.pb-c.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <unistd.h>
+
+/* Timeout for one request to a shard. A flush may take minutes. */
+#define SHARD_MS 3600000
+/* Most attempts to add a block while compactions change the shard's catalog. */
+#define ATTEMPTS_MAX 50
+
+struct store {
+    struct tide_backup_store interface;
+    struct tide_backup_store_options options;
+    char path[4200];      /* The file of the block that is being added. */
+    pthread_mutex_t lock; /* Held while a block is added. */
+};
+
+/* ---- Listing ---- */
+
+/* Passes on what belongs to one tenant. */
+struct filter {
+    struct tide_slice tenant; /* Empty: all tenants. */
+    struct tide_catalog_sink to;
+};
+
+static void filter_block(void *context, const struct tide_block_entry *block)
+{
+    const struct filter *filter = context;
+
+    if (filter->tenant.len == 0 || tide_slice_eq(block->tenant, filter->tenant))
+        filter->to.block(filter->to.context, block);
+}
+
+static void filter_tombstone(void *context, const struct tide_tombstone *tombstone)
+{
+    const struct filter *filter = context;
+
+    /* Retention by selector follows from the settings of the store that gets the data. */
+    if (!tide_tombstone_is_retention(tombstone) &&
+        (filter->tenant.len == 0 || tide_slice_eq(tombstone->tenant, filter->tenant)))
+        filter->to.tombstone(filter->to.context, tombstone);
+}
+
+static enum tide_err list_shard(const struct store *store, uint32_t shard, bool flushes,
+                                struct filter *filter, struct tide_diag *diag)
+{
+    const struct tide_catalog_sink sink = {filter, filter_block, filter_tombstone};
+    const int64_t deadline_ms = tide_clock_mono_ms() + SHARD_MS;
+    struct tide_arena *arena = tide_arena_new(0);
+    Shard__Response *response = NULL;
+    Shard__Request request;
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    shard__request__init(&request);
+    request.shard = shard;
+    request.ask = SHARD__REQUEST__METHOD__FLUSH;
+    if (err == TIDE_OK && flushes)
+        err = tide_shard_call(store->options.client, &request, deadline_ms, NULL, NULL, diag);
+    request.ask = SHARD__REQUEST__METHOD__CATALOG;
+    if (err == TIDE_OK)
+        err = tide_shard_call(store->options.client, &request, deadline_ms, arena, &response, diag);
+    if (err == TIDE_OK)
+        err = tide_catalog_decode(tide_proto_slice(response->catalog), &sink);
+    tide_arena_free(arena);
+    return err;
+}
+
+static enum tide_err store_list(void *context, const struct tide_backup_listing *listing,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    const struct store *store = context;
+    const struct tide_sharding *sharding = &store->options.sharding;
+    struct filter filter = {listing->tenant, tide_catalog_encoder(out)};
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t i = 0; err == TIDE_OK && i < sharding->shard_count; i++)
+        if (listing->shard == TIDE_BACKUP_ALL_SHARDS || listing->shard == i)
+            err = list_shard(store, i, listing->flushes, &filter, diag);
+    message.identity_seed = sharding->identity_seed;
+    message.shards = sharding->shard_count;
+    message.tenant = tide_proto_bytes(listing->tenant);
+    tide_proto_write(&message, out);
+    return err == TIDE_OK ? tide_buf_ok(out) : err;
+}
+
+/* ---- Reading ---- */
+
+static enum tide_err store_read(void *context, const char *name, uint64_t offset,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    const struct store *store = context;
+    struct tide_blob blob;
+    enum tide_err err = tide_objects_get(store->options.objects, name, &blob, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (offset >= blob.size) {
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s has only %llu bytes", name,
+                            (unsigned long long)blob.size);
+    } else {
+        const uint64_t rest = blob.size - offset;
+
+        err =
+            blob.read(blob.context, offset,
+                      rest < TIDE_BACKUP_READ_BYTES_MAX ? (size_t)rest : TIDE_BACKUP_READ_BYTES_MAX,
+                      out, diag);
+    }
+    tide_blob_close(&blob);
+    return err == TIDE_ERR_IO ? TIDE_ERR_CORRUPT : err;
+}
+
+/* ---- Adding ---- */
+
+/* Adds a block to the catalog of its shard. The change needs an index that no compaction has used
+ * since the catalog was read, so it may take several attempts. */
+static enum tide_err publish(const struct store *store, const struct tide_block_entry *entry,
+                             struct tide_diag *diag)
+{
+    const int64_t deadline_ms = tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS;
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_ERR_BUSY;
+
+    for (int i = 0; i < ATTEMPTS_MAX && err == TIDE_ERR_BUSY; i++) {
+        Store__Replace change = STORE__REPLACE__INIT;
+        Shard__Response *response = NULL;
+        Shard__Request request;
+
+        tide_arena_reset(arena);
+        shard__request__init(&request);
+        request.shard = entry->shard;
+        request.ask = SHARD__REQUEST__METHOD__CATALOG;
+        err = tide_shard_call(store->options.client, &request, deadline_ms, arena, &response, diag);
+        if (err != TIDE_OK)
+            break;
+        change.seen = response->index;
+        change.n_with = 1;
+        change.with = tide_block_entries_to_messages(entry, 1, arena);
+        request.ask = SHARD__REQUEST__METHOD__REPLACE;
+        request.replace = &change;
+        err = change.with == NULL
+                  ? TIDE_ERR_NO_MEMORY
+                  : tide_shard_call(store->options.client, &request, deadline_ms, arena, NULL,
+                                    i + 1 < ATTEMPTS_MAX ? NULL : diag);
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+/* Reads the whole file, because it may come from a corrupt backup, and describes it. */
+static enum tide_err inspect(const struct store *store, const struct tide_backup_upload *upload,
+                             struct tide_arena *arena, struct tide_block_entry *entry,
+                             struct tide_diag *diag)
+{
+    const struct tide_block_ops *ops;
+    struct tide_blob file;
+    enum tide_err err = tide__backup_block_ops(&store->options.signals, upload->signal, &ops, diag);
+
+    if (err == TIDE_OK)
+        err = tide_blob_open_file(store->path, &file, diag);
+    if (err == TIDE_OK)
+        err = ops->inspect(&file, &store->options.sharding, arena, entry, diag);
+    if (err != TIDE_OK) /* Corruption is the client's error here. */
+        return err == TIDE_ERR_CORRUPT ? TIDE_ERR_INVALID : err;
+    if (tide_level_resolution_ms(entry->level) > 0) {
+        if (upload->min_ms > upload->max_ms)
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "a downsampled block needs the parameters min_ms and max_ms");
+        entry->min_ms = upload->min_ms;
+        entry->max_ms = upload->max_ms;
+    }
+    return tide_tenant_check("the tenant of the block", entry->tenant, diag);
+}
+
+static enum tide_err store_add(void *context, const struct tide_backup_upload *upload,
+                               struct tide_slice block, struct tide_diag *diag)
+{
+    struct store *store = context;
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_block_entry entry;
+    struct tide_block_name name;
+    enum tide_err err;
+
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_mutex_lock(&store->lock);
+    err = tide_file_save(store->path, block, diag);
+    if (err == TIDE_OK)
+        err = inspect(store, upload, arena, &entry, diag);
+    if (err == TIDE_OK)
+        err = tide_block_name_new(&entry, &name, diag);
+    if (err == TIDE_OK)
+        err = tide_objects_put(store->options.objects, name.text, store->path, diag);
+    if (err == TIDE_OK) {
+        entry.name = tide_slice_str(name.text);
+        err = publish(store, &entry, diag); /* On failure, the shard's leader removes the object. */
+    }
+    (void)unlink(store->path);
+    pthread_mutex_unlock(&store->lock);
+    tide_arena_free(arena);
+    return err;
+}
+
+/* ---- Creating and freeing ---- */
+
+enum tide_err tide_backup_store_new(const struct tide_backup_store_options *options,
+                                    struct tide_backup_store **out)
+{
+    struct store *store = tide_mem_new(sizeof(*store));
+
+    if (store == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    store->interface = (struct tide_backup_store){store, store_list, store_read, store_add};
+    store->options = *options;
+    snprintf(store->path, sizeof(store->path), "%s/added-block", options->temp_dir);
+    pthread_mutex_init(&store->lock, NULL);
+    *out = &store->interface;
+    return TIDE_OK;
+}
+
+void tide_backup_store_free(struct tide_backup_store *interface)
+{
+    struct store *store = interface == NULL ? NULL : interface->context;
+
+    if (store == NULL)
+        return;
+    pthread_mutex_destroy(&store->lock);
+    tide_mem_free(store);
+}

@@ -1,0 +1,126 @@
+/* The blocks on the disk of this node. */
+#include "peerstore_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/file.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+/* A put skips a node that has not accepted a piece for this long. */
+#define PATIENCE_MS 10000
+#define GRACE_MS 1000
+/* A node that did not answer is asked after all others for this long. */
+#define SUSPECT_MS 10000
+
+enum tide_err tide_peerstore_new(const struct tide_peerstore_options *options,
+                                 struct tide_peerstore **out, struct tide_diag *diag)
+{
+    const char *path = options->folder == NULL ? "" : options->folder;
+    const struct tide_objects_options folder = {.url = path, .skip_check = true};
+    struct tide_peerstore *blocks = tide_mem_new(sizeof(*blocks) + strlen(path) + 1);
+    enum tide_err err = TIDE_OK;
+
+    if (blocks == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_mutex_init(&blocks->suspect_lock, NULL);
+    if (options->folder != NULL)
+        err = tide_objects_open(&folder, &blocks->folder, diag);
+    if (err != TIDE_OK) {
+        tide_peerstore_free(blocks);
+        return err;
+    }
+    memcpy(blocks->path, path, strlen(path) + 1);
+    tide_metrics_register("tide_peerstore_");
+    blocks->store.kind = &tide__peerstore_kind;
+    blocks->view = options->view;
+    blocks->disk_free_bytes_min = options->disk_free_bytes_min;
+    blocks->stall_ms = PATIENCE_MS;
+    blocks->grace_ms = GRACE_MS;
+    *out = blocks;
+    return TIDE_OK;
+}
+
+void tide_peerstore_free(struct tide_peerstore *blocks)
+{
+    if (blocks == NULL)
+        return;
+    tide__peerstore_service_free(blocks->service);
+    tide_objects_close(blocks->folder);
+    pthread_mutex_destroy(&blocks->suspect_lock);
+    tide_mem_free(blocks);
+}
+
+void tide_peerstore_suspect_handler_set(struct tide_peerstore *blocks,
+                                        void (*doubt)(void *context, const char *name),
+                                        void *context)
+{
+    pthread_mutex_lock(&blocks->suspect_lock);
+    blocks->doubt = doubt;
+    blocks->suspect_context = context;
+    pthread_mutex_unlock(&blocks->suspect_lock);
+}
+
+void tide__peerstore_report_suspect(struct tide_peerstore *blocks, const char *name)
+{
+    pthread_mutex_lock(&blocks->suspect_lock);
+    if (blocks->doubt != NULL)
+        blocks->doubt(blocks->suspect_context, name);
+    pthread_mutex_unlock(&blocks->suspect_lock);
+}
+
+struct tide_objects *tide_peerstore_objects(struct tide_peerstore *blocks)
+{
+    return &blocks->store;
+}
+
+struct tide_objects *tide_peerstore_local(struct tide_peerstore *blocks)
+{
+    return blocks->folder;
+}
+
+void tide_peerstore_node_set(struct tide_peerstore *blocks, uint32_t node)
+{
+    atomic_store(&blocks->node, node);
+}
+
+void tide__peerstore_record_result(struct tide_peerstore *blocks, uint32_t node, enum tide_err err)
+{
+    const bool silent = err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_TIMEOUT;
+
+    atomic_store_explicit(&blocks->suspect_ms[node % TIDE__PEERSTORE_NODE_SLOTS],
+                          silent ? tide_clock_mono_ms() + SUSPECT_MS : 0, memory_order_relaxed);
+}
+
+bool tide__peerstore_is_unreachable(struct tide_peerstore *blocks, uint32_t node)
+{
+    return atomic_load_explicit(&blocks->suspect_ms[node % TIDE__PEERSTORE_NODE_SLOTS],
+                                memory_order_relaxed) > tide_clock_mono_ms();
+}
+
+enum tide_err tide_peerstore_open(struct tide_peerstore *blocks, const char *name, int *fd,
+                                  uint64_t *size)
+{
+    char path[4096];
+    struct stat info;
+    int file;
+
+    if (!tide_object_name_ok(name) ||
+        snprintf(path, sizeof(path), "%s/%s", blocks->path, name) >= (int)sizeof(path))
+        return TIDE_ERR_INVALID;
+    file = open(path, O_RDONLY | O_CLOEXEC);
+    if (file < 0)
+        return tide_file_failure(NULL, "open", path, errno);
+    if (fstat(file, &info) != 0 || !S_ISREG(info.st_mode)) {
+        close(file);
+        return TIDE_ERR_NOT_FOUND;
+    }
+    *fd = file;
+    *size = (uint64_t)info.st_size;
+    return TIDE_OK;
+}

@@ -1,0 +1,67 @@
+#include "tide/base/clock.h"
+#include "tide/proto/proto.h"
+#include "tide/shardrpc/client.h"
+
+#include "shard.pb-c.h"
+
+/* A compactor comes back to a shard without a leader in its next round. */
+#define LIST_MS 5000
+/* A compaction is expensive, so its result is retried for longer. */
+#define REPLACE_MS 60000
+
+static uint32_t shard_count(void *context)
+{
+    const struct tide_cluster_catalog *catalog = context;
+
+    return tide_shard_client_count(&(struct tide_shard_client){.view = catalog->view});
+}
+
+static enum tide_err list(void *context, uint32_t shard, const struct tide_catalog_sink *sink,
+                          uint64_t *index, struct tide_diag *diag)
+{
+    const struct tide_cluster_catalog *catalog = context;
+    struct tide_arena *arena = tide_arena_new(0);
+    Shard__Request request;
+    Shard__Response *response;
+    enum tide_err err;
+
+    if (arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    shard__request__init(&request);
+    request.ask = SHARD__REQUEST__METHOD__CATALOG;
+    request.shard = shard;
+    request.compactor = catalog->compactor;
+    err = tide_shard_call_leader(catalog->view, &request, INT64_MAX, tide_clock_mono_ms() + LIST_MS,
+                                 arena, &response, diag);
+    if (err == TIDE_OK) {
+        *index = response->index;
+        err = tide_catalog_decode(tide_proto_slice(response->catalog), sink);
+    }
+    tide_arena_free(arena);
+    /* BUSY is how a leader says that the shard is assigned to another compactor. */
+    return err == TIDE_ERR_BUSY         ? TIDE_ERR_NOT_LEADER
+           : err == TIDE_ERR_NOT_LEADER ? TIDE_ERR_UNAVAILABLE
+                                        : err;
+}
+
+static enum tide_err replace(void *context, uint32_t shard, const Store__Replace *change,
+                             struct tide_diag *diag)
+{
+    const struct tide_cluster_catalog *catalog = context;
+    Shard__Request request;
+    enum tide_err err;
+
+    shard__request__init(&request);
+    request.ask = SHARD__REQUEST__METHOD__REPLACE;
+    request.shard = shard;
+    request.replace = (Store__Replace *)(uintptr_t)change;
+    err = tide_shard_call_leader(catalog->view, &request, INT64_MAX,
+                                 tide_clock_mono_ms() + REPLACE_MS, NULL, NULL, diag);
+    return err == TIDE_OK || err == TIDE_ERR_BUSY ? err : TIDE_ERR_UNAVAILABLE;
+}
+
+struct tide_catalog tide_cluster_catalog(struct tide_cluster_catalog *from)
+{
+    return (struct tide_catalog){
+        .context = from, .shard_count = shard_count, .list = list, .replace = replace};
+}

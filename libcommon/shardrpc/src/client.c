@@ -1,0 +1,96 @@
+#include "tide/shardrpc/client.h"
+
+#include "tide/base/clock.h"
+#include "tide/proto/proto.h"
+
+#include "shard.pb-c.h"
+
+#include <time.h>
+
+#define POLL_MS 20
+/* How long tide_shard_call() waits for a leader. */
+#define LEADER_MS 10000
+
+enum tide_err tide_shard_call_node(struct tide_cluster_view *view, uint32_t node,
+                                   const Shard__Request *request, int64_t timeout_ms,
+                                   struct tide_arena *arena, Shard__Response **out,
+                                   struct tide_diag *diag)
+{
+    struct tide_rpc_channel *channel = tide_cluster_view_channel(view, node);
+    struct tide_buf bytes = {0}, response = {0};
+    enum tide_err err;
+
+    if (channel == NULL)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no node %u", node);
+    tide_proto_write(request, &bytes);
+    err = tide_buf_ok(&bytes);
+    if (err == TIDE_OK)
+        err = tide_rpc_call_wait(channel, TIDE_SHARD_METHOD, &bytes, timeout_ms, &response, diag);
+    if (err == TIDE_OK && out != NULL)
+        *out = tide_proto_read(&shard__response__descriptor, tide_buf_view(&response), arena, &err);
+    tide_buf_deinit(&bytes);
+    tide_buf_deinit(&response);
+    return err;
+}
+
+enum tide_err tide_shard_call_leader(struct tide_cluster_view *view, const Shard__Request *request,
+                                     int64_t retry_for_ms, int64_t deadline_ms,
+                                     struct tide_arena *arena, Shard__Response **out,
+                                     struct tide_diag *diag)
+{
+    const struct timespec pause = {0, POLL_MS * 1000000L};
+    int64_t waited_ms = 0; /* The time in which a leader works on the request does not count. */
+    struct tide_diag cause;
+    enum tide_err err;
+
+    while (true) {
+        const uint32_t leader = tide_cluster_view_leader(view, request->shard, NULL);
+        const int64_t left_ms = deadline_ms - tide_clock_mono_ms();
+
+        cause.text[0] = '\0';
+        err = leader == 0 ? tide_diag_err(&cause, TIDE_ERR_NOT_LEADER, "it has no leader")
+                          : tide_shard_call_node(view, leader, request, left_ms > 1 ? left_ms : 1,
+                                                 arena, out, &cause);
+        if ((err != TIDE_ERR_NOT_LEADER && err != TIDE_ERR_UNAVAILABLE) ||
+            waited_ms >= retry_for_ms || tide_clock_mono_ms() >= deadline_ms)
+            break;
+        nanosleep(&pause, NULL);
+        waited_ms += POLL_MS;
+    }
+    if (err != TIDE_OK)
+        tide_diag_set(diag, "shard %u: %s", request->shard,
+                      cause.text[0] != '\0' ? cause.text : tide_err_text(err));
+    return err;
+}
+
+uint32_t tide_shard_client_count(const struct tide_shard_client *client)
+{
+    const struct tide_cluster_map *map;
+    uint32_t count;
+
+    if (client->view == NULL)
+        return client->shard_count;
+    map = tide_cluster_view_map(client->view);
+    if (map == NULL)
+        return 0;
+    count = map->shard_count;
+    tide_cluster_view_release(client->view, map);
+    return count;
+}
+
+enum tide_err tide_shard_call(const struct tide_shard_client *client, const Shard__Request *request,
+                              int64_t deadline_ms, struct tide_arena *arena, Shard__Response **out,
+                              struct tide_diag *diag)
+{
+    struct tide_buf bytes = {0};
+    enum tide_err err;
+
+    if (client->view != NULL)
+        return tide_shard_call_leader(client->view, request, LEADER_MS, deadline_ms, arena, out,
+                                      diag);
+    err = client->handle(client->context, request, &bytes, diag);
+    if (err == TIDE_OK && out != NULL)
+        *out = tide_proto_read(&shard__response__descriptor, tide_buf_view(&bytes), arena, &err);
+    tide_buf_deinit(&bytes);
+    return err;
+}

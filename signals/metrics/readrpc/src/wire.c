@@ -1,0 +1,246 @@
+/* Encodes and decodes queries and results. Samples are in batch.c. */
+#include "wire_private.h"
+
+#define MATCHERS_MAX 1024
+
+_Static_assert((int)SERIES__QUERY__KIND__ARRIVALS == TIDE_REQUEST_ARRIVALS,
+               "the message has the same numbers");
+_Static_assert((int)SERIES__METADATA__KIND__STATESET == TIDE_KIND_STATESET,
+               "the message has the same numbers");
+
+/* ---- Queries ---- */
+
+enum tide_err tide__query_write(const struct tide_source_request *request, struct tide_buf *out)
+{
+    const struct tide_select *select = &request->select;
+    struct tide_arena *arena = tide_arena_new(0);
+    Series__Query query = SERIES__QUERY__INIT;
+
+    if (arena != NULL)
+        query.matchers = tide_matchers_to_messages(select->matchers, select->matcher_count, arena);
+    if (query.matchers == NULL) {
+        tide_arena_free(arena);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    query.n_matchers = select->matcher_count;
+    query.kind = (Series__Query__Kind)request->kind;
+    query.name = tide_proto_bytes(request->name);
+    query.min_ms = select->mint_ms;
+    query.max_ms = select->maxt_ms;
+    query.present = select->present;
+    query.limit = select->limit;
+    query.columns = request->columns;
+    tide_proto_write(&query, out);
+    tide_arena_free(arena);
+    return tide_buf_ok(out);
+}
+
+enum tide_err tide__query_read(struct tide_slice bytes, struct tide_arena *arena,
+                               struct tide_source_request *out, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+    const Series__Query *query = tide_proto_read(&series__query__descriptor, bytes, arena, &err);
+    const struct tide_matcher *matchers;
+
+    if (query == NULL)
+        return err;
+    if ((unsigned)query->kind > TIDE_REQUEST_ARRIVALS)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "unknown kind of read request: %u",
+                             (unsigned)query->kind);
+    if (query->n_matchers > MATCHERS_MAX)
+        return TIDE_ERR_CORRUPT;
+    err = tide_matchers_from_messages(query->matchers, query->n_matchers, arena, &matchers, diag);
+    if (err != TIDE_OK)
+        return err;
+    *out = (struct tide_source_request){
+        .kind = (enum tide_request_kind)query->kind,
+        .select = {.matchers = matchers,
+                   .matcher_count = query->n_matchers,
+                   .mint_ms = query->min_ms,
+                   .maxt_ms = query->max_ms,
+                   .present = query->present,
+                   .limit = query->limit > SIZE_MAX ? SIZE_MAX : (size_t)query->limit},
+        .name = tide_proto_slice(query->name),
+        .columns = query->columns};
+    return TIDE_OK;
+}
+
+/* ---- Results ---- */
+
+/* Returns names and values in turn; NULL: no memory. */
+static ProtobufCBinaryData *texts_of(struct tide_labels labels, struct tide_arena *arena,
+                                     size_t *count)
+{
+    ProtobufCBinaryData *texts = tide_arena_new_array(arena, labels.count * 2, sizeof(*texts));
+
+    *count = labels.count * 2;
+    for (size_t i = 0; texts != NULL && i < labels.count; i++) {
+        texts[2 * i] = tide_proto_bytes(labels.pairs[i].name);
+        texts[2 * i + 1] = tide_proto_bytes(labels.pairs[i].value);
+    }
+    return texts;
+}
+
+static enum tide_err labels_of(const ProtobufCBinaryData *texts, size_t count,
+                               struct tide_arena *arena, struct tide_labels *out)
+{
+    struct tide_label *pairs = tide_arena_new_array(arena, count / 2, sizeof(*pairs));
+
+    for (size_t i = 0; pairs != NULL && i < count / 2; i++)
+        pairs[i] =
+            (struct tide_label){tide_proto_slice(texts[2 * i]), tide_proto_slice(texts[2 * i + 1])};
+    *out = (struct tide_labels){pairs, count / 2};
+    return pairs == NULL ? TIDE_ERR_NO_MEMORY : count % 2 != 0 ? TIDE_ERR_CORRUPT : TIDE_OK;
+}
+
+static bool arrivals_write(const struct tide_arrivals *from, struct tide_arena *arena,
+                           Series__Arrivals *out)
+{
+    Series__Arrivals__Late *late = tide_arena_new_array(arena, from->late_count + 1, sizeof(*late));
+
+    series__arrivals__init(out);
+    out->late = tide_arena_new_array(arena, from->late_count + 1, sizeof(Series__Arrivals__Late *));
+    if (late == NULL || out->late == NULL)
+        return false;
+    out->memory = from->memory;
+    out->place = from->place;
+    out->delays = from->delays;
+    out->n_late = from->late_count;
+    for (size_t i = 0; i < from->late_count; i++) {
+        series__arrivals__late__init(&late[i]);
+        late[i].metric = from->late[i].metric;
+        late[i].min_ms = from->late[i].min_ms;
+        late[i].max_ms = from->late[i].max_ms;
+        late[i].from_clients = from->late[i].from_clients;
+        out->late[i] = &late[i];
+    }
+    return true;
+}
+
+static enum tide_err arrivals_of(const Series__Arrivals *from, struct tide_arena *arena,
+                                 struct tide_arrivals *out)
+{
+    struct tide_late_samples *late = tide_arena_new_array(arena, from->n_late + 1, sizeof(*late));
+
+    if (late == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < from->n_late; i++)
+        late[i] = (struct tide_late_samples){from->late[i]->metric, from->late[i]->min_ms,
+                                             from->late[i]->max_ms, from->late[i]->from_clients};
+    *out = (struct tide_arrivals){.memory = from->memory,
+                                  .place = from->place,
+                                  .delays = from->delays,
+                                  .late = late,
+                                  .late_count = from->n_late};
+    return TIDE_OK;
+}
+
+enum tide_err tide__read_response_write(enum tide_request_kind ask,
+                                        const union tide_source_response *response,
+                                        struct tide_arena *arena, struct tide_buf *out)
+{
+    const struct tide_exemplar *e = &response->exemplar.exemplar;
+    Series__Result result = SERIES__RESULT__INIT;
+    Series__Exemplar exemplar = SERIES__EXEMPLAR__INIT;
+    Series__Metadata metadata = SERIES__METADATA__INIT;
+    Series__Stats stats = SERIES__STATS__INIT;
+    Series__Pair pair = SERIES__PAIR__INIT;
+    Series__Arrivals arrivals;
+
+    switch (ask) {
+    case TIDE_REQUEST_LABELS:
+    case TIDE_REQUEST_PUSHDOWN:
+        result.value_case = SERIES__RESULT__VALUE_TEXT;
+        result.text = tide_proto_bytes(response->text);
+        break;
+    case TIDE_REQUEST_EXEMPLARS:
+        result.value_case = SERIES__RESULT__VALUE_EXEMPLAR;
+        result.exemplar = &exemplar;
+        exemplar.series = texts_of(response->exemplar.series, arena, &exemplar.n_series);
+        exemplar.labels = texts_of(e->labels, arena, &exemplar.n_labels);
+        exemplar.time_ms = e->ts_ms;
+        exemplar.value = tide_value(e->bits);
+        if (exemplar.series == NULL || exemplar.labels == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        break;
+    case TIDE_REQUEST_METADATA:
+        result.value_case = SERIES__RESULT__VALUE_METADATA;
+        result.metadata = &metadata;
+        metadata.kind = (Series__Metadata__Kind)response->metadata.kind;
+        metadata.metric = tide_proto_bytes(response->metadata.metric);
+        metadata.help = tide_proto_bytes(response->metadata.help);
+        metadata.unit = tide_proto_bytes(response->metadata.unit);
+        break;
+    case TIDE_REQUEST_STATS:
+        result.value_case = SERIES__RESULT__VALUE_STATS;
+        result.stats = &stats;
+        stats.series = response->stats.series;
+        stats.samples = response->stats.samples;
+        stats.chunks = response->stats.chunks;
+        stats.min_ms = response->stats.min_ms;
+        stats.max_ms = response->stats.max_ms;
+        break;
+    case TIDE_REQUEST_ARRIVALS:
+        result.value_case = SERIES__RESULT__VALUE_ARRIVALS;
+        result.arrivals = &arrivals;
+        if (!arrivals_write(&response->arrivals, arena, &arrivals))
+            return TIDE_ERR_NO_MEMORY;
+        break;
+    default:
+        result.value_case = SERIES__RESULT__VALUE_PAIR;
+        result.pair = &pair;
+        pair.name = tide_proto_bytes(response->pair.pair.name);
+        pair.value = tide_proto_bytes(response->pair.pair.value);
+        pair.series = response->pair.series;
+    }
+    tide_proto_write_sized(&result, out);
+    return tide_buf_ok(out);
+}
+
+enum tide_err tide__read_response_of(enum tide_request_kind ask, const Series__Result *result,
+                                     struct tide_arena *arena, union tide_source_response *out)
+{
+    enum tide_err err;
+
+    switch (result->value_case) {
+    case SERIES__RESULT__VALUE_TEXT:
+        out->text = tide_proto_slice(result->text);
+        return ask == TIDE_REQUEST_LABELS || ask == TIDE_REQUEST_PUSHDOWN ? TIDE_OK
+                                                                          : TIDE_ERR_CORRUPT;
+    case SERIES__RESULT__VALUE_EXEMPLAR:
+        out->exemplar.exemplar.ts_ms = result->exemplar->time_ms;
+        out->exemplar.exemplar.bits = tide_value_bits(result->exemplar->value);
+        err = labels_of(result->exemplar->series, result->exemplar->n_series, arena,
+                        &out->exemplar.series);
+        if (err == TIDE_OK)
+            err = labels_of(result->exemplar->labels, result->exemplar->n_labels, arena,
+                            &out->exemplar.exemplar.labels);
+        return err == TIDE_OK && ask != TIDE_REQUEST_EXEMPLARS ? TIDE_ERR_CORRUPT : err;
+    case SERIES__RESULT__VALUE_METADATA:
+        out->metadata =
+            (struct tide_metadata){.metric = tide_proto_slice(result->metadata->metric),
+                                   .kind = (enum tide_metric_kind)result->metadata->kind,
+                                   .help = tide_proto_slice(result->metadata->help),
+                                   .unit = tide_proto_slice(result->metadata->unit)};
+        return ask == TIDE_REQUEST_METADATA && (unsigned)result->metadata->kind < TIDE_KIND_COUNT
+                   ? TIDE_OK
+                   : TIDE_ERR_CORRUPT;
+    case SERIES__RESULT__VALUE_STATS:
+        out->stats = (struct tide_source_stats){.series = result->stats->series,
+                                                .samples = result->stats->samples,
+                                                .chunks = result->stats->chunks,
+                                                .min_ms = result->stats->min_ms,
+                                                .max_ms = result->stats->max_ms};
+        return ask == TIDE_REQUEST_STATS ? TIDE_OK : TIDE_ERR_CORRUPT;
+    case SERIES__RESULT__VALUE_PAIR:
+        out->pair = (struct tide_pair_count){
+            {tide_proto_slice(result->pair->name), tide_proto_slice(result->pair->value)},
+            result->pair->series};
+        return ask == TIDE_REQUEST_PAIRS ? TIDE_OK : TIDE_ERR_CORRUPT;
+    case SERIES__RESULT__VALUE_ARRIVALS:
+        return ask == TIDE_REQUEST_ARRIVALS ? arrivals_of(result->arrivals, arena, &out->arrivals)
+                                            : TIDE_ERR_CORRUPT;
+    default:
+        return TIDE_ERR_CORRUPT;
+    }
+}

@@ -1,0 +1,1056 @@
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+#include <stdlib.h>
+
+#include "tide/readrpc/readrpc.h"
+#include "tide/shardrpc/read_server.h"
+
+#include "support_source.h"
+#include "support_view.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+
+#include <stdio.h>
+
+#define SHARDS 8u
+#define SERIES 3000u
+
+static size_t series_count = SERIES; /* Of the nodes that are started next. */
+
+/* ---- A cluster of two nodes, and the same data here ---- */
+
+struct node {
+    uint32_t id;
+    struct tide_cluster_view *view;
+    _Atomic uint64_t term; /* Its votes have this term; 0: it does not vote. */
+    struct tide_rpc_env *env;
+    struct tide_rpc_server *rpc;
+    struct tide_read_server *server;
+    struct fake_source fake;
+};
+
+struct cluster {
+    struct tide_cluster_view *view;
+    struct node nodes[2];
+    struct fake_source here;
+    struct tide_cluster_source *remote;
+    const struct tide_source *source;
+};
+
+static void node_votes(void *context, struct tide_raft_read_vote_sink sink)
+{
+    struct node *node = context;
+    struct tide_raft_read_vote vote = {
+        .replica = TIDE_RAFT_REPLICA(node->id, 1),
+        .term = atomic_load(&node->term),
+        .voter_count = 2,
+        .voters = {TIDE_RAFT_REPLICA(1, 1), TIDE_RAFT_REPLICA(2, 1)},
+    };
+
+    for (uint32_t i = 0; vote.term != 0 && i < SHARDS; i++) {
+        vote.group = i;
+        vote.leads = tide_cluster_view_leader(node->view, i, NULL) == node->id;
+        sink.take(sink.context, &vote);
+    }
+}
+
+static void node_start(struct node *node, struct tide_cluster_view *view, uint32_t id)
+{
+    const struct tide_read_server_options options = {
+        .services[TIDE_SIGNAL_METRICS] = {&tide_metrics_read_ops, &node->fake.source},
+        .votes = node_votes,
+        .votes_context = node,
+        .threads = 2};
+    const struct tide_rpc_options rpc_options = {0};
+    struct tide_diag diag = {{0}};
+
+    node->id = id;
+    node->view = view;
+    atomic_store(&node->term, 5);
+    fake_source_init(&node->fake, series_count, SHARDS);
+    assert_int_equal(tide_rpc_env_new(&rpc_options, &node->env, &diag), TIDE_OK);
+    assert_int_equal(tide_rpc_server_new(node->env, &node->rpc), TIDE_OK);
+    assert_int_equal(tide_read_serve(node->rpc, &options, &node->server), TIDE_OK);
+    assert_int_equal(tide_rpc_server_start(node->rpc, "127.0.0.1:0", &diag), TIDE_OK);
+    fake_view_address(view, id, tide_rpc_server_port(node->rpc));
+}
+
+static void node_stop(struct node *node)
+{
+    if (node->rpc == NULL)
+        return;
+    tide_rpc_server_stop(node->rpc, 0);
+    tide_read_server_free(node->server);
+    tide_rpc_env_free(node->env);
+    fake_source_deinit(&node->fake);
+    node->rpc = NULL;
+}
+
+/* Shards with an even number are led by node 1, the others by node 2; some by us when local. */
+static void cluster_start(struct cluster *c, bool local)
+{
+    struct tide_cluster_source_options options = {.local_node = 0};
+
+    *c = (struct cluster){.view = fake_view_new(SHARDS)};
+    c->view->map.identity_seed = FAKE_SEED;
+    node_start(&c->nodes[0], c->view, 1);
+    node_start(&c->nodes[1], c->view, 2);
+    fake_source_init(&c->here, SERIES, SHARDS);
+    for (uint32_t i = 0; i < SHARDS; i++)
+        fake_view_lead(c->view, i, local && i % 3 == 2 ? 3 : 1 + i % 2);
+    options.view = c->view;
+    if (local) {
+        options.local = &c->here.source;
+        options.local_node = 3;
+    }
+    assert_int_equal(tide_cluster_source_new(&options, &c->remote), TIDE_OK);
+    c->source = tide_cluster_source(c->remote);
+}
+
+static void cluster_stop(struct cluster *c)
+{
+    tide_cluster_source_free(c->remote);
+    node_stop(&c->nodes[0]);
+    node_stop(&c->nodes[1]);
+    fake_view_free(c->view);
+    fake_source_deinit(&c->here);
+}
+
+static struct tide_select select_all(void)
+{
+    return (struct tide_select){.tenant = TIDE_SLICE("team"), .mint_ms = 0, .maxt_ms = 1000000};
+}
+
+static struct tide_slice label_of(struct tide_series_set *set, size_t i, struct tide_slice name)
+{
+    struct tide_slice value;
+
+    assert_int_equal(tide_series_label_values(set, i, 1, name, &value), TIDE_OK);
+    return value;
+}
+
+/* ---- The same as here ---- */
+
+static void same_labels(struct tide_series_set *a, struct tide_series_set *b, size_t i,
+                        struct tide_arena *arena)
+{
+    struct tide_labels x, y;
+
+    assert_int_equal(a->ops->labels(a, i, arena, &x), TIDE_OK);
+    assert_int_equal(b->ops->labels(b, i, arena, &y), TIDE_OK);
+    assert_true(tide_labels_eq(x, y));
+    assert_true(
+        tide_slice_eq(label_of(a, i, TIDE_SLICE("job")), label_of(b, i, TIDE_SLICE("job"))));
+    assert_int_equal(label_of(a, i, TIDE_SLICE("none")).len, 0);
+}
+
+static void same_samples(const struct tide_series_samples *x, const struct tide_series_samples *y)
+{
+    assert_int_equal(x->count, y->count);
+    if (x->count == 0)
+        return;
+    assert_memory_equal(x->times_ms, y->times_ms, x->count * sizeof(*x->times_ms));
+    assert_memory_equal(x->values, y->values, x->count * sizeof(*x->values));
+    assert_int_equal(x->starts_ms == NULL, y->starts_ms == NULL);
+    if (x->starts_ms != NULL)
+        assert_memory_equal(x->starts_ms, y->starts_ms, x->count * sizeof(*x->starts_ms));
+    assert_int_equal(x->histograms == NULL, y->histograms == NULL);
+    if (x->histograms == NULL || y->histograms == NULL)
+        return;
+    for (size_t i = 0; i < x->count; i++) {
+        assert_int_equal(x->histograms[i] == NULL, y->histograms[i] == NULL);
+        if (x->histograms[i] != NULL)
+            assert_true(tide_histogram_eq(x->histograms[i], y->histograms[i]));
+    }
+}
+
+static void same_reads(struct tide_series_set *a, struct tide_series_set *b, size_t batch_series)
+{
+    struct tide_batch x = {.arena = tide_arena_new(0)};
+    struct tide_batch y = {.arena = tide_arena_new(0)};
+
+    for (size_t first = 0; first < a->count; first += batch_series) {
+        const size_t left = a->count - first;
+        const size_t count = left < batch_series ? left : batch_series;
+
+        assert_int_equal(a->ops->read(a, first, count, 0, 1000000, &x), TIDE_OK);
+        assert_int_equal(b->ops->read(b, first, count, 0, 1000000, &y), TIDE_OK);
+        assert_int_equal(x.count, count);
+        for (size_t i = 0; i < count; i++)
+            same_samples(&x.series[i], &y.series[i]);
+    }
+    tide_arena_free(x.arena);
+    tide_arena_free(y.arena);
+}
+
+/* Runs of any length, one after the other, and now and then from the start again. */
+static void same_uneven_reads(struct tide_series_set *a, struct tide_series_set *b, uint64_t seed)
+{
+    struct tide_batch x = {.arena = tide_arena_new(0)};
+    struct tide_batch y = {.arena = tide_arena_new(0)};
+    size_t first = 0;
+
+    for (int i = 0; i < 200; i++) {
+        size_t count;
+
+        seed = seed * 6364136223846793005u + 1442695040888963407u;
+        count = 1 + (seed >> 33) % (i % 3 == 0 ? 300 : 20);
+        count = count < a->count - first ? count : a->count - first;
+        assert_int_equal(a->ops->read(a, first, count, 0, 1000000, &x), TIDE_OK);
+        assert_int_equal(b->ops->read(b, first, count, 0, 1000000, &y), TIDE_OK);
+        for (size_t k = 0; k < count; k++)
+            same_samples(&x.series[k], &y.series[k]);
+        first += count;
+        if (first == a->count || seed % 40 == 0)
+            first = 0;
+    }
+    tide_arena_free(x.arena);
+    tide_arena_free(y.arena);
+}
+
+/* Several readers of one selection, each taking the next run. */
+struct reader {
+    struct tide_series_set *set, *here;
+    _Atomic uint64_t *next;
+    enum tide_err err;
+    bool same;
+};
+
+static void *read_runs(void *context)
+{
+    struct reader *reader = context;
+    struct tide_batch x = {.arena = tide_arena_new(0)};
+    struct tide_batch y = {.arena = tide_arena_new(0)};
+
+    reader->same = true;
+    for (;;) {
+        const size_t first = (size_t)atomic_fetch_add(reader->next, 64);
+        size_t count = 64;
+
+        if (first >= reader->set->count || reader->err != TIDE_OK)
+            break;
+        count = count < reader->set->count - first ? count : reader->set->count - first;
+        reader->err = reader->set->ops->read(reader->set, first, count, 0, 1000000, &x);
+        if (reader->err == TIDE_OK)
+            reader->err = reader->here->ops->read(reader->here, first, count, 0, 1000000, &y);
+        for (size_t i = 0; reader->err == TIDE_OK && i < count; i++)
+            reader->same =
+                reader->same && x.series[i].count == y.series[i].count &&
+                (x.series[i].count == 0 || memcmp(x.series[i].values, y.series[i].values,
+                                                  x.series[i].count * sizeof(double)) == 0);
+    }
+    tide_arena_free(x.arena);
+    tide_arena_free(y.arena);
+    return NULL;
+}
+
+static void test_cluster_source__several_readers_share_a_selection(void **state)
+{
+    struct cluster c;
+    struct tide_query_limits limits = {0};
+    const struct tide_select select = select_all();
+    struct tide_series_set *there, *here;
+    struct tide_diag diag = {{0}};
+    struct reader readers[4];
+    pthread_t threads[4];
+    _Atomic uint64_t next = 0;
+
+    (void)state;
+    cluster_start(&c, false);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &there, &diag), TIDE_OK);
+    assert_int_equal(c.here.source.select(c.here.source.context, &select, &limits, &here, &diag),
+                     TIDE_OK);
+    for (int i = 0; i < 4; i++) {
+        readers[i] = (struct reader){there, here, &next, TIDE_OK, false};
+        assert_int_equal(pthread_create(&threads[i], NULL, read_runs, &readers[i]), 0);
+    }
+    for (int i = 0; i < 4; i++) {
+        pthread_join(threads[i], NULL);
+        assert_int_equal(readers[i].err, TIDE_OK);
+        assert_true(readers[i].same);
+    }
+    /* Little was read in vain: each run once, in two where shards meet. */
+    assert_in_range(atomic_load(&c.nodes[0].fake.reads) + atomic_load(&c.nodes[1].fake.reads),
+                    SERIES / 64, SERIES / 64 + 1 + SHARDS + 16);
+    there->ops->free(there);
+    here->ops->free(here);
+    cluster_stop(&c);
+}
+
+/* What was told of blocks, in the order of its text. */
+struct told {
+    char lines[4 * SHARDS][64];
+    size_t count;
+};
+
+static void take_block(void *context, const struct tide_block_entry *block)
+{
+    struct told *told = context;
+
+    assert_true(told->count < 4 * SHARDS);
+    snprintf(told->lines[told->count++], sizeof(told->lines[0]), "%u %llu %.*s %.*s %lld %llu",
+             block->shard, (unsigned long long)block->index, TIDE_SLICE_ARGS(block->tenant),
+             TIDE_SLICE_ARGS(block->name), (long long)block->max_ms,
+             (unsigned long long)block->samples);
+}
+
+static void take_tombstone(void *context, const struct tide_tombstone *tombstone)
+{
+    struct told *told = context;
+
+    assert_true(told->count < 4 * SHARDS);
+    assert_int_equal(tombstone->matcher_count, 1);
+    snprintf(told->lines[told->count++], sizeof(told->lines[0]), "%u %llu %lld %.*s",
+             tombstone->shard, (unsigned long long)tombstone->index, (long long)tombstone->min_ms,
+             TIDE_SLICE_ARGS(tombstone->matchers[0].value));
+}
+
+static int compare_lines(const void *a, const void *b)
+{
+    return strcmp(a, b);
+}
+
+static void same_told(struct told *a, struct told *b)
+{
+    assert_int_equal(a->count, 2 * SHARDS);
+    assert_int_equal(b->count, 2 * SHARDS);
+    qsort(a->lines, a->count, sizeof(a->lines[0]), compare_lines);
+    qsort(b->lines, b->count, sizeof(b->lines[0]), compare_lines);
+    for (size_t i = 0; i < a->count; i++)
+        assert_string_equal(a->lines[i], b->lines[i]);
+}
+
+static bool ignore_response(void *context, const union tide_source_response *response)
+{
+    (void)context;
+    (void)response;
+    return true;
+}
+
+static void check_same(bool local)
+{
+    struct cluster c;
+    struct tide_query_limits limits = {.memory_bytes_max = 64 << 20};
+    struct tide_query_limits here_limits = {0};
+    struct told told_there = {.count = 0}, told_here = {.count = 0};
+    const struct tide_catalog_sink catalog_there = {&told_there, take_block, take_tombstone};
+    const struct tide_catalog_sink catalog_here = {&told_here, take_block, take_tombstone};
+    struct tide_select select = select_all();
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_series_set *there, *here;
+    struct tide_diag diag = {{0}};
+
+    cluster_start(&c, local);
+    select.catalog = &catalog_there;
+    select.any_order = true;
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &there, &diag), TIDE_OK);
+    if (there->ops->sort != NULL) /* tide_merge_sets() does the same. */
+        assert_int_equal(there->ops->sort(there), TIDE_OK);
+    select.any_order = false;
+    select.catalog = &catalog_here;
+    assert_int_equal(
+        c.here.source.select(c.here.source.context, &select, &here_limits, &here, &diag), TIDE_OK);
+    assert_int_equal(there->count, SERIES);
+    same_told(&told_there, &told_here);
+    told_there.count = 0;
+    select.catalog = &catalog_there;
+    assert_int_equal(c.source->request(c.source->context,
+                                       &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
+                                                                     .select = select},
+                                       &limits, (struct tide_response_sink){NULL, ignore_response},
+                                       &diag),
+                     TIDE_OK);
+    same_told(&told_there, &told_here);
+    for (size_t i = 0; i < SERIES; i++)
+        same_labels(there, here, i, arena);
+    same_reads(there, here, 256);
+    same_reads(there, here, 100);
+    same_reads(there, here, 2999);
+    same_uneven_reads(there, here, 5);
+    /* Each sample is counted once, as here. */
+    assert_int_equal(atomic_load(&limits.samples), atomic_load(&here_limits.samples));
+    assert_int_equal(atomic_load(&limits.series), SERIES);
+    there->ops->free(there);
+    here->ops->free(here);
+    assert_int_equal(atomic_load(&limits.memory_bytes), 0);
+    tide_arena_free(arena);
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__selections_are_as_in_one_process(void **state)
+{
+    (void)state;
+    check_same(false);
+}
+
+static void test_cluster_source__shards_led_here_are_read_directly(void **state)
+{
+    (void)state;
+    check_same(true);
+}
+
+static void test_cluster_source__a_selection_takes_another_order_within_its_shards(void **state)
+{
+    static uint32_t order[SERIES];
+    const struct tide_select select = select_all();
+    struct tide_query_limits limits = {0}, here_limits = {0};
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_series_set *there, *here;
+    struct tide_diag diag = {{0}};
+    struct cluster c;
+
+    (void)state;
+    cluster_start(&c, true);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &there, &diag), TIDE_OK);
+    assert_int_equal(
+        c.here.source.select(c.here.source.context, &select, &here_limits, &here, &diag), TIDE_OK);
+    for (uint32_t i = 0; i < SERIES; i++)
+        order[i] = SERIES - 1 - i;
+    assert_int_equal(there->ops->reorder(there, order), TIDE_ERR_UNSUPPORTED);
+    assert_int_equal(there->ops->sort(there), TIDE_OK);
+    for (uint32_t first = 0, end = 0; first < SERIES; first = end) {
+        while (end < SERIES && c.here.series[end].shard == c.here.series[first].shard)
+            end++;
+        for (uint32_t i = first; i < end; i++)
+            order[i] = end - 1 - (i - first);
+    }
+    assert_int_equal(there->ops->reorder(there, order), TIDE_OK);
+    assert_int_equal(here->ops->reorder(here, order), TIDE_OK);
+    for (size_t i = 0; i < SERIES; i++)
+        same_labels(there, here, i, arena);
+    same_reads(there, here, 100);
+    same_reads(there, here, SERIES);
+    there->ops->free(there);
+    here->ops->free(here);
+    tide_arena_free(arena);
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__matchers_and_shards_travel(void **state)
+{
+    static const uint32_t shards[] = {6, 1, 99};
+    struct cluster c;
+    struct tide_query_limits limits = {0};
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_matcher matchers[2];
+    struct tide_select select = select_all();
+    struct tide_series_set *there, *here;
+    struct tide_diag diag = {{0}};
+
+    (void)state;
+    cluster_start(&c, false);
+    assert_int_equal(tide_matcher_init(&matchers[0], TIDE_MATCH_RE, TIDE_SLICE("__name__"),
+                                       TIDE_SLICE("metric_[13]"), arena, &diag),
+                     TIDE_OK);
+    assert_int_equal(tide_matcher_init(&matchers[1], TIDE_MATCH_NE, TIDE_SLICE("job"),
+                                       TIDE_SLICE("job-1"), arena, &diag),
+                     TIDE_OK);
+    select.matchers = matchers;
+    select.matcher_count = 2;
+    select.shards = shards;
+    select.shard_count = 3;
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &there, &diag), TIDE_OK);
+    assert_int_equal(c.here.source.select(c.here.source.context, &select, &limits, &here, &diag),
+                     TIDE_OK);
+    assert_in_range(there->count, 10, SERIES / 4);
+    assert_int_equal(there->count, here->count);
+    for (size_t i = 0; i < there->count; i++)
+        same_labels(there, here, i, arena);
+    there->ops->free(there);
+    here->ops->free(here);
+    tide_matcher_release(&matchers[0]);
+    tide_matcher_release(&matchers[1]);
+    tide_arena_free(arena);
+    cluster_stop(&c);
+}
+
+/* ---- Leaders that move, nodes that fail ---- */
+
+struct mover {
+    struct cluster *c;
+    int64_t after_ms;
+};
+
+/* Node 1 leads nothing, then node 2 leads all. */
+static void *move_leaders(void *context)
+{
+    struct mover *mover = context;
+
+    sleep_ms(mover->after_ms);
+    fake_view_lead_all(mover->c->view, 2);
+    return NULL;
+}
+
+static void check_moves(bool hangs)
+{
+    struct cluster c;
+    struct mover mover = {&c, 300};
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 10000};
+    const struct tide_select select = select_all();
+    struct tide_series_set *set;
+    struct tide_diag diag = {{0}};
+    pthread_t thread;
+
+    cluster_start(&c, false);
+    if (hangs)
+        atomic_store(&c.nodes[0].fake.blocks, true);
+    else
+        fake_source_lead_all(&c.nodes[0].fake, false);
+    assert_int_equal(pthread_create(&thread, NULL, move_leaders, &mover), 0);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
+    pthread_join(thread, NULL);
+    assert_int_equal(set->count, SERIES);
+    assert_string_equal(diag.text, "");
+    same_reads(set, set, 500);
+    set->ops->free(set);
+    atomic_store(&c.nodes[0].fake.blocks, false);
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__follows_leaders_inside_a_call(void **state)
+{
+    (void)state;
+    check_moves(false);
+}
+
+static void test_cluster_source__a_node_that_hangs_is_left(void **state)
+{
+    (void)state;
+    check_moves(true);
+}
+
+/* A node that is slow goes on when another one was asked for its shards. */
+static void *hurry_when_helped(void *context)
+{
+    struct cluster *c = context;
+
+    while (atomic_load(&c->nodes[1].fake.anywhere) == 0)
+        sleep_ms(1);
+    atomic_store(&c->nodes[0].fake.blocks, false);
+    return NULL;
+}
+
+/* Node 1 leads half of the shards and is slow. Node 2 has replicas of them, complete or not. */
+static void check_second_try(bool complete)
+{
+    struct cluster c;
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 60000};
+    const struct tide_select select = select_all();
+    struct tide_series_set *here, *there;
+    struct tide_diag diag = {{0}};
+    pthread_t thread;
+
+    cluster_start(&c, false);
+    atomic_store(&c.nodes[0].fake.blocks, true);
+    for (uint32_t shard = 0; !complete && shard < SHARDS; shard += 2)
+        atomic_store(&c.nodes[1].fake.leads[shard], false);
+    if (!complete)
+        assert_int_equal(pthread_create(&thread, NULL, hurry_when_helped, &c), 0);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &there, &diag), TIDE_OK);
+    assert_int_equal(c.here.source.select(c.here.source.context, &select, &limits, &here, &diag),
+                     TIDE_OK);
+    assert_int_equal(there->count, SERIES);
+    assert_int_equal(atomic_load(&c.nodes[1].fake.anywhere), 1);
+    assert_int_equal(atomic_load(&c.nodes[0].fake.anywhere), 0);
+    assert_int_equal(atomic_load(&c.nodes[0].fake.blocks), complete);
+    same_reads(there, here, 500);
+    there->ops->free(there);
+    here->ops->free(here);
+    if (!complete)
+        pthread_join(thread, NULL);
+    atomic_store(&c.nodes[0].fake.blocks, false);
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__other_replicas_response_for_a_slow_node(void **state)
+{
+    (void)state;
+    check_second_try(true);
+}
+
+static void test_cluster_source__a_slow_node_responses_if_the_others_cannot(void **state)
+{
+    (void)state;
+    check_second_try(false);
+}
+
+/* Node 1 hangs, and nobody else has all of its shards. Without them the answer would be wrong, and
+ * it may still come. */
+static void check_waits(uint32_t replicas, uint32_t other)
+{
+    struct cluster c;
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 1000};
+    const struct tide_select select = select_all();
+    struct tide_cluster_shard *last;
+    struct tide_series_set *set;
+    struct tide_diag diag = {{0}};
+
+    cluster_start(&c, false);
+    last = &c.view->map.shards[SHARDS - 2];
+    last->replica_count = replicas;
+    last->replicas[1].id = TIDE_RAFT_REPLICA(other, 1);
+    atomic_store(&c.nodes[0].fake.blocks, true);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag),
+                     TIDE_ERR_TIMEOUT);
+    atomic_store(&c.nodes[0].fake.blocks, false);
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__waits_if_a_shard_has_one_replica(void **state)
+{
+    (void)state;
+    check_waits(1, 2);
+}
+
+static void test_cluster_source__waits_if_another_replica_cannot_be_asked(void **state)
+{
+    (void)state;
+    check_waits(2, 3);
+}
+
+static void test_cluster_source__the_shard_that_cannot_response_is_named(void **state)
+{
+    struct cluster c;
+    struct tide_query_limits limits = {0};
+    const struct tide_select select = select_all();
+    struct tide_series_set *set;
+    struct tide_diag diag = {{0}};
+
+    (void)state;
+    cluster_start(&c, false);
+    atomic_store(&c.nodes[1].fake.leads[5], false);
+    limits.deadline_mono_ms = tide_clock_mono_ms() + 16000;
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag),
+                     TIDE_ERR_NOT_LEADER);
+    assert_non_null(strstr(diag.text, "shard 5"));
+    /* It asked again for half of the time. */
+    assert_in_range(limits.deadline_mono_ms - tide_clock_mono_ms(), 1, 15000);
+    assert_true(atomic_load(&c.nodes[1].fake.selects) > 1);
+    cluster_stop(&c);
+}
+
+static void on_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)
+{
+    uint64_t *missing = context;
+
+    assert_true(why == TIDE_ERR_UNAVAILABLE || why == TIDE_ERR_NOT_LEADER);
+    assert_non_null(detail);
+    *missing |= UINT64_C(1) << shard;
+}
+
+static void test_cluster_source__goes_on_without_shards_when_it_may(void **state)
+{
+    struct cluster c;
+    uint64_t missing = 0;
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 4000,
+                                       .missing = on_missing,
+                                       .missing_context = &missing};
+    const struct tide_select select = select_all();
+    struct tide_series_set *set;
+    struct tide_diag diag = {{0}};
+
+    (void)state;
+    cluster_start(&c, false);
+    node_stop(&c.nodes[0]);
+    fake_view_lead(c.view, 3, 0);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
+    assert_int_equal(missing, 0x5d); /* 0, 2, 4, 6 and 3. */
+    assert_in_range(set->count, SERIES / 4, SERIES / 2);
+    set->ops->free(set);
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__a_node_that_dies_later_fails_reads(void **state)
+{
+    struct cluster c;
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 10000};
+    const struct tide_select select = select_all();
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct tide_series_set *set;
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    (void)state;
+    cluster_start(&c, false);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
+    assert_int_equal(set->ops->read(set, 0, SERIES, 0, 1000000, &batch), TIDE_OK);
+    node_stop(&c.nodes[0]);
+    err = set->ops->read(set, 0, SERIES, 0, 1000000, &batch);
+    assert_true(err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_CANCELED);
+    set->ops->free(set);
+    tide_arena_free(batch.arena);
+    cluster_stop(&c);
+}
+
+/* ---- Limits, cancelling ---- */
+
+static void *cancel_soon(void *context)
+{
+    struct tide_query_limits *limits = context;
+
+    sleep_ms(100);
+    atomic_store(&limits->canceled, true);
+    return NULL;
+}
+
+static void test_cluster_source__a_canceled_call_ends_on_both_sides(void **state)
+{
+    struct cluster c;
+    struct tide_query_limits limits = {0};
+    const struct tide_select select = select_all();
+    struct tide_series_set *set;
+    struct tide_diag diag = {{0}};
+    const int64_t start_ms = tide_clock_mono_ms();
+    pthread_t thread;
+
+    (void)state;
+    cluster_start(&c, false);
+    atomic_store(&c.nodes[0].fake.blocks, true);
+    assert_int_equal(pthread_create(&thread, NULL, cancel_soon, &limits), 0);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag),
+                     TIDE_ERR_CANCELED);
+    assert_in_range(tide_clock_mono_ms() - start_ms, 90, 8000);
+    pthread_join(thread, NULL);
+    /* Its source was told: stopping waits for it, and it still blocks others. */
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__a_client_that_goes_frees_its_set(void **state)
+{
+    struct cluster c;
+    struct tide_query_limits limits = {0};
+    const struct tide_select select = select_all();
+    struct tide_series_set *set;
+    struct tide_diag diag = {{0}};
+
+    (void)state;
+    cluster_start(&c, false);
+    assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
+    assert_int_equal(atomic_load(&c.nodes[0].fake.sets), 1);
+    set->ops->free(set);
+    for (int i = 0; i < 2000 && atomic_load(&c.nodes[0].fake.sets) > 0; i++)
+        sleep_ms(1);
+    assert_int_equal(atomic_load(&c.nodes[0].fake.sets), 0);
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__limits_travel(void **state)
+{
+    struct cluster c;
+    struct tide_query_limits few = {.series_max = 100};
+    struct tide_query_limits samples = {.samples_max = 1000};
+    struct tide_query_limits memory = {.memory_bytes_max = 1000};
+    struct tide_query_limits late = {0};
+    const struct tide_select select = select_all();
+    struct tide_batch batch = {.arena = tide_arena_new(0)};
+    struct tide_series_set *set;
+    struct tide_diag diag = {{0}};
+
+    (void)state;
+    cluster_start(&c, false);
+    assert_int_equal(c.source->select(c.source->context, &select, &few, &set, &diag),
+                     TIDE_ERR_LIMIT);
+    assert_int_equal(c.source->select(c.source->context, &select, &memory, &set, &diag),
+                     TIDE_ERR_LIMIT);
+    assert_int_equal(atomic_load(&memory.memory_bytes), 0);
+    assert_int_equal(c.source->select(c.source->context, &select, &samples, &set, &diag), TIDE_OK);
+    assert_int_equal(set->ops->read(set, 0, 256, 0, 1000000, &batch), TIDE_ERR_LIMIT);
+    set->ops->free(set);
+    atomic_store(&c.nodes[0].fake.blocks, true);
+    late.deadline_mono_ms = tide_clock_mono_ms() + 150;
+    assert_int_equal(c.source->select(c.source->context, &select, &late, &set, &diag),
+                     TIDE_ERR_TIMEOUT);
+    /* Also when nobody can be asked in time. */
+    late.deadline_mono_ms = tide_clock_mono_ms() - 1;
+    assert_int_equal(c.source->select(c.source->context, &select, &late, &set, &diag),
+                     TIDE_ERR_TIMEOUT);
+    atomic_store(&c.nodes[0].fake.blocks, false);
+    tide_arena_free(batch.arena);
+    cluster_stop(&c);
+}
+
+static void select_by_votes(struct cluster *c, uint64_t selects, uint64_t proven)
+{
+    struct tide_query_limits limits = {0};
+    const struct tide_select select = select_all();
+    struct tide_series_set *set;
+    struct tide_diag diag = {{0}};
+
+    atomic_store(&c->nodes[0].fake.selects, 0);
+    atomic_store(&c->nodes[0].fake.proven, 0);
+    assert_int_equal(c->source->select(c->source->context, &select, &limits, &set, &diag), TIDE_OK);
+    assert_int_equal(set->count, SERIES);
+    set->ops->free(set);
+    assert_int_equal(atomic_load(&c->nodes[0].fake.selects), selects);
+    assert_int_equal(atomic_load(&c->nodes[0].fake.proven), proven);
+}
+
+static void test_cluster_source__votes_prove_who_leads(void **state)
+{
+    struct cluster c;
+
+    (void)state;
+    cluster_start(&c, false);
+    select_by_votes(&c, 1, 1);
+    /* Node 2 has heard of a newer leader, so node 1 has to prove itself. */
+    atomic_store(&c.nodes[1].term, 6);
+    select_by_votes(&c, 2, 1);
+    /* So it must if one of the nodes has no vote. */
+    atomic_store(&c.nodes[1].term, 0);
+    select_by_votes(&c, 2, 1);
+    /* Without any vote of its own, node 1 does not rely on votes. */
+    atomic_store(&c.nodes[1].term, 5);
+    atomic_store(&c.nodes[0].term, 0);
+    select_by_votes(&c, 1, 0);
+    atomic_store(&c.nodes[0].term, 5);
+    /* If node 1 leads everything, the other one is not asked, and there is no majority. */
+    fake_view_lead_all(c.view, 1);
+    select_by_votes(&c, 1, 0);
+    cluster_stop(&c);
+}
+
+/* Asks for all labels, and returns how often the nodes were asked. */
+static uint64_t ask_labels(struct cluster *c, struct tide_query_limits *limits, enum tide_err err)
+{
+    const struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS,
+                                                 .select = select_all()};
+    const uint64_t before =
+        atomic_load(&c->nodes[0].fake.asks) + atomic_load(&c->nodes[1].fake.asks);
+    struct tide_diag diag = {{0}};
+
+    assert_int_equal(c->source->request(c->source->context, &question, limits,
+                                        (struct tide_response_sink){NULL, ignore_response}, &diag),
+                     err);
+    return atomic_load(&c->nodes[0].fake.asks) + atomic_load(&c->nodes[1].fake.asks) - before;
+}
+
+static void test_cluster_source__nodes_share_the_memory_of_a_query(void **state)
+{
+    struct tide_query_limits limits = {.memory_bytes_max = 100 << 20};
+    struct cluster c;
+
+    (void)state;
+    cluster_start(&c, false);
+    /* A node that fails has no vote, and here the other one alone is no majority. */
+    atomic_store(&c.nodes[0].term, 0);
+    atomic_store(&c.nodes[1].term, 0);
+    atomic_store(&c.nodes[0].fake.needs_bytes, 40 << 20);
+    atomic_store(&c.nodes[1].fake.needs_bytes, 40 << 20);
+    assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 2);
+    /* More than a half: this node is asked again when the other one is done. */
+    atomic_store(&c.nodes[0].fake.needs_bytes, 60 << 20);
+    assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 3);
+    atomic_store(&c.nodes[0].fake.needs_bytes, 110 << 20);
+    assert_int_equal(ask_labels(&c, &limits, TIDE_ERR_LIMIT), 3);
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__any_replica_responses_if_it_may(void **state)
+{
+    const struct tide_read_consistency read_consistency = {.consistency = TIDE_CONSISTENCY_ANY};
+    struct tide_query_limits limits = {.read_consistency = &read_consistency};
+    struct cluster c;
+
+    (void)state;
+    series_count =
+        10; /* A node that is slow to answer is probed, and a late probe counts as failed. */
+    cluster_start(&c, false);
+    series_count = SERIES;
+    /* One node answers for all shards, and the next query goes to the other one. */
+    for (int i = 0; i < 4; i++)
+        assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 1);
+    assert_int_equal(atomic_load(&c.nodes[0].fake.asks), 2);
+    /* If one is behind or gone, the other one answers at once. */
+    fake_source_lead_all(&c.nodes[1].fake, false);
+    assert_int_equal(ask_labels(&c, &limits, TIDE_OK) + ask_labels(&c, &limits, TIDE_OK), 3);
+    node_stop(&c.nodes[1]);
+    for (int i = 0; i < 4; i++)
+        assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 1);
+    cluster_stop(&c);
+}
+
+static void *unblock_soon(void *context)
+{
+    struct cluster *c = context;
+
+    sleep_ms(600);
+    atomic_store(&c->nodes[0].fake.blocks, false);
+    atomic_store(&c->nodes[1].fake.blocks, false);
+    return NULL;
+}
+
+static void test_cluster_source__a_follower_may_take_its_time(void **state)
+{
+    const struct tide_read_consistency read_consistency = {.consistency = TIDE_CONSISTENCY_ANY};
+    struct tide_query_limits limits = {.read_consistency = &read_consistency};
+    struct cluster c;
+    uint64_t asks = 0;
+
+    (void)state;
+    cluster_start(&c, false);
+    /* On a busy machine a probe may be late, and then the other node is rightly asked. */
+    for (int tries = 0; tries < 20 && asks != 1; tries++) {
+        pthread_t thread;
+
+        atomic_store(&c.nodes[0].fake.blocks, true);
+        atomic_store(&c.nodes[1].fake.blocks, true);
+        assert_int_equal(pthread_create(&thread, NULL, unblock_soon, &c), 0);
+        asks = ask_labels(&c, &limits, TIDE_OK);
+        pthread_join(thread, NULL);
+    }
+    cluster_stop(&c);
+    assert_int_equal(asks, 1);
+}
+
+/* ---- Questions ---- */
+
+struct found {
+    uint64_t count;
+    uint64_t sum;
+    uint64_t stop_after;
+    struct tide_source_stats stats;
+};
+
+static bool find_text(void *context, const union tide_source_response *response)
+{
+    struct found *found = context;
+
+    found->sum += tide_hash64(response->text, 0);
+    return ++found->count != found->stop_after;
+}
+
+static bool find_exemplar(void *context, const union tide_source_response *response)
+{
+    const struct tide_exemplar *exemplar = &response->exemplar.exemplar;
+    struct found *found = context;
+
+    found->sum += exemplar->bits * (uint64_t)exemplar->ts_ms +
+                  tide_labels_identity((struct tide_slice){0}, exemplar->labels, 1).lo +
+                  tide_labels_identity((struct tide_slice){0}, response->exemplar.series, 1).lo;
+    found->count++;
+    return true;
+}
+
+static bool find_metadata(void *context, const union tide_source_response *response)
+{
+    const struct tide_metadata *m = &response->metadata;
+    struct found *found = context;
+
+    assert_int_equal(m->kind, TIDE_KIND_COUNTER);
+    found->sum += tide_hash64(m->metric, 0) + tide_hash64(m->help, 1);
+    found->count++;
+    return true;
+}
+
+static bool find_stats(void *context, const union tide_source_response *response)
+{
+    struct found *found = context;
+
+    tide_source_stats_add(&found->stats, &response->stats);
+    return true;
+}
+
+static bool find_pair(void *context, const union tide_source_response *response)
+{
+    struct found *found = context;
+
+    found->sum +=
+        tide_hash64(response->pair.pair.name, 0) + tide_hash64(response->pair.pair.value, 1);
+    found->count += response->pair.series;
+    return true;
+}
+
+static const struct {
+    enum tide_request_kind kind;
+    const char *name;
+    bool (*take)(void *context, const union tide_source_response *response);
+} questions[] = {
+    {TIDE_REQUEST_LABELS, "", find_text},        {TIDE_REQUEST_LABELS, "instance", find_text},
+    {TIDE_REQUEST_EXEMPLARS, "", find_exemplar}, {TIDE_REQUEST_METADATA, "", find_metadata},
+    {TIDE_REQUEST_STATS, "", find_stats},        {TIDE_REQUEST_METADATA, "metric_3", find_metadata},
+    {TIDE_REQUEST_PAIRS, "", find_pair},         {TIDE_REQUEST_PAIRS, "job", find_pair},
+};
+#define QUESTIONS (sizeof(questions) / sizeof(questions[0]))
+
+static void ask(const struct tide_source *source, size_t i, struct found *found)
+{
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 10000};
+    const struct tide_source_request question = {.kind = questions[i].kind,
+                                                 .select = select_all(),
+                                                 .name = tide_slice_str(questions[i].name)};
+    const struct tide_response_sink sink = {found, questions[i].take};
+
+    assert_int_equal(source->request(source->context, &question, &limits, sink, NULL), TIDE_OK);
+    assert_int_equal(atomic_load(&limits.memory_bytes), 0);
+}
+
+static void check_responses(bool local)
+{
+    struct cluster c;
+
+    cluster_start(&c, local);
+    for (size_t i = 0; i < QUESTIONS; i++) {
+        struct found there = {.stats = TIDE_SOURCE_STATS_NONE}, here = there;
+
+        ask(c.source, i, &there);
+        ask(&c.here.source, i, &here);
+        assert_memory_equal(&there, &here, sizeof(here));
+        assert_true(here.count > 0 || here.stats.series == SERIES);
+    }
+    cluster_stop(&c);
+}
+
+static void test_cluster_source__responses_are_as_in_one_process(void **state)
+{
+    (void)state;
+    check_responses(false);
+    check_responses(true);
+}
+
+static void test_cluster_source__a_sink_may_stop(void **state)
+{
+    struct cluster c;
+    struct found found = {.stop_after = 7};
+
+    (void)state;
+    cluster_start(&c, false);
+    ask(c.source, 1, &found);
+    assert_int_equal(found.count, 7);
+    cluster_stop(&c);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_cluster_source__selections_are_as_in_one_process),
+        cmocka_unit_test(test_cluster_source__shards_led_here_are_read_directly),
+        cmocka_unit_test(test_cluster_source__several_readers_share_a_selection),
+        cmocka_unit_test(test_cluster_source__a_selection_takes_another_order_within_its_shards),
+        cmocka_unit_test(test_cluster_source__matchers_and_shards_travel),
+        cmocka_unit_test(test_cluster_source__follows_leaders_inside_a_call),
+        cmocka_unit_test(test_cluster_source__a_node_that_hangs_is_left),
+        cmocka_unit_test(test_cluster_source__other_replicas_response_for_a_slow_node),
+        cmocka_unit_test(test_cluster_source__a_slow_node_responses_if_the_others_cannot),
+        cmocka_unit_test(test_cluster_source__waits_if_a_shard_has_one_replica),
+        cmocka_unit_test(test_cluster_source__waits_if_another_replica_cannot_be_asked),
+        cmocka_unit_test(test_cluster_source__the_shard_that_cannot_response_is_named),
+        cmocka_unit_test(test_cluster_source__goes_on_without_shards_when_it_may),
+        cmocka_unit_test(test_cluster_source__a_node_that_dies_later_fails_reads),
+        cmocka_unit_test(test_cluster_source__a_canceled_call_ends_on_both_sides),
+        cmocka_unit_test(test_cluster_source__a_client_that_goes_frees_its_set),
+        cmocka_unit_test(test_cluster_source__limits_travel),
+        cmocka_unit_test(test_cluster_source__votes_prove_who_leads),
+        cmocka_unit_test(test_cluster_source__nodes_share_the_memory_of_a_query),
+        cmocka_unit_test(test_cluster_source__any_replica_responses_if_it_may),
+        cmocka_unit_test(test_cluster_source__a_follower_may_take_its_time),
+        cmocka_unit_test(test_cluster_source__responses_are_as_in_one_process),
+        cmocka_unit_test(test_cluster_source__a_sink_may_stop),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}

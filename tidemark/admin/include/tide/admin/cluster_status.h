@@ -1,0 +1,79 @@
+/* Shows people the state of a cluster, as JSON and as tables, and warns them of what is wrong. */
+#ifndef TIDE_ADMIN_CLUSTER_STATUS_H
+#define TIDE_ADMIN_CLUSTER_STATUS_H
+
+#include "tide/cluster/control.h"
+
+#include <stdio.h>
+
+/* The state of one shard, from the reports of all nodes that have a replica of it. */
+struct tide_shard_state {
+    uint32_t leader; /* The node that leads; 0: no node reports that it does. */
+    uint64_t term;
+    uint64_t series;
+    uint64_t commit_index;
+    uint32_t voters;      /* Replicas that the map wants: neither joining nor leaving. */
+    uint32_t voters_live; /* Voters on nodes that report, without those that fetch a checkpoint. */
+    uint32_t late;        /* Live members that have lacked an entry for seconds. */
+    uint32_t stopped;     /* Replicas that wait for a newer version of Tidemark. */
+    uint32_t lacking;     /* Live replicas whose node does not have all blocks of the shard yet. */
+    bool moving;          /* A replica joins or leaves. */
+};
+struct tide_shard_state tide_shard_state(const struct tide_cluster_status *status, uint32_t shard);
+
+/* Returns whether nothing is missing, behind or moving. If not, diag says what is. */
+bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tide_diag *diag);
+
+/* Returns TIDE_OK if all replicas that a node should have follow a leader closely. report is the
+ * node's own. Errors with diag: TIDE_ERR_UNAVAILABLE. */
+TIDE_CHECK_RESULT enum tide_err tide_replicas_ready(const struct tide_cluster_map *map,
+                                                    uint32_t node, const Cluster__Report *report,
+                                                    struct tide_diag *diag);
+
+/* Appends the state as a JSON object: docs/api.md, "Cluster". */
+void tide_cluster_status_json(const struct tide_cluster_status *status, struct tide_buf *out);
+/* Appends the response of /api/v1/status/cluster. Errors with diag: those of tide_cluster_status().
+ */
+TIDE_CHECK_RESULT enum tide_err tide_cluster_status_response(struct tide_cluster_view *view,
+                                                             int64_t timeout_ms,
+                                                             struct tide_buf *out,
+                                                             struct tide_diag *diag);
+/* Prints the state as tables. */
+void tide_cluster_status_table(const struct tide_cluster_status *status, FILE *out);
+
+/* ---- Alarms: states that need immediate attention ---- */
+
+enum tide_alarm {
+    TIDE_ALARM_LOST_QUORUM,
+    TIDE_ALARM_UNDER_REPLICATED,
+    TIDE_ALARM_DISK_FULL,
+    TIDE_ALARM_MISSING_BLOCKS,
+    TIDE_ALARM_NO_COMPACTOR,
+    TIDE_ALARM_NO_RULER,
+    TIDE_ALARM_SETTINGS_MISMATCH,
+    /* The alarms below are only for information, since they may be intended. */
+    TIDE_ALARM_MEMORY_FILLING_UP,
+    TIDE_ALARM_DISK_FILLING_UP,
+    TIDE_ALARM_DELETED_SAMPLES,
+    TIDE_ALARM_COUNT
+};
+
+/* Returns the alarm's name in metrics and JSON, such as "lost_quorum". */
+const char *tide_alarm_name(enum tide_alarm alarm);
+/* Returns what an alarm counts, to be read after the number: "shards without a leader: …". */
+const char *tide_alarm_text(enum tide_alarm alarm);
+/* Sets the count of each alarm, such as the number of shards without a leader. 0 means that all is
+ * well. */
+void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts[TIDE_ALARM_COUNT]);
+/* Returns whether any alarm is on, without those for information. */
+bool tide_alarms_any(const struct tide_cluster_status *status);
+
+/* Sets the metrics of the alarms, and logs each alarm that begins or ends, every two seconds. Only
+ * the leader of group 0 does so; if there is none, all nodes do. */
+struct tide_alarms;
+/* control is borrowed until free. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_alarms_new(struct tide_control *control,
+                                                struct tide_alarms **out);
+void tide_alarms_free(struct tide_alarms *alarms); /* NULL is allowed. */
+
+#endif

@@ -1,0 +1,355 @@
+#include "tide/admin/admin.h"
+
+#include "shard.pb-c.h"
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/random.h"
+#include "tide/base/thread.h"
+#include "tide/base/worker.h"
+
+#include <pthread.h>
+#include <stdio.h>
+#include <time.h>
+
+/* Pause between two polls whether a leader has merged its blocks: it doubles up to the second
+ * one. */
+#define MERGE_POLL_MS 20
+#define MERGE_POLL_MS_MAX 500
+/* Most shards that are asked to flush at a time. An ingester has four threads for such requests,
+ * and needs one for others. */
+#define FLUSHES_MAX 3u
+
+struct tide_admin {
+    struct tide_admin_options options;
+    struct tide_shard_client client;
+    struct tide_querier_admin calls;
+    struct tide_cluster_catalog cluster;
+    struct tide_catalog catalog;
+    struct tide_compactor *compactor; /* NULL: this process does not merge. */
+
+    _Atomic bool stop; /* Relaxed: it orders nothing. */
+    _Atomic bool compact_wanted;
+    struct tide_worker *worker; /* Compacts on request if the caller does not wait for it. */
+};
+
+/* ---- Shards ---- */
+
+/* The same request for all shards. */
+struct broadcast {
+    struct tide_admin *admin;
+    Shard__Request request;
+    int64_t deadline_ms;
+
+    pthread_mutex_t lock; /* Guards the rest. No other lock is taken under it. */
+    uint32_t next;
+    uint32_t failed; /* The first shard that has failed, or the number of shards. It is the end. */
+    enum tide_err err;
+    struct tide_diag diag;
+};
+
+static void broadcast_run(void *context, unsigned thread)
+{
+    struct broadcast *b = context;
+    Shard__Request request = b->request;
+
+    if (thread > 0)
+        tide_thread_lower_priority();
+    pthread_mutex_lock(&b->lock);
+    while (b->next < b->failed) {
+        struct tide_diag diag = {{0}};
+        enum tide_err err;
+
+        request.shard = b->next++;
+        pthread_mutex_unlock(&b->lock);
+        if (request.ask == SHARD__REQUEST__METHOD__FLUSH &&
+            atomic_load_explicit(&b->admin->stop, memory_order_relaxed))
+            err = TIDE_ERR_CANCELED;
+        else if (tide_clock_mono_ms() >= b->deadline_ms)
+            err = TIDE_ERR_TIMEOUT;
+        else
+            err = tide_shard_call(&b->admin->client, &request, b->deadline_ms, NULL, NULL, &diag);
+        pthread_mutex_lock(&b->lock);
+        if (err != TIDE_OK && request.shard < b->failed) {
+            b->failed = request.shard;
+            b->err = err;
+            b->diag = diag;
+        }
+    }
+    pthread_mutex_unlock(&b->lock);
+}
+
+/* Asks the same of all shards, `threads` of them at a time. */
+static enum tide_err broadcast_all(struct tide_admin *admin, Shard__Request__Method ask,
+                                   Store__Tombstone *tombstone, unsigned threads,
+                                   int64_t deadline_ms, struct tide_diag *diag)
+{
+    struct broadcast b = {.admin = admin,
+                          .deadline_ms = deadline_ms,
+                          .failed = admin->catalog.shard_count(admin->catalog.context)};
+
+    if (b.failed == 0)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
+    shard__request__init(&b.request);
+    b.request.ask = ask;
+    b.request.tombstone = tombstone;
+    pthread_mutex_init(&b.lock, NULL);
+    tide_thread_parallel_for(threads, broadcast_run, &b);
+    pthread_mutex_destroy(&b.lock);
+    return b.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, b.err, "%s", b.diag.text);
+}
+
+/* ---- Merging ---- */
+
+/* A request to merge the blocks of all shards of a cluster. */
+struct merging {
+    uint32_t count;
+    /* For each shard, see tide_compactor_merge(). FINISHED: the shard is done. */
+    uint64_t *indexes;
+    enum tide_err failure;
+    struct tide_diag failure_text;
+};
+#define FINISHED UINT64_MAX
+
+/* Asks the leader of a shard whether its blocks are merged. Returns TIDE_ERR_BUSY if they are not
+ * yet. */
+static enum tide_err merge_shard(struct tide_admin *admin, uint32_t shard, uint64_t *index,
+                                 int64_t deadline_ms, struct tide_diag *diag)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    Shard__Response *response = NULL;
+    Shard__Request request;
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    shard__request__init(&request);
+    request.ask = SHARD__REQUEST__METHOD__COMPACT;
+    request.shard = shard;
+    request.index = *index;
+    if (arena != NULL)
+        err = tide_shard_call(&admin->client, &request, deadline_ms, arena, &response, diag);
+    if (err == TIDE_OK) {
+        *index = response->index;
+        err = response->merged ? TIDE_OK : TIDE_ERR_BUSY;
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
+/* Asks about all shards that are not finished. Returns TIDE_ERR_BUSY if some still are not. */
+static enum tide_err merge_round(struct tide_admin *admin, struct merging *merging,
+                                 int64_t deadline_ms, struct tide_diag *diag)
+{
+    enum tide_err all = TIDE_OK;
+
+    for (uint32_t i = 0; i < merging->count; i++) {
+        struct tide_diag cause = {{0}};
+        enum tide_err err;
+
+        if (merging->indexes[i] == FINISHED)
+            continue;
+        if (atomic_load_explicit(&admin->stop, memory_order_relaxed))
+            return TIDE_ERR_CANCELED;
+        if (tide_clock_mono_ms() >= deadline_ms)
+            return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "shard %u still has blocks to merge", i);
+        err = merge_shard(admin, i, &merging->indexes[i], deadline_ms, &cause);
+        if (err == TIDE_ERR_BUSY) {
+            all = err;
+            continue;
+        }
+        merging->indexes[i] = FINISHED;
+        if (err != TIDE_OK) {
+            merging->failure = err;
+            merging->failure_text = cause;
+        }
+    }
+    return all;
+}
+
+/* Has the leaders of all shards merge their blocks, and waits for it. Returns the error of a shard
+ * that failed after all others are done. */
+static enum tide_err merge_in_cluster(struct tide_admin *admin, int64_t deadline_ms,
+                                      struct tide_diag *diag)
+{
+    struct merging merging = {.count = admin->catalog.shard_count(admin->catalog.context)};
+    struct timespec pause = {0, MERGE_POLL_MS * 1000000L};
+    enum tide_err err = TIDE_ERR_BUSY;
+
+    merging.indexes = tide_mem_array(merging.count, sizeof(*merging.indexes));
+    if (merging.indexes == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    while (err == TIDE_ERR_BUSY) {
+        err = merge_round(admin, &merging, deadline_ms, diag);
+        if (err == TIDE_ERR_BUSY)
+            nanosleep(&pause, NULL);
+        if (pause.tv_nsec < MERGE_POLL_MS_MAX * 1000000L)
+            pause.tv_nsec *= 2;
+    }
+    tide_mem_free(merging.indexes);
+    return err != TIDE_OK || merging.failure == TIDE_OK
+               ? err
+               : tide_diag_err(diag, merging.failure, "%s", merging.failure_text.text);
+}
+
+static enum tide_err merge_all(struct tide_admin *admin, int64_t deadline_ms,
+                               struct tide_diag *diag)
+{
+    return admin->options.ingester != NULL
+               ? tide_compactor_compact_all(admin->compactor, deadline_ms, diag)
+               : merge_in_cluster(admin, deadline_ms, diag);
+}
+
+/* ---- Calls ---- */
+
+static enum tide_err need_store(const struct tide_admin *admin, struct tide_diag *diag)
+{
+    return tide_objects_is_configured(admin->options.compactor.objects)
+               ? TIDE_OK
+               : tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
+                               "there is no store for blocks (blocks.store)");
+}
+
+static enum tide_err compact_now(struct tide_admin *admin, int64_t deadline_ms,
+                                 struct tide_diag *diag)
+{
+    const unsigned threads = admin->options.compactor.threads;
+    enum tide_err err = need_store(admin, diag);
+
+    if (err == TIDE_OK)
+        err = broadcast_all(admin, SHARD__REQUEST__METHOD__FLUSH, NULL,
+                            threads == 0            ? 1
+                            : threads < FLUSHES_MAX ? threads
+                                                    : FLUSHES_MAX,
+                            deadline_ms, diag);
+    return err == TIDE_OK ? merge_all(admin, deadline_ms, diag) : err;
+}
+
+static int64_t compact_if_requested(void *context)
+{
+    struct tide_admin *admin = context;
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (!atomic_exchange(&admin->compact_wanted, false))
+        return TIDE_WORKER_IDLE;
+    err = compact_now(admin, INT64_MAX, &diag);
+    if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
+        tide_log(TIDE_LOG_WARN, "tidemark", "failed to compact all shards", "error=%s",
+                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    return 0;
+}
+
+static enum tide_err compact(void *context, bool wait, int64_t deadline_ms, struct tide_diag *diag)
+{
+    struct tide_admin *admin = context;
+
+    if (wait)
+        return compact_now(admin, deadline_ms, diag);
+    atomic_store(&admin->compact_wanted, true);
+    tide_worker_wake(admin->worker);
+    return TIDE_OK;
+}
+
+static enum tide_err delete_series(void *context, const struct tide_tombstone *tombstone,
+                                   int64_t deadline_ms, struct tide_diag *diag)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    Store__Tombstone *message = arena == NULL ? NULL : tide_tombstone_to_message(tombstone, arena);
+    const enum tide_err err =
+        message == NULL
+            ? TIDE_ERR_NO_MEMORY
+            : broadcast_all(context, SHARD__REQUEST__METHOD__DELETE, message, 1, deadline_ms, diag);
+
+    tide_arena_free(arena);
+    return err;
+}
+
+static enum tide_err clean_tombstones(void *context, int64_t deadline_ms, struct tide_diag *diag)
+{
+    const enum tide_err err = need_store(context, diag);
+
+    return err == TIDE_OK ? merge_all(context, deadline_ms, diag) : err;
+}
+
+/* ---- Creating and freeing ---- */
+
+static bool on_demand(void *context)
+{
+    (void)context;
+    return true;
+}
+
+static enum tide_err compactor_new(struct tide_admin *admin, struct tide_diag *diag)
+{
+    struct tide_compactor_options options = admin->options.compactor;
+    char dir[4096];
+
+    snprintf(dir, sizeof(dir), "%s/merge", admin->options.data_dir);
+    options.catalog = &admin->catalog;
+    options.temp_dir = dir;
+    if (!admin->options.compacts)
+        options.on_demand = on_demand;
+    return tide_compactor_new(&options, &admin->compactor, diag);
+}
+
+enum tide_err tide_admin_new(const struct tide_admin_options *options, struct tide_admin **out,
+                             struct tide_diag *diag)
+{
+    struct tide_admin *admin = tide_mem_new(sizeof(*admin));
+    enum tide_err err = TIDE_OK;
+
+    if (admin == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    admin->options = *options;
+    admin->client = options->ingester != NULL ? tide_ingester_shard_client(options->ingester)
+                                              : (struct tide_shard_client){.view = options->view};
+    admin->calls = (struct tide_querier_admin){.context = admin,
+                                               .compact = compact,
+                                               .delete_series = delete_series,
+                                               .clean_tombstones = clean_tombstones};
+    if (options->ingester != NULL) {
+        admin->catalog = *tide_ingester_catalog(options->ingester);
+    } else {
+        err = tide_random_bytes(&admin->cluster.compactor, sizeof(admin->cluster.compactor), diag);
+        admin->cluster.view = options->view;
+        admin->catalog = tide_cluster_catalog(&admin->cluster);
+    }
+    if (err == TIDE_OK && (options->ingester != NULL || options->compacts))
+        err = compactor_new(admin, diag);
+    if (err == TIDE_OK)
+        err = tide_worker_new(compact_if_requested, admin, 1, &admin->worker);
+    if (err != TIDE_OK) {
+        tide_admin_free(admin);
+        return err;
+    }
+    *out = admin;
+    return TIDE_OK;
+}
+
+void tide_admin_stop(struct tide_admin *admin)
+{
+    if (admin == NULL)
+        return;
+    atomic_store_explicit(&admin->stop, true, memory_order_relaxed);
+    if (admin->compactor != NULL)
+        tide_compactor_stop(admin->compactor);
+}
+
+void tide_admin_free(struct tide_admin *admin)
+{
+    if (admin == NULL)
+        return;
+    tide_admin_stop(admin);
+    tide_worker_free(admin->worker);
+    tide_compactor_free(admin->compactor);
+    tide_mem_free(admin);
+}
+
+const struct tide_querier_admin *tide_admin_api(const struct tide_admin *admin)
+{
+    return &admin->calls;
+}
+
+struct tide_compactor *tide_admin_compactor(const struct tide_admin *admin)
+{
+    return admin == NULL ? NULL : admin->compactor;
+}

@@ -1,0 +1,241 @@
+#include "tide/admin/cluster_status.h"
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/worker.h"
+
+#include "cluster.pb-c.h"
+
+#define CHECK_MS 2000
+/* The same for a cluster with many shards that is well, because a check then takes milliseconds. */
+#define CHECK_LARGE_MS 10000
+#define MANY 256
+/* An alarm is logged when this many checks in a row have found it, so that a restart causes none.
+ */
+#define CHECKS_PENDING 3u
+/* The alarm for a disk begins this long before it is full. */
+#define FILLING_DISK_MS ((int64_t)30 * 24 * 3600 * 1000)
+
+static const struct {
+    const char *name, *text;
+} about[TIDE_ALARM_COUNT] = {
+    [TIDE_ALARM_LOST_QUORUM] = {"lost_quorum",
+                                "shards without a leader, unavailable for writes and queries"},
+    [TIDE_ALARM_UNDER_REPLICATED] = {"under_replicated", "under-replicated shards"},
+    [TIDE_ALARM_DISK_FULL] = {"disk_full",
+                              "ingesters rejecting writes because their disk is full or failing"},
+    [TIDE_ALARM_MISSING_BLOCKS] =
+        {"missing_blocks",
+         "blocks missing from the object store, or ingesters unable to access it"},
+    [TIDE_ALARM_MEMORY_FILLING_UP] =
+        {"memory_filling_up",
+         "ingesters that will run out of memory because no object store is configured"},
+    [TIDE_ALARM_DISK_FILLING_UP] = {"disk_filling_up",
+                                    "ingesters whose disk will be full within 30 days"},
+    [TIDE_ALARM_NO_COMPACTOR] =
+        {"no_compactor",
+         "ingesters not contacted by a compactor for minutes: check that one is running"},
+    [TIDE_ALARM_NO_RULER] = {"no_ruler",
+                             "processes with rule groups while no ruler is running: start a ruler"},
+    [TIDE_ALARM_SETTINGS_MISMATCH] =
+        {"settings_mismatch", "processes whose configuration differs from the cluster settings"},
+    [TIDE_ALARM_DELETED_SAMPLES] = {"deleted_samples",
+                                    "samples deleted by retention since the ingesters started"},
+};
+
+#define ALARM_HELP                                                                                 \
+    "Number of shards, nodes or blocks affected by each alarm. Reported by the control leader, "   \
+    "or by every ingester while there is none."
+#define ALARM_GAUGE(name) TIDE_GAUGE(name, "tide_cluster_alarm", "alarm=\"" #name "\"", ALARM_HELP)
+ALARM_GAUGE(lost_quorum);
+ALARM_GAUGE(under_replicated);
+ALARM_GAUGE(disk_full);
+ALARM_GAUGE(missing_blocks);
+ALARM_GAUGE(memory_filling_up);
+ALARM_GAUGE(disk_filling_up);
+ALARM_GAUGE(no_compactor);
+ALARM_GAUGE(no_ruler);
+ALARM_GAUGE(settings_mismatch);
+ALARM_GAUGE(deleted_samples);
+
+static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
+    [TIDE_ALARM_LOST_QUORUM] = &lost_quorum,
+    [TIDE_ALARM_UNDER_REPLICATED] = &under_replicated,
+    [TIDE_ALARM_DISK_FULL] = &disk_full,
+    [TIDE_ALARM_MISSING_BLOCKS] = &missing_blocks,
+    [TIDE_ALARM_MEMORY_FILLING_UP] = &memory_filling_up,
+    [TIDE_ALARM_DISK_FILLING_UP] = &disk_filling_up,
+    [TIDE_ALARM_NO_COMPACTOR] = &no_compactor,
+    [TIDE_ALARM_NO_RULER] = &no_ruler,
+    [TIDE_ALARM_SETTINGS_MISMATCH] = &settings_mismatch,
+    [TIDE_ALARM_DELETED_SAMPLES] = &deleted_samples,
+};
+
+struct tide_alarms {
+    struct tide_control *control;
+    uint32_t looks[TIDE_ALARM_COUNT]; /* How many checks in a row have found each alarm. */
+    struct tide_worker *worker;
+};
+
+const char *tide_alarm_name(enum tide_alarm alarm)
+{
+    return about[alarm].name;
+}
+
+const char *tide_alarm_text(enum tide_alarm alarm)
+{
+    return about[alarm].text;
+}
+
+/* Returns whether the settings of the cluster keep all samples in memory for ever. */
+static bool only_fills(const struct tide_cluster_map *map)
+{
+    const struct tide_slice settings = tide_buf_view(&map->settings);
+    const struct tide_slice store = tide_settings_get(settings, TIDE_SLICE("blocks.store"));
+
+    return (store.len == 0 || tide_slice_eq(store, TIDE_SLICE("none"))) &&
+           tide_slice_eq(tide_settings_get(settings, TIDE_SLICE("retention")), TIDE_SLICE("0s"));
+}
+
+static void count_nodes(const struct tide_cluster_status *status, uint64_t counts[TIDE_ALARM_COUNT])
+{
+    const int64_t soon_ms = tide_clock_wall_ms() + FILLING_DISK_MS;
+    uint64_t alive = 0;
+
+    for (size_t i = 0; i < status->known->n_nodes; i++) {
+        const Cluster__Report *report = status->known->nodes[i]->report;
+
+        if (report == NULL)
+            continue;
+        counts[TIDE_ALARM_DELETED_SAMPLES] += report->samples_deleted;
+        if (!status->known->nodes[i]->alive)
+            continue;
+        alive++;
+        counts[TIDE_ALARM_DISK_FULL] += report->write_failure[0] != 0;
+        counts[TIDE_ALARM_MISSING_BLOCKS] +=
+            report->blocks_missing +
+            (report->store_failure[0] != 0 || report->copy_failure[0] != 0);
+        counts[TIDE_ALARM_MEMORY_FILLING_UP] +=
+            report->memory_full_ms != 0 || only_fills(status->map);
+        counts[TIDE_ALARM_DISK_FILLING_UP] +=
+            report->disk_full_ms != 0 && (int64_t)report->disk_full_ms < soon_ms;
+        counts[TIDE_ALARM_NO_COMPACTOR] += report->no_compactor != 0;
+        counts[TIDE_ALARM_SETTINGS_MISMATCH] += report->settings_mismatched > 0;
+    }
+    for (size_t i = 0; i < status->known->n_processes; i++)
+        counts[TIDE_ALARM_SETTINGS_MISMATCH] += status->known->processes[i]->differing > 0;
+    /* A compactor asks the leaders of shards only. */
+    if (counts[TIDE_ALARM_NO_COMPACTOR] < alive)
+        counts[TIDE_ALARM_NO_COMPACTOR] = 0;
+}
+
+/* Returns how many processes know of rules, or 0 if one of all processes is a ruler. */
+static uint64_t count_without_ruler(const Cluster__Status *known)
+{
+    uint64_t count = 0;
+
+    for (size_t i = 0; i < known->n_processes; i++) {
+        const Cluster__Process *process = known->processes[i];
+
+        /* No other name of a role contains these words. */
+        if (strstr(process->roles, "ruler") != NULL || strstr(process->roles, "all") != NULL)
+            return 0;
+        count += process->has_rules != 0;
+    }
+    return count;
+}
+
+void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts[TIDE_ALARM_COUNT])
+{
+    memset(counts, 0, TIDE_ALARM_COUNT * sizeof(counts[0]));
+    for (uint32_t shard = 0; shard < status->map->shard_count; shard++) {
+        const struct tide_shard_state state = tide_shard_state(status, shard);
+
+        counts[TIDE_ALARM_LOST_QUORUM] += state.leader == 0;
+        counts[TIDE_ALARM_UNDER_REPLICATED] += state.voters_live < status->map->replication;
+    }
+    count_nodes(status, counts);
+    counts[TIDE_ALARM_NO_RULER] = count_without_ruler(status->known);
+}
+
+bool tide_alarms_any(const struct tide_cluster_status *status)
+{
+    uint64_t counts[TIDE_ALARM_COUNT];
+    bool any = false;
+
+    tide_alarms_count(status, counts);
+    for (int i = 0; i < TIDE_ALARM_COUNT; i++)
+        any = any || (counts[i] > 0 && i < TIDE_ALARM_MEMORY_FILLING_UP);
+    return any;
+}
+
+/* ---- The worker ---- */
+
+/* Returns whether there is no alarm. */
+static bool tell(struct tide_alarms *alarms, const uint64_t counts[TIDE_ALARM_COUNT])
+{
+    bool well = true;
+
+    for (int i = 0; i < TIDE_ALARM_COUNT; i++) {
+        const uint32_t before = alarms->looks[i];
+
+        tide_metric_set(gauges[i], (int64_t)counts[i]);
+        alarms->looks[i] = counts[i] == 0 ? 0 : before < CHECKS_PENDING ? before + 1 : before;
+        well = well && counts[i] == 0;
+        if (before < CHECKS_PENDING && alarms->looks[i] == CHECKS_PENDING)
+            tide_log(i < TIDE_ALARM_MEMORY_FILLING_UP ? TIDE_LOG_ERROR : TIDE_LOG_WARN, "cluster",
+                     "cluster alarm raised", "alarm=%s count=%llu description=%s", about[i].name,
+                     (unsigned long long)counts[i], about[i].text);
+        else if (before == CHECKS_PENDING && counts[i] == 0)
+            tide_log(TIDE_LOG_INFO, "cluster", "cluster alarm resolved", "alarm=%s", about[i].name);
+    }
+    return well;
+}
+
+static int64_t look(void *context)
+{
+    struct tide_alarms *alarms = context;
+    struct tide_cluster_status status;
+    uint64_t counts[TIDE_ALARM_COUNT] = {0};
+    bool many = false;
+
+    const enum tide_err err = tide_control_status(alarms->control, &status, NULL);
+
+    if (err == TIDE_OK) {
+        tide_alarms_count(&status, counts);
+        many = status.map->shard_count > MANY;
+        tide_cluster_status_deinit(&status);
+    } else if (err == TIDE_ERR_NOT_LEADER) {
+        memset(alarms->looks, 0,
+               sizeof(alarms->looks)); /* Forget the alarms without logging their end, since another
+                                          node reports them now. */
+    } else {
+        return CHECK_MS;
+    }
+    return tell(alarms, counts) && many ? CHECK_LARGE_MS : CHECK_MS;
+}
+
+enum tide_err tide_alarms_new(struct tide_control *control, struct tide_alarms **out)
+{
+    struct tide_alarms *alarms = tide_mem_new(sizeof(*alarms));
+
+    if (alarms == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    alarms->control = control;
+    for (int i = 0; i < TIDE_ALARM_COUNT; i++)
+        tide_metric_register(gauges[i]);
+    if (tide_worker_new(look, alarms, 1, &alarms->worker) != TIDE_OK) {
+        tide_mem_free(alarms);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    *out = alarms;
+    return TIDE_OK;
+}
+
+void tide_alarms_free(struct tide_alarms *alarms)
+{
+    if (alarms != NULL)
+        tide_worker_free(alarms->worker);
+    tide_mem_free(alarms);
+}

@@ -1,0 +1,322 @@
+#include "tide/admin/backup_api.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/number.h"
+#include "tide/proto/proto.h"
+#include "tide/querier/querier.h"
+#include "tide/signal/block_name.h"
+#include "tide/tenant/tenant.h"
+
+#include "backup.pb-c.h"
+
+#include <stdio.h>
+
+/* Most attempts to write the state of a rule group while its ruler changes it. */
+#define TRIES 50
+#define FORM_BYTES_MAX 4096u
+
+struct tide_backup_api {
+    struct tide_backup_api_options options;
+    struct tide_backup_store *store;
+    struct tide_metadata_store metadata;
+};
+
+/* Answers a request. Takes body over. */
+static void respond(struct tide_http_exchange *x, enum tide_err err, const struct tide_diag *diag,
+                    struct tide_buf *body)
+{
+    const char *content_type = "application/octet-stream";
+
+    if (err == TIDE_OK)
+        err = tide_buf_ok(body);
+    if (err != TIDE_OK) {
+        tide_buf_deinit(body);
+        tide_http_api_error_body(tide_err_http_status(err),
+                                 diag->text[0] != '\0' ? diag->text : tide_err_text(err), body,
+                                 &content_type);
+    }
+    tide_http_respond(x,
+                      err != TIDE_OK  ? tide_err_http_status(err)
+                      : body->len > 0 ? 200
+                                      : 204,
+                      content_type, body);
+}
+
+/* ---- Listing ---- */
+
+static void add_rule(void *context, const struct tide_kv_entry *entry)
+{
+    Store__KvEntry rule = STORE__KV_ENTRY__INIT, *rules = &rule;
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+
+    rule.key = tide_proto_bytes(entry->key);
+    rule.value = tide_proto_bytes(entry->value);
+    rule.version = entry->version;
+    message.n_rules = 1;
+    message.rules = &rules;
+    tide_proto_write(&message, context);
+}
+
+static enum tide_err add_rules(const struct tide_backup_api *api, struct tide_slice tenant,
+                               struct tide_buf *out, struct tide_diag *diag)
+{
+    const struct tide_kv *kv = api->options.kv;
+    struct tide_buf prefix = {0};
+    enum tide_err err;
+
+    tide_buf_slice(&prefix, api->options.rules);
+    tide_buf_slice(&prefix, tenant);
+    if (tenant.len > 0)
+        tide_buf_byte(&prefix, '/');
+    err = tide_buf_ok(&prefix);
+    if (err == TIDE_OK)
+        err = kv->list(kv->context, tide_buf_view(&prefix), add_rule, out, diag);
+    tide_buf_deinit(&prefix);
+    return err;
+}
+
+static void add_rule_state(void *context, const struct tide_kv_entry *entry)
+{
+    Store__KvEntry state = STORE__KV_ENTRY__INIT, *states = &state;
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+
+    state.key = tide_proto_bytes(entry->key);
+    state.value = tide_proto_bytes(entry->value);
+    message.n_rule_states = 1;
+    message.rule_states = &states;
+    tide_proto_write(&message, context);
+}
+
+/* Reads the parameter "shard": *first and *end stay as they are if there is none. */
+static enum tide_err shard_param(struct tide_http_exchange *x, uint32_t *first, uint32_t *end,
+                                 struct tide_diag *diag)
+{
+    struct tide_slice text;
+    int64_t shard;
+
+    if (!tide_http_param(x, "shard", &text))
+        return TIDE_OK;
+    if (!tide_number_parse_i64(text, &shard) || shard < *first || shard >= *end)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "\"shard\" is not the number of a shard");
+    *first = (uint32_t)shard;
+    *end = *first + 1;
+    return TIDE_OK;
+}
+
+/* Responds with a Backup: the catalog of one or all shards, and the rule groups. Heads are flushed
+ * first, unless the client opts out. */
+static void handle_list(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_api *api = context;
+    struct tide_backup_listing listing = {.flushes = true};
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    struct tide_slice flush;
+    uint32_t end = api->options.store.sharding.shard_count;
+    enum tide_err err = shard_param(x, &listing.shard, &end, &diag);
+
+    if (tide_http_param(x, "flush", &flush))
+        listing.flushes = !tide_slice_eq(flush, TIDE_SLICE("false"));
+    if (err == TIDE_OK && tide_http_param(x, "tenant", &listing.tenant))
+        err = tide_tenant_check("the parameter \"tenant\"", listing.tenant, &diag);
+    for (; err == TIDE_OK && listing.shard < end; listing.shard++)
+        err = tide_http_disconnected(x)
+                  ? TIDE_ERR_CANCELED
+                  : api->store->list(api->store->context, &listing, &body, &diag);
+    if (err == TIDE_OK)
+        err = add_rules(api, listing.tenant, &body, &diag);
+    respond(x, err, &diag, &body);
+}
+
+/* Answers with a Backup that has the metadata and exemplars of the parameter "tenant", or without
+ * it the states of all groups of rules. */
+static void handle_state(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_api *api = context;
+    const struct tide_backup_api_options *options = &api->options;
+    const struct tide_kv *kv = options->kv;
+    Backup__Backup message = BACKUP__BACKUP__INIT;
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    struct tide_slice tenant;
+    enum tide_err err;
+
+    if (!tide_http_param(x, "tenant", &tenant)) {
+        err = kv->list(kv->context, options->rule_states, add_rule_state, &body, &diag);
+    } else {
+        err = tide_tenant_check("the parameter \"tenant\"", tenant, &diag);
+        if (err == TIDE_OK)
+            err = tide_metadata_backup(&api->metadata, tenant, &body, &diag);
+    }
+    message.shards = options->store.sharding.shard_count; /* So the response is never empty. */
+    tide_proto_write(&message, &body);
+    respond(x, err, &diag, &body);
+}
+
+/* ---- Reading blocks ---- */
+
+static void handle_block(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_store *store = ((const struct tide_backup_api *)context)->store;
+    char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
+    struct tide_slice name_text = {NULL, 0}, offset_text = {NULL, 0};
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    uint32_t shard;
+    int64_t offset = 0;
+    enum tide_err err;
+
+    (void)tide_http_param(x, "name", &name_text);
+    snprintf(name, sizeof(name), "%.*s", TIDE_SLICE_ARGS(name_text));
+    if (strlen(name) != name_text.len || !tide_block_name_shard(name, &shard))
+        err = tide_diag_err(&diag, TIDE_ERR_INVALID, "\"name\" is not the name of a block");
+    else if (tide_http_param(x, "offset", &offset_text) &&
+             (!tide_number_parse_i64(offset_text, &offset) || offset < 0))
+        err = tide_diag_err(&diag, TIDE_ERR_INVALID, "\"offset\" is not a number of bytes");
+    else
+        err = store->read(store->context, name, (uint64_t)offset, &body, &diag);
+    /* Status 422 tells the client that retrying does not help. */
+    respond(x, err == TIDE_ERR_CORRUPT ? TIDE_ERR_EXECUTION : err, &diag, &body);
+}
+
+/* ---- Adding blocks ---- */
+
+/* Returns the value of an integer parameter, or `fallback` if it is missing or invalid. */
+static int64_t integer_param(struct tide_http_exchange *x, const char *name, int64_t fallback)
+{
+    struct tide_slice text;
+    int64_t value;
+
+    return tide_http_param(x, name, &text) && tide_number_parse_i64(text, &value) ? value
+                                                                                  : fallback;
+}
+
+static void handle_add(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_store *store = ((const struct tide_backup_api *)context)->store;
+    const int64_t signal = integer_param(x, "signal", TIDE_SIGNAL_METRICS);
+    struct tide_backup_upload upload = {.min_ms = integer_param(x, "min_ms", INT64_MAX),
+                                        .max_ms = integer_param(x, "max_ms", INT64_MIN)};
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    enum tide_err err;
+
+    if (signal < 0 || signal >= TIDE_SIGNALS) {
+        err = tide_diag_err(&diag, TIDE_ERR_INVALID, "\"signal\" is not the number of a signal");
+    } else {
+        upload.signal = (enum tide_signal_id)signal;
+        err = store->add(store->context, &upload, tide_http_body(x), &diag);
+    }
+    respond(x, err, &diag, &body);
+}
+
+/* ---- Adding metadata, exemplars and states of rules ---- */
+
+static void handle_add_push(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_api *api = context;
+    struct tide_slice tenant = {NULL, 0};
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    enum tide_err err;
+
+    (void)tide_http_param(x, "tenant", &tenant);
+    err = tide_tenant_check("the parameter \"tenant\"", tenant, &diag);
+    if (err == TIDE_OK)
+        err = tide_metadata_restore(&api->metadata, tenant, tide_http_body(x), &diag);
+    respond(x, err, &diag, &body);
+}
+
+static void take_version(void *context, const struct tide_kv_entry *entry)
+{
+    *(uint64_t *)context = entry->version;
+}
+
+/* Writes the state of a group. A ruler that evaluates the group reads it when it fails to store its
+ * own. replaces: also if the group has a state. */
+static enum tide_err put_rule_state(const struct tide_kv *kv, struct tide_slice key,
+                                    struct tide_slice value, bool replaces, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_ERR_BUSY;
+
+    for (int i = 0; i < TRIES && err == TIDE_ERR_BUSY; i++) {
+        uint64_t version = 0;
+
+        diag->text[0] = '\0';
+        err = kv->get(kv->context, key, take_version, &version, diag);
+        if (err == TIDE_OK && (version == 0 || replaces))
+            err = kv->put(kv->context, key, value, version, &version, diag);
+    }
+    return err;
+}
+
+static void handle_add_rule_state(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_backup_api *api = context;
+    struct tide_slice key = {NULL, 0}, replace = {NULL, 0};
+    struct tide_buf body = {0};
+    struct tide_diag diag = {""};
+    enum tide_err err;
+
+    (void)tide_http_param(x, "key", &key);
+    (void)tide_http_param(x, "replace", &replace);
+    if (tide_slice_starts(key, api->options.rule_states))
+        err = put_rule_state(api->options.kv, key, tide_http_body(x),
+                             tide_slice_eq(replace, TIDE_SLICE("true")), &diag);
+    else
+        err = tide_diag_err(&diag, TIDE_ERR_INVALID,
+                            "\"key\" is not the key of a rule group's state");
+    respond(x, err, &diag, &body);
+}
+
+/* ---- Creating and freeing ---- */
+
+enum tide_err tide_backup_api_new(const struct tide_backup_api_options *options,
+                                  struct tide_backup_api **out)
+{
+    struct tide_backup_api *api = tide_mem_new(sizeof(*api));
+
+    if (api == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    api->options = *options;
+    api->metadata = (struct tide_metadata_store){options->source, options->sink,
+                                                 options->store.sharding.identity_seed,
+                                                 options->store.sharding.shard_count};
+    if (tide_backup_store_new(&options->store, &api->store) != TIDE_OK) {
+        tide_mem_free(api);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    *out = api;
+    return TIDE_OK;
+}
+
+void tide_backup_api_free(struct tide_backup_api *api)
+{
+    if (api == NULL)
+        return;
+    tide_backup_store_free(api->store);
+    tide_mem_free(api);
+}
+
+size_t tide_backup_api_routes(struct tide_backup_api *api,
+                              struct tide_http_route routes[TIDE_BACKUP_ROUTES_MAX])
+{
+    const struct tide_http_route all[] = {
+        {"POST", "/api/v1/admin/backup", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY, FORM_BYTES_MAX,
+         handle_list, api},
+        {"GET", "/api/v1/admin/backup/block", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         FORM_BYTES_MAX, handle_block, api},
+        {"POST", "/api/v1/admin/restore/block", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         TIDE_RESHARD_BLOCK_BYTES_MAX, handle_add, api},
+        {"POST", "/api/v1/admin/backup/state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         FORM_BYTES_MAX, handle_state, api},
+        {"POST", "/api/v1/admin/restore/push", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         TIDE_PUSH_BYTES_MAX, handle_add_push, api},
+        {"POST", "/api/v1/admin/restore/rule_state", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         TIDE_KV_VALUE_BYTES_MAX, handle_add_rule_state, api},
+    };
+    const size_t count = sizeof(all) / sizeof(all[0]);
+
+    memcpy(routes, all, sizeof(all));
+    return count;
+}

@@ -1,0 +1,192 @@
+#include "backup_client.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdio.h>
+
+#define RESPONSE_BYTES_MAX ((size_t)1 << 30)
+#define IDLE_MAX 8u
+#define PROGRESS_MS 10000
+
+struct backup_client {
+    struct tide_backup_store store;
+    struct http_client_options options;
+    pthread_mutex_t lock; /* Guards the rest. No other lock is taken under it. */
+    struct http_client *idle[IDLE_MAX];
+    size_t idle_count;
+};
+
+/* ---- Requests ---- */
+
+struct response {
+    struct tide_buf *out;
+    size_t start, bytes_max;
+};
+
+static enum tide_err response_begin(void *context, struct tide_diag *diag)
+{
+    struct response *response = context;
+
+    (void)diag;
+    response->out->len = response->start;
+    return TIDE_OK;
+}
+
+static enum tide_err response_add(void *context, struct tide_slice bytes, struct tide_diag *diag)
+{
+    struct response *response = context;
+
+    if (bytes.len > response->bytes_max - (response->out->len - response->start))
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the server's response is too large");
+    tide_buf_slice(response->out, bytes);
+    return tide_buf_ok(response->out);
+}
+
+static enum tide_err connection_take(struct backup_client *client, struct http_client **out,
+                                     struct tide_diag *diag)
+{
+    pthread_mutex_lock(&client->lock);
+    *out = client->idle_count > 0 ? client->idle[--client->idle_count] : NULL;
+    pthread_mutex_unlock(&client->lock);
+    return *out != NULL ? TIDE_OK : http_client_new(&client->options, out, diag);
+}
+
+static void connection_return(struct backup_client *client, struct http_client *http)
+{
+    bool kept;
+
+    pthread_mutex_lock(&client->lock);
+    kept = http != NULL && client->idle_count < IDLE_MAX;
+    if (kept)
+        client->idle[client->idle_count++] = http;
+    pthread_mutex_unlock(&client->lock);
+    if (!kept)
+        http_client_free(http);
+}
+
+/* Sends a POST request, or a GET request if body is NULL. */
+static enum tide_err request(struct backup_client *client, const char *path,
+                             struct tide_slice value, const struct tide_slice *body,
+                             struct tide_buf *out, size_t bytes_max, struct tide_diag *diag)
+{
+    struct response response = {out, out == NULL ? 0 : out->len, bytes_max};
+    const struct http_sink sink = {response_begin, response_add, &response};
+    struct http_client *http = NULL;
+    struct http_answer result;
+    struct tide_buf url = {0};
+    enum tide_err err;
+
+    tide_buf_str(&url, path);
+    for (size_t i = 0; i < value.len; i++)
+        tide_buf_printf(&url, "%%%02X", value.ptr[i]);
+    tide_buf_byte(&url, '\0');
+    err = tide_buf_ok(&url);
+    if (err == TIDE_OK)
+        err = connection_take(client, &http, diag);
+    if (err == TIDE_OK && body == NULL)
+        err = http_client_get(http, (const char *)url.ptr, &sink, &result, diag);
+    else if (err == TIDE_OK)
+        err = http_client_post(http, (const char *)url.ptr, *body, out == NULL ? NULL : &sink,
+                               &result, diag);
+    connection_return(client, http);
+    tide_buf_deinit(&url);
+    if (err != TIDE_OK || result.status == 200 || (out == NULL && result.status <= 299))
+        return err;
+    return tide_diag_err(diag,
+                         result.status == 404   ? TIDE_ERR_NOT_FOUND
+                         : result.status == 422 ? TIDE_ERR_CORRUPT
+                                                : TIDE_ERR_INVALID,
+                         "the server responded with status %ld: %s", result.status, result.text);
+}
+
+enum tide_err backup_client_post(struct backup_client *client, const char *path,
+                                 struct tide_slice value, struct tide_slice body,
+                                 struct tide_buf *out, struct tide_diag *diag)
+{
+    return request(client, path, value, &body, out, RESPONSE_BYTES_MAX, diag);
+}
+
+/* ---- The store ---- */
+
+static enum tide_err store_list(void *client, const struct tide_backup_listing *listing,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    char path[128], shard[32] = "";
+
+    if (listing->shard != TIDE_BACKUP_ALL_SHARDS)
+        snprintf(shard, sizeof(shard), "&shard=%" PRIu32, listing->shard);
+    snprintf(path, sizeof(path), "/api/v1/admin/backup?flush=%s%s%s",
+             listing->flushes ? "true" : "false", shard, listing->tenant.len > 0 ? "&tenant=" : "");
+    return backup_client_post(client, path, listing->tenant, TIDE_SLICE("-"), out, diag);
+}
+
+static enum tide_err store_read(void *client, const char *name, uint64_t offset,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    char path[128];
+
+    snprintf(path, sizeof(path), "/api/v1/admin/backup/block?offset=%" PRIu64 "&name=", offset);
+    return request(client, path, tide_slice_str(name), NULL, out, TIDE_BACKUP_READ_BYTES_MAX, diag);
+}
+
+static enum tide_err store_add(void *client, const struct tide_backup_upload *upload,
+                               struct tide_slice block, struct tide_diag *diag)
+{
+    char path[160];
+
+    snprintf(path, sizeof(path),
+             "/api/v1/admin/restore/block?signal=%u&min_ms=%" PRId64 "&max_ms=%" PRId64,
+             (unsigned)upload->signal, upload->min_ms, upload->max_ms);
+    return backup_client_post(client, path, TIDE_SLICE(""), block, NULL, diag);
+}
+
+enum tide_err backup_client_new(const struct http_client_options *options,
+                                struct backup_client **out, struct tide_diag *diag)
+{
+    struct backup_client *client = tide_mem_new(sizeof(*client));
+    enum tide_err err;
+
+    if (client == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    client->store = (struct tide_backup_store){client, store_list, store_read, store_add};
+    client->options = *options;
+    err = http_client_new(options, &client->idle[0], diag);
+    if (err != TIDE_OK) {
+        tide_mem_free(client);
+        return err;
+    }
+    client->idle_count = 1;
+    pthread_mutex_init(&client->lock, NULL);
+    *out = client;
+    return TIDE_OK;
+}
+
+void backup_client_free(struct backup_client *client)
+{
+    if (client == NULL)
+        return;
+    for (size_t i = 0; i < client->idle_count; i++)
+        http_client_free(client->idle[i]);
+    pthread_mutex_destroy(&client->lock);
+    tide_mem_free(client);
+}
+
+const struct tide_backup_store *backup_client_store(const struct backup_client *client)
+{
+    return &client->store;
+}
+
+void backup_progress_print(void *context, size_t done, size_t count)
+{
+    struct backup_progress *progress = context;
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    if (now_ms - progress->printed_ms < PROGRESS_MS)
+        return;
+    progress->printed_ms = now_ms;
+    printf("  %s %zu of %zu blocks\n", progress->verb, done, count);
+    fflush(stdout);
+}
