@@ -20,7 +20,7 @@ _tidemark() {
     if [ -z "$words" ] && [[ $word == -* ]]; then
         case $command in
         run | check-config)
-            words="--config.file --config.expand-env --set --query.timeout --query.lookback_delta-delta --query.max-concurrency --query.max-samples --data-dir --web.listen-address --web.config.file --retention --log.level --log.format --self-scrape.interval --target --seeds --rpc-listen --advertise --zone"
+            words="--config.file --config.expand-env --set --query.timeout --query.lookback-delta --query.max-concurrency --query.max-samples --data-dir --web.listen-address --web.config.file --retention --log.level --log.format --self-scrape.interval --target --seeds --rpc-listen --advertise --zone"
             [ "$command" = run ] || words+=" --relabel --tenant --store" ;;
         cluster)
             words="--address --config.file --config.expand-env --tls-ca --tls-cert --tls-key --tls-server-name --wait --timeout --json --force" ;;

@@ -266,7 +266,7 @@ class Config(unittest.TestCase):
                            ("--blocks.downsample=true", "--set blocks.downsample="), ("--data-dri", "--data-dir")):
             code, said = check("", flag)
             self.assertEqual((code, hint in said), (2, True), said)
-        self.assertEqual(check("", "--query.lookback_delta-delta=1m", "--log.level=warn")[0], 0)
+        self.assertEqual(check("", "--query.lookback-delta=1m", "--log-level=warn")[0], 0)  # old spelling
 
 
 if __name__ == "__main__":
