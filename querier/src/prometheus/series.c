@@ -228,7 +228,10 @@ static struct tide_slice unescape(struct call *call, struct tide_slice name)
         while (j < name.len && j < i + 8 && tide_hex_digit(name.ptr[j]) >= 0)
             point = point * 16 + (uint32_t)tide_hex_digit(name.ptr[j++]);
         good = j < name.len && name.ptr[j] == '_' && point <= 0x10ffff;
-        tide_utf8_append(&out, j == i + 1 ? '_' : point);
+        if (point >= 0xd800 && point <= 0xdfff)
+            tide_buf_byte(&out, 0xff); /* A surrogate makes the name invalid UTF-8. */
+        else
+            tide_utf8_append(&out, j == i + 1 ? '_' : point);
         i = j + 1;
     }
     if (good && tide_buf_ok(&out) == TIDE_OK)
