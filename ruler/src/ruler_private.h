@@ -96,14 +96,14 @@ struct tide_ruler {
     struct tide_query_budget budget;
     struct tide_query_budget api_budget; /* For large responses that are being sent. */
     uint64_t id;                         /* Random: tells whose KV entries are ours. */
-    _Atomic bool stop;
-    _Atomic bool has_suspect;   /* A group with an unfinished evaluation is being evaluated. */
-    int64_t started_ms;         /* Monotonic clock. */
-    pthread_mutex_t apply_lock; /* Held while the rules are changed. */
-    struct tide__quotas quotas; /* Guarded by apply_lock. */
-    int64_t missing_ms; /* For the follower. Monotonic clock: since then, there are rules, but no
-                           ruler. 0: there is one. */
+    int64_t started_ms;                  /* Monotonic clock. */
+    pthread_mutex_t apply_lock;          /* Held while the rules are changed. */
+    struct tide__quotas quotas;          /* Guarded by apply_lock. */
+    int64_t missing_ms;      /* For sharding.c. Monotonic clock: since then, there are rules, but no
+                                ruler. 0: there is one. */
     _Atomic bool is_missing; /* This has been so for long. */
+    _Atomic bool stop;
+    _Atomic bool has_suspect; /* A group with an unfinished evaluation is being evaluated. */
 
     pthread_mutex_t lock; /* Guards the fields below, except for what a busy run has. */
     pthread_cond_t idle;  /* No run is busy. */
@@ -114,15 +114,15 @@ struct tide_ruler {
     struct tide__dependents *readers;
     struct tide__rule_queue fair_queue;
     uint32_t busy_regular;    /* Busy threads that are not spare ones. */
-    int64_t begun_ns;         /* Monotonic clock: when one of them last began a turn. */
-    bool spares_are_awake;    /* They look for work every second. */
+    bool spares_are_awake;    /* The spare ones look for work every second. */
+    bool paused;              /* The set is being changed. */
+    bool recompute_is_urgent; /* recompute_due_ms has passed. */
+    bool is_mixed;            /* The groups are of several tenants. */
+    int64_t begun_ns;         /* Monotonic clock: when a regular thread last began a turn. */
     int64_t chosen_ns;        /* Wall clock: when a thread looked for work last. */
     int64_t recompute_due_ms; /* Monotonic clock: from then on, a recomputation is as urgent as an
                                  evaluation. */
-    bool recompute_is_urgent; /* recompute_due_ms has passed. */
-    bool is_mixed;            /* The groups are of several tenants. */
     size_t reader_count;      /* Calls that read the set. */
-    bool paused;              /* The set is being changed. */
     uint64_t peers[256];      /* Other rulers of the cluster that are alive. */
     size_t peer_count;
     struct tide__quotas api_quotas; /* The tenants' shares of api_budget. */

@@ -238,7 +238,7 @@ static enum tide_err judge_response(const struct tide__s3_request *request,
                                  (unsigned long long)request->offset);
     }
     /* Joining parts may take long, so S3 sends status 200 before it knows the result. */
-    if (strcmp(request->method, "POST") == 0 &&
+    if (request->into != NULL && strcmp(request->method, "POST") == 0 &&
         tide__s3_read_element(tide_buf_view(request->into), "Error/Code", text, sizeof(text)))
         return judge_error(status, tide_buf_view(request->into), again, diag);
     return TIDE_OK;
