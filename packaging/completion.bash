@@ -5,7 +5,7 @@ _tidemark() {
     if [ "$COMP_CWORD" -eq 1 ]; then
         words="run cluster backup restore import export block capacity check-config config-reference test-rules backfill-rules slo bench help --help --version"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = cluster ]; then
-        words="status set drain activate decommission recover move lead digest --help"
+        words="status set drain activate decommission recover move transfer-leader digest --help"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = block ]; then
         words="inspect verify --help"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = bench ] && [[ $word != -* ]]; then

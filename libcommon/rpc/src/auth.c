@@ -130,7 +130,7 @@ bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method)
         atomic_compare_exchange_strong(&env->refused_ms, &last_ms, now_ms)) {
         tide__rpc_peer(call->call, address, NULL);
         tide_log(TIDE_LOG_WARN, "rpc", "rejected an unauthorized RPC",
-                 "address=%s method=%s why=%s", address, method,
+                 "address=%s method=%s reason=%s", address, method,
                  good_token ? "the names in its certificate are not allowed"
                             : "its join token is missing or wrong");
     }

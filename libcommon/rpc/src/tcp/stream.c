@@ -310,7 +310,7 @@ static void notify_closed(struct tide__tcp_stream *stream)
             tide_log(
                 TIDE_LOG_INFO, "rpc",
                 "TCP transport to a node is unavailable; falling back to gRPC, which uses more CPU",
-                "host=%s why=%s", route->host, stream->detail);
+                "host=%s reason=%s", route->host, stream->detail);
     }
     if (stream->handler != NULL)
         stream->handler->closed(stream->context, stream->err, stream->detail);
