@@ -252,17 +252,7 @@ static void forget_asked(struct quota_demand *needs, const struct tide_quotas *a
     pthread_mutex_unlock(&needs->lock);
 }
 
-static enum tide_err ask(struct tide_ingester *ingester, const struct request *request)
-{
-    const uint32_t divider = tide__quotas_leader(ingester, 0);
-    struct tide_quotas nothing;
-
-    return divider == 0 ? TIDE_ERR_UNAVAILABLE
-                        : tide__quotas_call(ingester, divider, true, &request->quotas,
-                                            request->arena, &nothing);
-}
-
-int64_t tide__quota_demand_send(struct tide_ingester *ingester)
+int64_t tide__quota_demand_send(struct tide_ingester *ingester, tide__demand_sender send)
 {
     struct quota_demand *needs = ingester->quota_demand;
     struct request request = {.arena = NULL};
@@ -278,7 +268,7 @@ int64_t tide__quota_demand_send(struct tide_ingester *ingester)
     if (err == TIDE_OK)
         err = gather(needs, &request);
     if (err == TIDE_OK && request.count > 0)
-        err = ask(ingester, &request);
+        err = send(ingester, &request.quotas, request.arena);
     if (err != TIDE_OK && request.quotas.list != NULL)
         forget_asked(needs, &request.quotas);
     tide_arena_free(request.arena);

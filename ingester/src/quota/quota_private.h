@@ -31,8 +31,12 @@ void tide__quota_demand_free(struct quota_demand *needs); /* NULL is allowed. */
 void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota);
 /* Forgets all such answers for a shard, because its limits have changed. */
 void tide__quota_demand_reset(struct tide_ingester *ingester, uint32_t shard);
-/* Asks the node that divides. Returns when to do so again. For the worker. */
-int64_t tide__quota_demand_send(struct tide_ingester *ingester);
+/* Sends demand to the node that rebalances. */
+typedef enum tide_err (*tide__demand_sender)(struct tide_ingester *ingester,
+                                             const struct tide_quotas *demand,
+                                             struct tide_arena *arena);
+/* Sends the demand that is due. Returns when to call it again. For the worker. */
+int64_t tide__quota_demand_send(struct tide_ingester *ingester, tide__demand_sender send);
 
 /* ---- rebalance.c ---- */
 
@@ -46,11 +50,13 @@ int64_t tide__quota_rounds_turn(struct tide_ingester *ingester);
 
 /* Returns the node that leads a shard; 0: it is not known. */
 uint32_t tide__quotas_leader(const struct tide_ingester *ingester, uint32_t shard);
-/* Calls tide_ingester_quotas_update() on a node or, if more, tide_ingester_quotas_demand(). */
+/* Calls tide_ingester_quotas_update() on a node. */
 TIDE_CHECK_RESULT enum tide_err tide__quotas_call(struct tide_ingester *ingester, uint32_t node,
-                                                  bool more, const struct tide_quotas *request,
+                                                  const struct tide_quotas *request,
                                                   struct tide_arena *arena,
                                                   struct tide_quotas *answer);
+/* ---- worker.c ---- */
+
 /* Start and stop the thread that asks and divides. */
 TIDE_CHECK_RESULT enum tide_err tide__quotas_start(struct tide_ingester *ingester);
 void tide__quotas_stop(struct tide_ingester *ingester);

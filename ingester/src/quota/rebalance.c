@@ -261,7 +261,7 @@ static enum tide_err send(struct round *round, Store__Quotas__Step step, struct 
             if (request.list[request.count++] == NULL)
                 return TIDE_ERR_NO_MEMORY;
         }
-        err = tide__quotas_call(round->ingester, node, false, &request, arena, &answer);
+        err = tide__quotas_call(round->ingester, node, &request, arena, &answer);
         for (size_t i = 0; step == STORE__QUOTAS__STEP__TAKE && i < answer.count; i++)
             take_answer(round, answer.list[i]);
     }

@@ -156,7 +156,7 @@ uint32_t tide__quotas_leader(const struct tide_ingester *ingester, uint32_t shar
     return replicas == NULL ? 1 : replicas->cluster.leader(replicas->cluster.context, shard);
 }
 
-enum tide_err tide__quotas_call(struct tide_ingester *ingester, uint32_t node, bool more,
+enum tide_err tide__quotas_call(struct tide_ingester *ingester, uint32_t node,
                                 const struct tide_quotas *request, struct tide_arena *arena,
                                 struct tide_quotas *answer)
 {
@@ -164,43 +164,7 @@ enum tide_err tide__quotas_call(struct tide_ingester *ingester, uint32_t node, b
     struct tide_diag diag = {{0}};
 
     if (replicas != NULL)
-        return replicas->cluster.quotas(replicas->cluster.context, node, more, request, arena,
+        return replicas->cluster.quotas(replicas->cluster.context, node, false, request, arena,
                                         answer, &diag);
-    return more ? tide_ingester_quotas_demand(ingester, request)
-                : tide_ingester_quotas_update(ingester, request, arena, answer, &diag);
-}
-
-/* ---- The thread ---- */
-
-/* Asks for what the shards of this node need, and divides if this node leads shard 0. */
-static int64_t turn(void *context)
-{
-    struct tide_ingester *ingester = context;
-    const int64_t needs_ms = tide__quota_demand_send(ingester);
-    const int64_t rounds_ms = tide__quota_rounds_turn(ingester);
-
-    return needs_ms < rounds_ms ? needs_ms : rounds_ms;
-}
-
-enum tide_err tide__quotas_start(struct tide_ingester *ingester)
-{
-    enum tide_err err = tide__quota_demand_new(&ingester->quota_demand);
-
-    if (err == TIDE_OK)
-        ingester->limits_changed = tide__quota_demand_reset;
-    if (err == TIDE_OK)
-        err = tide__quota_rounds_new(&ingester->quota_rounds);
-    return err == TIDE_OK ? tide_worker_new(turn, ingester, 1, &ingester->quota_worker) : err;
-}
-
-void tide__quotas_stop(struct tide_ingester *ingester)
-{
-    tide_worker_stop(ingester->quota_worker);
-}
-
-void tide__quotas_free(struct tide_ingester *ingester)
-{
-    tide_worker_free(ingester->quota_worker);
-    tide__quota_rounds_free(ingester->quota_rounds);
-    tide__quota_demand_free(ingester->quota_demand);
+    return tide_ingester_quotas_update(ingester, request, arena, answer, &diag);
 }

@@ -1,26 +1,19 @@
-/* The repair worker. It compares the catalog of each shard with the blocks on this node's disk. */
+/* Compares the catalog of each shard with the blocks on this node's disk, and lists what needs
+ * repair. */
 #include "repair_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
-#include "tide/base/metrics.h"
-#include "tide/base/thread.h"
 
 #include "cluster.pb-c.h"
 
 #include <stdio.h>
 
-#define POLL_MS 200
 /* The folder is compared this long after a change of a shard's list. Until then the leader may
  * still be sending a new block. */
 #define SETTLE_MS 1000
-/* How often the folder is listed: in any case, and while other nodes may need blocks of it. But
- * listing never takes more than one part of LOOK_SHARE of the time. */
-#define LOOK_MS 600000
-#define LOOK_SOON_MS 1000
-#define LOOK_SHARE 20
 /* Entries that a replica may lack and still know which blocks its shard has. */
 #define LAG_MAX 100u
 #define RATE_DEFAULT ((uint64_t)32 << 20)
@@ -80,7 +73,7 @@ static void gather(void *context, const struct tide_block_entry *block)
             .name = tide_slice_str(name), .bytes = block->bytes, .newest_ms = block->max_ms};
 }
 
-static void repairs_clear(struct repair_list *repairs)
+void tide__repair_list_clear(struct repair_list *repairs)
 {
     tide_mem_free(repairs->list);
     tide_arena_free(repairs->names);
@@ -228,21 +221,19 @@ static enum tide_err compare(struct repair *repair, struct tide_shard *shard)
     enum tide_err err = repairs_all(shard, &now);
 
     if (err != TIDE_OK) {
-        repairs_clear(&now);
+        tide__repair_list_clear(&now);
         return err;
     }
     repairs_reduce(repair, &now, repairs);
-    repairs_clear(repairs);
+    tide__repair_list_clear(repairs);
     if (now.count == 0)
-        repairs_clear(&now);
+        tide__repair_list_clear(&now);
     *repairs = now;
     repairs_tell(repair, shard->id);
     return TIDE_OK;
 }
 
-/* Compares the shards whose lists have changed. A replica that is behind may still list blocks that
- * are gone, so it waits. */
-static void compare_changed(struct repair *repair)
+void tide__repair_compare(struct repair *repair)
 {
     tide__dirty_begin(&repair->dirty);
     for (uint32_t i = 0; i < repair->map->shard_count; i++) {
@@ -256,7 +247,7 @@ static void compare_changed(struct repair *repair)
         shard = tide__shard_use(repair->ingester, i);
         now_ms = tide_clock_mono_ms();
         if (shard == NULL || shard->is_discarded) {
-            repairs_clear(repairs);
+            tide__repair_list_clear(repairs);
         } else {
             if (atomic_exchange_explicit(&shard->blocks_changed, false, memory_order_relaxed) &&
                 repairs->compare_ms == 0)
@@ -270,17 +261,7 @@ static void compare_changed(struct repair *repair)
     }
 }
 
-/* ---- Listing the folder ---- */
-
-static bool see_file(void *context, const char *name, uint64_t size, int64_t modified_ms)
-{
-    struct files *files = context;
-    uint32_t shard;
-
-    (void)modified_ms;
-    return !tide_block_name_shard(name, &shard) ||
-           tide__files_add(files, tide_slice_str(name), size, shard) == TIDE_OK;
-}
+/* ---- For the other steps of the worker ---- */
 
 bool tide__repair_holds(const struct repair *repair, uint32_t id)
 {
@@ -302,89 +283,15 @@ bool tide__repair_stays(const struct repair *repair, uint32_t id)
     return replica != NULL && replica->state != TIDE_REPLICA_LEAVING;
 }
 
-/* Looks at all files: some may have vanished, it may be time to read some again, and some may be
- * there for other nodes. */
-static void look(struct repair *repair)
-{
-    const int64_t began_ms = tide_clock_mono_ms();
-    struct files files = {0};
-    struct tide_diag diag = {{0}};
-    int64_t took_ms, again_ms = LOOK_MS;
-
-    for (uint32_t i = 0; began_ms >= repair->compare_all_ms && i < repair->map->shard_count; i++)
-        repair->repairs[i].compare_ms = began_ms;
-    if (began_ms >= repair->compare_all_ms)
-        repair->compare_all_ms = began_ms + LOOK_MS;
-    if (tide_objects_list(repair->folder, "", see_file, &files, &diag) == TIDE_OK) {
-        tide__scrub_plan(repair, &files);
-        if (tide__handoff(repair, &files))
-            again_ms = LOOK_SOON_MS;
-    } else {
-        again_ms = LOOK_SOON_MS;
-        tide_log(TIDE_LOG_WARN, "ingester", "failed to list the local blocks; will retry",
-                 "error=%s", diag.text);
-    }
-    tide__files_clear(&files);
-    took_ms = tide_clock_mono_ms() - began_ms;
-    repair->look_ms =
-        began_ms + (again_ms > LOOK_SHARE * took_ms ? again_ms : LOOK_SHARE * took_ms);
-}
-
-/* ---- The worker ---- */
-
-static bool is_cluster(struct tide_slice settings)
-{
-    return tide_slice_eq(tide_settings_get(settings, TIDE_SLICE("blocks.store")),
-                         TIDE_SLICE("cluster"));
-}
-
-/* Forgets what the shards lack, since their blocks are in another store. */
-static void repairs_forget(struct repair *repair)
+void tide__repair_forget(struct repair *repair)
 {
     for (uint32_t i = 0; i < repair->map->shard_count; i++) {
         if (repair->repairs[i].count == 0)
             continue;
-        repairs_clear(&repair->repairs[i]);
+        tide__repair_list_clear(&repair->repairs[i]);
         repairs_tell(repair, i);
     }
     repair->compare_all_ms = 0;
-}
-
-/* Gets the newest map that this node follows. Returns false if there is none, or if all blocks are
- * in another store. While blocks are copied from one store to another, nothing is compared: the new
- * store lacks many of them. */
-static bool follow_map(struct repair *repair)
-{
-    struct tide_cluster_map *map = tide__map_newer(repair->ingester, repair->map);
-    const int64_t soon_ms = tide_clock_mono_ms() + LOOK_SOON_MS;
-    bool now, before;
-
-    if (map != NULL) {
-        if (repair->repairs == NULL)
-            repair->repairs = tide_mem_array(map->shard_count, sizeof(*repair->repairs));
-        tide_cluster_map_free(repair->map);
-        repair->map = map;
-        memset(repair->silent_ms, 0, sizeof(repair->silent_ms));
-        repair->look_ms = repair->look_ms < soon_ms ? repair->look_ms : soon_ms;
-    }
-    if (repair->map == NULL || repair->repairs == NULL)
-        return false;
-    now = is_cluster(tide_buf_view(&repair->map->settings));
-    atomic_store_explicit(&repair->here, now, memory_order_relaxed);
-    before = repair->map->previous_store_mark != 0 &&
-             is_cluster(tide_buf_view(&repair->map->previous_store));
-    pthread_mutex_lock(&repair->lock);
-    repair->clearing = !now && !before;
-    pthread_mutex_unlock(&repair->lock);
-    if (now && repair->map->previous_store_mark == 0)
-        return true;
-    repairs_forget(repair);
-    atomic_store_explicit(&repair->needed, now || before, memory_order_relaxed);
-    if (!now && !before && tide_clock_mono_ms() >= repair->look_ms) {
-        tide__repair_cleanup(repair);
-        repair->look_ms = tide_clock_mono_ms() + LOOK_MS;
-    }
-    return false;
 }
 
 void tide__repair_throttle(struct repair *repair, int64_t began_ms, uint64_t bytes)
@@ -395,115 +302,4 @@ void tide__repair_throttle(struct repair *repair, int64_t began_ms, uint64_t byt
 
     if (until_ms > repair->free_ms)
         repair->free_ms = until_ms;
-}
-
-static int64_t turn(void *context)
-{
-    struct repair *repair = context;
-    int64_t now_ms;
-
-    tide_thread_background_priority();
-    if (tide_worker_stopping(repair->worker))
-        return TIDE_WORKER_IDLE;
-    if (!follow_map(repair))
-        return POLL_MS;
-    if (tide__scrub_suspect(repair))
-        return 0;
-    if (tide_clock_mono_ms() >= repair->look_ms)
-        look(repair);
-    compare_changed(repair);
-    now_ms = tide_clock_mono_ms();
-    if (now_ms < repair->free_ms)
-        return repair->free_ms - now_ms < POLL_MS ? repair->free_ms - now_ms : POLL_MS;
-    return tide__repair_copy(repair) || tide__scrub_next(repair) ? 0 : POLL_MS;
-}
-
-/* ---- From the outside ---- */
-
-static void collect(void *context, struct tide_buf *out)
-{
-    static const struct {
-        const char *name, *help;
-    } gauges[] = {
-        {"tide_ingester_blocks_under_replicated",
-         "Blocks that this ingester should have and has not copied from other replicas yet."},
-        {"tide_ingester_blocks_under_replicated_bytes", "Size of the under-replicated blocks."},
-        {"tide_ingester_blocks_lost", "Under-replicated blocks of which no ingester has an intact "
-                                      "copy. Queries that need one fail."},
-        {"tide_ingester_handoff_pending_blocks", "Blocks of moved shards that this ingester keeps "
-                                                 "until the new replicas have copied them."},
-        {"tide_ingester_handoff_pending_bytes", "Size of the blocks pending handoff."}};
-    struct repair *repair = context;
-    uint64_t values[5] = {[3] = atomic_load_explicit(&repair->moved_count, memory_order_relaxed),
-                          [4] = atomic_load_explicit(&repair->moved_bytes, memory_order_relaxed)};
-
-    for (uint32_t i = 0; i < atomic_load(&repair->ingester->shard_count); i++) {
-        struct tide_shard *shard = tide__shard_use(repair->ingester, i);
-
-        if (shard == NULL)
-            continue;
-        values[0] += atomic_load_explicit(&shard->missing_blocks, memory_order_relaxed);
-        values[1] += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
-        values[2] += atomic_load_explicit(&shard->lost_blocks, memory_order_relaxed);
-        tide__shard_release(shard);
-    }
-    for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
-        tide_metrics_family(out, gauges[i].name, "gauge", gauges[i].help);
-        tide_metrics_sample(out, gauges[i].name, "", (double)values[i]);
-    }
-}
-
-bool tide__repair_has_blocks(const struct tide_ingester *ingester)
-{
-    return ingester->repair != NULL &&
-           atomic_load_explicit(&ingester->repair->here, memory_order_relaxed);
-}
-
-void tide__repair_report(const struct tide_ingester *ingester, Cluster__Report *out)
-{
-    const struct repair *repair = ingester->repair;
-
-    if (repair == NULL)
-        return;
-    out->blocks_needed = atomic_load_explicit(&repair->needed, memory_order_relaxed);
-    out->blocks_moved = atomic_load_explicit(&repair->moved_count, memory_order_relaxed);
-    out->blocks_moved_bytes = atomic_load_explicit(&repair->moved_bytes, memory_order_relaxed);
-}
-
-enum tide_err tide__repair_start(struct tide_ingester *ingester)
-{
-    struct repair *repair;
-
-    if (ingester->replicas == NULL || ingester->replicas->cluster.own_blocks == NULL)
-        return TIDE_OK;
-    repair = tide_mem_new(sizeof(*repair));
-    if (repair == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    repair->ingester = ingester;
-    repair->folder = ingester->replicas->cluster.own_blocks;
-    atomic_init(&repair->needed, true);
-    snprintf(repair->copy_path, sizeof(repair->copy_path), "%s/copied-block", ingester->data_dir);
-    pthread_mutex_init(&repair->lock, NULL);
-    ingester->repair = repair;
-    tide_metrics_collector_add(collect, repair);
-    return tide_worker_new(turn, repair, 1, &repair->worker);
-}
-
-void tide__repair_stop(struct tide_ingester *ingester)
-{
-    struct repair *repair = ingester->repair;
-
-    if (repair == NULL)
-        return;
-    atomic_store_explicit(&repair->stop, true, memory_order_relaxed);
-    tide_metrics_collector_remove(collect, repair);
-    tide_worker_free(repair->worker);
-    for (uint32_t i = 0; repair->repairs != NULL && i < repair->map->shard_count; i++)
-        repairs_clear(&repair->repairs[i]);
-    tide_mem_free(repair->repairs);
-    tide__files_clear(&repair->due);
-    tide_cluster_map_free(repair->map);
-    pthread_mutex_destroy(&repair->lock);
-    tide_mem_free(repair);
-    ingester->repair = NULL;
 }

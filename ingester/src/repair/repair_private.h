@@ -74,7 +74,7 @@ struct repair {
     int64_t next_log_ms;    /* No other failure of copying is logged before this time. */
 };
 
-/* ---- repair.c ---- */
+/* ---- worker.c ---- */
 
 /* Starts looking after the blocks on the disk of this node. Does nothing if it keeps none. */
 TIDE_CHECK_RESULT enum tide_err tide__repair_start(struct tide_ingester *ingester);
@@ -83,6 +83,17 @@ void tide__repair_stop(struct tide_ingester *ingester);
 bool tide__repair_has_blocks(const struct tide_ingester *ingester);
 /* Adds what other nodes need of this one to the report. */
 void tide__repair_report(const struct tide_ingester *ingester, struct Cluster__Report *out);
+
+/* ---- repair.c ---- */
+
+void tide__repair_list_clear(struct repair_list *repairs);
+
+/* Forgets what the shards lack, since their blocks are in another store. */
+void tide__repair_forget(struct repair *repair);
+
+/* Compares the shards whose lists have changed. A replica that is behind may still list blocks that
+ * are gone, so it waits. */
+void tide__repair_compare(struct repair *repair);
 
 /* Notes that the folder has a corrupted block of a shard, so that it is copied again at once. */
 void tide__repair_corrupted(struct repair *repair, uint32_t shard, const char *name);

@@ -68,12 +68,6 @@ static enum work work_of(const struct slot *slot, bool stale, uint64_t *replica)
     return WORK_OPEN;
 }
 
-void tide__slot_note_unknown(struct slot *slot)
-{
-    if (slot->checked && slot->held != 0 && (uint32_t)slot->held >= slot->next_replica)
-        slot->unknown = slot->held;
-}
-
 uint64_t tide__slot_lost(const struct slot *slot)
 {
     return wanted(slot) == slot->lost ? slot->lost : 0;

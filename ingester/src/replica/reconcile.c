@@ -26,6 +26,12 @@
 
 /* ---- A new map ---- */
 
+void tide__slot_note_unknown(struct slot *slot)
+{
+    if (slot->checked && slot->held != 0 && (uint32_t)slot->held >= slot->next_replica)
+        slot->unknown = slot->held;
+}
+
 /* Notes which replicas of the shard the map has on this node. Those that leave come last. */
 static void slot_set(struct slot *slot, const struct tide_cluster_shard *shard, uint32_t node,
                      uint32_t next_replica)

@@ -164,18 +164,6 @@ static enum tide_err write_file(const struct frozen_shard *frozen, struct tide_f
     return err;
 }
 
-void tide__shard_path(const struct tide_shard *shard, const char *name, char *path,
-                      size_t path_bytes)
-{
-    snprintf(path, path_bytes, "%s/shards/%u/%s", shard->ingester->data_dir, shard->id, name);
-}
-
-void tide__checkpoint_name(uint64_t index, char name[TIDE__CHECKPOINT_NAME_BYTES])
-{
-    snprintf(name, TIDE__CHECKPOINT_NAME_BYTES, TIDE__CHECKPOINT_PREFIX "%020llu",
-             (unsigned long long)index);
-}
-
 static void checkpoint_path(const struct tide_shard *shard, uint64_t index, char *path,
                             size_t path_bytes)
 {

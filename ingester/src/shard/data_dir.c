@@ -187,3 +187,17 @@ enum tide_err tide__map_version_write(const struct tide_ingester *ingester, uint
     snprintf(lines, sizeof(lines), "version %llu\n", (unsigned long long)version);
     return tide__text_write(ingester, "map-seen", lines, diag);
 }
+
+/* ---- The folder of a shard ---- */
+
+void tide__shard_path(const struct tide_shard *shard, const char *name, char *path,
+                      size_t path_bytes)
+{
+    snprintf(path, path_bytes, "%s/shards/%u/%s", shard->ingester->data_dir, shard->id, name);
+}
+
+void tide__checkpoint_name(uint64_t index, char name[TIDE__CHECKPOINT_NAME_BYTES])
+{
+    snprintf(name, TIDE__CHECKPOINT_NAME_BYTES, TIDE__CHECKPOINT_PREFIX "%020llu",
+             (unsigned long long)index);
+}

@@ -3,7 +3,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
-#include "tide/ingester/kv.h"
 
 /* Most bytes of values in one answer. */
 #define ANSWER_BYTES ((size_t)4 << 20)
@@ -185,65 +184,30 @@ enum tide_err tide__kv_restore(struct kv *kv, Store__KvEntry *const *messages, s
     return TIDE_OK;
 }
 
-/* ---- Calls ---- */
+/* ---- Reading ---- */
 
-enum tide_err tide_ingester_kv_put(struct tide_ingester *ingester, uint32_t id,
-                                   const Store__Put *put, uint64_t *version, struct tide_diag *diag)
+enum tide_err tide__kv_list(const struct kv *kv, struct tide_slice prefix, struct tide_slice after,
+                            struct tide_arena *arena, Store__KvEntry ***out, size_t *count)
 {
-    struct tide_shard *shard;
-    struct tide_buf item = {0};
-    enum tide_err err = TIDE_ERR_NOT_LEADER;
 
-    if (put->key.len == 0 || put->key.len > TIDE_KV_KEY_BYTES_MAX ||
-        put->value.len > TIDE_KV_VALUE_BYTES_MAX)
-        return tide_diag_err(
-            diag, TIDE_ERR_TOO_LARGE,
-            "KV entry has a key of %zu bytes and a value of %zu bytes; the limits are %u and %u",
-            put->key.len, put->value.len, TIDE_KV_KEY_BYTES_MAX, TIDE_KV_VALUE_BYTES_MAX);
-    shard = tide__shard_use(ingester, id);
-    if (shard != NULL && tide__shard_proposes(shard)) {
-        tide__item_write(TIDE__ITEM_PUT, put, &item);
-        err = tide__shard_propose_wait(shard, &item, version);
-    }
-    if (shard != NULL)
-        tide__shard_release(shard);
-    return err == TIDE_OK ? TIDE_OK
-                          : tide_diag_err(diag, err, "shard %u: failed to write a KV entry: %s", id,
-                                          tide_err_text(err));
-}
-
-enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
-                                    struct tide_slice prefix, struct tide_slice after,
-                                    struct tide_arena *arena, Store__KvEntry ***out, size_t *count)
-{
-    struct tide_shard *shard = tide__shard_use(ingester, id);
-    struct shard_state *state;
     Store__KvEntry *messages;
     size_t at, end;
     size_t bytes = 0;
     enum tide_err err = TIDE_OK;
 
-    if (shard == NULL)
-        return TIDE_ERR_NOT_LEADER;
-    if (!tide__shard_proposes(shard)) {
-        tide__shard_release(shard);
-        return TIDE_ERR_NOT_LEADER;
-    }
-    state = tide__shard_state(shard);
-    pthread_rwlock_rdlock(&state->lock);
-    at = find(&state->kv, after.len > 0 ? after : prefix);
-    if (after.len > 0 && at < state->kv.count && tide_slice_eq(state->kv.list[at]->key, after))
+    at = find(kv, after.len > 0 ? after : prefix);
+    if (after.len > 0 && at < kv->count && tide_slice_eq(kv->list[at]->key, after))
         at++;
-    for (end = at; end < state->kv.count && bytes < ANSWER_BYTES; end++) {
-        if (!tide_slice_starts(state->kv.list[end]->key, prefix))
+    for (end = at; end < kv->count && bytes < ANSWER_BYTES; end++) {
+        if (!tide_slice_starts(kv->list[end]->key, prefix))
             break;
-        bytes += bytes_of(state->kv.list[end]);
+        bytes += bytes_of(kv->list[end]);
     }
     *count = end - at;
     messages = tide_arena_new_array(arena, *count + 1, sizeof(*messages));
     *out = tide_arena_new_array(arena, *count + 1, sizeof(Store__KvEntry *));
     for (size_t i = 0; i < *count && messages != NULL && *out != NULL; i++) {
-        const struct kv_entry *kv_entry = state->kv.list[at + i];
+        const struct kv_entry *kv_entry = kv->list[at + i];
         struct kv_entry copy = *kv_entry;
 
         copy.key = tide_arena_copy(arena, copy.key);
@@ -253,8 +217,6 @@ enum tide_err tide_ingester_kv_list(struct tide_ingester *ingester, uint32_t id,
         to_message(&copy, &messages[i]);
         (*out)[i] = &messages[i];
     }
-    pthread_rwlock_unlock(&state->lock);
-    tide__state_unref(state);
-    tide__shard_release(shard);
+
     return messages == NULL || *out == NULL ? TIDE_ERR_NO_MEMORY : err;
 }

@@ -26,4 +26,9 @@ bool tide__kv_to_messages(const struct kv *kv, struct tide_arena *arena, Store__
 TIDE_CHECK_RESULT enum tide_err tide__kv_restore(struct kv *kv, Store__KvEntry *const *messages,
                                                  size_t count);
 
+/* Gets a page of entries, as tide_ingester_kv_list() describes it. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__kv_list(const struct kv *kv, struct tide_slice prefix,
+                                              struct tide_slice after, struct tide_arena *arena,
+                                              Store__KvEntry ***out, size_t *count);
+
 #endif

@@ -333,6 +333,12 @@ TIDE_CHECK_RESULT enum tide_err tide__text_read(const struct tide_ingester *inge
 TIDE_CHECK_RESULT enum tide_err tide__store_mark_write(const struct tide_ingester *ingester,
                                                        uint64_t mark, struct tide_diag *diag);
 
+/* Writes the path of a file in the folder of the shard. */
+void tide__shard_path(const struct tide_shard *shard, const char *name, char *path,
+                      size_t path_bytes);
+/* Writes the file name of the checkpoint at index. */
+void tide__checkpoint_name(uint64_t index, char name[TIDE__CHECKPOINT_NAME_BYTES]);
+
 /* The highest version of the cluster map that was followed in this directory; 0: none. */
 TIDE_CHECK_RESULT enum tide_err tide__map_version_read(const struct tide_ingester *ingester,
                                                        uint64_t *version, struct tide_diag *diag);
@@ -390,6 +396,8 @@ TIDE_CHECK_RESULT enum tide_err tide__state_new(const struct tide_ingester *inge
                                                 struct shard_state **out);
 struct shard_state *tide__state_ref(struct shard_state *state);
 void tide__state_unref(struct shard_state *state); /* NULL is allowed. */
+/* ---- heads.c ---- */
+
 /* Removes the heads that have nothing left, so that they no longer count towards the limit on
  * tenants. For the applier, after it may have removed the last items of a head. */
 void tide__state_prune(struct shard_state *state);
@@ -663,11 +671,6 @@ bool tide__readers_gone(struct readers *readers, uint64_t epoch);
  * length. Equal states give equal bytes. The applier. */
 void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t index,
                        struct tide_buf *out);
-/* Writes the file name of the checkpoint at index. */
-void tide__checkpoint_name(uint64_t index, char name[TIDE__CHECKPOINT_NAME_BYTES]);
-/* Writes the path of a file in the folder of the shard. */
-void tide__shard_path(const struct tide_shard *shard, const char *name, char *path,
-                      size_t path_bytes);
 /* Writes a checkpoint of the shard's state at its applied index and drops the log before it. Under
  * ingester->lock. */
 TIDE_CHECK_RESULT enum tide_err tide__checkpoint_take(struct tide_shard *shard,

@@ -1,0 +1,215 @@
+/* The repair worker: follows the cluster map, and runs comparisons, copies, scrubs and handoffs. */
+#include "repair_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/thread.h"
+
+#include "cluster.pb-c.h"
+
+#include <stdio.h>
+
+#define POLL_MS 200
+
+/* How often the folder is listed: in any case, and while other nodes may need blocks of it. But
+ * listing never takes more than one part of LOOK_SHARE of the time. */
+#define LOOK_MS 600000
+
+#define LOOK_SOON_MS 1000
+
+#define LOOK_SHARE 20
+
+static bool see_file(void *context, const char *name, uint64_t size, int64_t modified_ms)
+{
+    struct files *files = context;
+    uint32_t shard;
+
+    (void)modified_ms;
+    return !tide_block_name_shard(name, &shard) ||
+           tide__files_add(files, tide_slice_str(name), size, shard) == TIDE_OK;
+}
+
+/* Looks at all files: some may have vanished, it may be time to read some again, and some may be
+ * there for other nodes. */
+static void look(struct repair *repair)
+{
+    const int64_t began_ms = tide_clock_mono_ms();
+    struct files files = {0};
+    struct tide_diag diag = {{0}};
+    int64_t took_ms, again_ms = LOOK_MS;
+
+    for (uint32_t i = 0; began_ms >= repair->compare_all_ms && i < repair->map->shard_count; i++)
+        repair->repairs[i].compare_ms = began_ms;
+    if (began_ms >= repair->compare_all_ms)
+        repair->compare_all_ms = began_ms + LOOK_MS;
+    if (tide_objects_list(repair->folder, "", see_file, &files, &diag) == TIDE_OK) {
+        tide__scrub_plan(repair, &files);
+        if (tide__handoff(repair, &files))
+            again_ms = LOOK_SOON_MS;
+    } else {
+        again_ms = LOOK_SOON_MS;
+        tide_log(TIDE_LOG_WARN, "ingester", "failed to list the local blocks; will retry",
+                 "error=%s", diag.text);
+    }
+    tide__files_clear(&files);
+    took_ms = tide_clock_mono_ms() - began_ms;
+    repair->look_ms =
+        began_ms + (again_ms > LOOK_SHARE * took_ms ? again_ms : LOOK_SHARE * took_ms);
+}
+
+static bool is_cluster(struct tide_slice settings)
+{
+    return tide_slice_eq(tide_settings_get(settings, TIDE_SLICE("blocks.store")),
+                         TIDE_SLICE("cluster"));
+}
+
+/* Gets the newest map that this node follows. Returns false if there is none, or if all blocks are
+ * in another store. While blocks are copied from one store to another, nothing is compared: the new
+ * store lacks many of them. */
+static bool follow_map(struct repair *repair)
+{
+    struct tide_cluster_map *map = tide__map_newer(repair->ingester, repair->map);
+    const int64_t soon_ms = tide_clock_mono_ms() + LOOK_SOON_MS;
+    bool now, before;
+
+    if (map != NULL) {
+        if (repair->repairs == NULL)
+            repair->repairs = tide_mem_array(map->shard_count, sizeof(*repair->repairs));
+        tide_cluster_map_free(repair->map);
+        repair->map = map;
+        memset(repair->silent_ms, 0, sizeof(repair->silent_ms));
+        repair->look_ms = repair->look_ms < soon_ms ? repair->look_ms : soon_ms;
+    }
+    if (repair->map == NULL || repair->repairs == NULL)
+        return false;
+    now = is_cluster(tide_buf_view(&repair->map->settings));
+    atomic_store_explicit(&repair->here, now, memory_order_relaxed);
+    before = repair->map->previous_store_mark != 0 &&
+             is_cluster(tide_buf_view(&repair->map->previous_store));
+    pthread_mutex_lock(&repair->lock);
+    repair->clearing = !now && !before;
+    pthread_mutex_unlock(&repair->lock);
+    if (now && repair->map->previous_store_mark == 0)
+        return true;
+    tide__repair_forget(repair);
+    atomic_store_explicit(&repair->needed, now || before, memory_order_relaxed);
+    if (!now && !before && tide_clock_mono_ms() >= repair->look_ms) {
+        tide__repair_cleanup(repair);
+        repair->look_ms = tide_clock_mono_ms() + LOOK_MS;
+    }
+    return false;
+}
+
+static int64_t turn(void *context)
+{
+    struct repair *repair = context;
+    int64_t now_ms;
+
+    tide_thread_background_priority();
+    if (tide_worker_stopping(repair->worker))
+        return TIDE_WORKER_IDLE;
+    if (!follow_map(repair))
+        return POLL_MS;
+    if (tide__scrub_suspect(repair))
+        return 0;
+    if (tide_clock_mono_ms() >= repair->look_ms)
+        look(repair);
+    tide__repair_compare(repair);
+    now_ms = tide_clock_mono_ms();
+    if (now_ms < repair->free_ms)
+        return repair->free_ms - now_ms < POLL_MS ? repair->free_ms - now_ms : POLL_MS;
+    return tide__repair_copy(repair) || tide__scrub_next(repair) ? 0 : POLL_MS;
+}
+
+/* ---- From the outside ---- */
+
+static void collect(void *context, struct tide_buf *out)
+{
+    static const struct {
+        const char *name, *help;
+    } gauges[] = {
+        {"tide_ingester_blocks_under_replicated",
+         "Blocks that this ingester should have and has not copied from other replicas yet."},
+        {"tide_ingester_blocks_under_replicated_bytes", "Size of the under-replicated blocks."},
+        {"tide_ingester_blocks_lost", "Under-replicated blocks of which no ingester has an intact "
+                                      "copy. Queries that need one fail."},
+        {"tide_ingester_handoff_pending_blocks", "Blocks of moved shards that this ingester keeps "
+                                                 "until the new replicas have copied them."},
+        {"tide_ingester_handoff_pending_bytes", "Size of the blocks pending handoff."}};
+    struct repair *repair = context;
+    uint64_t values[5] = {[3] = atomic_load_explicit(&repair->moved_count, memory_order_relaxed),
+                          [4] = atomic_load_explicit(&repair->moved_bytes, memory_order_relaxed)};
+
+    for (uint32_t i = 0; i < atomic_load(&repair->ingester->shard_count); i++) {
+        struct tide_shard *shard = tide__shard_use(repair->ingester, i);
+
+        if (shard == NULL)
+            continue;
+        values[0] += atomic_load_explicit(&shard->missing_blocks, memory_order_relaxed);
+        values[1] += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
+        values[2] += atomic_load_explicit(&shard->lost_blocks, memory_order_relaxed);
+        tide__shard_release(shard);
+    }
+    for (size_t i = 0; i < sizeof(gauges) / sizeof(gauges[0]); i++) {
+        tide_metrics_family(out, gauges[i].name, "gauge", gauges[i].help);
+        tide_metrics_sample(out, gauges[i].name, "", (double)values[i]);
+    }
+}
+
+bool tide__repair_has_blocks(const struct tide_ingester *ingester)
+{
+    return ingester->repair != NULL &&
+           atomic_load_explicit(&ingester->repair->here, memory_order_relaxed);
+}
+
+void tide__repair_report(const struct tide_ingester *ingester, Cluster__Report *out)
+{
+    const struct repair *repair = ingester->repair;
+
+    if (repair == NULL)
+        return;
+    out->blocks_needed = atomic_load_explicit(&repair->needed, memory_order_relaxed);
+    out->blocks_moved = atomic_load_explicit(&repair->moved_count, memory_order_relaxed);
+    out->blocks_moved_bytes = atomic_load_explicit(&repair->moved_bytes, memory_order_relaxed);
+}
+
+enum tide_err tide__repair_start(struct tide_ingester *ingester)
+{
+    struct repair *repair;
+
+    if (ingester->replicas == NULL || ingester->replicas->cluster.own_blocks == NULL)
+        return TIDE_OK;
+    repair = tide_mem_new(sizeof(*repair));
+    if (repair == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    repair->ingester = ingester;
+    repair->folder = ingester->replicas->cluster.own_blocks;
+    atomic_init(&repair->needed, true);
+    snprintf(repair->copy_path, sizeof(repair->copy_path), "%s/copied-block", ingester->data_dir);
+    pthread_mutex_init(&repair->lock, NULL);
+    ingester->repair = repair;
+    tide_metrics_collector_add(collect, repair);
+    return tide_worker_new(turn, repair, 1, &repair->worker);
+}
+
+void tide__repair_stop(struct tide_ingester *ingester)
+{
+    struct repair *repair = ingester->repair;
+
+    if (repair == NULL)
+        return;
+    atomic_store_explicit(&repair->stop, true, memory_order_relaxed);
+    tide_metrics_collector_remove(collect, repair);
+    tide_worker_free(repair->worker);
+    for (uint32_t i = 0; repair->repairs != NULL && i < repair->map->shard_count; i++)
+        tide__repair_list_clear(&repair->repairs[i]);
+    tide_mem_free(repair->repairs);
+    tide__files_clear(&repair->due);
+    tide_cluster_map_free(repair->map);
+    pthread_mutex_destroy(&repair->lock);
+    tide_mem_free(repair);
+    ingester->repair = NULL;
+}

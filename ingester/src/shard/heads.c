@@ -1,0 +1,197 @@
+/* The table of the heads in the state of a shard. */
+#include "shard_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+
+struct head *tide__state_head_ref(struct head *head)
+{
+    /* Relaxed: the caller has a reference already, or holds the lock of the state. */
+    atomic_fetch_add_explicit(&head->refs, 1, memory_order_relaxed);
+    return head;
+}
+
+void tide__state_head_unref(struct head *head)
+{
+    /* acq_rel: the thread that drops the last reference sees what all others wrote. */
+    if (head == NULL || atomic_fetch_sub_explicit(&head->refs, 1, memory_order_acq_rel) > 1)
+        return;
+    head->signal->head_free(head->data);
+    tide_mem_free(head);
+}
+
+static uint32_t bucket_of(struct tide_slice tenant)
+{
+    return (uint32_t)(tide_hash64(tenant, 0) % TIDE__HEAD_BUCKETS);
+}
+
+struct head *tide__state_head_next(const struct shard_state *state, const struct head *head)
+{
+    if (head != NULL && head->next != NULL)
+        return head->next;
+    for (uint32_t i = head == NULL ? 0 : head->bucket + 1; i < TIDE__HEAD_BUCKETS; i++)
+        if (state->heads[i] != NULL)
+            return state->heads[i];
+    return NULL;
+}
+
+struct head *tide__state_head_find(const struct shard_state *state, enum tide_signal_id signal,
+                                   struct tide_slice tenant)
+{
+    struct head *head = state->heads[bucket_of(tenant)];
+
+    while (head != NULL && (head->signal->id != signal || !tide_slice_eq(head->tenant, tenant)))
+        head = head->next;
+    return head;
+}
+
+struct head *tide__state_head_use(struct shard_state *state, enum tide_signal_id signal,
+                                  struct tide_slice tenant)
+{
+    struct head *head;
+
+    pthread_rwlock_rdlock(&state->lock);
+    head = tide__state_head_find(state, signal, tenant);
+    if (head != NULL)
+        tide__state_head_ref(head);
+    pthread_rwlock_unlock(&state->lock);
+    return head;
+}
+
+/* Creates a head and adds it to the state. It is empty if checkpoint is NULL. */
+static enum tide_err head_add(struct shard_state *state, const struct tide_signal *signal,
+                              struct tide_slice tenant, uint32_t ref_base,
+                              struct tide_reader *checkpoint, struct head **out,
+                              struct tide_diag *diag)
+{
+    struct head *head = tide_mem_new(sizeof(*head) + tenant.len);
+    struct tide_head_owner owner = {.context = state->ingester->contexts[signal->id],
+                                    .ref_base = ref_base};
+    enum tide_err err;
+
+    TIDE_ASSERT(tenant.len > 0);
+    TIDE_ASSERT(ref_base <= TIDE__REF_BASE_MAX);
+    TIDE_ASSERT(tide__state_head_find(state, signal->id, tenant) == NULL);
+    if (head == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    memcpy(head + 1, tenant.ptr, tenant.len);
+    head->tenant = owner.tenant = (struct tide_slice){(const uint8_t *)(head + 1), tenant.len};
+    err = checkpoint == NULL ? signal->head_new(&owner, &head->data)
+                             : signal->checkpoint_read(&owner, checkpoint, &head->data, diag);
+    if (err != TIDE_OK) {
+        tide_mem_free(head);
+        return err;
+    }
+    atomic_init(&head->refs, 1);
+    head->signal = signal;
+    head->ref_base = ref_base;
+    head->bucket = bucket_of(tenant);
+
+    pthread_rwlock_wrlock(&state->lock);
+    head->next = state->heads[head->bucket];
+    state->heads[head->bucket] = head;
+    state->head_count++;
+    state->tenant_counts[signal->id]++;
+    pthread_rwlock_unlock(&state->lock);
+    *out = head;
+    return TIDE_OK;
+}
+
+enum tide_err tide__state_head_new(struct shard_state *state, const struct tide_signal *signal,
+                                   struct tide_slice tenant, struct head **out)
+{
+    return head_add(state, signal, tenant, state->ref_bases[bucket_of(tenant)], NULL, out, NULL);
+}
+
+enum tide_err tide__state_head_restore(struct shard_state *state, const struct tide_signal *signal,
+                                       struct tide_slice tenant, uint32_t ref_base,
+                                       struct tide_reader *checkpoint, struct tide_diag *diag)
+{
+    struct head *head;
+
+    return head_add(state, signal, tenant, ref_base, checkpoint, &head, diag);
+}
+
+struct tide_head_usage tide__state_head_usage(const struct head *head)
+{
+    struct tide_head_usage usage = {0};
+
+    head->signal->usage(head->data, &usage);
+    return usage;
+}
+
+void tide__state_head_invalidate(const struct head *head, int64_t min_ms, int64_t max_ms)
+{
+    if (head->signal->invalidate != NULL)
+        head->signal->invalidate(head->data, min_ms, max_ms);
+}
+
+uint32_t tide__state_series(const struct shard_state *state, struct tide_slice tenant,
+                            struct tide_label label)
+{
+    uint32_t count = 0;
+
+    for (const struct head *head = state->heads[bucket_of(tenant)]; head != NULL; head = head->next)
+        if (head->signal->count_series != NULL && tide_slice_eq(head->tenant, tenant))
+            count += head->signal->count_series(head->data, label);
+    return count;
+}
+
+/* ---- Heads that have nothing left ---- */
+
+static void mark_heads_with_blocks(struct shard_state *state)
+{
+    struct head *last = NULL; /* The blocks of a tenant follow each other. */
+
+    TIDE__EACH_HEAD (head, state)
+        head->has_blocks = false;
+    for (size_t i = 0; i < state->blocks.count; i++) {
+        const struct tide_block_entry *block = tide__catalog_at(&state->blocks, i);
+
+        if (last == NULL || last->signal->id != block->signal ||
+            !tide_slice_eq(last->tenant, block->tenant))
+            last = tide__state_head_find(state, block->signal, block->tenant);
+        if (last != NULL)
+            last->has_blocks = true;
+    }
+}
+
+static void head_remove(struct shard_state *state, struct head *head, uint32_t refs)
+{
+    struct head **link = &state->heads[head->bucket];
+
+    TIDE_ASSERT(state->tenant_counts[head->signal->id] > 0);
+    while (*link != head)
+        link = &(*link)->next;
+    if (head->ref_base + refs > state->ref_bases[head->bucket])
+        state->ref_bases[head->bucket] = head->ref_base + refs;
+    pthread_rwlock_wrlock(&state->lock);
+    *link = head->next;
+    state->head_count--;
+    state->tenant_counts[head->signal->id]--;
+    atomic_store_explicit(&state->epoch, tide_epoch_current(), memory_order_relaxed);
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_head_unref(head);
+}
+
+void tide__state_prune(struct shard_state *state)
+{
+    bool keeps_metadata[TIDE_SIGNALS];
+
+    /* One shard stores the metadata of a metric, although all its samples may be in others. So
+     * metadata keeps a head alive, unless the shard is running out of room for tenants. */
+    for (size_t i = 0; i < TIDE_SIGNALS; i++)
+        keeps_metadata[i] = state->tenant_counts[i] <= state->settings.tenants_max / 2;
+    mark_heads_with_blocks(state);
+    for (struct head *head = tide__state_head_next(state, NULL), *next; head != NULL; head = next) {
+        uint32_t refs;
+
+        next = tide__state_head_next(state, head);
+        if (head->has_blocks ||
+            !head->signal->is_empty(head->data, keeps_metadata[head->signal->id]))
+            continue;
+        refs = tide__state_head_usage(head).refs;
+        if (refs <= TIDE__REF_BASE_MAX - head->ref_base)
+            head_remove(state, head, refs);
+    }
+}
