@@ -9,6 +9,8 @@
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
 
+#include "store.pb-c.h"
+
 #include "backup.pb-c.h"
 #include "ruler.pb-c.h"
 

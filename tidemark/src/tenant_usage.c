@@ -8,6 +8,7 @@
 #include "tide/base/random.h"
 #include "tide/base/worker.h"
 #include "tide/ingester/quotas.h"
+#include "tide/proto/proto.h"
 #include "tide/shardrpc/client.h"
 
 #include "shard.pb-c.h"

@@ -5,6 +5,8 @@
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
 
+#include "store.pb-c.h"
+
 #include "backup.pb-c.h"
 
 #include <stdio.h>

@@ -1,4 +1,7 @@
 #include "tide/signal/catalog.h"
+#include "tide/proto/proto.h"
+
+#include "store.pb-c.h"
 
 const int64_t tide_resolutions_ms[TIDE_RESOLUTIONS] = {INT64_C(300000), INT64_C(3600000)};
 

@@ -9,6 +9,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/promql/parse.h"
+#include "tide/proto/proto.h"
 
 #include <math.h>
 #include <stdlib.h>

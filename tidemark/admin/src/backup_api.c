@@ -7,6 +7,8 @@
 #include "tide/signal/block_name.h"
 #include "tide/tenant/tenant.h"
 
+#include "store.pb-c.h"
+
 #include "backup.pb-c.h"
 
 #include <stdio.h>

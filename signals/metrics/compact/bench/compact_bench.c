@@ -8,6 +8,9 @@
 #include "tide/block/name.h"
 #include "tide/compact/block_ops.h"
 #include "tide/compactor/compactor.h"
+#include "tide/proto/proto.h"
+
+#include "store.pb-c.h"
 
 #include <pthread.h>
 #include <stdio.h>

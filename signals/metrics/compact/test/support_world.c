@@ -5,8 +5,11 @@
 #include "tide/base/mem.h"
 #include "tide/block/name.h"
 #include "tide/compact/block_ops.h"
+#include "tide/proto/proto.h"
 #include "tide/source/downsampled.h"
 #include "tide/source/merge.h"
+
+#include "store.pb-c.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

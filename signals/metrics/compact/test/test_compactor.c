@@ -5,6 +5,8 @@
 
 #include "tide/base/clock.h"
 
+#include "store.pb-c.h"
+
 #include <setjmp.h>
 #include <stdarg.h>
 

@@ -9,6 +9,8 @@
 
 #include "tide/base/mem.h"
 
+#include "store.pb-c.h"
+
 #include <stdio.h>
 
 /* ---- Requests ---- */

@@ -5,9 +5,12 @@
 #define TIDE_SIGNAL_CATALOG_H
 
 #include "tide/labels/matcher.h"
-#include "tide/proto/proto.h"
 
-#include "store.pb-c.h"
+/* Messages of proto/store.proto. */
+struct Store__BlockEntry;
+struct Store__Matcher;
+struct Store__Replace;
+struct Store__Tombstone;
 
 /* Longest name of an object in bytes. */
 #define TIDE_BLOCK_NAME_BYTES_MAX 400u
@@ -97,30 +100,32 @@ static inline bool tide_tombstone_hits(const struct tide_tombstone *tombstone, i
  * a message is invalid; TIDE_ERR_NO_MEMORY. */
 
 /* Fills *out, which borrows from the entry. */
-void tide_block_entry_to_message(const struct tide_block_entry *entry, Store__BlockEntry *out);
+void tide_block_entry_to_message(const struct tide_block_entry *entry,
+                                 struct Store__BlockEntry *out);
 /* Returns the messages of `count` entries in the form of a repeated field, allocated in `arena`.
  * Returns NULL if there is no memory. */
-Store__BlockEntry **tide_block_entries_to_messages(const struct tide_block_entry *entries,
-                                                   size_t count, struct tide_arena *arena);
+struct Store__BlockEntry **tide_block_entries_to_messages(const struct tide_block_entry *entries,
+                                                          size_t count, struct tide_arena *arena);
 /* Reads a message. *out borrows from it. */
-TIDE_CHECK_RESULT enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
-                                                              struct tide_block_entry *out);
+TIDE_CHECK_RESULT enum tide_err
+tide_block_entry_from_message(const struct Store__BlockEntry *message,
+                              struct tide_block_entry *out);
 /* Returns the messages of `count` matchers, which borrow from them, allocated in `arena`. Returns
  * NULL if there is no memory. */
-Store__Matcher **tide_matchers_to_messages(const struct tide_matcher *matchers, size_t count,
-                                           struct tide_arena *arena);
+struct Store__Matcher **tide_matchers_to_messages(const struct tide_matcher *matchers, size_t count,
+                                                  struct tide_arena *arena);
 /* Compiles `count` matchers into `arena`. Call tide_matchers_release() before you free the arena.
  * Errors: also TIDE_ERR_INVALID with a message in diag if a pattern is invalid. */
-TIDE_CHECK_RESULT enum tide_err tide_matchers_from_messages(Store__Matcher *const *messages,
+TIDE_CHECK_RESULT enum tide_err tide_matchers_from_messages(struct Store__Matcher *const *messages,
                                                             size_t count, struct tide_arena *arena,
                                                             const struct tide_matcher **out,
                                                             struct tide_diag *diag);
 /* Returns a message that borrows from the tombstone, allocated in `arena`. Returns NULL if there is
  * no memory. */
-Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombstone,
-                                            struct tide_arena *arena);
+struct Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombstone,
+                                                   struct tide_arena *arena);
 /* Copies a message to `arena`. Call tide_tombstone_release() before you free the arena. */
-TIDE_CHECK_RESULT enum tide_err tide_tombstone_from_message(const Store__Tombstone *message,
+TIDE_CHECK_RESULT enum tide_err tide_tombstone_from_message(const struct Store__Tombstone *message,
                                                             struct tide_arena *arena,
                                                             struct tide_tombstone *out);
 /* Copies a tombstone with its shard and index. Errors: TIDE_ERR_NO_MEMORY. */
@@ -161,7 +166,7 @@ struct tide_catalog {
      * this index, or if the object of a new block is missing; TIDE_ERR_LIMIT if there are too many
      * blocks. In both cases nothing changed. TIDE_ERR_UNAVAILABLE: the change may or may not have
      * been made. */
-    enum tide_err (*replace)(void *context, uint32_t shard, const Store__Replace *change,
+    enum tide_err (*replace)(void *context, uint32_t shard, const struct Store__Replace *change,
                              struct tide_diag *diag);
     /* Returns whether the blocks of a shard, or its compactor, may have changed since the last call
      * with the same *seen, which begins as 0. Takes no lock. NULL: this is not known. */

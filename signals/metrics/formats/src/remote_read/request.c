@@ -3,6 +3,8 @@
 #include "tide/proto/proto.h"
 #include "tide/signal/catalog.h"
 
+#include "store.pb-c.h"
+
 #include "prometheus.pb-c.h"
 
 /* Keeps the sum of a time and a lookback from overflowing. */
