@@ -156,16 +156,6 @@ class Docs(unittest.TestCase):
                 with self.subTest(path=path):
                     self.assertNotEqual(tide.get(path.replace("*", "job")).status, 404)
 
-    def test_links_between_pages_lead_somewhere(self):
-        pages = [ROOT / name for name in ("README.md", "ARCHITECTURE.md", "CONTRIBUTING.md")]
-        pages += sorted((ROOT / "docs").glob("**/*.md"))
-        for file in pages:
-            for target in re.findall(r"\]\(([^)#]+)[^)]*\)", file.read_text(encoding="utf-8")):
-                if "://" in target:
-                    continue
-                with self.subTest(page=file.name, link=target):
-                    self.assertTrue((file.parent / target).exists())
-
 
 if __name__ == "__main__":
     unittest.main()

@@ -1,0 +1,86 @@
+"""The source tree keeps the rules of ARCHITECTURE.md, and the links between documents lead somewhere."""
+import functools
+import pathlib
+import re
+import subprocess
+import unittest
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SYSTEM_HEADERS = re.compile(r"(std\w+|assert|errno|float|inttypes|limits|math|pthread|signal|string|time|sys/\w+)\.h")
+
+
+@functools.cache
+def files(*patterns):
+    names = subprocess.check_output(["git", "ls-files", "--cached", "--others", "--exclude-standard", *patterns], cwd=ROOT, text=True)
+    return [name for name in names.splitlines() if (ROOT / name).exists()]
+
+
+def read(name):
+    return (ROOT / name).read_text(encoding="utf-8")
+
+
+def includes(name):
+    return re.findall(r'(?m)^#include ["<]([^">]+)', read(name))
+
+
+def without_code(text):
+    return re.sub(r"(?ms)^\s*```.*?^\s*```", "", text)
+
+
+def anchors(path):
+    """Returns the anchors that GitHub gives to the headings of a page."""
+    headings = re.findall(r"(?m)^#+ (.*)", without_code(path.read_text(encoding="utf-8")))
+    return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+class Layout(unittest.TestCase):
+    maxDiff = None
+
+    @classmethod
+    def setUpClass(cls):
+        section = read("ARCHITECTURE.md").split("\n## Layout\n")[1].split("\n## ")[0]
+        cls.folders = re.findall(r"(?m)^\| \[([\w/]+)\]", section)  # From the top down.
+        cls.headers = {name.split("/include/")[1]: name.split("/include/")[0] for name in files("*/include/*.h")}
+
+    def test_every_library_is_listed(self):
+        self.assertEqual(set(self.headers.values()) - set(self.folders), set())
+        self.assertEqual([folder for folder in self.folders if not (ROOT / folder).is_dir()], [])
+
+    def test_a_library_includes_only_those_below_it(self):
+        upward, checked = [], 0
+        for name in files("*.c", "*.h", "*.cc"):
+            folder = max((folder for folder in self.folders if name.startswith(folder + "/")), key=len, default=None)
+            if folder is None or name[len(folder):].startswith(("/test/", "/fuzz/", "/bench/")):
+                continue
+            checked += 1
+            above = self.folders[:self.folders.index(folder)]
+            upward += ["%s includes %s" % (name, header) for header in includes(name) if self.headers.get(header) in above]
+        self.assertEqual(upward, [])
+        self.assertGreater(checked, 500)
+
+    def test_the_shared_libraries_are_below_all_signals(self):
+        last_signal = max(i for i, folder in enumerate(self.folders) if folder.startswith("signals/"))
+        self.assertEqual([folder for folder in self.folders[:last_signal] if folder.startswith(("ingester", "compactor", "libcommon/"))], [])
+
+    def test_public_headers_include_no_third_party_or_generated_header(self):
+        """The header of `proto` goes with the generated code, and counts as generated."""
+        own = {header: folder for header, folder in self.headers.items() if folder != "proto"}
+        foreign = ["%s includes %s" % (name, header) for name, folder in own.items() for header in includes(folder + "/include/" + name)
+                   if header not in own and not SYSTEM_HEADERS.fullmatch(header)]
+        self.assertEqual(foreign, [])
+
+    def test_links_lead_to_a_file_and_its_heading(self):
+        broken, checked = [], 0
+        for name in files("*.md"):
+            for target in re.findall(r"\]\(([^):\s]+)\)", re.sub(r"`[^`\n]*`", "", without_code(read(name)))):
+                file, _, anchor = target.partition("#")
+                path = (ROOT / name).parent / file if file else ROOT / name
+                checked += 1
+                if not path.exists() or (anchor and path.suffix == ".md" and anchor not in anchors(path)):
+                    broken.append("%s: %s" % (name, target))
+        self.assertEqual(broken, [])
+        self.assertGreater(checked, 100)
+
+
+if __name__ == "__main__":
+    unittest.main()
