@@ -1,4 +1,4 @@
-/* Logs in with a real browser. test_access.py starts the server at ADDRESS and sets the path of a client CERTIFICATE without its extension. */
+/* Logs in with a real browser. test_auth.py starts the server at ADDRESS and sets the path of a client CERTIFICATE without its extension. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { chromium } from "playwright-core";

@@ -1,4 +1,4 @@
-/* Uses the pages in a real browser as a person would. test_pages.py starts the servers and sets their addresses: ALONE is an empty process,
+/* Uses the pages in a real browser as a person would. test_web.py starts the servers and sets their addresses: ALONE is an empty process,
  * CLUSTER a cluster with a DISTRIBUTOR, and RULER has an alert that always fires. CHROMIUM is the path of the browser. */
 import axe from "axe-core";
 import assert from "node:assert/strict";
