@@ -76,6 +76,7 @@ static struct part *part_of(const struct set *set, size_t i)
 
 static struct tide_series_set *local_set(const struct tide_read_local *local)
 {
+    TIDE_ASSERT(local != NULL); /* Each part has either a call or a local read. */
     return local->cursor;
 }
 
