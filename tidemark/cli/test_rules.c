@@ -93,7 +93,9 @@ static bool run_files(struct tide_rule_tests *tests, char **paths, size_t count)
 static enum tide_err run_in(const char *folder, char **paths, size_t count, bool *passed,
                             struct tide_diag *diag)
 {
-    const struct tide_ingester_options options = {.data_dir = folder,
+    const struct tide_ingester_options options = {.signals.of[TIDE_SIGNAL_METRICS] =
+                                                      &tide_metrics_signal,
+                                                  .data_dir = folder,
                                                   .shard_count = 1,
                                                   .loop_threads = 1,
                                                   .checkpoint_log_bytes = UINT64_C(1) << 32,
