@@ -1,4 +1,4 @@
-"""Does the same as api/test_aging.py in a cluster, where queries read series from other processes."""
+"""Does the same as api/test_block_lifecycle.py in a cluster, where queries read series from other processes."""
 import tempfile
 import time
 import unittest

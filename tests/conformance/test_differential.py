@@ -11,7 +11,7 @@ import grammar
 import oracle
 from seed import SEED
 
-FUNCTIONS = pathlib.Path(__file__).resolve().parents[2] / "libcommon" / "promql" / "include" / "tide" / "promql" / "fntable.h"
+FUNCTIONS = pathlib.Path(__file__).resolve().parents[2] / "signals/metrics/promql/include/tide/promql/functions.h"
 
 
 class Catalogue(unittest.TestCase):
