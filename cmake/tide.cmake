@@ -99,6 +99,9 @@ endfunction()
 
 # All programs of unit tests and nothing else.
 add_custom_target(unit_tests)
+# These take minutes with sanitizers. They begin first, so that none of them runs alone at the end.
+set(tide_long_tests source/test_window_edges source/test_downsample source/test_merge promql/test_pushdown promql/test_eval_property
+    promql/test_split_by_interval ingester/test_flush_policy ingester/test_cluster head/test_head_threads)
 
 # One test file, one program; tests see the private headers of their library. They link the libraries that the program links,
 # except that tide_base_faults replaces tide_base.
@@ -114,6 +117,9 @@ function(tide_test source name)
     endif()
     add_test(NAME ${name}/${stem} COMMAND ${target} WORKING_DIRECTORY ${CMAKE_CURRENT_SOURCE_DIR})
     set_tests_properties(${name}/${stem} PROPERTIES TIMEOUT 900 LABELS unit)
+    if(${name}/${stem} IN_LIST tide_long_tests)
+        set_tests_properties(${name}/${stem} PROPERTIES COST 1000)
+    endif()
 endfunction()
 
 # All fuzz programs and nothing else.
