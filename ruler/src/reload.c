@@ -128,7 +128,7 @@ static void resume_runs(struct tide_ruler *ruler)
 }
 
 /* Returns whether a rule of an old group continues: in this group, or unchanged in another one of a
- * file (orphans.c). */
+ * file (orphaned_state.c). */
 static bool has_rule(const struct tide__rule_set *set, const struct tide__group *group,
                      const struct tide__rule *rule)
 {

@@ -205,7 +205,7 @@ bool tide__run_has_new_samples(void *run, const struct tide__eval_context *env, 
  * Sets run->recomputations. */
 void tide__run_recompute(const struct tide_ruler *ruler, struct tide__run *run, int64_t pause_ms);
 
-/* ---- orphans.c: rules whose file or group was renamed ---- */
+/* ---- orphaned_state.c: rules whose file or group was renamed ---- */
 
 struct tide__orphans;
 

@@ -161,7 +161,7 @@ class Rights(Folder):
         self.assertEqual(tide.request("POST", delete, headers=root).status, 204)
         self.assertEqual(tide.request("GET", query, headers=of_a).json()["data"]["result"], [])
         log = tide.log()
-        self.assertRegex(log, r'component=audit msg="refused a change" user=reader .*status=403')
+        self.assertRegex(log, r'component=audit msg="rejected a change" user=reader .*status=403')
         self.assertRegex(log, r"component=audit msg=changed user=root address=127.0.0.1 tenant=a method=POST .*match\[\]=x.* status=204")
         self.assertNotIn("secret", log)
 

@@ -71,7 +71,7 @@ class Servers(WithClock):
         old = b"".join(v1_series(name("r", i=str(i)), [(now - k * MINUTE * 1000, 1.0) for k in range(5)]) for i in range(40))
         self.assertEqual(tide.write(old).status, 204)
         self.clock.move(YEAR)
-        tide.wait_for_log("the machine's clock jumped ahead")
+        tide.wait_for_log("the system clock jumped forward")
         for i in range(8):
             self.assertEqual(tide.write(v1_series(name("x", i=str(i)), [(now, 1.0)])).status, 204)
         tide.stop()

@@ -49,7 +49,7 @@ static void end_if_excluded(struct member *member)
 
     if (!member->open || !tide_cluster_view_excluded(member->view, &why))
         return;
-    tide_log(TIDE_LOG_ERROR, "tidemark", "this process cannot take part in the cluster, stopping",
+    tide_log(TIDE_LOG_ERROR, "tidemark", "cannot be a member of the cluster; shutting down",
              "error=%s", why.text);
     member->open = false; /* Do this only once. */
     kill(getpid(), SIGTERM);

@@ -200,8 +200,8 @@ static int64_t watch_tick(void *context)
     if (is_over(usage) != watch.over) {
         watch.over = !watch.over;
         tide_log(watch.over ? TIDE_LOG_WARN : TIDE_LOG_INFO, "memory",
-                 watch.over ? "over the limit, refusing writes"
-                            : "under the limit, accepting writes",
+                 watch.over ? "memory usage is above the limit; rejecting writes"
+                            : "memory usage is below the limit; accepting writes",
                  "resident_bytes=%llu limit_bytes=%llu address_bytes=%llu",
                  (unsigned long long)usage.resident, (unsigned long long)watch.bytes_max,
                  (unsigned long long)usage.address);

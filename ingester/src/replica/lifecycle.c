@@ -120,7 +120,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     if (slot->held == 0 && wanted_state(slot, replica) == TIDE_REPLICA_VOTER) {
         slot->lost = replica;
         tide_log(TIDE_LOG_WARN, "ingester",
-                 "replacing a replica: this directory is an older copy, or has lost its log",
+                 "replacing a replica: the data directory is stale, or its Raft log is missing",
                  "shard=%u replica=%u", id, (uint32_t)replica);
         return TIDE_OK;
     }

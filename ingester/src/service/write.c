@@ -87,8 +87,8 @@ static void set_clock(const struct tide_shard *shard, struct write *write)
     const int64_t now_ms = shard->ingester->replicas == NULL ? INT64_MIN : tide__clock_now(shard);
 
     if (now_ms != INT64_MIN && write->signal->set_clock(&write->bytes, now_ms) != TIDE_OK)
-        tide_log(TIDE_LOG_DEBUG, "ingester", "failed to replace the sender's clock in a push",
-                 "shard=%u", shard->id);
+        tide_log(TIDE_LOG_DEBUG, "ingester", "failed to set the cluster time in a push", "shard=%u",
+                 shard->id);
 }
 
 void tide__write_submit(struct tide_ingester *ingester, struct write *write)

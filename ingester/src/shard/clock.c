@@ -33,11 +33,11 @@ void tide__clock_watch(struct tide_ingester *ingester)
 
     ingester->wall_offset_ms = offset_ms;
     if (jump_ms > JUMP_MS)
-        tide_log(TIDE_LOG_WARN, "ingester", "the machine's clock jumped ahead",
+        tide_log(TIDE_LOG_WARN, "ingester", "the system clock jumped forward",
                  "seconds=%lld next=the retention uses it after an hour",
                  (long long)(jump_ms / 1000));
     else if (jump_ms < -JUMP_MS)
-        tide_log(TIDE_LOG_WARN, "ingester", "the machine's clock was set back",
+        tide_log(TIDE_LOG_WARN, "ingester", "the system clock jumped backward",
                  "seconds=%lld next=samples that seem to be in the future get 503",
                  (long long)(-jump_ms / 1000));
 }

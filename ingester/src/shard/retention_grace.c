@@ -171,7 +171,7 @@ static enum tide_err settings_replace(struct tide_shard *shard,
     pthread_rwlock_unlock(&state->lock);
     if (ends)
         tide_log(TIDE_LOG_INFO, "ingester",
-                 "the retention no longer deletes existing data: the grace period has ended",
+                 "canceled a pending retention change; no existing data will be deleted",
                  "shard=%u", shard->id);
     report(shard);
     state->truncated_ms = INT64_MIN; /* Under other settings, older samples may have come since. */

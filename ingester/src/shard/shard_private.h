@@ -204,7 +204,7 @@ struct tide_shard {
     bool fetch_wanted, fetch_runs;
 };
 
-/* The sequence numbers of the shards' changes; see dirty.c. */
+/* The sequence numbers of the shards' changes; see dirty_shards.c. */
 struct changes {
     _Atomic uint32_t last;
     /* The last change of each shard; 0: its group is not quiescent, so it may change at any time.
@@ -369,7 +369,7 @@ void tide__shard_drain(struct tide_shard *shard);
 /* Frees all shards. The Raft node must be closed. */
 void tide__shards_free(struct tide_ingester *ingester);
 
-/* ---- dirty.c ---- */
+/* ---- dirty_shards.c ---- */
 
 /* Implements tide_raft_app.quiescent; context is the shard. */
 void tide__shard_quiescent(void *context, bool rests);
@@ -593,7 +593,7 @@ void tide__selector_retention_list(const struct tide_selector_set *selector_set,
                                    const struct catalog_filter *filter,
                                    const struct tide_catalog_sink *sink);
 
-/* ---- unreadable.c ---- */
+/* ---- unreadable_entries.c ---- */
 
 /* Implements tide_raft_app.readable and .skipped; context is the shard. */
 bool tide__item_readable(void *context, struct tide_slice item);

@@ -90,8 +90,8 @@ static void *writer_main(void *context)
         pthread_mutex_unlock(&queue.lock);
         write_lines(lines);
         if (dropped > 0)
-            tide_log(TIDE_LOG_WARN, "log", "dropped log lines: standard error was not read",
-                     "lines=%llu", (unsigned long long)dropped);
+            tide_log(TIDE_LOG_WARN, "log", "dropped log lines: stderr is blocked", "lines=%llu",
+                     (unsigned long long)dropped);
         pthread_mutex_lock(&queue.lock);
     }
     return context;

@@ -150,8 +150,8 @@ void tide_cluster_view_offer(struct tide_cluster_view *view, const struct tide_c
     if (tide_cluster_map_copy(map, &copy) == TIDE_OK)
         offer_owned(view, copy);
     else
-        tide_log(TIDE_LOG_ERROR, "cluster", "no memory for a new cluster map", "version=%llu",
-                 (unsigned long long)map->version);
+        tide_log(TIDE_LOG_ERROR, "cluster", "failed to apply a cluster map: out of memory",
+                 "version=%llu", (unsigned long long)map->version);
 }
 
 /* Saves the pending map, then makes it the current one. */

@@ -50,7 +50,7 @@ void tide__http_audit(const struct tide_http_exchange *x)
         return;
     parameters(x, &text);
     cut = tide_slice_cut_utf8(tide_buf_view(&text), PARAMETERS_BYTES_MAX);
-    tide_log(TIDE_LOG_INFO, "audit", refused ? "refused a change" : "changed",
+    tide_log(TIDE_LOG_INFO, "audit", refused ? "rejected a change" : "changed",
              "user=%.*s address=%.*s tenant=%.*s method=%.*s path=%.*s parameters=%.*s status=%d",
              TIDE_SLICE_ARGS(tide_http_user(x)), TIDE_SLICE_ARGS(tide_http_peer(x)),
              TIDE_SLICE_ARGS(tide_http_tenant(x)), TIDE_SLICE_ARGS(x->head.method),

@@ -99,11 +99,10 @@ static bool admit(struct tide_http_server *server, uint32_t address)
 
     if (all < max && of_address < max - max / 4)
         return true;
-    log_refused(
-        server,
-        all >= max
-            ? "refused a connection: http.max_connections is reached"
-            : "refused a connection: its address has three quarters of http.max_connections");
+    log_refused(server,
+                all >= max
+                    ? "refused a connection: http.max_connections is reached"
+                    : "refused a connection: one client may use only 75% of http.max_connections");
     atomic_fetch_sub_explicit(&server->addresses[address], 1, memory_order_relaxed);
     atomic_fetch_sub_explicit(&server->connections, 1, memory_order_relaxed);
     return false;

@@ -261,7 +261,7 @@ static void closed(void *context, enum tide_err err, const char *detail)
     struct tide_fetch_server *server = t->server;
 
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
-        tide_log(TIDE_LOG_INFO, "remote", "failed to send a file", "error=%s",
+        tide_log(TIDE_LOG_INFO, "shardrpc", "failed to send a file", "error=%s",
                  detail[0] != '\0' ? detail : tide_err_text(err));
     pthread_mutex_lock(&server->lock);
     t->stream = NULL; /* The worker frees it. */

@@ -239,7 +239,7 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
     tide_push_server_flush(peer->server); /* Some pushes may have been refused at once. */
     if (err == TIDE_END)
         return;
-    tide_log(TIDE_LOG_WARN, "remote", "rejected pushes from another process", "error=%s",
+    tide_log(TIDE_LOG_WARN, "shardrpc", "rejected pushes from another process", "error=%s",
              tide_err_name(err));
     tide_rpc_stream_finish(stream, err, "failed to process a frame of pushes");
 }

@@ -330,7 +330,8 @@ static void server_message(void *context, struct tide_rpc_stream *stream, struct
         return;
     if (err != TIDE_ERR_UNAVAILABLE) {
         tide_metric_add(&refused, 1);
-        tide_log(TIDE_LOG_WARN, "remote", "refused a stream of Raft frames", "error=%s", diag.text);
+        tide_log(TIDE_LOG_WARN, "shardrpc", "refused a stream of Raft frames", "error=%s",
+                 diag.text);
     }
     tide_rpc_stream_finish(stream, err, diag.text);
 }

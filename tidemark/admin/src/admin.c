@@ -233,7 +233,7 @@ static int64_t compact_if_requested(void *context)
         return TIDE_WORKER_IDLE;
     err = compact_now(admin, INT64_MAX, &diag);
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
-        tide_log(TIDE_LOG_WARN, "tidemark", "failed to compact all shards", "error=%s",
+        tide_log(TIDE_LOG_WARN, "tidemark", "the requested compaction failed", "error=%s",
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
     return 0;
 }

@@ -259,7 +259,7 @@ static void open_replica(struct tide__group0 *group, const struct tide_cluster_m
 static void lose(struct tide__group0 *group, uint64_t replica)
 {
     log_failure(group, "the control group replica will be replaced", TIDE_ERR_CORRUPT,
-                "this directory is an older copy, or has lost its log");
+                "the data directory is stale, or its Raft log is missing");
     pthread_mutex_lock(&group->lock);
     group->replica = replica;
     group->reports = true;

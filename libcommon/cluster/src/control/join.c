@@ -296,7 +296,7 @@ static void log_waiting(struct joiner *joiner, const char *what)
     if (now_ms < joiner->log_at_ms)
         return;
     joiner->log_at_ms = now_ms + LOG_INTERVAL_MS;
-    tide_log(TIDE_LOG_INFO, "cluster", "waiting for a cluster to join", "error=%s", what);
+    tide_log(TIDE_LOG_INFO, "cluster", "waiting to join a cluster", "error=%s", what);
 }
 
 static void ask_hello(struct joiner *joiner, uint32_t i, struct tide_diag *diag)

@@ -75,7 +75,7 @@ struct tenant {
     struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
 };
 
-/* ---- tenant.c, digest.c, collect.c ---- */
+/* ---- tenant.c, digest.c, head_metrics.c ---- */
 
 struct tide_head_options tide__ingest_head_options(const struct ingest *ingest);
 /* Returns a tenant whose `head` the caller must set, or NULL if there is no memory. */
@@ -230,7 +230,7 @@ enum tide_err tide__delete_step(void *head, const struct tide_deletion *deletion
 enum tide_err tide__delete_plan(void *head, const struct tide_tombstone *t,
                                 const struct tide_deletion_sink *sink);
 
-/* ---- filter.c, series_set.c, source.c ---- */
+/* ---- retention_filter.c, series_set.c, source.c ---- */
 
 /* The samples of a tenant that retention by selector hides in the heads of pinned shards. */
 struct filter {

@@ -18,7 +18,7 @@ static enum tide_err open_chunk_file(const struct tide_ingester_options *options
     if (tide_chunk_file_saves_memory(options->data_dir))
         return tide_chunk_file_open(options->data_dir,
                                     reserve < UINT64_MAX / 2 ? 2 * reserve : UINT64_MAX, out);
-    tide_log(TIDE_LOG_INFO, "ingester", "sealed chunks stay in memory", "reason=%s",
+    tide_log(TIDE_LOG_INFO, "ingester", "memory mapping of head chunks is disabled", "reason=%s",
              "the data directory is in memory, or the address space has a limit");
     return TIDE_OK;
 }

@@ -120,7 +120,7 @@ struct tide__eval {
     bool wants_sample_stats; /* Whether nodes are counted (sample_stats_private.h). */
     struct tide__sample_stats *sample_stats;
     struct tide__sample_stats **sample_stats_buckets; /* The same by key. NULL: there are none. */
-    struct tide_node_stats *nodes; /* By node id. NULL: they are not counted (node_stats.c). */
+    struct tide_node_stats *nodes; /* By node id. NULL: they are not counted (expr_stats.c). */
     struct tide_node_stats *node;  /* The node that is being evaluated, since node_since_ns. */
     int64_t node_since_ns;
     struct tide_pushdown_stats *pushdowns; /* The subexpressions that ingesters have evaluated. */
