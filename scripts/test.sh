@@ -4,7 +4,7 @@
 #   scripts/test.sh [--changed[=COMMIT]] [STEP...]
 #
 # The steps that run by default:
-#   format   clang-format on all sources
+#   format   clang-format on all sources, and the line length of documents
 #   unit     the release build: unit tests, model tests, fuzz corpora and the simulator
 #   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults, scripts/*.sh --once
 # The steps that CI adds:
@@ -75,8 +75,9 @@ step_install() {
 }
 
 step_format() {
-    say "Format: clang-format on every source file"
+    say "Format: clang-format on every source file, and the line length of documents"
     sources | xargs clang-format --dry-run -Werror
+    scripts/wrap_markdown.py --check
     echo "All $(sources | wc -l) files are formatted"
 }
 
@@ -103,9 +104,9 @@ step_tsan() {
     build tsan unit_tests
     # These take long here, and start no thread.
     slow='head|head_checkpoint|index_model|placement|placement_disk|block_merge|exact_sum|accumulator|parse_hostile|eval_memory|jwt|policy'
-    slow="$slow|number|template|rule_file|outputs|decompress|map"
+    slow="$slow|number|template|rule_file|outputs|decompress"
     slow="$slow|head_model" # Its only other thread is that of the head chunk file, which test_chunk_file covers.
-    run_tests tsan $((cores + 1)) -L unit -E "/test_($slow)\$|^(block/test_(block|write_errors)|model/test_push|formats/test_tsdb_read|source/test_downsample|ingester/test_catalog)\$"
+    run_tests tsan $((cores + 1)) -L unit -E "/test_($slow)\$|^(block/test_(block|write_errors)|model/test_push|formats/test_tsdb_read|source/test_downsample|ingester/test_catalog|cluster/test_map)\$"
 }
 
 step_fuzz() {
