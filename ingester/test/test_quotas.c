@@ -212,6 +212,29 @@ static void test_quotas__places_of_deleted_series_are_free_again(void **state)
     tide_arena_free(arena);
 }
 
+static void test_quotas__huge_demands_of_other_nodes_keep_to_the_limit(void **state)
+{
+    struct store *store = *state;
+    Store__Quota quota = STORE__QUOTA__INIT, *quotas = &quota;
+    Store__Quotas messages[2] = {STORE__QUOTAS__INIT, STORE__QUOTAS__INIT};
+    Store__Quotas *list[2] = {&messages[0], &messages[1]};
+
+    store->options.limits.others.series_max = 100;
+    store_open(store);
+    settings_await(store);
+    quota.tenant = tide_proto_bytes(TIDE_SLICE("a"));
+    quota.series = UINT32_MAX;
+    for (uint32_t i = 0; i < 2; i++) {
+        messages[i].shard = i;
+        messages[i].quotas = &quotas;
+        messages[i].n_quotas = 1;
+    }
+    assert_int_equal(tide_ingester_quotas_demand(store->ingester, &(struct tide_quotas){list, 2}),
+                     TIDE_OK);
+    pause_ms(200); /* Else the demands of the writes may replace these before a round. */
+    assert_int_equal(write_new(store, "a", "x", 0, 200, TIDE_ERR_SERIES_LIMIT), 100);
+}
+
 /* ---- Two that divide at the same time ---- */
 
 #define LIMIT 1000u
@@ -331,6 +354,7 @@ int main(void)
         TEST(a_changed_limit_is_exact_at_once),
         TEST(only_the_metric_with_too_many_series_is_refused),
         TEST(places_of_deleted_series_are_free_again),
+        TEST(huge_demands_of_other_nodes_keep_to_the_limit),
         TEST(two_nodes_that_divide_never_give_more_than_there_is),
         TEST(limits_are_exact_as_soon_as_the_format_has_them),
     };

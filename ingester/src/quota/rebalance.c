@@ -292,7 +292,8 @@ static void divide(struct division *division, uint32_t shards)
         const uint64_t before = needed == 0 ? 0 : so_far * for_needs / needed;
         uint32_t given;
 
-        so_far += part->needed;
+        /* Saturates like `needed`: the numbers come from other nodes. */
+        so_far = so_far + part->needed < needed ? so_far + part->needed : needed;
         given = needed == 0 ? 0 : (uint32_t)(so_far * for_needs / needed - before);
         part->given = given + (uint32_t)each;
         part->held = given + (part->held > 0 ? part->max - part->used : 0);
