@@ -74,8 +74,7 @@ def measure(options):
             if reused.bodies != fresh.bodies:
                 sys.exit("refresh: a response differs from the one without earlier results")
         after = node.metrics()
-    steps = {name: after[name] - before[name] for name in after if name.startswith("tide_promql_cache_steps")}
-    computed, taken = steps["tide_promql_cache_miss_steps_total"], steps["tide_promql_cache_hit_steps_total"]
+    computed, taken = (after[name] - before[name] for name in ("tide_promql_cache_miss_steps_total", "tide_promql_cache_hit_steps_total"))
     return {"bench": "refresh", "series": options.series, "refreshes": options.refreshes, "panels": len(panels()),
             "steps_not_computed_percent": round(100 * taken / (taken + computed), 1),
             "cpu_ms_per_refresh": round(1000 * reused.cpu_s / options.refreshes, 1),
