@@ -171,8 +171,10 @@ bool config_limit_next(const struct tide_tenant_limits *limits, size_t *cursor,
 TIDE_CHECK_RESULT enum tide_err config_with_settings(const struct config *own,
                                                      struct tide_slice settings, struct config *out,
                                                      struct tide_diag *diag);
+/* Appends the keys that config_with_settings() ignores, separated by commas. Returns how many. */
+size_t config_settings_ignored(struct tide_slice settings, struct tide_buf *out);
 /* Validates settings and appends them in canonical form, with defaults. Rejects unknown keys.
- * Errors: as above. */
+ * Errors: those of config_with_settings(). */
 TIDE_CHECK_RESULT enum tide_err
 config_settings_normalize(struct tide_slice settings, struct tide_buf *out, struct tide_diag *diag);
 

@@ -218,6 +218,18 @@ enum tide_err config_with_settings(const struct config *own, struct tide_slice s
     return with_settings(own, settings, false, out, diag);
 }
 
+size_t config_settings_ignored(struct tide_slice settings, struct tide_buf *out)
+{
+    struct tide_setting setting;
+    struct config_path path;
+    size_t count = 0;
+
+    while (tide_settings_next(&settings, &setting))
+        if (config_path_parse(setting.key, &path, NULL) != TIDE_OK || !is_setting(path.key))
+            tide_buf_printf(out, "%s%.*s", count++ > 0 ? "," : "", TIDE_SLICE_ARGS(setting.key));
+    return count;
+}
+
 enum tide_err config_settings_normalize(struct tide_slice settings, struct tide_buf *out,
                                         struct tide_diag *diag)
 {

@@ -215,6 +215,19 @@ static void log_mismatches_locked(struct cluster_settings *cluster_settings)
     tide_buf_deinit(&text);
 }
 
+/* Another version may have set keys that this one does not know, such as limits. */
+static void log_ignored(struct tide_slice settings)
+{
+    struct tide_buf keys = {0};
+    const size_t count = config_settings_ignored(settings, &keys);
+
+    if (count > 0)
+        tide_log(TIDE_LOG_WARN, "tidemark",
+                 "ignoring cluster settings that this version does not know", "count=%zu keys=%.*s",
+                 count, TIDE_SLICE_ARGS(tide_buf_view(&keys)));
+    tide_buf_deinit(&keys);
+}
+
 /* ---- Applying ---- */
 
 /* Applies the retention and limits of next and takes ownership of it. */
@@ -295,6 +308,7 @@ void cluster_settings_apply_map(struct cluster_settings *cluster_settings,
 
     pthread_mutex_lock(&cluster_settings->lock);
     if (has_new_settings_locked(cluster_settings, map)) {
+        log_ignored(tide_buf_view(&map->settings));
         err = follow_locked(cluster_settings, map, &diag);
         if (err == TIDE_OK)
             log_mismatches_locked(cluster_settings);

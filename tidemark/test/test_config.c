@@ -178,7 +178,17 @@ static void test_only_cluster_wide_keys_are_settings(void **state)
         assert_int_equal(c.shards, 2);
         assert_int_equal(c.limits.count, 1);
         config_deinit(&c);
+        assert_int_equal(config_settings_ignored(tide_slice_str(lines[i]), &out), 1);
     }
+    tide_buf_reset(&out);
+    assert_int_equal(config_settings_ignored(tide_buf_view(&own.cluster_settings), &out), 0);
+    assert_int_equal(
+        config_settings_ignored(
+            TIDE_SLICE("blocks.after=1h\nlimits.tenants.a.series_max=1\nretention=1d\n"), &out),
+        2);
+    assert_true(
+        tide_slice_eq(tide_buf_view(&out), TIDE_SLICE("blocks.after,limits.tenants.a.series_max")));
+    tide_buf_deinit(&out);
     config_deinit(&own);
 }
 
