@@ -139,11 +139,11 @@ class Capacity(unittest.TestCase):
         blocks = s3["blocks"]
         self.assertAlmostEqual(disk["eachNode"]["blocksBytes"] * disk["nodes"] / blocks["s3Bytes"], 3)
         self.assertLess(s3["eachNode"]["diskBytes"], disk["eachNode"]["diskBytes"] / 20)
-        self.assertAlmostEqual(s3["moneyPerMonth"]["s3"], 0.02 * blocks["s3Bytes"] / GIB + 5e-6 * blocks["s3WritesPerMonth"] +
+        self.assertAlmostEqual(s3["costPerMonth"]["s3"], 0.02 * blocks["s3Bytes"] / GIB + 5e-6 * blocks["s3WritesPerMonth"] +
                                4e-7 * blocks["s3ReadsPerMonth"])
         self.assertGreater(blocks["s3ReadsPerMonth"], 60 * 730 * s3["longQuery"]["s3Requests"])
         self.assertGreater(s3["longQuery"]["s3WaitSeconds"], 0)
-        self.assertEqual((disk["moneyPerMonth"]["s3"], disk["longQuery"]["s3Requests"]), (0, 0))
+        self.assertEqual((disk["costPerMonth"]["s3"], disk["longQuery"]["s3Requests"]), (0, 0))
 
     def test_downsampling_keeps_and_reads_years_for_less(self):
         args = ("--series", "1M", "--long-range", "5y")
@@ -243,7 +243,7 @@ class Capacity(unittest.TestCase):
         small, large = {"name": "small", "cores": 4, "memory_gib": 16, "month": 50}, {"name": "large", "cores": 16, "memory_gib": 64, "month": 180}
         prices = {"currency": "EUR", "machines": [large, small], "disk_gib_month": 0.1, "network_gib": 0.01}
         plan = ask("--series", "100k", "--prices", self.file(prices))
-        money = plan["moneyPerMonth"]
+        money = plan["costPerMonth"]
         self.assertEqual((plan["machine"]["name"], money["machines"], money["currency"]), ("small", 150, "EUR"))
         self.assertAlmostEqual(money["disks"], 3 * 0.1 * plan["machine"]["diskBytes"] / GIB, places=3)
         self.assertAlmostEqual(money["sum"], money["machines"] + money["disks"] + money["network"], places=6)

@@ -25,7 +25,7 @@ static const char usage_text[] =
     "  there are not copied again, so use the same place each time.\n"
     "\n"
     "Options:\n"
-    "  --to PLACE          where backups are kept; not the store of blocks of a Tidemark\n"
+    "  --to PLACE          where backups are kept; not the object store of a server\n"
     "  --url URL           a Tidemark with the role of a querier (default: http://localhost:9009)\n"
     "  --tenant NAME       only this tenant (default: all)\n"
     "  --keep NUMBER       deletes older backups of the same data afterwards, except the newest "

@@ -60,7 +60,7 @@ static enum tide_err belongs_to_another(struct tide_objects *objects, const stru
     if (tide_objects_get(objects, marks->another, &blob, NULL) != TIDE_OK)
         blob = (struct tide_blob){.name = NULL};
     tide_diag_set(diag,
-                  "the store of blocks belongs to another Tidemark: %s is there, and this one's "
+                  "the object store belongs to another Tidemark: %s is there, and this one's "
                   "begins with %s (docs/storage.md, \"Object store identity\")",
                   blob.name != NULL ? blob.name : marks->another, marks->own);
     tide_blob_close(&blob);
@@ -86,12 +86,12 @@ enum tide_err tide_objects_check_owner(struct tide_objects *objects,
         return belongs_to_another(objects, &marks, diag);
     if (owner->mark != 0 && marks.found != owner->mark)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND,
-                             "the store of blocks is not the one that was used before: it lacks "
+                             "the object store is not the one that was used before: it lacks "
                              "%s%016" PRIx64 "; is it mounted? (docs/storage.md, \"Object store "
                              "identity\")",
                              marks.own, owner->mark);
     if (marks.found == 0)
-        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the store of blocks was never used");
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the object store was never used");
     *mark = marks.found;
     return TIDE_OK;
 }

@@ -40,9 +40,9 @@ static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
          asked->long_queries},
         {"samples a second", "samplesPerSecond", load->series / load->interval_s, ROW_COUNT,
          ORIGIN_CALCULATED},
-        {"retention of 5m rows", "retention5mSeconds", load->row_retention_s[0], ROW_SECONDS,
+        {"retention at 5m", "retention5mSeconds", load->row_retention_s[0], ROW_SECONDS,
          asked->row_retention[0]},
-        {"retention of 1h rows", "retention1hSeconds", load->row_retention_s[1], ROW_SECONDS,
+        {"retention at 1h", "retention1hSeconds", load->row_retention_s[1], ROW_SECONDS,
          asked->row_retention[1]}};
 
     memcpy(rows, all, sizeof(all));
@@ -180,7 +180,7 @@ static void print_money(const struct answer *answer)
     const struct money money = prices_of(answer->prices, answer->machine, answer->plan);
     char sum[48], machines[48], disks[48], network[48], s3[48];
 
-    printf("money     %s %s a month: machines %s, disks %s, network %s", count_text(money.sum, sum),
+    printf("cost      %s %s a month: machines %s, disks %s, network %s", count_text(money.sum, sum),
            answer->prices->currency, count_text(money.machines, machines),
            count_text(money.disks, disks), count_text(money.network, network));
     if (answer->asked->load.s3)
@@ -224,7 +224,7 @@ static void print_query(const struct answer *answer)
            duration_text(answer->asked->load.long_range_s, a), count_text(q->samples, b),
            count_text(q->series, c));
     if (q->row_s > 0)
-        printf(", from rows of %s (max_source_resolution=auto)", duration_text(q->row_s, a));
+        printf(", downsampled to %s (max_source_resolution=auto)", duration_text(q->row_s, a));
     printf(":\n\nCPU time  %s cold, %s warm\n", time_text(q->cold_cpu_s, a),
            time_text(q->warm_cpu_s, b));
     printf("memory    %s, and %s in the block cache\n", bytes_text(q->memory_bytes, a),
@@ -409,7 +409,7 @@ static void json_money(struct tide_json *json, const struct answer *answer)
 {
     const struct money money = prices_of(answer->prices, answer->machine, answer->plan);
 
-    tide_json_field_object(json, "moneyPerMonth");
+    tide_json_field_object(json, "costPerMonth");
     tide_json_field_str(json, "from", origin_text(ORIGIN_CALCULATED));
     tide_json_field_str(json, "currency", answer->prices->currency);
     field_number(json, "sum", money.sum);
