@@ -1,5 +1,4 @@
-/* Question: how many series-steps per second does one core compute, from chunks in memory to the
- * result?
+/* Measures how many series-steps per second one core computes, from chunks in memory to the result.
  * Input: 10,000 counters of a fleet in one head, with a fixed seed. They are histogram buckets, 24
  * of each instance, with a sample every 15 s. The queries have 1,440 steps of 15 s.
  * Baseline: 100 million series-steps per second and core.

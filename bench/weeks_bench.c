@@ -1,7 +1,7 @@
-/* Question: how much CPU time does a query over 30 days of samples in blocks take on one core?
+/* Measures the CPU time of a query over 30 days of samples in blocks, on one core.
  * Input: 480 histogram buckets, 24 of each instance, and 480 gauges with two decimals, one of each
- * instance, with a fixed seed. There is a sample every minute, in blocks of a fortnight with slices
- * of 8 hours, as after compaction. The pages are in memory. The result is the lowest CPU time of
+ * instance, with a fixed seed. There is a sample every minute, in blocks of 14 days with slices of
+ * 8 hours, as after compaction. The pages are in memory. The result is the lowest CPU time of
  * several runs.
  * Baseline: 1 ns of CPU time per sample.
  * Usage: weeks_bench [runs [name]]. The default is 9 runs and all queries. Prints one line of JSON

@@ -1,4 +1,4 @@
-/* Question: what does it cost to turn a sample into a part of a push, by remote_write and by OTLP?
+/* Measures the cost of turning a sample into a part of a push, by remote_write and by OTLP.
  * Input: the same 2,000 series of 20 targets with one sample each. Their references are known, as
  * in all requests but the first. Baseline: remote_write 1.0 with Snappy. */
 #include "series/stage_private.h"
@@ -144,7 +144,7 @@ static int compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Tells the cache the references that the shards would have given. */
+/* Fills the cache with the references that the shards would have returned. */
 static void remember(struct tide_ref_cache *cache, const struct tide__staged *staged)
 {
     for (uint32_t i = 0; i < staged->count; i++) {

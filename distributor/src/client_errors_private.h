@@ -7,7 +7,7 @@
 
 #include <pthread.h>
 
-/* Name and label of the metric. docs/metrics.md says what each means and what it costs. */
+/* Name and label of the metric. docs/metrics.md says what each means and which data is lost. */
 #define TIDE__CLIENT_ERROR_MAP(X)                                                                  \
     X(LABELS_UNSORTED, "labels_unsorted")                                                          \
     X(LABEL_EMPTY, "label_empty")                                                                  \
@@ -37,7 +37,7 @@ enum tide__client_error {
 struct tide__client_errors {
     uint64_t counts[TIDE__CLIENT_ERROR_COUNT];
     struct tide_diag
-        first; /* The first client error that cost no sample. The response names the others. */
+        first; /* The first client error that rejected no sample. The response names the others. */
 };
 
 /* Returns the client error under which a sample is counted that was rejected with err. */
@@ -65,7 +65,7 @@ void tide__client_error_log_init(struct tide__client_error_log *log);
 void tide__client_error_log_deinit(struct tide__client_error_log *log);
 /* Registers the counters, so that /metrics shows them before the first client error. */
 void tide__client_error_metrics_register(void);
-/* Counts the client errors of an answered request, and logs them if a line about this sender is
+/* Counts the client errors of a completed request, and logs them if a line about this sender is
  * due.
  *
  * text     The text of the response, or NULL.

@@ -71,9 +71,9 @@ static int64_t cache_maintain(struct tide_distributor *distributor)
     return RECLAIM_MS;
 }
 
-/* Naming a rejected sample means reading its body again. The thread that answers pushes applies the
- * log too and must not wait for that. The queue holds exchanges in flight, which the HTTP server
- * bounds. */
+/* Naming a rejected sample means reading its body again. The thread that completes pushes applies
+ * the log too and must not wait for that. The queue holds exchanges in flight, which the HTTP
+ * server bounds. */
 static int64_t slow_turn(void *context)
 {
     int64_t wait_ms, cache_ms;

@@ -1,5 +1,5 @@
-/* The parts of the distributor: set-up (distributor.c), one request (write.c), staging (stage.c).
- */
+/* The parts of the distributor: set-up (distributor.c), one request (write.c), staging
+ * (series/stager.c). */
 #ifndef TIDE_DISTRIBUTOR_PRIVATE_H
 #define TIDE_DISTRIBUTOR_PRIVATE_H
 
@@ -35,7 +35,7 @@ void tide__write_finish_slow(struct write_request *request);
 /* The place of a request in the queue of the slow thread. */
 struct tide__slow {
     struct write_request *next;
-    int64_t due_ms; /* Its turn comes at this time at the earliest (tide_clock_mono_ms()). */
+    int64_t due_ms; /* It is processed at this time at the earliest (tide_clock_mono_ms()). */
 };
 /* Queues a request for tide__write_finish_slow() on the slow thread. */
 void tide__slow_add(struct tide_distributor *distributor, struct write_request *request);

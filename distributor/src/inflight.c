@@ -41,7 +41,7 @@ void tide__inflight_free(struct tide__inflight *inflight)
     tide_mem_free(inflight);
 }
 
-/* Returns the bytes that each tenant may have if so many tenants have requests. */
+/* Returns the bytes that each tenant may have if this many tenants have requests. */
 static uint64_t share_of(const struct tide__inflight *inflight, uint64_t tenants)
 {
     return tenants == 1 ? inflight->bytes_max / 4 * 3 : inflight->bytes_max / tenants;
@@ -54,8 +54,8 @@ static enum tide_err check_room(const struct tide__inflight *inflight,
     const bool full =
         inflight->bytes >= inflight->bytes_max || bytes > inflight->bytes_max - inflight->bytes;
 
-    /* This is the tenant's first request. If nobody else has requests it is accepted, however large
-     * it is. */
+    /* This is the tenant's first request. If no other tenant has requests it is accepted, however
+     * large it is. */
     if (tenant == NULL)
         return full && inflight->bytes > 0 ? TIDE_ERR_UNAVAILABLE : TIDE_OK;
     if (tenant->bytes + bytes > share_of(inflight, inflight->tenants.count))

@@ -1,3 +1,4 @@
+/* Reads the tenant of a request from the header X-Scope-OrgID. */
 #include "tide/distributor/distributor.h"
 
 enum tide_err tide_tenant_of(const struct tide_http_exchange *x, struct tide_slice *out,

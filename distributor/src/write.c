@@ -37,7 +37,7 @@ TIDE_GAUGE(in_flight_bytes, "tide_distributor_in_flight_bytes", "",
 TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
                        "Duration of write requests, from the last byte received to the response.");
 
-/* A request is retried for so long while its samples have to wait. So senders are slowed down
+/* A request is retried for this long while its samples have to wait. So senders are slowed down
  * before they are rejected. */
 #define RETRY_MS 8000
 /* Pauses while a limit of series is divided, which takes some milliseconds. */
@@ -113,8 +113,8 @@ static void report(const struct write_request *request, int status, const char *
                                    &sender, status, text);
 }
 
-/* Tells the caller the token of its write: where its samples are in the logs of the shards. Older
- * ingesters do not know it. */
+/* Gives the caller the consistency token of its write: the positions of its samples in the Raft
+ * logs of the shards. Older ingesters do not report them. */
 static void send_token(const struct write_request *request)
 {
     const struct tide_distributor_options *options = &request->distributor->options;
@@ -155,7 +155,7 @@ static void end_span(const struct write_request *request, int status)
                    (struct tide_labels){pairs, 3});
 }
 
-/* Answers and ends the request. */
+/* Responds and ends the request. */
 static void respond(struct write_request *request, int status, const char *text)
 {
     const struct tide__write_caller caller = request->caller;
@@ -199,7 +199,7 @@ static void refuse(struct write_request *request, enum tide_err err)
     respond_error(request, err);
 }
 
-/* Answers a request of which only a part was stored. */
+/* Responds to a request of which only a part was stored. */
 static void respond_partial(struct write_request *request, enum tide_err err)
 {
     const struct tide__protocol *protocol = request->body.protocol;
@@ -210,8 +210,8 @@ static void respond_partial(struct write_request *request, enum tide_err err)
         respond_error(request, err);
 }
 
-/* Answers a request of which no sample of the sender was rejected. If the protocol has warnings,
- * the response says what else was dropped. */
+/* Responds to a request of which no sample of the sender was rejected. If the protocol has
+ * warnings, the response says what else was dropped. */
 static void respond_stored(struct write_request *request)
 {
     const struct tide__write_outcome *outcome = &request->outcome;
@@ -246,7 +246,7 @@ static enum tide_err reject_inflight(struct write_request *request, enum tide_er
                              "too many in-flight write requests: send again");
     }
     tide_metric_add(&throttled_share, 1);
-    /* 503, not 429: Prometheus gives up samples answered 429, and these have a place soon. */
+    /* 503, not 429: Prometheus drops samples after a 429, and these will be accepted soon. */
     return tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
                          "this tenant has used its share of the in-flight write requests: send "
                          "again, or send fewer requests at once");
@@ -368,8 +368,8 @@ static void run(struct write_request *request)
 
 /* ---- The responses of the shards ---- */
 
-/* Returns whether the response should give this reason rather than the one noted so far. A reason
- * that lets the sender try again goes first; else the first series decides. */
+/* Returns whether the response should give this reason rather than the one recorded so far. A
+ * reason that lets the sender try again goes first; else the first series decides. */
 static bool goes_first(const struct write_request *request, uint32_t item, enum tide_err why)
 {
     const bool again = tide_err_http_status(why) == 503;
@@ -523,7 +523,7 @@ static bool must_replace(const struct write_request *request)
            !request->body.replaces && tide_format() >= TIDE_FORMAT_RESULTS;
 }
 
-/* Answers the request after all its pushes have been answered, or has it sent again. */
+/* Responds to the request after all its pushes have completed, or retries it. */
 static void finish(struct write_request *request)
 {
     const bool again =

@@ -1,5 +1,5 @@
-/* One write request, whatever its kind: it is admitted, staged and sent to the shards, and answered
- * when they have its samples on disk. */
+/* One write request, of any protocol: it is admitted, staged and sent to the shards. The response
+ * is sent when they have its samples on disk. */
 #ifndef TIDE_DISTRIBUTOR_WRITE_PRIVATE_H
 #define TIDE_DISTRIBUTOR_WRITE_PRIVATE_H
 
@@ -27,9 +27,9 @@ struct tide__write_caller tide__http_caller(struct tide_http_exchange *x);
 TIDE_CHECK_RESULT enum tide_err tide__reject_extra_label(const struct tide_http_exchange *x,
                                                          struct tide_diag *diag);
 
-/* Takes a request, and answers it now or later. caller and body are copied.
+/* Takes a request, and responds to it now or later. caller and body are copied.
  *
- * err   If it is not TIDE_OK, the head of the request is wrong, as diag says, and the request is
+ * err   If it is not TIDE_OK, the headers or parameters are invalid (see diag). The request is
  *       rejected. */
 void tide__write(struct tide_distributor *distributor, const struct tide__write_caller *caller,
                  const struct tide__write_body *body, enum tide_err err,

@@ -74,7 +74,7 @@ static enum tide_err stage(struct world *w)
     return tide__stage(w->stagers, &w->body, &w->outcome, &w->staged);
 }
 
-/* Answers a push as its shard would: new series get references from first on. */
+/* Responds to a push as its shard would: new series get references from first on. */
 static void remember(const struct world *w, const struct tide__staged_push *push, uint32_t first)
 {
     for (uint32_t i = 0; i < push->series_count; i++)
@@ -165,7 +165,7 @@ static void test_stage__sends_known_series_by_reference(void **state)
     for (uint32_t i = 0; i < w->staged.count; i++)
         check_push(&w->staged.pushes[i]);
 
-    w->body.with_labels = true; /* The cache is not asked. */
+    w->body.with_labels = true; /* The cache is not used. */
     assert_int_equal(stage(w), TIDE_OK);
     assert_int_equal(new_series(w), 40);
 }

@@ -16,7 +16,7 @@
 #define NOW_MS 1700000000000
 #define SHARDS 4u
 
-/* A shard that answers the first pushes with an error, and a sender that waits for its answer. */
+/* A shard that fails the first pushes, and a sender that waits for its response. */
 struct world {
     enum tide_err why;
     uint64_t inflight_bytes; /* For all requests; 0: the default. */
@@ -77,7 +77,7 @@ static void respond(void *context, int status, const char *content_type, struct 
     pthread_mutex_unlock(&w->lock);
 }
 
-/* Writes a sample of each series, and returns the status of the answer. */
+/* Writes a sample of each series, and returns the status of the response. */
 static int write_one(struct world *w)
 {
     const struct tide_push_sink sink = {.context = w, .push = push, .shard_count = SHARDS};

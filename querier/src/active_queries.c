@@ -13,8 +13,8 @@
 #define TEXT_BYTES_MAX 4096
 /* Bytes of its path. It may have the name of a label. */
 #define PATH_BYTES_MAX 256
-/* A request that a thread took longer ago, in milliseconds, is not about to begin as a query. So
- * nobody can keep the threads for health checks waiting with the id of a long merge of blocks. */
+/* A request that a thread took longer ago, in milliseconds, is not about to begin as a query. So no
+ * client can keep the threads for health checks waiting with the id of a long merge of blocks. */
 #define BEGIN_MS_MAX 5000
 
 TIDE_COUNTER(canceled, "tide_querier_canceled_total", "",
@@ -74,7 +74,7 @@ static struct tide_slice text_of(const struct tide_http_exchange *x)
     return text;
 }
 
-/* The list has copies, since it may be read after the request was answered. */
+/* The list has copies, since it may be read after the response was sent. */
 static enum tide_err describe(struct call *call)
 {
     tide_buf_slice(&call->about, call->tenant);
@@ -291,7 +291,7 @@ static bool is_not_that(void *context, const struct tide_http_exchange *x)
     return !has_id(look, tide_http_id(x)) || !is_wanted(look, x);
 }
 
-/* Cancels a waiting query, and answers its request. */
+/* Cancels a waiting query, and responds to its request. */
 static bool cancel_waiting(struct look *look, struct tide_http_server *server)
 {
     struct tide_http_exchange *x =
@@ -303,8 +303,8 @@ static bool cancel_waiting(struct look *look, struct tide_http_server *server)
     return true;
 }
 
-/* Returns whether a thread has just taken the query. A moment later the query is in the list of
- * those that run. */
+/* Returns whether a thread has just taken the query. The query will soon be in the list of running
+ * queries. */
 static bool is_taken(const struct look *look, struct tide_http_server *server)
 {
     const uint8_t *dash = memchr(look->id.ptr, '-', look->id.len);

@@ -158,7 +158,7 @@ enum tide_err tide__range_check(struct call *call, int64_t range_ms)
                          range, max);
 }
 
-/* Checks a text that represents the query. */
+/* Checks one textual form of the query. */
 static enum tide_err check_text(struct call *call, struct tide_slice text)
 {
     struct tide_slice tenants = call->tenant, tenant;

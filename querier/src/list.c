@@ -1,3 +1,4 @@
+/* Lists that collect and sort the responses of several shards. */
 #include "querier_private.h"
 
 #include "tide/base/mem.h"

@@ -1,5 +1,5 @@
-/* Records which metrics queries ask for. A process remembers each pattern with the day of the last
- * query, and writes it into the tenant's KV entry once a day at most. So a dashboard that asks for
+/* Records which metrics queries read. A process remembers each pattern with the day of the last
+ * query, and writes it into the tenant's KV entry once a day at most. So a dashboard that queries
  * the same metrics all the time costs a search in a sorted list. */
 #include "metric_usage_private.h"
 
@@ -162,12 +162,12 @@ void tide_metric_usage_record(void *context, struct tide_slice tenants,
         for (size_t i = 0; i < selector->matcher_count; i++) {
             const struct tide_matcher *m = &selector->matchers[i];
 
-            /* A selector for all metrics asks for none of them. */
+            /* A selector that matches all metrics does not count as a use of any. */
             if (!tide_slice_eq(m->name, TIDE_SLICE(TIDE_LABEL_METRIC)) ||
                 (m->op != TIDE_MATCH_EQ && m->op != TIDE_MATCH_RE) || m->kind == TIDE_MATCH_ALL ||
                 m->kind == TIDE_MATCH_NONEMPTY)
                 continue;
-            /* An empty pattern tells that the list lacks some. */
+            /* An empty pattern means that the list is incomplete. */
             if (!note_matcher(usage, &asking, m))
                 (void)note(usage, &asking, 0, (struct tide_slice){NULL, 0}, 2 * (size_t)USES_MAX);
         }
@@ -181,7 +181,7 @@ void tide__metric_usage_begin(struct tide_metric_usage *usage, struct tide_slice
     (void)note(usage, &asking, TIDE__USE_NAME, (struct tide_slice){NULL, 0}, USES_MAX);
 }
 
-/* ---- Documents ---- */
+/* ---- KV entries ---- */
 
 struct found {
     struct tide_arena *arena;
@@ -404,7 +404,7 @@ static void forget_written(struct tide_metric_usage *usage)
     usage->count = kept;
 }
 
-/* Notes whether changes were written. */
+/* Records whether changes were written. */
 static void mark_written(struct tide_metric_usage *usage, const struct change *changes,
                          size_t count, bool written)
 {

@@ -10,14 +10,14 @@
 #define TIDE__USE_NAME '='
 #define TIDE__USE_REGEX '~'
 
-/* Reads what all processes have noted for one tenant, up to a minute ago. Returns NULL after an
+/* Reads what all processes have recorded for one tenant, up to a minute ago. Returns NULL after an
  * error, or if there is nothing yet: then *err is TIDE_OK. Its strings are in the arena. Blocks. */
 Usage__Metrics *tide__metric_usage_read(struct tide_metric_usage *usage, struct tide_slice tenant,
                                         struct tide_arena *arena, enum tide_err *err,
                                         struct tide_diag *diag);
-/* Makes the list of a tenant begin now, though there was no query. */
+/* Starts the usage record of a tenant now, even without a query. */
 void tide__metric_usage_begin(struct tide_metric_usage *usage, struct tide_slice tenant);
-/* Writes what was noted into the KV store, as the worker does once a minute. For tests. Blocks.
+/* Writes what was recorded into the KV store, as the worker does once a minute. For tests. Blocks.
  * Threads: one at a time, the worker included. */
 void tide__metric_usage_write(struct tide_metric_usage *usage);
 

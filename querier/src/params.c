@@ -1,3 +1,4 @@
+/* Parses request parameters: times, durations, time ranges and the query. */
 #include "querier_private.h"
 
 #include "tide/base/number.h"

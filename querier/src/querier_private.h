@@ -1,6 +1,6 @@
-/* The parts of the querier: parameters (params.c), answers (response.c), and the calls: queries
+/* The parts of the querier: parameters (params.c), responses (response.c), and the calls: queries
  * (query.c, query_stats.c), objectives (slos.c), series and labels (series.c), metadata, exemplars
- * and text (metadata.c), trees (parse_query.c), remote read (remote_read.c), federation
+ * and text (metadata.c), syntax trees (parse_query.c), remote read (remote_read.c), federation
  * (federate.c), status (status.c), calls about scraping and rules (features.c), the list of running
  * and waiting queries (active_queries.c, query_lists.c), the share of each tenant (tenant_share.c),
  * several tenants together (tenants.c), shards that do not respond (retry.c), and calls for
@@ -42,7 +42,7 @@ struct tide_querier {
 struct missing_shard {
     uint32_t shard;
     enum tide_err why;
-    struct tide_diag detail; /* Empty: no more is known. */
+    struct tide_diag detail; /* Empty: no details are known. */
 };
 
 /* The state of a call. It lives as long as the handler runs. */
@@ -64,12 +64,13 @@ struct call {
     const char *refused_by; /* The limit of the tenant that the call has exceeded, as its key in
                                limits.tenants. NULL: none. */
 
-    bool partial;                  /* The response may lack shards. */
-    pthread_mutex_t missing_lock;  /* A leaf. Guards the fields below while the source is asked. */
-    struct missing_shard *missing; /* tide_mem; each shard once. */
+    bool partial; /* The response may lack shards. */
+    /* A leaf lock. Guards the fields below during calls to the source. */
+    pthread_mutex_t missing_lock;
+    struct missing_shard *missing; /* On the heap; each shard once. */
     size_t missing_count;
     size_t missing_capacity;
-    bool missing_overflow; /* There was no memory to note another one. */
+    bool missing_overflow; /* There was no memory to record another one. */
 
     /* The entry of a query in the list of running queries: see active_queries.c. */
     uint64_t id; /* 0: not in the list. */
@@ -84,16 +85,16 @@ struct call {
 };
 
 /* Begins a call: finds the tenant, makes the arena, sets the deadline from the parameter timeout,
- * and cancels the call if the client disconnects. After a failure the request has been answered,
- * and nothing is left to free. */
+ * and cancels the call if the client disconnects. After a failure the response has been sent, and
+ * nothing is left to free. */
 TIDE_CHECK_RESULT enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
                                                  struct tide_http_exchange *x);
 /* Does the same for a call that may take long, and adds it to the list of running queries. */
 TIDE_CHECK_RESULT enum tide_err tide__query_begin(struct call *call, struct tide_querier *querier,
                                                   struct tide_http_exchange *x);
-/* Returns the bounds of the process that are now in effect. Threads: any. */
+/* Returns the limits of the process that are now in effect. Threads: any. */
 struct tide_querier_limits tide__process_limits(struct tide_querier *querier);
-/* Frees the memory of a call, after its request was answered. */
+/* Frees the memory of a call, after its response was sent. */
 void tide__call_finish(struct call *call);
 /* Responds with the error envelope: call->diag, or the error's own text. */
 void tide__call_fail(struct call *call, enum tide_err err);
@@ -108,31 +109,33 @@ TIDE_CHECK_RESULT enum tide_err tide__call_grow(struct call *call, void **items,
 /* Explains in call->diag that the query needs more memory than it may use, and returns
  * TIDE_ERR_LIMIT. A full arena means this, and not that the machine has no memory. */
 enum tide_err tide__call_over_memory(struct call *call);
-/* If the call was rejected memory, adds to call->diag how much it and all other calls hold. */
+/* If the call has exceeded a memory limit, adds to call->diag how much it and all other calls
+ * hold. */
 void tide__call_explain_memory(struct call *call);
 
 /* ---- limits.c ---- */
 
-/* Returns the bounds that are now in effect for a tenant. For several, as in "a|b", the lowest of
+/* Returns the limits that are now in effect for a tenant. For several, as in "a|b", the lowest of
  * theirs apply. Threads: any. */
 struct tide_querier_limits tide__tenant_query_limits(struct tide_querier *querier,
                                                      struct tide_slice tenants);
 /* Returns the key of the configuration that has set the limit for memory, which the call has
  * exceeded. */
 const char *tide__memory_limit_name(struct call *call);
-/* If the call has exceeded its limit on samples or series, adds that limit to call->diag. Notes
- * what a limit of the tenant has rejected. */
+/* If the call has exceeded its limit on samples or series, adds that limit to call->diag. Records
+ * rejections by a limit of the tenant. */
 void tide__limits_explain(struct call *call);
-/* Checks the longest time whose samples a call reads. Errors: TIDE_ERR_LIMIT, explained in
+/* Checks the length of the time range that a call reads. Errors: TIDE_ERR_LIMIT, explained in
  * call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__range_check(struct call *call, int64_t range_ms);
-/* Checks that, and whether the tenant's configuration rejects the query because of its text. */
+/* Checks the time range, and whether the tenant's configuration rejects the query because of its
+ * text. */
 TIDE_CHECK_RESULT enum tide_err tide__query_admit(struct call *call,
                                                   const struct tide_engine_params *params);
 
 /* ---- consistency.c ---- */
 
-/* Reads the parameters consistency and token, or their headers, into call->fresh, and points the
+/* Reads the parameters consistency and token, or their headers, into the call, and points the
  * limits to it. Errors: TIDE_ERR_INVALID, explained in call->diag; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__call_consistency(struct call *call);
 
@@ -141,9 +144,9 @@ TIDE_CHECK_RESULT enum tide_err tide__call_consistency(struct call *call);
 /* Reads the parameter partial_response. If it is set, the source reports missing shards and does
  * not fail. Errors: TIDE_ERR_INVALID, explained in call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__call_partial(struct call *call);
-/* Returns whether the caller must ask the source for everything again: it failed for a shard that
- * has no leader now, there is time left, and nothing of the response has been sent. Then this
- * function has waited and reset the counts. If it returns false, *err is the result of the call. */
+/* Returns whether the caller must retry the whole call: it failed for a shard that has no leader
+ * now, there is time left, and nothing of the response has been sent. Then this function has waited
+ * and reset the counts. If it returns false, *err is the result of the call. */
 bool tide__call_retry(struct call *call, enum tide_err *err);
 void tide__missing_forget(struct call *call);
 bool tide__missing_any(const struct call *call);
@@ -176,7 +179,7 @@ void tide__active_remove(struct call *call); /* Allowed for calls that are not i
 /* Writes the running and waiting queries of a tenant into the open array. */
 void tide__active_write(struct tide_querier *querier, struct tide_http_server *server,
                         struct tide_slice tenant, struct tide_json *json);
-/* Cancels the query that is asked about. Returns false if its tenant has none with this id. */
+/* Cancels the query that the request names. Returns false if its tenant has none with this id. */
 bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
                          const struct tide_querier_list_request *question);
 
@@ -222,12 +225,12 @@ struct response {
 };
 
 void tide__response_begin(struct response *response, struct call *call);
-/* Sends what was written if it is enough. Called between items. */
+/* Sends what was written if enough is buffered. Called between items. */
 void tide__response_flush(struct response *response);
 /* Ends the response. Warnings and infos may be NULL with count 0. */
 void tide__response_end(struct response *response, const struct tide_slice *warnings,
                         size_t warning_count, const struct tide_slice *infos, size_t info_count);
-/* Does a whole call that responds with an object; write writes its fields. */
+/* Handles a whole call that responds with an object; write writes its fields. */
 void tide__respond_object(struct tide_querier *querier, struct tide_http_exchange *x,
                           void (*write)(const struct tide_querier *querier,
                                         struct tide_json *json));
@@ -238,9 +241,9 @@ void tide__json_labels(struct tide_json *json, struct tide_labels labels);
 
 /* ---- query_stats.c ---- */
 
-/* Returns whether the parameter `stats` asks for statistics. */
+/* Returns whether the parameter `stats` requests statistics. */
 bool tide__stats_wanted(const struct call *call);
-/* Returns whether the call also asks for the statistics of each step and node. */
+/* Returns whether the call also requests the statistics of each step and node. */
 bool tide__stats_all(const struct call *call);
 /* Writes the field "stats" of a query that waited for queue_ns and ran for eval_ns. */
 void tide__write_stats(struct response *response, const struct tide_engine_params *params,
@@ -249,7 +252,7 @@ void tide__write_stats(struct response *response, const struct tide_engine_param
 /* ---- parse_query.c ---- */
 
 /* Writes the tree of a query as a value. `plans` and `stats` are the plans and the costs of its
- * nodes, by id. NULL leaves them out. */
+ * nodes, by id. NULL omits them. */
 void tide__write_tree(struct response *response, const struct tide_expr *root,
                       const struct tide_node_plan *plans, const struct tide_node_stats *stats);
 
@@ -267,14 +270,14 @@ struct list {
     size_t item_bytes;
     void *items;
     size_t count, capacity;
-    enum tide_err err; /* The first failure. Several shards may continue answering after it. */
+    enum tide_err err; /* The first failure. Several shards may continue to respond after it. */
 };
 /* Copy texts and labels for an item. The list keeps a failure. */
 struct tide_slice tide__list_text(struct list *list, struct tide_slice text);
 struct tide_labels tide__list_labels(struct list *list, struct tide_labels labels);
 /* Appends a copy of item. Returns false after a failure. */
 bool tide__list_add(struct list *list, const void *item);
-/* Asks the source. take adds each response to the list. */
+/* Sends a request to the source. take adds each response to the list. */
 TIDE_CHECK_RESULT enum tide_err
 tide__list_fetch(struct list *list, const struct tide_source_request *question,
                  bool (*take)(void *list, const union tide_source_response *response));

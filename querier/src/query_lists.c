@@ -1,5 +1,5 @@
 /* Lists of the queries of a tenant, and canceling one. In a cluster, each querier knows only its
- * own queries, so it also asks the others. */
+ * own queries, so it also sends the request to the others. */
 #include "querier_private.h"
 
 #include "tide/base/metrics.h"
@@ -127,7 +127,7 @@ static void response(struct tide_querier *querier, struct tide_http_exchange *x,
     array = tide_buf_view(&own);
     if (err != TIDE_OK)
         tide__respond_error(x, err, diag.text);
-    /* If the query was canceled here, the others need not be asked. */
+    /* If the query was canceled here, no request to the other queriers is needed. */
     else if (others != NULL && (item.len == 0 || array.len == 2))
         others->response(others->context, x, &question, &own);
     else

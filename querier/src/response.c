@@ -1,3 +1,4 @@
+/* The life cycle of a call: setup, memory accounting, streamed responses and errors. */
 #include "querier_private.h"
 
 #include "tide/base/clock.h"

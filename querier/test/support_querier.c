@@ -101,7 +101,7 @@ static bool selected(const struct tide_select *select, const struct memory_serie
            tide_matchers_match(select->matchers, select->matcher_count, labels_of(series));
 }
 
-/* What a call was asked for is kept for the test, which has a thread of its own. */
+/* The arguments of a call are kept for the test, which runs in another thread. */
 static enum tide_err enter(struct memory_source *memory, const struct tide_select *select,
                            struct tide_slice name, struct tide_query_limits *limits,
                            struct tide_diag *diag)

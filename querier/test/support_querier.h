@@ -35,7 +35,7 @@ struct memory_source {
     enum tide_err err;    /* Error that calls return, or TIDE_OK. */
     unsigned failures;    /* So often, then no more; 0: always. */
     unsigned calls;       /* So far. */
-    uint32_t missing[4];  /* Shards that do not answer, the first of them twice. */
+    uint32_t missing[4];  /* Shards that do not respond, the first of them twice. */
     size_t missing_count;
     struct tide_select asked;
     struct tide_slice asked_name; /* The label of the last call for values; in asked_text. */
@@ -53,8 +53,8 @@ struct service {
     struct tide_querier *querier;
     struct tide_http_server *server;
     uint16_t port;
-    char *body;    /* Body of the last answer. */
-    bool streamed; /* It came in pieces. */
+    char *body;    /* Body of the last response. */
+    bool streamed; /* The response was chunked. */
 };
 
 /* The tenant "t", or "other" if the request names it. */
@@ -65,14 +65,14 @@ enum tide_err service_tenant(const struct tide_http_exchange *x, struct tide_sli
 void service_start(struct service *service, struct memory_source *memory,
                    struct tide_querier_options options);
 void service_stop(struct service *service);
-/* Asks with GET and answers the status; service->body is the body. */
+/* Sends a GET request and returns the status; service->body is the body. */
 int service_get(struct service *service, const char *path);
 /* The same with another method, for the tenant "other" or (NULL) "t". */
 int service_request(struct service *service, const char *method, const char *tenant,
                     const char *path);
-/* Asks and compares the whole body. */
+/* Sends a request and compares the whole body. */
 void service_expect(struct service *service, const char *path, int status, const char *body);
-/* Asks and looks for a part of the body. */
+/* Sends a request and looks for a part of the body. */
 void service_expect_part(struct service *service, const char *path, int status, const char *part);
 
 #endif

@@ -71,7 +71,7 @@ static int teardown(void **state)
     return 0;
 }
 
-/* A query is out of the list a moment after its answer. */
+/* A query leaves the list shortly after its response. */
 static void wait_until_idle(void)
 {
     int tries = 0;
@@ -298,7 +298,7 @@ static void test_top_queries__have_short_texts(void **state)
     tide_buf_byte(&path, 0);
     assert_int_equal(service_get(&service, (const char *)path.ptr), 400);
     tide_buf_deinit(&path);
-    /* The only query thread has finished that call when it answers this one. */
+    /* The only query thread has finished that call when it responds to this one. */
     assert_int_equal(service_get(&service, "/api/v1/labels"), 200);
     service_expect_part(&service, "/api/v1/status/top_queries", 200, "/api/v1/label/%ff%ff");
     assert_true(strlen(service.body) < 2000);

@@ -1,5 +1,5 @@
-/* Which metrics queries ask for: what is noted, what several processes have noted together, and the
- * answer for people. */
+/* Metric usage: what is recorded, how the records of several processes are merged, and the API
+ * response. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +15,7 @@
 
 #include <stdio.h>
 
-/* ---- One document in memory ---- */
+/* ---- One KV entry in memory ---- */
 
 struct world {
     struct tide_buf value;
@@ -79,7 +79,7 @@ static void ask(struct tide_metric_usage *usage, const char *selector)
     ask_tenants(usage, "t", selector);
 }
 
-/* Expects these patterns in the document, with a blank after each. */
+/* Expects these patterns in the KV entry, with a blank after each. */
 static void expect(struct tide_metric_usage *usage, const char *patterns)
 {
     struct tide_arena *arena = tide_arena_new(0);

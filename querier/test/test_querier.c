@@ -1,5 +1,5 @@
-/* The calls over a source that is a table: shapes of answers, names in paths, merging of what
- * several shards say, and errors by their kind. */
+/* Tests the endpoints over an in-memory source: response formats, names in paths, merging of the
+ * responses of several shards, and each kind of error. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -365,7 +365,7 @@ static void test_status__tells_what_clients_ask_for(void **state)
                    "{\"status\":\"success\",\"data\":{\"yaml\":\"\"}}");
     service_expect(s, "/api/v1/status/walreplay", 200,
                    "{\"status\":\"success\",\"data\":{\"min\":0,\"max\":0,\"current\":0}}");
-    /* Any answer of 200 here would make Grafana take us for something else. */
+    /* A response with status 200 here would make Grafana mistake the server for another product. */
     assert_int_equal(service_get(s, "/api/v1/status/flags"), 404);
     service_expect(s, "/api/v1/nothing", 404,
                    "{\"status\":\"error\",\"errorType\":\"not_found\",\"error\":\"not found\"}");

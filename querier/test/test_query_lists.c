@@ -1,4 +1,4 @@
-/* Lists of queries and canceling in a cluster, where other queriers are asked, too. */
+/* Lists of queries and canceling in a cluster, where the request also goes to other queriers. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -15,7 +15,7 @@ static const struct memory_series series[] = {{pairs, 1, times_ms, values, 1}};
 
 static struct memory_source memory;
 static struct service service;
-/* The answers of the other processes. */
+/* The responses of the other processes. */
 static struct tide_querier_lists peer_responses;
 
 static void response(void *context, struct tide_http_exchange *x,
@@ -70,7 +70,7 @@ static void test_query_lists__joins_the_lists_of_all_processes(void **state)
         "queries are missing\"]}");
     peer_responses = (struct tide_querier_lists){.failure = "no \"way\""};
     assert_int_equal(service_get(&service, "/api/v1/query?query=x&time=1"), 200);
-    /* The only query thread has finished that call when it answers this one. */
+    /* The only query thread has finished that call when it responds to this one. */
     assert_int_equal(service_get(&service, "/api/v1/labels"), 200);
     service_expect_part(&service, "/api/v1/status/top_queries", 200,
                         "{\"status\":\"success\",\"data\":[{\"process\":\"q1:9009\",\"endpoint\":");

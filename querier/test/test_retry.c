@@ -1,5 +1,4 @@
-/* Shards that do not answer: queries are evaluated anew until they do, or tell which are missing.
- */
+/* Shards that do not respond: queries are retried until they do, or report the missing shards. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

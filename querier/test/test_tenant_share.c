@@ -1,4 +1,4 @@
-/* One tenant's queries cannot take the memory and the threads that others ask for. */
+/* One tenant's queries cannot take the memory and the threads that others need. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -11,7 +11,7 @@
 
 #include "tide/model/tenant_federation.h"
 
-/* Returns whether the engine asked the source for parts of the query. */
+/* Returns whether the engine sent a pushdown request to the source. */
 static bool asks_for_parts(struct tide_engine *engine, struct memory_source *memory,
                            struct tide_slice tenant)
 {
@@ -42,7 +42,7 @@ static void test_tenants__together_do_not_change_other_queries(void **state)
     memory.err = TIDE_ERR_UNSUPPORTED;
     memory.failures = 1;
     (void)asks_for_parts(engine, &memory, TIDE_SLICE("a|b"));
-    assert_int_equal(memory.err, TIDE_OK); /* It has refused the first question. */
+    assert_int_equal(memory.err, TIDE_OK); /* It has rejected the first request. */
     assert_true(asks_for_parts(engine, &memory, TIDE_SLICE("a")));
     tide_engine_free(engine);
 }

@@ -282,8 +282,8 @@ bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, 
         (alert->resolved_ns <= alert->sent_ns && alert->sent_ns + resend_ns >= eval_time_ns))
         return false;
     alert->sent_ns = eval_time_ns;
-    /* Two evaluations or requests may fail before it counts as resolved. An evaluation time that is
-     * made up is long ago. */
+    /* Two evaluations or requests may fail before it counts as resolved. A missed evaluation that
+     * is caught up has a time long ago. */
     alert->valid_ns = (now_ns - eval_time_ns > longer_ns ? now_ns : eval_time_ns) + 4 * longer_ns;
     return true;
 }

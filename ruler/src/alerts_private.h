@@ -18,9 +18,10 @@ struct tide__alert {
     int64_t fired_ns;
     int64_t resolved_ns;
     int64_t keep_since_ns; /* Since when it only fires because of keep_firing_for. */
-    int64_t sent_ns;       /* The evaluation time for which Alertmanagers were notified last. */
-    int64_t valid_ns;      /* If Alertmanagers hear nothing more, they take it for resolved then. */
-    bool found;            /* The current evaluation has it. */
+    int64_t sent_ns;       /* The evaluation time of the last notification. */
+    /* Without another notification, Alertmanagers consider the alert resolved at this time. */
+    int64_t valid_ns;
+    bool found; /* The current evaluation has produced this alert. */
 };
 
 struct tide__alerts {
@@ -39,7 +40,7 @@ bool tide__pairs_copy(struct tide_labels from, struct tide_labels *out);
 TIDE_CHECK_RESULT enum tide_err tide__alerts_found(struct tide__alerts *found,
                                                    struct tide_labels labels,
                                                    struct tide_labels annotations, double value);
-/* Returns whether these are other alerts than the last evaluation found. */
+/* Returns whether these alerts differ from those that the last evaluation found. */
 bool tide__alerts_differ(const struct tide__alerts *alerts, const struct tide__alerts *found);
 /* Returns whether an alert would begin, fire or end if these were found at `eval_time_ns`. */
 bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct tide__alerts *found,
@@ -47,10 +48,10 @@ bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct t
 /* Copies a list to an empty one. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__alerts_copy(const struct tide__alerts *from,
                                                   struct tide__alerts *to);
-/* Takes over the alerts that an evaluation at `eval_time_ns` has found, and moves all others on.
- * Fails and changes nothing with TIDE_ERR_NO_MEMORY.
+/* Takes over the alerts that an evaluation at `eval_time_ns` has found, and advances the state of
+ * all others. Fails and changes nothing with TIDE_ERR_NO_MEMORY.
  *
- * limit  Most pending and firing alerts; 0: none. Beyond it, all alerts are forgotten, and
+ * limit  Limit for pending and firing alerts; 0: none. Beyond it, all alerts are forgotten, and
  *        TIDE_ERR_LIMIT is returned. */
 TIDE_CHECK_RESULT enum tide_err tide__alerts_step(struct tide__alerts *alerts,
                                                   struct tide__alerts *found,
@@ -58,7 +59,7 @@ TIDE_CHECK_RESULT enum tide_err tide__alerts_step(struct tide__alerts *alerts,
                                                   int64_t eval_time_ns, uint32_t limit);
 /* Forgets resolved alerts of which Alertmanagers have been notified. */
 void tide__alerts_forget_resolved(struct tide__alerts *alerts);
-/* Returns whether Alertmanagers must be notified of the alert now, and notes that they do. */
+/* Returns whether Alertmanagers must be notified of the alert now, and marks it as sent. */
 bool tide__alert_needs_sending(struct tide__alert *alert, int64_t eval_time_ns, int64_t now_ns,
                                int64_t resend_ns, int64_t interval_ns);
 /* Corrects times that are after now, because a wall clock was ahead for a while. */

@@ -74,12 +74,12 @@ static enum tide_err find_needs(const struct tide__rule *rule, int64_t lookback_
     if (query.root != NULL)
         tide_promql_release(&query);
     tide_arena_free(texts);
-    return err == TIDE_ERR_NO_MEMORY ? err : TIDE_OK; /* Evaluations will tell of other errors. */
+    return err == TIDE_ERR_NO_MEMORY ? err : TIDE_OK; /* Evaluations will report other errors. */
 }
 
 /* ---- Groups ---- */
 
-/* Tells which rule writes a metric. */
+/* Identifies the rule that writes a metric. */
 struct result {
     uint64_t metric;
     size_t rule;
@@ -250,7 +250,7 @@ enum tide_err tide__dependents_new(struct tide__group *const *groups, size_t cou
 
 struct tide__dependents *tide__dependents_ref(struct tide__dependents *readers)
 {
-    /* Relaxed: the caller has a reference, so nobody frees them meanwhile. */
+    /* Relaxed: the caller has a reference, so no thread frees them meanwhile. */
     atomic_fetch_add_explicit(&readers->uses, 1, memory_order_relaxed);
     return readers;
 }
@@ -382,8 +382,8 @@ static enum tide_err masked_select(void *context, const struct tide_select *sele
     return TIDE_OK;
 }
 
-/* The engine then evaluates everything itself. TIDE_ERR_UNSUPPORTED would keep it from asking for
- * parts of all other queries, too. */
+/* The engine then evaluates everything itself. TIDE_ERR_UNSUPPORTED would disable pushdown for all
+ * other queries, too. */
 static enum tide_err masked_request(void *context, const struct tide_source_request *question,
                                     struct tide_query_limits *limits,
                                     struct tide_response_sink sink, struct tide_diag *diag)

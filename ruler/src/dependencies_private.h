@@ -13,7 +13,7 @@
 TIDE_CHECK_RESULT enum tide_err tide__metrics_find(const struct tide_promql *query,
                                                    struct tide_arena *arena,
                                                    struct tide__rule *rule);
-/* Returns whether a rule may read samples of this metric; 0 represents any metrics. */
+/* Returns whether a rule may read samples of this metric; 0 means any metric. */
 bool tide__rule_reads(const struct tide__rule *rule, uint64_t metric);
 /* Returns the metric of a rule's results. */
 static inline uint64_t tide__rule_metric(const struct tide__rule *rule)
@@ -27,7 +27,7 @@ struct tide__rule_deps {
     bool is_steady;
     struct tide_promql_sample_range needs;
     /* It may read results of its own, or of later rules in the group. At each evaluation time it
-     * gets those of the evaluation time before. */
+     * gets those of the previous evaluation. */
     bool reads_back;
     bool reads_before; /* It may read results that earlier rules have for the same evaluation time.
                         */
@@ -41,7 +41,7 @@ struct tide__group_deps {
     struct tide_arena *arena;
     int64_t lookback_ms;
     struct tide__rule_deps *rules; /* One for each rule of the group. */
-    bool reads_back;               /* One of the recording rules does. */
+    bool reads_back; /* A recording rule reads its own results, or those of later rules. */
 };
 
 /* Finds out what the rules of a group read. The caller frees *out. Errors: TIDE_ERR_NO_MEMORY. */
@@ -63,7 +63,7 @@ bool tide__has_dependents(const struct tide__dependents *readers, uint64_t metri
                           const struct tide__group *group);
 
 /* A source without the results that a rule and later ones of its group have for one evaluation
- * time. They are there if the evaluation time is evaluated again. */
+ * time. They exist if the evaluation is repeated. */
 struct tide__masked_source {
     struct tide_source source; /* For queries. */
     const struct tide_source *all;

@@ -1,3 +1,4 @@
+/* Evaluates all rules of a group at one evaluation time. */
 #include "labels_private.h"
 #include "template_queries_private.h"
 
@@ -11,7 +12,7 @@
 /* A group is evaluated so often at most, while samples that it reads keep coming. */
 #define TRIES_MAX 3
 /* Older results need no announcement, since shards count them as late anyway
- * (ingester/src/shard/shard.c). So an evaluation time that is made up replaces nothing that was
+ * (ingester/src/shard/shard.c). So a missed evaluation that is caught up replaces nothing that was
  * restored or imported meanwhile. */
 #define ANNOUNCED_MS 20000
 /* More results than this are not kept until the end of the group. */
@@ -24,7 +25,7 @@ TIDE_COUNTER(refused_samples, "tide_ruler_refused_samples_total", "",
              "Samples of rule results rejected with a non-retryable error.");
 
 /* Longest annotations of all alerts of a rule together, so that the state of its group can be
- * stored with them. A list of all that is down, in each of as many alerts, would else take the
+ * stored with them. A list of all that is down, in each of as many alerts, would otherwise take the
  * memory when it is needed most. */
 #define ANNOTATIONS_BYTES_MAX (12u << 20)
 /* Longest labels that a rule adds to all its alerts together. */

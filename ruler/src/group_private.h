@@ -1,4 +1,4 @@
-/* The state of a group, and how it is evaluated at one evaluation time. */
+/* The state of a group, and a single evaluation of it. */
 #ifndef TIDE_RULER_GROUP_PRIVATE_H
 #define TIDE_RULER_GROUP_PRIVATE_H
 
@@ -37,7 +37,7 @@ struct tide__eval_context {
     void *has_new_samples_context;
     /* Gets whether the alerts of the group's rule i must stay as they are for this time, because
      * senders have not caught up after an outage. NULL: they never must. Errors: those of
-     * tide__rule_error_is_transient(), after which the evaluation time is evaluated again. */
+     * tide__rule_error_is_transient(), after which the evaluation is retried. */
     enum tide_err (*holds_alerts)(void *context, const struct tide__eval_context *env, size_t i,
                                   int64_t data_ms, bool *holds);
     void *holds_context;
@@ -47,8 +47,9 @@ struct tide__rule_state {
     struct tide__alerts alerts;
     struct tide__alerts alerts_before; /* During an evaluation that changes them. */
     bool alerts_changed;
-    int64_t late_ns;    /* The last evaluation time that lacked samples, for alerts; 0: none. */
-    bool is_incomplete; /* The current evaluation time probably lacks some, too. */
+    /* The last evaluation time at which samples were missing, for alerts; 0: none. */
+    int64_t late_ns;
+    bool is_incomplete; /* Samples are probably missing at the current evaluation time, too. */
     struct tide__outputs outputs;
     struct tide__charge charge;           /* For the alerts and the outputs. */
     char error[sizeof(struct tide_diag)]; /* Why the last evaluation failed; "": it did not. */
@@ -62,9 +63,8 @@ struct tide__rule_state {
     struct tide__time_ranges foreign;
     int64_t since_ms; /* Results before this time are not those of this expression; 0: not set. */
     /* This expression came into effect when data of this time was due; 0: not in this run. It may
-     * make up earlier evaluation times, for which the previous one has stored results that its
-     * state lacks.
-     */
+     * catch up on earlier evaluations, for which the previous expression has stored results that
+     * are not recorded in its state. */
     int64_t edited_ms;
     /* For alerting rules: since this time of data, senders have caught up; 0: not known. */
     int64_t caught_up_ms;
@@ -72,7 +72,7 @@ struct tide__rule_state {
 
 /* A time in which senders may not have reached the store. All are 0 if there was none. */
 struct tide__outage {
-    int64_t start_ms; /* The last evaluation time that was evaluated before it. */
+    int64_t start_ms; /* The time of the last evaluation before the outage. */
     int64_t end_ms;
     int64_t extends_ms; /* An outage that starts before this time is part of this one. */
 };
@@ -87,7 +87,7 @@ struct tide__recompute_counts {
 struct tide__group_state {
     const struct tide__group *group;
     struct tide__rule_state *rules; /* One for each rule. */
-    int64_t eval_time_ns;           /* The last evaluation time that was evaluated; 0: none. */
+    int64_t eval_time_ns;           /* The time of the last evaluation; 0: none. */
     int64_t evaluated_ns;           /* Wall clock; 0: never. */
     uint64_t took_ns;
     uint64_t version;     /* The version of its KV entry. */
@@ -98,7 +98,7 @@ struct tide__group_state {
     struct tide__recompute_counts recomputed;
     uint64_t owner; /* The ruler that wrote the KV entry from which the state was read. */
     uint64_t
-        late_seen;   /* Late samples of that ruler's arrival tracker that the group has heard of. */
+        late_seen; /* Late samples of that ruler's arrival tracker that the group has processed. */
     bool is_retired; /* The group was removed after its last evaluation time. */
     struct tide__outage outage;
 };
@@ -111,18 +111,19 @@ typedef void (*tide__notify_func)(void *context, const struct tide__rule *rule,
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_state_init(struct tide__group_state *state,
                                                             const struct tide__group *group);
 void tide__rule_group_state_deinit(struct tide__group_state *state);
-/* Makes state->reads fit the lookback of the engine. Errors: TIDE_ERR_NO_MEMORY. */
+/* Updates the dependencies of the group for the lookback delta of the engine. Errors:
+ * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_find_deps(struct tide__group_state *state,
                                                            const struct tide__eval_context *env);
 
 /* Evaluates all rules of the group at an evaluation time, and stores their results. A rule that
- * fails keeps its error, and the others continue. Errors, after which the same evaluation time is
- * evaluated again: results could not be stored. */
+ * fails keeps its error, and the others continue. Errors, after which the evaluation is retried:
+ * results could not be stored. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
                                                           const struct tide__eval_context *env,
                                                           int64_t eval_time_ns,
                                                           struct tide_diag *diag);
-/* Calls tell for each alert that is due at the evaluation time, and notes that it was told. */
+/* Calls notify for each alert that is due at the evaluation time, and marks it as sent. */
 void tide__rule_group_notify(struct tide__group_state *state, const struct tide__eval_context *env,
                              int64_t eval_time_ns, tide__notify_func notify, void *context);
 /* Makes those alerts due again that tide__rule_group_notify() gave for this evaluation time. */
@@ -140,13 +141,13 @@ tide__rule_query(const struct tide__eval_context *env, const struct tide_engine_
  * calls whose last message came too late, for example. All rules share the budget. */
 void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_result *result);
 /* Returns whether an evaluation that failed with this error may succeed soon, because a part of the
- * cluster is away. */
+ * cluster is unavailable. */
 bool tide__rule_error_is_transient(enum tide_err err);
 
 /* ---- recompute.c ---- */
 
-/* Records which results are wrong because samples came late, and which alerts lacked them. Errors:
- * TIDE_ERR_NO_MEMORY. */
+/* Records which results are wrong because samples came late, and which alerts were evaluated
+ * without them. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_late(struct tide__group_state *state,
                                                       const struct tide__eval_context *env,
                                                       const struct tide_late_samples *late,
@@ -154,7 +155,7 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_late(struct tide__group_state *
 /* Returns whether results have to be recomputed. */
 bool tide__rule_group_is_outdated(const struct tide__group_state *state);
 /* Computes some of them, the newest first, and adds or replaces those that were wrong. Never
- * removes a result. Never touches alerts, because people have been told of them.
+ * removes a result. Never touches alerts, because their notifications have been sent.
  *
  * until_ms  A time of tide_clock_mono_ms(). The call ends then, except that it computes at least
  *           one evaluation time of a rule.
@@ -172,7 +173,7 @@ TIDE_CHECK_RESULT enum tide_err
 tide__rule_group_restore_series(struct tide__group_state *state,
                                 const struct tide__eval_context *env, struct tide_diag *diag);
 /* Returns whether it is known that a series with the name and the labels of this rule was written
- * by it. Otherwise nothing is recalled, since a staleness marker of one rule could come before a
+ * by it. Otherwise no series are restored, since a staleness marker of one rule could come before a
  * value of the other. */
 bool tide__rule_is_sole_writer(const struct tide__group *group, size_t i);
 

@@ -1,3 +1,4 @@
+/* Encodes and decodes the state of a rule group (proto/ruler.proto). */
 #include "group_private.h"
 
 #include "tide/base/assert.h"
@@ -6,7 +7,7 @@
 
 #include <stdio.h>
 
-/* Writes what tells a rule apart from the others of its group: kind, name and labels. */
+/* Writes what distinguishes a rule from the others of its group: kind, name and labels. */
 static void write_key(const struct tide__rule *rule, struct tide_buf *out)
 {
     tide_buf_byte(out, rule->alerts ? 'a' : 'r');

@@ -25,8 +25,8 @@ bool tide__rule_labels(const struct tide__rule *rule, struct tide_labels from,
                        struct tide_arena *arena, struct tide_labels *out);
 
 /* Prometheus may have the same rules, which it evaluates at the same evaluation times. It sends the
- * results with its external labels. So they have a label that no result has here, which tells them
- * apart.
+ * results with its external labels. So they have a label that no result has here, which
+ * distinguishes them.
  *
  * The names of all labels that the results of a rule have had: each with its length before it. If
  * memory was short, or there are very many, all series count as the rule's own. */

@@ -202,7 +202,7 @@ enum tide_err tide__orphans_adopt(struct tide_ruler *ruler, struct tide__group_s
                                   bool *adopted, struct tide_diag *diag)
 {
     struct tide__orphans *orphans = ruler->orphans;
-    /* A group that has all states does not wait for a shard that is away. */
+    /* A group that has all states does not wait for a shard that is unavailable. */
     const bool waits = lacks_states(state);
     const Ruler__Group *newest = NULL;
     enum tide_err err;

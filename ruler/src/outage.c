@@ -11,7 +11,7 @@
 #define BATCH 64u
 /* Maximum number of rules whose input is looked at for one alerting rule. */
 #define INPUTS_MAX 64u
-/* The interval of a series is the longest of so many steps before the outage. */
+/* The interval of a series is the longest of this many steps before the outage. */
 #define STEPS 3
 /* How much later than its interval a sample may be, on a busy machine. */
 #define JITTER_MS 2000

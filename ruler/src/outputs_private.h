@@ -13,8 +13,8 @@ struct tide__outputs {
     struct tide_map series; /* struct tide__output, by identity. */
     uint32_t turn;          /* Number of the current evaluation. */
     /* Rules of other groups read the results. They may have been evaluated for the same time just
-     * before, so they have to be notified of new results as of late samples. Such results replace
-     * stored ones. */
+     * before, so they have to be notified of new results in the same way as of late samples. Such
+     * results replace stored ones. */
     bool are_announced;
     /* The store has rejected some of the last values, but it may take them soon: memory was short,
      * for example. */
@@ -42,7 +42,7 @@ TIDE_CHECK_RESULT enum tide_err tide__outputs_remember(struct tide__outputs *out
                                                        struct tide_slice tenant,
                                                        struct tide_labels labels);
 /* Writes all values of the evaluations of `count` rules with the time ts_ms, and staleness markers
- * for the series that they lack, which are forgotten then. Blocks until all shards have answered.
+ * for the series that they lack, which are forgotten then. Blocks until all shards have responded.
  * After an error the same values may be written again.
  *
  * stale   Whether to write staleness markers at all.

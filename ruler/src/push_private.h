@@ -22,7 +22,7 @@ TIDE_CHECK_RESULT enum tide_err tide__push_all(const struct tide__appender *stor
                                                struct tide_push_builder *builders,
                                                tide__push_done take, void *context);
 
-/* Returns whether the store may take a sample later that it rejects for this reason: new series
+/* Returns whether the store may accept a sample later that it rejects for this reason: new series
  * sometimes have to wait. */
 static inline bool tide__push_error_is_transient(enum tide_err why)
 {

@@ -26,7 +26,7 @@ struct tide__quota *tide__quota_ref(struct tide__quotas *quotas, struct tide_sli
                                     uint64_t bytes_max, struct tide_query_budget *all);
 void tide__quota_unref(struct tide__quota *quota); /* NULL is allowed. */
 
-/* What one rule has of a quota. It begins zeroed. Threads: any, for different charges. */
+/* The part of a quota that one rule uses. It begins zeroed. Threads: any, for different charges. */
 struct tide__charge {
     struct tide__quota *quota; /* NULL: there is no limit. */
     uint64_t bytes;

@@ -91,7 +91,7 @@ static bool is_busy(const struct tide_ruler *ruler)
     return false;
 }
 
-/* Ends the evaluations of all runs that are not kept, and waits until nobody reads the set. */
+/* Ends the evaluations of all runs that are not kept, and waits until no thread reads the set. */
 static void pause_runs(struct tide_ruler *ruler)
 {
     pthread_mutex_lock(&ruler->lock);
@@ -340,8 +340,8 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
     return err;
 }
 
-/* Returns an error if the rule files do not fit into the KV entry that tells other rulers of them.
- */
+/* Returns an error if the rule files do not fit into the KV entry that distributes them to the
+ * other rulers. */
 static enum tide_err check_size(const Ruler__Files *files, struct tide_diag *diag)
 {
     struct tide_buf bytes = {0};

@@ -1,3 +1,4 @@
+/* Finds the series that a rule wrote before a restart or a failover. */
 #include "group_private.h"
 #include "labels_private.h"
 
@@ -140,7 +141,7 @@ static enum tide_err restore_rule(const struct tide__group *group, const struct 
 }
 
 /* Returns whether two rules may write the same series: kind and name are the same, and no label
- * tells them apart. */
+ * distinguishes them. */
 static bool may_share(const struct tide__rule *a, const struct tide__rule *b)
 {
     if (a->alerts != b->alerts || !tide_slice_eq(a->name, b->name))

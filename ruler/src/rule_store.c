@@ -26,7 +26,7 @@
 /* After a change, the next one waits for this long, since all groups pause for an evaluation time.
  */
 #define REST_MS 1000
-/* The process that made a change may have died before it told the others. */
+/* The process that made a change may have died before it notified the others. */
 #define RESYNC_MS 300000
 /* A KV entry is written at most this often if other clients write it at the same time. */
 #define TRIES 5
@@ -68,7 +68,7 @@ static void take_version(void *context, const struct tide_kv_entry *document)
     *(uint64_t *)context = document->version;
 }
 
-/* Tells all processes that groups have changed. */
+/* Notifies all processes that groups have changed. */
 static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *diag)
 {
     const struct tide_kv *documents = ruler->options.documents;
@@ -80,7 +80,7 @@ static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *dia
         err = documents->put(documents->context, key, (struct tide_slice){0}, version, &version,
                              diag);
     tide_worker_wake(ruler->managed->worker);
-    return err == TIDE_ERR_BUSY ? TIDE_OK : err; /* Another change was noted since. */
+    return err == TIDE_ERR_BUSY ? TIDE_OK : err; /* Another change was recorded since. */
 }
 
 /* Writes a KV entry, or removes it if value is NULL, whatever its version is. */

@@ -12,14 +12,14 @@
 #include <stdio.h>
 
 #define NS_MS INT64_C(1000000)
-/* After a failure the same evaluation time is evaluated again, after this time. */
+/* Delay before a failed evaluation is retried. */
 #define RETRY_NS (500 * NS_MS)
 /* If a group is evaluated later than this, the store may have been away. */
 #define OUTAGE_NS (5000 * NS_MS)
 /* The end of an outage of the distributors is known to about this time. */
 #define WRITE_OUTAGE_LAG_MS 2000
-/* A group leaves evaluation times out after so many slow evaluations in a row. A few may have
- * waited for a new leader of a shard. */
+/* A group skips evaluations after this many slow evaluations in a row. A few may have waited for a
+ * new leader of a shard. */
 #define SLOW_MAX 10u
 /* Maximum number of bytes of stored states that the managed groups of a tenant have in a ruler, */
 #define TENANT_BYTES_MAX ((uint64_t)64 << 20)
@@ -29,8 +29,8 @@
  * recomputation comes first for a while (RECOMPUTE_MS_MAX). Otherwise a ruler that is always busy
  * would never correct a result. */
 #define RECOMPUTE_EVERY_MS 4000
-/* After so many failures in a row, Alertmanagers are notified of alerts that could not be stored.
- */
+/* After this many failures in a row, Alertmanagers are notified of alerts that could not be
+ * stored. */
 #define FAILURES_MAX 3u
 /* If other rules use the memory for queries, a group is retried this many times, which takes
  * about ten seconds. */
@@ -103,7 +103,7 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     bool adopted = false;
     enum tide_err err;
 
-    /* An evaluation must come first, because it tells the shards which data was read. */
+    /* An evaluation must come first, because it reports to the shards which data was read. */
     run->recomputes = false;
     tide__rule_group_state_deinit(&run->state);
     err = tide__rule_group_state_init(&run->state, group);
@@ -129,7 +129,7 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     } else if (run->state.owner != ruler->id) {
         tide__outage_note(&run->state, ruler->settings->grace_ms, INT64_MAX, tide_clock_wall_ms());
     }
-    /* Nobody knows what the last ruler still sent, so all alerts are sent again. */
+    /* It is unknown which alerts the previous ruler sent, so all alerts are sent again. */
     for (size_t i = 0; i < group->rule_count; i++)
         for (size_t k = 0; k < run->state.rules[i].alerts.count; k++)
             run->state.rules[i].alerts.list[k].sent_ns = 0;
@@ -332,9 +332,9 @@ static enum tide_err holds_alerts(void *context, const struct tide__eval_context
     return tide__outage_holds(holding->ruler, holding->state, env, i, data_ms, holds);
 }
 
-/* Evaluates the group, stores its state, and tells Alertmanagers, in this order: so nobody is
- * notified of an alert that the next ruler does not know. Only if nothing can be stored for a
- * while, they are notified of it all the same: it may be about the reason. */
+/* Evaluates the group, stores its state, and notifies Alertmanagers, in this order. So the next
+ * ruler knows every alert that was sent. If the state cannot be stored for a while, alerts are sent
+ * anyway, because they may be about that failure. */
 static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
                               struct tide_diag *diag)
 {
@@ -422,7 +422,7 @@ static void use_pause(const struct tide_ruler *ruler, struct tide__run *run, int
         run->due_ns = now_ns;
 }
 
-/* Returns whether the group may be evaluated. If not, sets when to ask again. */
+/* Returns whether the group may be evaluated. If not, sets when to retry. */
 static bool is_admitted(struct tide_ruler *ruler, struct tide__run *run, int64_t now_ns)
 {
     const enum tide__admission admission = tide__quarantine_begin(ruler, run);

@@ -1,5 +1,5 @@
-/* The ruler: its groups and their evaluation times (ruler.c), how they change (reload.c), and how
- * they are shown (rules.c). */
+/* The ruler: its groups and their evaluations (ruler.c), how they change (reload.c), and how they
+ * are shown (rules.c). */
 #ifndef TIDE_RULER_PRIVATE_H
 #define TIDE_RULER_PRIVATE_H
 
@@ -12,8 +12,8 @@
 
 #include <pthread.h>
 
-/* Evaluation times that were missed for longer than this are skipped, such as those before a long
- * stop. */
+/* Evaluations that were missed for longer than this are skipped, such as those during a long
+ * downtime. */
 #define TIDE__CATCH_UP_NS (INT64_C(3600) * 1000000000)
 
 /* Keys of the KV entries with the states of groups. */
@@ -26,51 +26,50 @@ void tide__state_key(const struct tide__group *group, char key[TIDE__STATE_KEY_B
 /* What a run knows of unfinished evaluations of its group: see quarantine.c. */
 struct tide__quarantine {
     bool has_passed;  /* An evaluation has ended in this process. */
-    bool is_recorded; /* The KV entry may still have that evaluation. */
+    bool is_recorded; /* The KV entry may still record that evaluation. */
     bool is_suspect;  /* The run has set tide_ruler.has_suspect. */
     uint32_t count;   /* Unfinished evaluations that it has found, */
     int64_t since_ms; /* and when, by the monotonic clock. */
 };
 
-/* The note of a crash: the key of a group's record without its prefix, and its text_hash. */
+/* The size of a crash note: the key of a group's record without its prefix, and its text_hash. */
 #define TIDE__CRASH_NOTE_BYTES (32 + 16)
 
 /* The group that has crashed the previous process: see quarantine.c. */
 struct tide__crash {
     char note[TIDE__CRASH_NOTE_BYTES + 1];
-    _Atomic bool is_pending; /* Its record does not say so yet. */
-    atomic_flag is_storing;  /* A thread is storing that. */
+    _Atomic bool is_pending; /* The crash is not yet in the group's record. */
+    atomic_flag is_storing;  /* A thread is storing the record. */
 };
 
-/* A group that is evaluated again and again. */
+/* A group that is evaluated periodically, with its scheduling state. */
 struct tide__run {
     struct tide__group_state state;
-    uint8_t bucket;    /* Bucket of its tenant. */
-    bool owned;        /* This ruler evaluates the group, and no other. */
-    bool busy;         /* A thread is evaluating it. */
-    bool loaded;       /* The state is that of its KV entry. */
-    int64_t due_ns;    /* Wall clock: when a thread should look at it next. */
-    int64_t next_ns;   /* Wall clock: when it is evaluated next. Until then, it can only compute old
-                          results again. */
+    uint8_t bucket; /* Bucket of its tenant. */
+    bool owned;     /* This ruler evaluates the group, and no other ruler does. */
+    bool busy;      /* A thread is evaluating it. */
+    bool loaded;    /* The state is that of its KV entry. */
+    int64_t due_ns; /* Wall clock: when a thread should look at it next. */
+    /* Wall clock: when it is evaluated next. Until then, it can only recompute old results. */
+    int64_t next_ns;
     size_t block;      /* Index of the first run in its block (scheduler.c). */
     int64_t quiet_ns;  /* In the first run of a block: wall clock; none of them is due before. */
-    uint64_t failures; /* In a row. */
+    uint64_t failures; /* Consecutive ones. */
     int64_t tried_ns;  /* Monotonic clock: the first attempt at the current evaluation time. */
-    uint64_t slow;     /* Evaluation times in a row that took longer than the interval. */
-    /* Results of the next evaluation time may be there already, of an attempt that failed. */
+    uint64_t slow;     /* Consecutive evaluations that took longer than the interval. */
+    /* Results of the next evaluation time may already exist from a failed attempt. */
     bool repeats;
     bool is_unsaved;               /* Its state is too large to be stored. */
     _Atomic uint64_t stored_bytes; /* Size of its KV entry. Relaxed: it orders nothing. */
     bool hands_over; /* It has another owner, but its alerts are still sent from here. */
     struct tide__arrival_tracker
-        *tracker;              /* Tells how its data arrives. NULL: the state is not loaded. */
+        *tracker; /* Tracks the arrival of its samples. NULL: the state is not loaded. */
     uint64_t new_samples_seen; /* Late samples that the current evaluation knows. */
-    /* From this time on, data was read although the shards did not note late samples; 0: none was.
-     */
+    /* From this time on, data was read although the shards did not track late samples; 0: none
+     * was. */
     int64_t untracked_ms;
-    bool recomputes;       /* Old results are recomputed until the next evaluation time is due. */
-    bool recomputes_first; /* Old results come first for a while, although an evaluation time is
-                              due. */
+    bool recomputes;       /* Old results are recomputed until the next evaluation is due. */
+    bool recomputes_first; /* Old results come first for a while, although an evaluation is due. */
     bool is_trimmed;       /* Nothing older than the data has to be recomputed. */
 
     struct tide__quota *quota; /* NULL: the group is from a file. */
@@ -95,13 +94,13 @@ struct tide_ruler {
     struct tide_query_limits backfills; /* Canceling these ends all calls that backfill. */
     struct tide_query_budget budget;
     struct tide_query_budget api_budget; /* For large responses that are being sent. */
-    uint64_t id;                         /* Random: tells whose KV entries are ours. */
-    int64_t started_ms;                  /* Monotonic clock. */
-    pthread_mutex_t apply_lock;          /* Held while the rules are changed. */
-    struct tide__quotas quotas;          /* Guarded by apply_lock. */
+    uint64_t id;                /* Random: identifies the KV entries that this ruler has written. */
+    int64_t started_ms;         /* Monotonic clock. */
+    pthread_mutex_t apply_lock; /* Held while the rules are changed. */
+    struct tide__quotas quotas; /* Guarded by apply_lock. */
     int64_t missing_ms;      /* For sharding.c. Monotonic clock: since then, there are rules, but no
                                 ruler. 0: there is one. */
-    _Atomic bool is_missing; /* This has been so for long. */
+    _Atomic bool is_missing; /* There has been no ruler for a long time. */
     _Atomic bool stop;
     _Atomic bool has_suspect; /* A group with an unfinished evaluation is being evaluated. */
 
@@ -135,9 +134,9 @@ struct tide__eval_context tide__quota_eval_context(const struct tide_ruler *rule
 struct tide__eval_context tide__run_eval_context(const struct tide_ruler *ruler,
                                                  const struct tide__run *run);
 
-/* Call this after an evaluation time. Leaves evaluation times out if the rules always take longer
- * than their interval, with all failures, such as those for lack of memory. Otherwise they would
- * fall behind more and more. */
+/* Call this after an evaluation. Skips evaluations if the rules always take longer than their
+ * interval, including failed attempts, such as those for lack of memory. Otherwise the group would
+ * fall further and further behind. */
 void tide__run_skip_missed(struct tide__run *run, int64_t now_ns);
 
 /* Returns whether there is room for a KV entry of this size. Large states of the groups that
@@ -155,8 +154,8 @@ void tide__ruler_read_end(struct tide_ruler *ruler);
 
 /* ---- scheduler.c: what threads do next. The caller holds the lock. ---- */
 
-/* After a start, evaluation times that were missed wait for this long, since senders bring what
- * they have kept meanwhile. */
+/* After a start, missed evaluations wait for this long, since senders send what they have buffered
+ * meanwhile. */
 #define TIDE__STARTUP_DELAY_MS 5000
 
 /* An evaluation that takes longer than this is a long one. */
@@ -188,21 +187,21 @@ TIDE_CHECK_RESULT enum tide_err tide__ruler_apply(struct tide_ruler *ruler,
 
 /* ---- late_samples.c: a group and the arrival of its data ---- */
 
-/* Call this when the state of a group has been loaded. Finds its arrival tracker, and notes from
- * when on the results of new and changed rules are their own. Errors: TIDE_ERR_NO_MEMORY. */
+/* Call this when the state of a group has been loaded. Finds its arrival tracker, and records since
+ * when the results of new and changed rules are their own. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__run_track_arrivals(const struct tide_ruler *ruler,
                                                          struct tide__run *run);
-/* Returns when to evaluate an evaluation time: once its data has arrived, as far as that is known.
- */
+/* Returns when to run the evaluation for a time: once its data has arrived, as far as that is
+ * known. */
 int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run *run,
                          int64_t eval_time_ns, int64_t now_ns);
-/* Call this before an evaluation time is evaluated. Errors: TIDE_ERR_NO_MEMORY. */
+/* Call this before each evaluation. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__run_begin(const struct tide_ruler *ruler,
                                                 struct tide__run *run, int64_t eval_time_ns);
 /* Implements tide__eval_context.has_new_samples for a run. */
 bool tide__run_has_new_samples(void *run, const struct tide__eval_context *env, int64_t time_ms);
 /* Recomputes some old results, for about a second, but not longer than pause_ms.
- * Sets run->recomputations. */
+ * Sets run->recomputes. */
 void tide__run_recompute(const struct tide_ruler *ruler, struct tide__run *run, int64_t pause_ms);
 
 /* ---- orphaned_state.c: rules whose file or group was renamed ---- */
@@ -232,19 +231,19 @@ TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
                                                    const struct tide__eval_context *env, size_t i,
                                                    int64_t data_ms, bool *holds);
 
-/* ---- quarantine.c: groups whose evaluation has ended or stalled a ruler ---- */
+/* ---- quarantine.c: groups whose evaluation has crashed or stalled a ruler ---- */
 
 /* Reads which group has crashed the previous process, if any. */
 void tide__quarantine_open(struct tide_ruler *ruler);
-/* Tells all rulers of that group. Returns false if this must be retried. */
+/* Notifies all rulers of that group. Returns false if this must be retried. */
 bool tide__quarantine_publish(struct tide_ruler *ruler);
 /* Writes the note for a crash of the thread that works on a group, NUL-terminated. */
 void tide__crash_note(const struct tide__group *group, char note[TIDE__CRASH_NOTE_BYTES + 1]);
 
 enum tide__admission {
     TIDE__ADMITTED,
-    TIDE__DELAYED,    /* Ask again soon. */
-    TIDE__QUARANTINED /* The errors of the rules say so. */
+    TIDE__DELAYED,    /* Retry soon. */
+    TIDE__QUARANTINED /* The errors of the rules report this. */
 };
 /* Returns whether a group may be evaluated now. If so, call tide__quarantine_end() afterwards,
  * whatever the result is. */
@@ -261,10 +260,10 @@ struct tide__sharding;
 TIDE_CHECK_RESULT enum tide_err tide__sharding_new(struct tide_ruler *ruler,
                                                    struct tide__sharding **out);
 TIDE_CHECK_RESULT enum tide_err tide__sharding_start(struct tide__sharding *sharding);
-/* Also tells the other rulers that this one has gone. NULL is allowed, as below. */
+/* Also notifies the other rulers that this one has gone. NULL is allowed, as below. */
 void tide__sharding_stop(struct tide__sharding *sharding);
 void tide__sharding_free(struct tide__sharding *sharding);
-/* Makes these files those of the cluster. NULL: this process goes by the files of others. */
+/* Publishes these rule files to the cluster. NULL: this process uses the files of others. */
 void tide__sharding_publish(struct tide__sharding *sharding, const Ruler__Files *files);
 /* Sets which runs this ruler owns. Nothing may be running, or the caller holds the lock. */
 void tide__ruler_assign_groups(struct tide_ruler *ruler);
@@ -310,7 +309,8 @@ TIDE_CHECK_RESULT enum tide_err tide__managed_list(struct tide_ruler *ruler,
 
 /* Writes a field with a time in RFC 3339. 0 becomes Go's zero time. */
 void tide__json_field_time(struct tide_json *json, const char *key, int64_t ns);
-/* Appends an alert as Alertmanagers want it. Returns false if alert_relabel_configs drop it.
+/* Appends an alert in the format of the Alertmanager API. Returns false if alert_relabel_configs
+ * drop it.
  *
  * config  Its alert_relabel_configs are applied, too. May be NULL.
  * key     Identifies the alert by tenant and labels. */

@@ -38,7 +38,7 @@ static struct tide_slice without_slash(struct tide_slice url)
     return url;
 }
 
-/* A mapping with keys of the section, and its document. */
+/* A mapping with keys of the section, and its YAML document. */
 struct layer {
     struct tide_yaml yaml;
     const struct yaml_node_s *node; /* NULL: there is none. */
@@ -172,7 +172,7 @@ enum tide_err tide_ruler_settings_load(const struct tide_ruler_config_source *so
 
 struct tide_ruler_settings *tide__settings_ref(struct tide_ruler_settings *settings)
 {
-    /* Relaxed: the caller has a reference, so nobody frees them meanwhile. */
+    /* Relaxed: the caller has a reference, so no thread frees them meanwhile. */
     atomic_fetch_add_explicit(&settings->uses, 1, memory_order_relaxed);
     return settings;
 }

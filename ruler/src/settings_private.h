@@ -16,7 +16,7 @@ struct tide_ruler_settings {
     struct tide_slice tenant;
     struct tide_slice *rule_files; /* Patterns of paths. */
     size_t rule_file_count;
-    struct tide_slice *slo_files; /* The same for files of objectives. */
+    struct tide_slice *slo_files; /* The same for SLO files. */
     size_t slo_file_count;
     struct tide__alertmanager_configs alertmanagers;
     int64_t interval_ms;

@@ -107,7 +107,7 @@ void tide__ruler_set_peer_count(struct tide_ruler *ruler, size_t others, int64_t
     atomic_store(&ruler->is_missing, is_missing);
 }
 
-/* Tells the ruler which others there are. */
+/* Passes the list of other rulers to the ruler. */
 static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sharding)
 {
     uint64_t peers[MEMBERS_MAX];
@@ -216,7 +216,7 @@ static enum tide_err sync_members(struct tide__sharding *sharding)
         err = documents->list(documents->context, TIDE_SLICE(MEMBERS_PREFIX), see_member, sharding,
                               NULL);
     if (err != TIDE_OK)
-        return err; /* Nobody is gone because this process hears nothing. */
+        return err; /* No ruler counts as gone just because this process receives nothing. */
     clean_members(sharding);
     share_with(sharding->ruler, sharding);
     return TIDE_OK;

@@ -1,4 +1,4 @@
-/* An HTTP server for tests. It answers one request after the other. */
+/* An HTTP server for tests. It serves one request after the other. */
 #ifndef TIDE_RULER_SUPPORT_SERVER_H
 #define TIDE_RULER_SUPPORT_SERVER_H
 

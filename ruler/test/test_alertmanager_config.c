@@ -1,4 +1,4 @@
-/* Alertmanagers: which mistakes in their configuration are found, and what answers of DNS servers
+/* Alertmanagers: which mistakes in their configuration are found, and what responses of DNS servers
  * mean. */
 #include <setjmp.h>
 #include <stdarg.h>
@@ -75,7 +75,7 @@ static void test_configuration__names_mistakes(void **state)
 static const char services[] = HEADER QUESTION("\x21")
     RECORD("\x21", "\x0a") "\0\0\0\0\x23\x85\x01"
                            "x\xc0\x0c" RECORD("\x21", "\x07") "\0\0\0\0\0\0\0";
-/* An alias, which is left out, and an address. */
+/* An alias, which is skipped, and an address. */
 static const char addresses[] = HEADER QUESTION("\x1c")
     RECORD("\x05", "\x02") "\xc0\x0f" RECORD("\x1c", "\x10") "\xfd\0\0\0\0\0\0\0\0\0\0\0\0\0\0\x01";
 

@@ -14,7 +14,7 @@
 
 #define S INT64_C(1000000000)
 
-/* Evaluates a rule at a moment. `names` are the values of the label "id", one character each. */
+/* Evaluates a rule at one time. `names` are the values of the label "id", one character each. */
 static enum tide_err step(struct tide__alerts *alerts, const struct tide__rule *rule,
                           int64_t eval_time_ns, const char *names, uint32_t limit)
 {
@@ -57,7 +57,8 @@ static void test_for_and_end(void **state)
     assert_int_equal(step(&alerts, &rule, 100 * S, "ba", 0), TIDE_OK);
     assert_string_equal(text_of(&alerts), "a:pending b:pending");
     assert_int_equal(step(&alerts, &rule, 105 * S, "a", 0), TIDE_OK);
-    assert_string_equal(text_of(&alerts), "a:pending"); /* b never fired, so nobody misses it. */
+    /* b never fired, so it needs no resolved notification. */
+    assert_string_equal(text_of(&alerts), "a:pending");
     assert_int_equal(step(&alerts, &rule, 110 * S, "a", 0), TIDE_OK);
     assert_string_equal(text_of(&alerts), "a:firing");
     assert_int_equal(alerts.list[0].active_ns, 100 * S);

@@ -1,4 +1,4 @@
-/* How a ruler asks the shards about the arrival of samples. */
+/* How a ruler requests the arrival times of samples from the shards. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -28,14 +28,14 @@ struct world {
     struct tide__run run;
     int64_t eval_time_ns;
     uint64_t place;
-    int64_t coming_ms; /* A sample of `m` that comes before the next question. 0: none. */
+    int64_t coming_ms; /* A sample of `m` that comes before the next request. 0: none. */
     uint64_t delays;
     size_t pushes;
     struct tide_query_budget budget;
     int64_t left_bytes; /* Each selection charges them, and does not give them back. */
     bool fails;
     bool has_result; /* The store has another value for the first sample of each push. */
-    bool is_away;    /* Questions get no answer. */
+    bool is_away;    /* Requests get no response. */
 };
 
 static enum tide_err ask(void *context, const struct tide_source_request *question,
@@ -147,8 +147,8 @@ static void evaluate(struct world *w, int64_t eval_time_ns)
         TIDE_OK);
 }
 
-/* Without the sample that comes during the evaluation, the alert would end, and begin anew later.
- */
+/* Without the sample that comes during the evaluation, the alert would end, and begin again
+ * later. */
 static void test_late_samples__alerts_change_with_data_of_one_instant(void **state)
 {
     struct world *w = *state;
@@ -199,7 +199,7 @@ static void test_late_samples__alerts_say_that_samples_come_too_late(void **stat
     assert_false(is_incomplete(w, 1));
 }
 
-/* Shards note which metrics come late only after a question, and the first evaluation waits for
+/* Shards record late samples only after the first request, and the first evaluation waits for
  * senders. Results that are imported in between must not be replaced. */
 static void test_late_samples__a_ruler_asks_as_soon_as_it_takes_a_group_over(void **state)
 {
@@ -325,7 +325,7 @@ static enum tide_err holds_alerts(void *context, const struct tide__eval_context
     return tide__outage_holds(&w->ruler, &w->run.state, env, i, data_ms, holds);
 }
 
-/* Returns the time of a moment. The outage begins after moment 0. */
+/* Returns the time of an evaluation. The outage begins after evaluation 0. */
 static int64_t time_of(const struct world *w, int step)
 {
     return w->eval_time_ns / 1000000 + step * INTERVAL_MS;
@@ -337,7 +337,7 @@ static void send_samples(struct world *w, const char *series, int first, int las
         support_series_append(support_source_series(w->data, series), time_of(w, i), value);
 }
 
-/* Evaluates the moments up to this one. Returns the state of the first alert of rule 0. */
+/* Runs the evaluations up to this one. Returns the state of the first alert of rule 0. */
 static enum tide__alert_state evaluate_until(struct world *w, int step)
 {
     const struct tide__alerts *alerts = &w->run.state.rules[0].alerts;
@@ -350,7 +350,7 @@ static enum tide__alert_state evaluate_until(struct world *w, int step)
     return alerts->count == 0 ? TIDE__ALERT_INACTIVE : alerts->list[0].state;
 }
 
-/* Evaluates moment 0 of the first group of a rule file, and notes the outage after it. */
+/* Runs evaluation 0 of the first group of a rule file, and records the outage after it. */
 static void begin_outage(struct world *w, const char *text)
 {
     Ruler__Files__File file = RULER__FILES__FILE__INIT, *list = &file;

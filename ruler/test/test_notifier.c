@@ -1,4 +1,4 @@
-/* Alertmanagers that refuse a bad alert, or answer late. */
+/* Alertmanagers that refuse a bad alert, or respond late. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -121,7 +121,7 @@ static void test_notifier__a_bad_alert_takes_no_others_with_it(void **state)
     end(&sending, &server);
 }
 
-/* Answers the first request when it is told to, and notes the second one. */
+/* Responds to the first request when the test allows it, and records the second one. */
 struct slow {
     pthread_mutex_t lock; /* Guards what follows. */
     pthread_cond_t changed;
@@ -147,7 +147,8 @@ static bool take_slowly(void *context, const char *body)
     return true;
 }
 
-/* The next owner of the group may already have told the Alertmanager that an alert is resolved. */
+/* The next owner of the group may already have notified the Alertmanager that an alert is
+ * resolved. */
 static void test_notifier__alerts_of_a_lost_group_are_not_sent(void **state)
 {
     static struct slow s = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};

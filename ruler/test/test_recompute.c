@@ -75,7 +75,7 @@ static void take_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
 struct world {
     struct support_source *data;
     struct tide_source source; /* The data, in other processes. */
-    size_t parts_asked;        /* How often they were asked for parts of a query. */
+    size_t parts_asked;        /* Number of pushdown requests that they have received. */
     struct tide_engine *engine;
     struct store store;
     struct tide__rule_file file;
@@ -264,7 +264,7 @@ static void test_recompute__lowers_results_in_blocks(void **state)
     assert_int_equal(w->store.lacking, 0);
 }
 
-/* Prometheus evaluates the same rule at the same moments, and sends the results with its external
+/* Prometheus evaluates the same rule at the same times, and sends the results with its external
  * labels. */
 static void test_recompute__results_of_prometheus_stay(void **state)
 {
@@ -330,7 +330,7 @@ static void come_late(struct world *w, const char *metric)
     assert_int_equal(tide__rule_group_late(&w->state, &w->env, &late, 1), TIDE_OK);
 }
 
-/* The expression was changed ten moments ago. */
+/* The expression was changed ten evaluations ago. */
 static void test_recompute__results_of_another_expression_stay(void **state)
 {
     struct world *w = *state;
@@ -343,7 +343,7 @@ static void test_recompute__results_of_another_expression_stay(void **state)
     assert_int_equal(w->store.set, 10);
 }
 
-/* They have the series and the moments of the rule. */
+/* They have the series and the evaluation times of the rule. */
 static void test_recompute__imported_results_stay(void **state)
 {
     struct world *w = *state;
@@ -442,7 +442,7 @@ static void test_recompute__leaves_results_that_are_refused_for_good(void **stat
     assert_false(tide__rule_group_is_outdated(&w->state));
 }
 
-/* Single moments are computed without the help of others. All other queries still get it. */
+/* Single evaluation times are computed without pushdown. All other queries still use it. */
 static void test_recompute__other_queries_still_have_parts(void **state)
 {
     struct world *w = *state;
@@ -459,7 +459,7 @@ static void test_recompute__other_queries_still_have_parts(void **state)
     assert_int_equal(w->parts_asked, 1);
 }
 
-/* A rule of another group may have the same name, and other moments. */
+/* A rule of another group may have the same name, and other evaluation times. */
 static void test_recompute__series_of_other_groups_go_on(void **state)
 {
     struct world *w = *state;
@@ -475,8 +475,8 @@ static void test_recompute__series_of_other_groups_go_on(void **state)
     assert_int_equal(w->store.markers, 0);
 }
 
-/* After a restart, the series that have a sample of the last moment are looked up. Those that the
- * rule no longer has end, but not those that a Prometheus with the same rule has sent. */
+/* After a restart, the series that have a sample at the last evaluation time are looked up. Those
+ * that the rule no longer has end, but not those that a Prometheus with the same rule has sent. */
 static void test_restore_series__series_of_prometheus_go_on(void **state)
 {
     static const char *const stored[] = {

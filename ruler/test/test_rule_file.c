@@ -247,7 +247,7 @@ static void test_labels_of_a_group_are_parsed_once(void **state)
     tide__rule_file_deinit(&file);
 }
 
-/* The moments of a group in a running Prometheus 3.5. */
+/* The evaluation times of a group in a running Prometheus 3.5. */
 static void test_eval_times_match_prometheus(void **state)
 {
     const struct tide__group group = {

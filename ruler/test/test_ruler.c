@@ -39,7 +39,7 @@ struct world {
     int told;        /* Requests to the Alertmanager. */
 };
 
-/* ---- Documents in memory ---- */
+/* ---- A KV store in memory ---- */
 
 static struct document *find_locked(struct world *w, struct tide_slice key)
 {
@@ -306,7 +306,7 @@ static void test_ruler__an_unreadable_group_stops_no_others(void **state)
     run(&w, "", one_group);
 }
 
-/* Its alerts begin anew, but it is evaluated. */
+/* Its alerts start over, but it is evaluated. */
 static void test_ruler__a_group_goes_on_without_an_unreadable_state(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER,
@@ -498,7 +498,7 @@ static bool shows(struct tide_ruler *ruler, const char *text)
     return found;
 }
 
-/* Any querier accepts rules, also if there is nobody who evaluates them. */
+/* Any querier accepts rules, even if no ruler evaluates them. */
 static void test_ruler__shows_that_no_ruler_is_running(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};

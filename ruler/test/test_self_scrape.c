@@ -11,7 +11,7 @@
 
 #include <pthread.h>
 
-/* A shard that answers the first push at once, and later ones when the test says so. */
+/* A shard that completes the first push at once, and later ones when the test says so. */
 struct shard {
     pthread_mutex_t lock; /* Guards the fields below. */
     pthread_cond_t changed;
@@ -57,8 +57,8 @@ static bool answer(void *context)
     return *(const bool *)context;
 }
 
-/* While a shard does not answer, the moments go by. Afterwards comes the end, and nothing that has
- * piled up. */
+/* While a shard does not respond, scrapes are skipped. Afterwards only the end of the series is
+ * written, and no backlog. */
 static void test_self_scrape__sends_one_push_at_a_time_and_ends_with_markers(void **state)
 {
     struct shard shard = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};

@@ -128,7 +128,8 @@ static const struct shape shapes[] = {
 #define SHAPE_COUNT ((uint32_t)(sizeof(shapes) / sizeof(shapes[0])))
 
 /* The labels that all series of an instance have, sorted by name. Series of a recording have
- * `replica`, too: it tells the instances apart, because a recorded `instance` or `pod` is kept. */
+ * `replica`, too: it distinguishes the instances, because a recorded `instance` or `pod` is
+ * kept. */
 static const char *const target_labels[] = {"cluster",   "env", "instance", "job",
                                             "namespace", "pod", "replica",  "service"};
 #define TARGET_LABEL_COUNT (sizeof(target_labels) / sizeof(target_labels[0]))

@@ -1,5 +1,5 @@
-/* OpenTelemetry metrics: reads the bodies, and answers as OTLP asks for. Source: opentelemetry.io,
- * "OTLP Specification 1.x". */
+/* OpenTelemetry metrics: reads the bodies, and responds as OTLP specifies. Source:
+ * opentelemetry.io, "OTLP Specification 1.x". */
 #include "prometheus/negotiate_private.h"
 #include "series/stager_private.h"
 #include "write_private.h"
@@ -14,7 +14,7 @@ struct tide__otlp_stage {
     struct tide__stager *s;
     struct tide_otlp_reader *reader;
     struct tide_buf message; /* A JSON body as protobuf. */
-    /* Samples whose cache lines have been asked for. */
+    /* Samples whose cache lines have been prefetched. */
     struct tide_otlp_sample waiting[TIDE__LOOKUPS_MAX];
     unsigned waiting_count;
     uint32_t last_refused; /* Index of a data point. */
@@ -146,7 +146,7 @@ static enum tide_err locate(struct tide__otlp_stage *otlp, const struct tide_otl
     if (tide__stager_find(s, sample->series.key, !s->body->with_labels, shard, ref))
         return count_dropped(s->outcome, sample, tide__stager_known(*ref));
     if (sample->point == UINT32_MAX ? otlp->skips_info : sample->point == otlp->last_refused)
-        return TIDE_END; /* Its other series have the same fault, or the response names them. */
+        return TIDE_END; /* Its other series have the same error, or the response names them. */
     err = add_series(otlp, sample, shard, ref, &diag);
     otlp->skips_info = sample->point == UINT32_MAX && err != TIDE_OK;
     if (err == TIDE_ERR_TOO_LARGE)
@@ -216,7 +216,7 @@ static enum tide_err stage_sample(struct tide__otlp_stage *otlp,
     return stage_exemplars(s, sample, stage, ref);
 }
 
-/* Stages the samples whose cache lines have been asked for. */
+/* Stages the samples whose cache lines have been prefetched. */
 static enum tide_err stage_waiting(void *context)
 {
     struct tide__otlp_stage *otlp = context;
@@ -237,7 +237,7 @@ static enum tide_err end_resource(void *context)
     return err;
 }
 
-/* Stages a sample, or asks for its cache line and stages it later, as for remote_write. */
+/* Stages a sample, or prefetches its cache line and stages it later, as for remote_write. */
 static enum tide_err take_sample(void *context, const struct tide_otlp_sample *sample)
 {
     struct tide__otlp_stage *otlp = context;

@@ -1,9 +1,8 @@
-/* Translates OTLP/JSON to the protobuf message that it represents. Source: OTLP Specification,
- * "JSON Protobuf Encoding": names in lowerCamelCase, 64-bit integers as texts or numbers,
- * enumerations as numbers, trace ids in hexadecimal, other bytes in base64, unknown names ignored.
- * What protobuf's own JSON printers write is read, too: the names of the .proto file, names of
- * enumerations, and ids in base64.
- */
+/* Translates OTLP/JSON to the equivalent protobuf message. Source: OTLP Specification, "JSON
+ * Protobuf Encoding": names in lowerCamelCase, 64-bit integers as texts or numbers, enumerations as
+ * numbers, trace ids in hexadecimal, other bytes in base64, unknown names ignored. What protobuf's
+ * own JSON printers write is read, too: the names of the .proto file, names of enumerations, and
+ * ids in base64. */
 #include "tide/distributor/otlp.h"
 
 #include "json_private.h"
@@ -15,12 +14,12 @@
 #include <jansson.h>
 #include <math.h>
 
-/* A JSON value takes this much memory, and ends with a comma, a colon or a bracket. So many of
- * these characters are too many for one request. */
+/* A JSON value takes this much memory, and ends with a comma, a colon or a bracket. So counting
+ * these characters bounds the memory of one request. */
 #define VALUE_BYTES 96u
 #define VALUES_BYTES_MAX ((size_t)64 << 20)
-/* Every message starts with a length of so many bytes, because its length is known at its end only.
- */
+/* Every message starts with a length of this many bytes, because its length is known at its end
+ * only. */
 #define LENGTH_BYTES 5u
 /* Deepest nesting of messages. Only attributes nest. */
 #define DEPTH_MAX 64u

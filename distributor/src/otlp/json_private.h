@@ -9,8 +9,8 @@
 #define TIDE__OTLP_FIELD_ERROR 19000u
 
 /* Appends a JSON text in which numbers that may be out of range, NaN and Infinity are strings, and
- * U+FFFD represents invalid UTF-8 and for each half of a surrogate pair that is alone. It is about
- * twice as long at most. Other errors stay. Check tide_buf_ok() afterwards. */
+ * U+FFFD replaces invalid UTF-8 and each unpaired surrogate. It is about twice as long at most.
+ * Other errors stay. Check tide_buf_ok() afterwards. */
 void tide__otlp_json_repair(struct tide_slice json, struct tide_buf *out);
 
 #endif

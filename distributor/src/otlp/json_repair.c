@@ -6,7 +6,7 @@
 #include "tide/base/number.h"
 
 #define REPLACEMENT "\xef\xbf\xbd" /* U+FFFD */
-/* An integer with so many characters always fits 64 bits. */
+/* An integer with this many characters always fits 64 bits. */
 #define SAFE_DIGITS_MAX 18u
 #define ESCAPE_BYTES 6u /* \uXXXX */
 

@@ -347,7 +347,7 @@ static enum tide_err add_point(struct tide_otlp_reader *r, const struct tide_otl
     return add_attributes(r, "", attributes.items, kept, why);
 }
 
-/* Adds the attributes that target_info tells. */
+/* Adds the attributes that become labels of target_info. */
 static enum tide_err add_target_info(struct tide_otlp_reader *r, const char **why)
 {
     const struct resource *resource = &r->resource;
@@ -458,8 +458,7 @@ static enum tide_err settle(struct tide_otlp_reader *r, struct tide_labels *out,
     return *why == NULL ? TIDE_OK : TIDE_ERR_INVALID;
 }
 
-/* Returns whether target_info says anything: there must be something to join it with, and to tell.
- */
+/* Returns whether target_info is useful: it needs labels to join on, and other attributes. */
 static bool has_target_info(const struct resource *resource)
 {
     if (find_attribute(resource, "service.name") == NULL &&

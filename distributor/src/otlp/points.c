@@ -230,7 +230,7 @@ enum tide_err tide__otlp_emit(struct tide_otlp_reader *r, const struct tide_otlp
 }
 
 /* Passes on the sample of one series of a point. Its key follows from that of the point: the
- * finalizer of splitmix64 tells the parts and the bounds apart. */
+ * finalizer of splitmix64 separates the parts and the bounds. */
 static enum tide_err emit_part(struct tide_otlp_reader *r, const struct tide_otlp_sample *point,
                                enum tide_otlp_part part, double bound, double value)
 {

@@ -278,9 +278,9 @@ static int compare_times(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-/* Passes on the samples of target_info, which tells the attributes of the resource. Each data point
- * can be joined with one of them. They have the times of data points, so a wrong time costs one
- * sample and not all those up to it. */
+/* Passes on the samples of target_info, which carries the attributes of the resource. Each data
+ * point can be joined with one of them. They have the times of data points, so a wrong time costs
+ * one sample and not all those up to it. */
 static enum tide_err emit_target_info(struct tide_otlp_reader *r)
 {
     int64_t *times_ms = r->resource.times_ms;

@@ -15,9 +15,9 @@ struct resource {
     size_t time_count;
     size_t time_capacity;
 
-    /* Set when labels are first asked for. */
+    /* Set when labels are first requested. */
     bool is_read;
-    const char *fault; /* It has no labels because of this. */
+    const char *fault; /* The error that prevents it from having labels. */
     struct tide_arena *arena;
     struct tide_label *attributes; /* Sorted by name, which is not yet translated. */
     size_t attribute_count;
@@ -47,7 +47,7 @@ struct common {
     bool is_made;
     struct tide_slice attributes; /* The wire bytes that they are made of, in the body. */
     struct tide_slice scope;
-    const char *fault; /* The series have no labels because of this. */
+    const char *fault; /* The error that prevents the series from having labels. */
     struct tide_label *labels;
     size_t count;
     size_t capacity;
@@ -57,7 +57,7 @@ struct common {
 struct name {
     const uint8_t *sent; /* The name that it is made of, in the body. NULL: none yet. */
     struct tide_buf text;
-    const char *fault; /* There is none because of this. */
+    const char *fault; /* The error that prevents the translation. */
 };
 
 struct tide_otlp_reader {

@@ -1,4 +1,4 @@
-/* remote_write: reads the bodies, and answers as Prometheus expects. */
+/* remote_write: reads the bodies, and responds as Prometheus expects. */
 #include "negotiate_private.h"
 #include "series/stager_private.h"
 #include "write_private.h"
@@ -134,7 +134,7 @@ static enum tide_err stage_histograms(struct tide__stager *s, const struct tide_
     return TIDE_OK;
 }
 
-/* Stages exemplar k of a series. A bad one is counted and left out; it costs no sample. */
+/* Stages exemplar k of a series. A bad one is counted and skipped; no sample is lost. */
 static enum tide_err stage_exemplar(struct tide__stager *s, const struct tide_write_item *item,
                                     size_t k, struct tide__shard_stage *stage, uint32_t ref)
 {
@@ -159,7 +159,7 @@ static enum tide_err stage_exemplar(struct tide__stager *s, const struct tide_wr
     return tide__stager_fits(s, stage);
 }
 
-/* Tells the shard which of several senders the next samples come from, if there are several. */
+/* Records in the push which HA replica the next samples come from, if there are several. */
 static void name_sender(struct tide__stager *s, const struct tide_write_item *item,
                         struct tide__shard_stage *stage)
 {
@@ -235,8 +235,8 @@ static enum tide_err stage_series(struct tide__stager *s, const struct tide_writ
     if (has_points(s, item)) {
         err = stage_points(s, item, key);
     } else {
-        /* A series without samples is not created. Its labels are still checked, so that the sender
-         * hears of errors. */
+        /* A series without samples is not created. Its labels are still checked, so that errors are
+         * reported to the sender. */
         err = tide_write_labels(s->scanner, item, &labels, labels_diag(s, item));
         if (err == TIDE_OK)
             err = stage_histograms(s, item, NULL, 0);
@@ -340,7 +340,7 @@ static bool stage_known(struct tide__stager *s, const struct tide__lookup *looku
     return true;
 }
 
-/* Stages the series whose cache lines have been asked for. */
+/* Stages the series whose cache lines have been prefetched. */
 static enum tide_err stage_lookups(struct tide__stager *s, uint64_t wire_seed,
                                    struct tide_diag *diag)
 {
@@ -359,10 +359,10 @@ static enum tide_err stage_lookups(struct tide__stager *s, uint64_t wire_seed,
     return err;
 }
 
-/* Stages the next item, or asks for its cache line and stages it later. Most series have one sample
- * and are known, so only their ends are read. They are looked up 16 at a time: with 100,000 series
- * their cache lines come from main memory, and fetching 16 of them takes about as long as fetching
- * one. Returns TIDE_END after the last item. */
+/* Stages the next item, or prefetches its cache line and stages it later. Most series have one
+ * sample and are known, so only their ends are read. They are looked up 16 at a time: with 100,000
+ * series their cache lines come from main memory, and fetching 16 of them takes about as long as
+ * fetching one. Returns TIDE_END after the last item. */
 static enum tide_err stage_next(struct tide__stager *s, uint64_t wire_seed, struct tide_diag *diag)
 {
     struct tide__lookup *lookup = &s->lookups[s->lookup_count];

@@ -25,7 +25,8 @@ struct table {
 
 struct tide_ref_cache {
     _Atomic(struct table *) table;
-    pthread_rwlock_t readers; /* Read: tables may be probed. Write: nobody probes an older one. */
+    /* Read lock: tables may be probed. Write lock: no reader probes an older table. */
+    pthread_rwlock_t readers;
 
     pthread_mutex_t insert_lock; /* One inserter at a time. */
     size_t count;
@@ -108,7 +109,7 @@ void tide__ref_cache_end(struct tide_ref_cache *cache)
 
 /* Finds the slot of the key, and sets *packed to the value that it had when its tag was read. If
  * the key is missing, returns false and the empty slot where it would go. Another key may take that
- * slot at any moment, so readers must not look at it again. The table is never full. */
+ * slot at any time, so readers must not look at it again. The table is never full. */
 static bool find(struct table *table, struct tide_hash128 key, struct slot **slot, uint64_t *packed)
 {
     const uint64_t tag = tag_of(key);
@@ -157,17 +158,17 @@ static bool is_full(const struct tide_ref_cache *cache)
     return cache->count >= cache->count_max;
 }
 
-/* Frees the older tables if nobody probes them now. */
+/* Frees the older tables if no reader probes them now. */
 static void free_older(struct table *table, pthread_rwlock_t *readers)
 {
     if (table->older == NULL || pthread_rwlock_trywrlock(readers) != 0)
         return;
     pthread_rwlock_unlock(readers);
-    tables_free(table->older); /* Whoever began since then has found the new table. */
+    tables_free(table->older); /* Readers that began since then use the new table. */
     table->older = NULL;
 }
 
-/* Returns whether a table with so many entries has to grow before another one is put. */
+/* Returns whether a table with this many entries has to grow before another one is put. */
 static bool is_crowded(const struct table *table, size_t count)
 {
     return (count + 1) * 4 > (table->mask + 1) * 3;
@@ -175,8 +176,8 @@ static bool is_crowded(const struct table *table, size_t count)
 
 enum keep { KEEP_NONE, KEEP_USED, KEEP_ALL };
 
-/* Replaces the table by one of another size, which leaves out what does not fit. The table stays as
- * it is if there is no memory. */
+/* Replaces the table by one of another size, which drops what does not fit. The table stays as it
+ * is if there is no memory. */
 static void replace_locked(struct tide_ref_cache *cache, size_t slot_count, enum keep keep)
 {
     struct table *old = table_of(cache), *table = table_new(slot_count);

@@ -5,7 +5,8 @@
  *
  * A table of 16-byte slots with linear probing. Many readers look up without a lock of their own
  * between tide__ref_cache_begin() and _end(), while one inserter at a time stores slots. When the
- * table grows, nobody waits: readers continue with the new one, and the old one is freed later. */
+ * table grows, no thread waits: readers continue with the new one, and the old one is freed
+ * later. */
 #ifndef TIDE_DISTRIBUTOR_SERIES_REF_CACHE_PRIVATE_H
 #define TIDE_DISTRIBUTOR_SERIES_REF_CACHE_PRIVATE_H
 
@@ -31,8 +32,8 @@ bool tide__ref_cache_get(const struct tide_ref_cache *cache, struct tide_hash128
                          uint32_t *shard, uint32_t *ref);
 /* Fetches the slot's cache line, a few lookups ahead of the get. */
 void tide__ref_cache_prefetch(const struct tide_ref_cache *cache, struct tide_hash128 key);
-/* Adds a series. Never waits for readers. Leaves the series out if there is no memory, or if the
- * cache is full and a reader has not ended since it was emptied last. */
+/* Adds a series. Never waits for readers. Skips the series if there is no memory, or if the cache
+ * is full and a reader has not ended since it was emptied last. */
 void tide__ref_cache_put(struct tide_ref_cache *cache, struct tide_hash128 key, uint32_t shard,
                          uint32_t ref);
 /* Removes the series that were neither put nor looked up since the last call, if there are many. So

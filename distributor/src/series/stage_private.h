@@ -16,7 +16,7 @@ struct tide__lines_params;
 struct tide__stager;
 struct tide__write_outcome;
 
-/* A kind of request: how its body is read, and how it is answered. */
+/* A write protocol: how the body of a request is read, and how the response is written. */
 struct tide__protocol {
     /* Stages a decompressed body: see tide__stage(). */
     enum tide_err (*stage)(struct tide__stager *s, struct tide_slice body);
@@ -73,7 +73,7 @@ struct tide__stored {
     uint32_t ref; /* The push uses the same one. 0 for metadata, which has none. */
 };
 
-/* A push, and what its sender needs to understand the shard's answer. */
+/* A push, and what its sender needs to understand the shard's response. */
 struct tide__staged_push {
     struct write_request *request; /* For the sender; staging leaves it NULL. */
     struct tide_trace_span span;   /* For the sender, too. */
@@ -121,12 +121,12 @@ void tide__stagers_free(struct tide__stagers *stagers); /* NULL is allowed. */
 void tide__stagers_limits_set(struct tide__stagers *stagers,
                               const struct tide_write_limits *limits);
 
-/* Does the same for relabeling rules. What the cache knows of series that they concern is not used
- * again. sieve may be NULL. */
+/* Does the same for relabeling rules. Cache entries of the affected series are invalidated. The
+ * rules may be NULL. */
 void tide__stagers_relabel_set(struct tide__stagers *stagers,
                                struct tide_tenant_relabel *tenant_relabel);
 
-/* Stages a whole body. Bad series are counted in outcome and left out; the others are staged.
+/* Stages a whole body. Bad series are counted in outcome and skipped; the others are staged.
  *
  * outcome  Added to.
  * out      Set on TIDE_OK only. It is empty if no series brings anything that can be stored.

@@ -15,7 +15,7 @@ struct tide__shard_stage {
     struct tide_buf stored; /* struct tide__stored[] */
 };
 
-/* A series whose cache line has been asked for. */
+/* A series whose cache line has been prefetched. */
 struct tide__lookup {
     struct tide_hash128 key;
     struct tide_write_skimmed series; /* Borrows from the body. */
@@ -90,7 +90,7 @@ TIDE_CHECK_RESULT enum tide_err tide__stager_add_series(struct tide__stager *s,
                                                         struct tide_hash128 identity,
                                                         struct tide_labels labels, uint32_t *shard,
                                                         uint32_t *ref, struct tide_diag *diag);
-/* Has the cache know this key once the push is stored. */
+/* Adds this key to the cache once the push is stored. */
 void tide__stager_stored(struct tide__shard_stage *stage, struct tide_hash128 key, uint32_t ref);
 /* Rejects the request if it has grown too large. Call it after each addition, so that a request
  * that does not fit is rejected before much memory is spent on it. Samples of known series need no

@@ -30,7 +30,7 @@ static size_t characters(struct tide_labels labels)
     return count;
 }
 
-/* Reads the exemplar of a sample. A bad one is counted and left out, and *has is false. */
+/* Reads the exemplar of a sample. A bad one is counted and skipped, and *has is false. */
 static enum tide_err read_exemplar(struct tide__lines *lines,
                                    const struct tide_exposition_item *item, int64_t ts_ms,
                                    struct tide_arena *arena, struct tide_exemplar *out, bool *has)

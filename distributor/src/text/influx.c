@@ -73,7 +73,7 @@ static enum tide_err stage(struct tide__stager *s, struct tide_slice body)
 }
 
 /* Writes an error as both versions of InfluxDB do. Telegraf sends a request again unless the error
- * says that it was written in part, so a response that asks for that must not say it. */
+ * says that it was written in part, so a response that requests a retry must not say it. */
 static const char *write_response(void *caller, int status, const char *text,
                                   const struct tide__write_outcome *outcome, struct tide_buf *body)
 {

@@ -258,7 +258,7 @@ static enum tide_err read_extra_labels(struct tide__lines_params *head, struct t
     return err;
 }
 
-/* Answers, and frees the head. */
+/* Responds, and frees the parsed headers and parameters. */
 static void respond(void *context, int status, const char *content_type, struct tide_buf *body)
 {
     struct tide__lines_params *head = context;

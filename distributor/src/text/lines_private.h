@@ -1,5 +1,5 @@
-/* Requests with lines of text: what their heads say, and how their samples are staged. The bodies
- * are read by exposition.c and influx.c. */
+/* Requests with lines of text: their headers and parameters, and how their samples are staged. The
+ * bodies are read by exposition.c and influx.c. */
 #ifndef TIDE_DISTRIBUTOR_TEXT_LINES_PRIVATE_H
 #define TIDE_DISTRIBUTOR_TEXT_LINES_PRIVATE_H
 
@@ -25,9 +25,9 @@ struct tide__lines_params {
 struct tide__lines {
     struct tide__stager *s;
     const struct tide__lines_params *head;
-    uint64_t seed;            /* For the keys of series. It differs for other labels of the head. */
+    uint64_t seed; /* Seeds the keys of series. It depends on the labels that the request adds. */
     struct tide_arena *arena; /* Texts of the labels of one series. */
-    struct tide_label *pairs; /* These labels, with room for those of the head. */
+    struct tide_label *pairs; /* These labels, with room for those that the request adds. */
     size_t pairs_max;         /* Maximum number of labels that a line may have. */
     uint32_t sample_count;
     uint32_t refused_line; /* The last line with a series whose labels are bad. */
@@ -66,7 +66,7 @@ TIDE_CHECK_RESULT enum tide_err tide__lines_stage(struct tide__lines *lines, str
 bool tide__lines_print(struct tide__stager *s, struct tide_slice body, uint32_t index,
                        struct tide_buf *out);
 
-/* ---- Heads ---- */
+/* ---- Headers and parameters ---- */
 
 /* Reads tenant, compression and the parameters extra_label of a request, and takes it with
  * tide__write() after head_read() has read the rest. */

@@ -1,5 +1,6 @@
-/* Calls about what this store does not do. For scraping it gives the empty responses of Prometheus.
- * Also the list of features, for clients that ask before they try. */
+/* Endpoints for features that Tidemark does not have. For scraping they return the empty responses
+ * of Prometheus. Also the list of features, for clients that check for a feature before they use
+ * it. */
 #include "querier_private.h"
 
 #include "tide/base/assert.h"

@@ -1,5 +1,6 @@
 /* /federate: the newest samples of the selected series, for a Prometheus that scrapes them. It gets
- * the text format, or protobuf messages if it asks for them, which have native histograms, too. */
+ * the text format, or protobuf messages if it requests them. Only protobuf carries native
+ * histograms. */
 #include "metric_family_private.h"
 #include "querier_private.h"
 
@@ -21,7 +22,7 @@ struct latest {
     const struct tide_histogram *histogram; /* NULL: the sample is a float. */
 };
 
-/* Returns whether the client takes protobuf messages. Prometheus asks for them only if it scrapes
+/* Returns whether the client accepts protobuf messages. Prometheus requests them only if it scrapes
  * native histograms. */
 static bool takes_families(const struct tide_http_exchange *x)
 {

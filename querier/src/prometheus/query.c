@@ -1,3 +1,4 @@
+/* The endpoints query, query_range and explain. */
 #include "querier_private.h"
 
 #include "tide/base/clock.h"

@@ -1,5 +1,5 @@
-/* Remote read: responds with series and their samples, as another Prometheus asks for them. Series
- * are in the order of their labels, which its readers rely on. */
+/* Remote read: responds with series and their samples, for another Prometheus. Series are in the
+ * order of their labels, which its readers rely on. */
 #include "series_list_private.h"
 
 #include "tide/base/mem.h"

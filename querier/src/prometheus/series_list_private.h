@@ -29,9 +29,9 @@ struct series_list {
     size_t *starts;
 };
 
-/* Adds the series of a set, and copies their labels. With a `limit` above 0, it may leave out all
- * but the first `limit` of them in the order of their labels. Errors: TIDE_ERR_LIMIT, explained in
- * the call; TIDE_ERR_NO_MEMORY; those of the set and of tide_query_check(). */
+/* Adds the series of a set, and copies their labels. With a `limit` above 0, it may omit all but
+ * the first `limit` of them in the order of their labels. Errors: TIDE_ERR_LIMIT, explained in the
+ * call; TIDE_ERR_NO_MEMORY; those of the set and of tide_query_check(). */
 TIDE_CHECK_RESULT enum tide_err tide__series_list_add(struct series_list *list,
                                                       struct tide_series_set *set, size_t limit);
 /* Sorts the series like tide_labels_cmp(), and keeps each once. None can be added afterwards.

@@ -1,5 +1,5 @@
 /* /api/v1/slos: the objectives of a tenant, from the series that their rules record. So every
- * process can answer, also for objectives whose rules another program evaluates. */
+ * process can respond, also for objectives whose rules another program evaluates. */
 #include "querier_private.h"
 
 #include "tide/base/clock.h"
@@ -211,7 +211,7 @@ static enum tide_err ask(struct call *call, struct tide_engine_result **out)
     return err;
 }
 
-/* Sorts the series and answers. */
+/* Sorts the series and responds. */
 static enum tide_err response(struct call *call, const struct tide_engine_result *result)
 {
     const size_t item_bytes = sizeof(struct tide_result_series *);

@@ -1,3 +1,4 @@
+/* The status endpoints: TSDB statistics, build and runtime information, and the version. */
 #include "querier_private.h"
 
 #include "tide/base/clock.h"
@@ -202,7 +203,7 @@ static enum tide_err write_tsdb(struct call *call, struct tsdb *tsdb, uint64_t l
     return err;
 }
 
-/* Answers, unless it returns an error. */
+/* Responds, unless it returns an error. */
 static enum tide_err respond_tsdb(struct call *call, uint64_t limit)
 {
     const struct list none = {.call = call, .item_bytes = sizeof(struct tide_pair_count)};
@@ -262,7 +263,7 @@ void tide__handle_buildinfo(void *context, struct tide_http_exchange *x)
     tide__respond_object(context, x, write_buildinfo);
 }
 
-/* Answers without the envelope, as Prometheus does at this path. */
+/* Responds without the envelope, as Prometheus does at this path. */
 void tide__handle_version(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};

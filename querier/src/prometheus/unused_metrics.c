@@ -1,5 +1,5 @@
-/* The call that lists metrics by the day of their last query, and then by their series, so that
- * people find those that cost most and that nobody needs. */
+/* Lists metrics by the day of their last query, and then by their number of series, so that users
+ * find expensive metrics that are unused. */
 #include "metric_usage_private.h"
 #include "querier_private.h"
 
@@ -91,7 +91,7 @@ static enum tide_err look_up(struct call *call, struct tide_slice tenant, struct
     uses.metrics = tide__metric_usage_read(call->querier->options.usage, tenant, call->arena, &err,
                                            &call->diag);
     if (uses.metrics == NULL) {
-        if (err == TIDE_OK) { /* Nobody has asked this tenant for anything yet. */
+        if (err == TIDE_OK) { /* This tenant has had no queries yet. */
             if (metrics->count > 0 && tenant.len == call->tenant.len)
                 tide__metric_usage_begin(call->querier->options.usage, tenant);
             *since_ms = call->begun_wall_ms;

@@ -1,6 +1,6 @@
-/* The HTTP API by which Grafana, mimirtool and others manage rule groups. Like Mimir's, it
- * answers errors in plain text. Sources: Mimir's documentation, "HTTP API"; clients find out by the
- * text "group does not exist" that there is such an API. */
+/* The HTTP API by which Grafana, mimirtool and others manage rule groups. Like Mimir's, it returns
+ * errors in plain text. Sources: Mimir's documentation, "HTTP API"; clients find out by the text
+ * "group does not exist" that there is such an API. */
 #include "api_private.h"
 
 #include "tide/codec/yaml_writer.h"

@@ -1,3 +1,4 @@
+/* The table of the ruler's HTTP routes. */
 #include "api_private.h"
 
 /* Room for a group, and for the request around it. */

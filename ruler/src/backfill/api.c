@@ -1,6 +1,6 @@
-/* Fills the past of recording rules on request. A client lists the groups, and then asks for one
- * short step after the other. So the server keeps nothing, any querier or ruler can answer, and a
- * step that is repeated changes nothing: results are only added where there are none. */
+/* Backfills recording rules on request. A client lists the groups, and then requests one short step
+ * after the other. So the server keeps nothing, any querier or ruler can respond, and a step that
+ * is repeated changes nothing: results are only added where there are none. */
 #include "api/api_private.h"
 
 #include "tide/base/clock.h"

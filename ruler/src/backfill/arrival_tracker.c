@@ -5,16 +5,17 @@
 
 #include <pthread.h>
 
-/* Late samples that are remembered until all groups have heard of them. Then the older half
+/* Late samples that are remembered until all groups have processed them. Then the older half
  * becomes one item. */
 #define LATE_MAX 65536u
-/* Shards are not asked more often than this. */
+/* Minimum time between two requests to the shards. */
 #define PAUSE_MS 100
-/* After a request that was long without a response, rules are evaluated for this time without
- * asking. Otherwise each group of the tenant would wait for the timeout, one after the other. */
+/* After a request that got no response for a long time, rules are evaluated for this time without
+ * further requests. Otherwise each group of the tenant would wait for the timeout, one after the
+ * other. */
 #define SILENCE_MS 10000
-/* Shards are asked about times that are at most so far from now, also when evaluation times are
- * made up. */
+/* Requests to the shards cover times at most this far from now, also while missed evaluations are
+ * caught up. */
 #define BEHIND_MS 30000
 #define AHEAD_MS 30000
 /* Others take the groups of a ruler over within this time. */
@@ -24,10 +25,10 @@ struct tide__arrival_tracker {
     struct tide__arrival_tracker *next;
     struct tide_buf tenant;
 
-    pthread_mutex_t lock;   /* Guards the fields below. Held while the shards are asked. */
+    pthread_mutex_t lock;   /* Guards the fields below. Held during requests to the shards. */
     int64_t until_ms;       /* Late samples are known up to this time. */
     int64_t asked_ms;       /* Monotonic clock. */
-    int64_t silent_ms;      /* Monotonic clock: no questions until then. */
+    int64_t silent_ms;      /* Monotonic clock: no requests until then. */
     bool has_failed;        /* The last request got no response. */
     uint64_t delays;        /* Copied from struct tide_arrivals. */
     struct tide_buf places; /* struct tide_arrivals_cursor, of the last responses. */
@@ -120,7 +121,7 @@ int64_t tide__arrivals_pause_ms(struct tide__arrival_tracker *tracker, int64_t d
     return pause_ms > 0 ? pause_ms : 0;
 }
 
-/* ---- Asking the shards ---- */
+/* ---- Requests to the shards ---- */
 
 struct asking {
     struct tide__arrival_tracker *tracker;

@@ -1,3 +1,4 @@
+/* Schedules evaluations by the arrival of samples, and recomputes results after late samples. */
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
@@ -36,9 +37,9 @@ enum tide_err tide__run_track_arrivals(const struct tide_ruler *ruler, struct ti
         return TIDE_ERR_NO_MEMORY;
     if (state->owner != ruler->id)
         state->late_seen = tide__arrivals_recent(run->tracker);
-    /* After a start the first evaluation waits for senders. Until they are asked, shards do not
-     * note which metrics come, so imported results would pass for those of the rules. If this
-     * fails, tide__run_begin() asks again. */
+    /* After a start the first evaluation waits for senders. Before the first request, shards do not
+     * record which metrics arrive, so imported results would be mistaken for those of the rules. If
+     * this fails, tide__run_begin() retries. */
     if (!state->series_restored && state->owner != ruler->id)
         (void)!tide__arrivals_begin(run->tracker, ruler->environment.source, next_ms - 1,
                                     ASK_TIMEOUT_MS, NULL);

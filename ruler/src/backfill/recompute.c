@@ -146,7 +146,7 @@ static enum tide_err see_sample(const struct tide__recompute *r, struct tide__co
 }
 
 /* Returns whether the step from sample i to the next one is about as long as one beside it. Then it
- * is the interval of whoever wrote the series, and no gap. */
+ * is the interval of the series' writer, and not a gap. */
 static bool is_regular_step(const struct tide_series_samples *s, size_t i)
 {
     const int64_t step_ms = s->times_ms[i + 1] - s->times_ms[i];
@@ -390,7 +390,7 @@ static int64_t eval_time_from(const struct tide__group *group, int64_t time_ms)
            group->interval_ms * 1000000;
 }
 
-/* Notes what late samples mean for the results of recording rule i. */
+/* Records what late samples mean for the results of recording rule i. */
 static void note_late(struct tide__group_state *state, size_t i, int64_t backfill_window_ms,
                       const struct tide_late_samples *late)
 {

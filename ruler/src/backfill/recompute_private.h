@@ -14,7 +14,8 @@ enum {
     TIDE__IS_MARKER = 4,  /* The stored sample is a staleness marker. */
     TIDE__IS_SAME = 8,    /* The stored sample equals the value of the evaluation. */
     TIDE__IS_LOWER = 16,  /* The value of the evaluation wins over it (tide_sample_wins()). */
-    TIDE__IS_COVERED = 32 /* Results that may be those of others stand for this evaluation time. */
+    TIDE__IS_COVERED =
+        32 /* Stored results that may come from other writers cover this evaluation time. */
 };
 
 struct tide__column {
@@ -35,8 +36,7 @@ struct tide__recompute {
     struct tide__rule_state *state;
     int64_t first_ms; /* The first evaluation time. All times are those of the data. */
     size_t steps;
-    /* Results may be stored for these evaluation times that are not those of the rule. So only gaps
-     * are filled. */
+    /* Other writers may have stored results for these evaluation times. So only gaps are filled. */
     bool is_foreign;
     bool *has_others; /* Set if there are such results, or if this is not known. */
     struct tide__recompute_counts *counts;
@@ -46,7 +46,7 @@ struct tide__recompute {
     struct tide_map by_identity; /* The columns. */
     uint32_t *result_counts;     /* Number of results at each evaluation time. */
     bool *failed; /* The rule fails at this evaluation time: no results, no markers. */
-    /* Names that stored series of others have, but none of the results. */
+    /* Label names that stored series of other writers have, but none of the results. */
     struct tide_buf foreign_names;
     int64_t until_ms; /* Monotonic clock: the recomputation ends then. */
     struct tide_diag *diag;

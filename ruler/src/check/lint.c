@@ -1,5 +1,6 @@
-/* Finds rules that cannot do what they are meant to do, by asking a store. A rule that has a result
- * now is right. For others, lint looks for the smallest part of the expression that has none. */
+/* Finds rules that cannot do what they are meant to do, by querying the stored data. A rule that
+ * has a result now is right. For others, lint looks for the smallest part of the expression that
+ * has none. */
 #include "settings_private.h"
 
 #include "tide/base/number.h"
@@ -9,7 +10,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-/* A metric without samples for so long is not there. */
+/* A metric without samples for this long counts as missing. */
 #define RECENT "1d"
 
 struct lint {
@@ -22,7 +23,7 @@ struct lint {
     struct tide_buf *report;
     size_t group_start; /* Where the report of this group begins. */
     uint64_t faults;
-    enum tide_err err; /* The first failure; nothing is asked after it. */
+    enum tide_err err; /* The first failure; no query is sent after it. */
     struct tide_diag *diag;
 };
 
@@ -67,7 +68,7 @@ static void note(struct lint *l, const char *format, ...)
     va_end(arguments);
 }
 
-/* ---- Questions ---- */
+/* ---- Queries ---- */
 
 /* Sends the query in l->expr, and empties it. An error of the query itself is TIDE_ERR_EXECUTION.
  */

@@ -1,3 +1,4 @@
+/* Parses and validates rule files and managed rule groups. */
 #include "fields_private.h"
 #include "group_private.h"
 

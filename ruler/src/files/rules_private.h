@@ -12,13 +12,13 @@
 struct tide__named_text {
     struct tide_slice name;
     struct tide_slice text;
-    struct tide_template *t; /* NULL: the text is no template. */
+    struct tide_template *t; /* NULL: the text is not a template. */
 };
 
 struct tide__rule {
     bool alerts; /* An alerting rule, not a recording one. */
     struct tide_slice name;
-    struct tide_slice expr; /* In its canonical form, which people see. */
+    struct tide_slice expr; /* In its canonical form, for display. */
     /* The expression as it was written, which is evaluated. The canonical form sorts matchers, but
      * the labels of absent() depend on their order. */
     struct tide_slice query;
@@ -44,15 +44,15 @@ struct tide__group {
     size_t rule_count;
     bool is_managed;    /* A client manages it over HTTP; else it is from a file. */
     uint64_t text_hash; /* Hash of the YAML of a managed group, or of a group's whole file. */
-    bool is_slo;        /* It was made from a file of objectives. */
+    bool is_slo;        /* It was made from an SLO file. */
 };
 
 struct tide__rule_file {
     struct tide_arena *arena;
     struct tide__group *groups;
     size_t group_count;
-    /* About what a ruler needs for the groups, without alerts and results. For a managed group, it
-     * also represents the time to parse it. */
+    /* Approximate memory that a ruler needs for the groups, without alerts and results. For a
+     * managed group, it also accounts for the time to parse it. */
     size_t memory_bytes;
 };
 
@@ -62,7 +62,7 @@ struct tide__rule_defaults {
     int64_t interval_ms;
     int64_t offset_ms;
     bool is_managed; /* The text is a single group, which a client manages over HTTP. */
-    bool is_slo;     /* The text was made from a file of objectives. */
+    bool is_slo;     /* The text was made from an SLO file. */
 };
 
 /* Reads a rule file. The caller calls tide__rule_file_deinit(), also after an error. Errors with
@@ -75,8 +75,8 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_file_read(struct tide_slice text,
                                                      struct tide_diag *diag);
 void tide__rule_file_deinit(struct tide__rule_file *file);
 
-/* Returns the last evaluation time up to now_ns at which the group is evaluated. Prometheus spreads
- * its groups over the interval in the same way, so both record at the same milliseconds. */
+/* Returns the last evaluation time of the group up to now_ns. Prometheus spreads its groups over
+ * the interval in the same way, so both record at the same milliseconds. */
 int64_t tide__rule_group_eval_time(const struct tide__group *group, int64_t now_ns);
 
 #endif

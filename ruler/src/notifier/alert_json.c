@@ -43,7 +43,7 @@ static void field_labels(struct tide_json *json, const char *key, struct tide_la
     tide_json_object_end(json);
 }
 
-/* The label by which alert_relabel_configs can tell tenants apart. It is not sent. */
+/* The label by which alert_relabel_configs can distinguish tenants. It is not sent. */
 #define TENANT_LABEL "__tenant_id__"
 
 /* Appends the address of the page that shows an expression. */

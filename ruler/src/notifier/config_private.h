@@ -18,10 +18,10 @@ struct tide__target_groups {
     size_t count;
 };
 
-/* Where addresses are looked up again and again. */
+/* Where addresses are looked up periodically. */
 struct tide__sd_config {
     struct tide_yaml_strings
-        files; /* Patterns of paths. If there are none, DNS is asked for names. */
+        files; /* Patterns of paths. If there are none, names are resolved by DNS. */
     struct tide_yaml_strings names;
     struct tide_slice type; /* SRV, A or AAAA. */
     uint32_t port;          /* For A and AAAA. */

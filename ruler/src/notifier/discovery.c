@@ -137,7 +137,7 @@ static enum tide_err add_groups(struct collection *c, const struct tide__target_
     return err;
 }
 
-/* Tells the notifier which Alertmanagers there are now. */
+/* Passes the current list of Alertmanagers to the notifier. */
 static enum tide_err publish_locked(struct tide__discovery *d)
 {
     struct tide_buf active = {0}, dropped = {0};

@@ -11,7 +11,7 @@ struct tide__discovery;
 TIDE_CHECK_RESULT enum tide_err tide__discovery_new(struct tide__notifier *notifier,
                                                     struct tide__discovery **out);
 void tide__discovery_free(struct tide__discovery *discovery); /* NULL is allowed. */
-/* Goes by other settings. Addresses that were looked up before stay until they are looked up again.
+/* Applies new settings. Addresses that were looked up before stay until they are looked up again.
  * Errors: TIDE_ERR_NO_MEMORY, and some Alertmanagers are missing. */
 TIDE_CHECK_RESULT enum tide_err tide__discovery_apply_config(struct tide__discovery *discovery,
                                                              struct tide_ruler_settings *settings);
@@ -20,9 +20,9 @@ void tide__discovery_write_json(struct tide__discovery *discovery, struct tide_j
 
 /* ---- dns.c ---- */
 
-/* Looks up a name and sets the addresses that it represents, with the labels of Prometheus. *out is
- * empty if the name does not exist. Blocks for some seconds at most. Errors with diag:
- * TIDE_ERR_UNAVAILABLE, no usable answer; TIDE_ERR_NO_MEMORY. */
+/* Looks up a name and sets its addresses, with the labels of Prometheus. *out is empty if the name
+ * does not exist. Blocks for some seconds at most. Errors with diag: TIDE_ERR_UNAVAILABLE, no
+ * usable response; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
 tide__dns_lookup(struct tide_slice name, const struct tide__sd_config *lookup,
                  struct tide_arena *arena, struct tide__target_groups *out, struct tide_diag *diag);

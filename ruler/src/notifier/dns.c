@@ -1,3 +1,4 @@
+/* Discovers Alertmanagers by DNS: SRV, A and AAAA records. */
 #define _DEFAULT_SOURCE /* res_nsearch(), ns_parserr() */
 
 #include "discovery_private.h"
@@ -11,7 +12,8 @@
 
 /* A DNS message has at most this many bytes. */
 #define ANSWER_BYTES_MAX 65535u
-/* So that a ruler can stop soon even if no DNS server answers: seconds for a try, and tries. */
+/* The timeout in seconds and the number of attempts. Both are low, so that a ruler can stop soon
+ * even if no DNS server responds. */
 #define TRY_S 1
 #define TRIES 2
 

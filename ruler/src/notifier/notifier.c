@@ -31,7 +31,7 @@ TIDE_COUNTER(failed_requests, "tide_ruler_notification_failures_total", "",
 struct pending {
     struct tide_hash128 key;
     struct tide__alert_origin origin;
-    uint64_t serial; /* Tells whether the state has changed while it was sent. */
+    uint64_t serial; /* Shows whether the state has changed while it was sent. */
     uint8_t *json;
     size_t len;
 };

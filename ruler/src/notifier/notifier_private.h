@@ -1,6 +1,6 @@
 /* Notifies Alertmanagers of alerts. Each has a thread and a list of its own, so that one that hangs
  * does not delay the others. The list has the newest state of each alert, which is sent until the
- * Alertmanager has taken it. Source: Alertmanager API v2, POST /api/v2/alerts. */
+ * Alertmanager has accepted it. Source: Alertmanager API v2, POST /api/v2/alerts. */
 #ifndef TIDE_RULER_NOTIFIER_NOTIFIER_PRIVATE_H
 #define TIDE_RULER_NOTIFIER_NOTIFIER_PRIVATE_H
 
@@ -42,7 +42,7 @@ void tide__notifier_add(struct tide__notifier *notifier,
                         struct tide__alert_origin origin, struct tide_hash128 key,
                         struct tide_slice json);
 /* Sends no more alerts of a group, because another ruler has it now. That one sends all of them
- * again. An Alertmanager that was down would else hear the older state after the newer one.
+ * again. An Alertmanager that was down would otherwise receive the older state after the newer one.
  * Threads: any. */
 void tide__notifier_forget(struct tide__notifier *notifier, uint64_t group);
 

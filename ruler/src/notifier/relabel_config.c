@@ -1,3 +1,4 @@
+/* Reads a list of relabeling rules from YAML. */
 #include "config_private.h"
 
 struct relabel_node {

@@ -1,3 +1,4 @@
+/* Reads SLO files in the formats of sloth and OpenSLO, and converts them to rule files. */
 #include "slo_private.h"
 
 #include "files/rules_private.h"
@@ -596,7 +597,7 @@ enum tide_err tide__slo_file_convert(struct tide_slice text, struct tide_buf *kn
     while (err == TIDE_OK && root != NULL) {
         struct tide_slice scalar;
 
-        /* A document without a value comes from a line "---" too many. */
+        /* A YAML document without a value comes from a line "---" too many. */
         if (!tide_yaml_scalar(root, &scalar) || scalar.len > 0)
             err = read_document(&r, root);
         if (err == TIDE_OK)

@@ -1,3 +1,4 @@
+/* Analyzes and rewrites the queries of service level indicators. */
 #include "slo_private.h"
 
 #include "tide/promql/parse.h"
@@ -221,7 +222,8 @@ enum unit {
     EVENTS_PER_SECOND
 };
 
-/* Returns whether a range or the range of a subquery represents the minute that is counted. */
+/* Returns whether a range or the range of a subquery is the placeholder for the minute that is
+ * counted. */
 static bool is_minute(const struct tide_duration *range)
 {
     return range->op == TIDE_DURATION_NUMBER && !range->is_duration && range->seconds == 60;

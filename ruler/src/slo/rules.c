@@ -181,7 +181,7 @@ static void write_budget(struct writer *w, const char *period)
         w->slo->spec, w->slo->objective * 100);
 }
 
-/* Records which bucket represents the threshold of a latency objective. */
+/* Records which bucket approximates the threshold of a latency objective. */
 static void write_latency(struct writer *w)
 {
     record_text(w, "slo:latency_threshold:seconds", "vector(%s)", w->threshold);

@@ -7,21 +7,21 @@
 
 /* ---- Queries ---- */
 
-/* The queries of an objective, in which {{.window}} represents a range. */
+/* The queries of an objective, in which {{.window}} is the placeholder for a range. */
 struct tide__sli {
     struct tide_slice errors; /* Events that failed. */
     struct tide_slice total;  /* All events. Empty: `errors` is the share of errors itself. */
 
     /* Only for latency: the threshold, and a query for the bound of the classic bucket that
-     * represents it. That is the lowest among all series, or 0 if one of them has no such bucket.
-     */
+     * approximates it. That is the lowest among all series, or 0 if one of them has no such
+     * bucket. */
     double threshold_s;
     struct tide_slice bucket;
 
     /* Set by tide__sli_analyze(). A query is additive if its result over a window follows from the
      * sum of its results over the minutes of that window. */
     bool is_total_additive;
-    bool is_additive; /* Both queries are, and in the same unit. */
+    bool is_additive; /* Both queries are additive, and have the same unit. */
     /* If the errors have no result, their share is unknown, and not 0. */
     bool needs_errors;
 };
@@ -87,11 +87,10 @@ struct tide__slo {
 TIDE_CHECK_RESULT enum tide_err tide__slo_write(const struct tide__slo *slo, struct tide_yaml *yaml,
                                                 struct tide_buf *out);
 
-/* Appends the rule file for a file of objectives.
+/* Appends the rule file for an SLO file.
  *
  * known  The objectives of earlier files, which it must not repeat. Those of this file are added.
- * Errors with diag, which names line, column and
- * objective: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY.
+ * Errors with diag, which names line, column and objective: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY.
  * Sources: the forms of sloth ("prometheus/v1", and PrometheusServiceLevel) and OpenSLO (v1 and
  * v1alpha). */
 TIDE_CHECK_RESULT enum tide_err tide__slo_file_convert(struct tide_slice text,

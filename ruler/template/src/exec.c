@@ -13,7 +13,7 @@
 /* Maximum number of lists and pipes in each other, through all calls of templates. It bounds the
  * stack. */
 #define DEPTH_MAX 200
-/* The clock is read once in so many steps. */
+/* The clock is read once in this many steps. */
 #define CLOCK_STEPS 256
 
 struct tide__variable {

@@ -13,7 +13,7 @@ struct tide__run {
     struct tide_diag *diag;
     struct tide__variable *variables; /* The innermost one first. */
     size_t steps; /* Nodes and commands that have run, and the work of functions with long texts. */
-    size_t clock_steps; /* The deadline is checked next after so many steps. */
+    size_t clock_steps; /* The deadline is checked next after this many steps. */
     size_t depth;       /* Lists and pipes that are running. */
 };
 

@@ -201,7 +201,7 @@ static enum tide_err call_args(struct tide__run *run, const struct tide__value *
     return TIDE_OK;
 }
 
-/* ---- Numbers for people ---- */
+/* ---- Human-readable numbers ---- */
 
 /* Writes v with four significant digits, and appends `unit`. */
 static enum tide_err short_number(struct tide__run *run, const char *sign, double v,
@@ -475,7 +475,7 @@ static enum tide_err compile(struct tide__run *run, const struct tide__value *ar
     return err;
 }
 
-/* Counts a search in so many bytes. Most need far less than their cost, so they count less. */
+/* Counts a search in this many bytes. Most need far less than their cost, so they count less. */
 static enum tide_err count_search(struct tide__run *run, const struct tide_regex *regex,
                                   size_t bytes)
 {

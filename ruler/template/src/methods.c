@@ -153,7 +153,7 @@ static enum tide_err time_compare(const struct call *c)
     return TIDE_OK;
 }
 
-/* The variant is the order that is asked for. */
+/* The variant is the requested order. */
 static enum tide_err time_is(const struct call *c)
 {
     *c->out = tide__bool(order_of(c) == c->variant);

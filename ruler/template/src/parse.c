@@ -1,3 +1,4 @@
+/* Parses a template into a syntax tree. */
 #include "tree_private.h"
 
 #include "exec_private.h"

@@ -49,7 +49,7 @@ struct tide__value {
         struct {
             const struct tide__value *items;
             size_t count;
-            uint32_t depth; /* How many maps are in each other, with this one. */
+            uint32_t depth; /* Nesting depth of maps, including this one. */
         } args;
         const struct tide_template_sample *sample;
         struct {

@@ -40,8 +40,8 @@ static const struct tide_template_histogram histogram = {.text =
 static const struct tide_template_sample samples[] = {
     {{a_pairs, 1}, 11, NULL}, {{b_pairs, 1}, 21.5, NULL}, {.histogram = &histogram}};
 
-/* Answers "none" with nothing, "bad" with an error, "all" with more than a run may hold, "h" with
- * a histogram, and all others with two samples. */
+/* Returns nothing for "none", an error for "bad", more than a run may hold for "all", a histogram
+ * for "h", and two samples for all other queries. */
 static enum tide_err query(void *context, struct tide_slice expr, struct tide_arena *arena,
                            const struct tide_template_sample **out, size_t *count,
                            struct tide_diag *diag)

@@ -21,11 +21,12 @@ struct tide_distributor_options {
                                and never changes. */
     struct tide_write_limits limits;
     struct tide_limits *tenant_limits; /* Per-tenant overrides. Borrowed. May be NULL. */
-    struct tide_usage *usage;          /* Gets what tenants use of their limits. Borrowed. */
+    struct tide_usage *usage;          /* Receives each tenant's usage of its limits. Borrowed. */
     struct tide_tenant_relabel
         *tenant_relabel; /* Relabeling rules, or NULL. Copied as a reference. */
     uint32_t
-        cache_series_max; /* Most series whose references are cached. Each takes about 32 bytes. */
+        /* Maximum number of series whose references are cached. Each takes about 32 bytes. */
+        cache_series_max;
     /* Limit for the bodies of all in-flight requests, as they were received. When
      * it is reached, requests are rejected with TIDE_ERR_UNAVAILABLE. While several tenants have
      * requests, one that has used its share is rejected with TIDE_ERR_LIMIT. The sender may try
@@ -47,7 +48,7 @@ void tide_distributor_limits_set(struct tide_distributor *distributor,
 /* Does the same for relabeling rules. tenant_relabel may be NULL. */
 void tide_distributor_relabel_set(struct tide_distributor *distributor,
                                   struct tide_tenant_relabel *tenant_relabel);
-/* Frees the distributor. The HTTP server must have stopped, and the sink must have answered all
+/* Frees the distributor. The HTTP server must have stopped, and the sink must have completed all
  * pushes. */
 void tide_distributor_free(struct tide_distributor *distributor);
 
@@ -58,7 +59,7 @@ void tide_distributor_write(void *context, struct tide_http_exchange *x);
  * is the distributor. Threads: any number at once. */
 void tide_distributor_otlp(void *context, struct tide_http_exchange *x);
 
-/* The handler of the same by gRPC, and its method. Threads: any number at once. */
+/* The handler of OTLP over gRPC, and its method. Threads: any number at once. */
 #define TIDE_DISTRIBUTOR_OTLP_METHOD                                                               \
     "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export"
 void tide_distributor_otlp_grpc(void *context, struct tide_http_exchange *x);

@@ -1,6 +1,6 @@
-/* Reads OpenTelemetry metrics (OTLP) and translates them to the series that Prometheus 3 makes of
- * them. Source: opentelemetry-proto 1.x, collector/metrics/v1/metrics_service.proto; Prometheus 3,
- * storage/remote/otlptranslator; prometheus/otlptranslator 1.0. */
+/* Reads OpenTelemetry metrics (OTLP) and translates them to the series that Prometheus 3 creates
+ * from them. Source: opentelemetry-proto 1.x, collector/metrics/v1/metrics_service.proto;
+ * Prometheus 3, storage/remote/otlptranslator; prometheus/otlptranslator 1.0. */
 #ifndef TIDE_DISTRIBUTOR_OTLP_H
 #define TIDE_DISTRIBUTOR_OTLP_H
 
@@ -16,7 +16,7 @@ enum tide_otlp_strategy {
     TIDE_OTLP_UTF8                  /* NoTranslation */
 };
 
-/* Treatment of points that tell only the change since the last one (delta temporality). */
+/* Treatment of points that carry only the change since the last one (delta temporality). */
 enum tide_otlp_delta {
     TIDE_OTLP_DELTA_REFUSE,
     TIDE_OTLP_DELTA_CUMULATIVE, /* The shard adds them up. */
@@ -77,14 +77,14 @@ struct tide_otlp_sample {
     size_t exemplar_count;
 };
 
-/* Takes what is read. Any result but TIDE_OK ends reading, and is returned. */
+/* Receives the data that is read. Any result but TIDE_OK ends reading, and is returned. */
 struct tide_otlp_sink {
     void *context;
     /* Takes a sample. Its histogram and exemplars are valid until this returns. */
     enum tide_err (*sample)(void *context, const struct tide_otlp_sample *sample);
     /* Called for each metric, before its samples. */
     enum tide_err (*metric)(void *context, const struct tide_otlp_metric *metric);
-    /* A resource has been read. Until this returns, tide_otlp_labels() can be asked for any series
+    /* A resource has been read. Until this returns, tide_otlp_labels() can be called for any series
      * since the last call. */
     enum tide_err (*resource_end)(void *context);
     /* Data points of a metric cannot be stored.
@@ -111,8 +111,8 @@ TIDE_CHECK_RESULT enum tide_err tide_otlp_read(struct tide_otlp_reader *reader,
                                                struct tide_diag *diag);
 
 /* Gets the labels of a series: translated, checked and sorted. Valid until the next call. Returns
- * TIDE_END for a target_info that would say nothing: its sample is skipped. Errors:
- * TIDE_ERR_INVALID, they cannot be stored, and diag says why; TIDE_ERR_NO_MEMORY. */
+ * TIDE_END for a target_info without information: its sample is skipped. Errors: TIDE_ERR_INVALID,
+ * they cannot be stored, and diag says why; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_otlp_labels(struct tide_otlp_reader *reader,
                                                  const struct tide_otlp_series *series,
                                                  struct tide_labels *out, struct tide_diag *diag);
@@ -123,7 +123,7 @@ bool tide_otlp_metadata(struct tide_otlp_reader *reader, const struct tide_otlp_
 
 /* Translates a request in JSON (an OTLP/JSON object) to the protobuf message, which is appended to
  * out. A data point with an invalid value is rejected when the message is read. Errors:
- * TIDE_ERR_INVALID, with the fault in diag; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
+ * TIDE_ERR_INVALID, with the reason in diag; TIDE_ERR_TOO_LARGE; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
                                                     struct tide_diag *diag);
 

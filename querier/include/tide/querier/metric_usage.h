@@ -9,7 +9,8 @@
 
 struct tide_metric_usage;
 
-/* documents  Copied; what it points to must stay valid until free.
+/* Creates a recorder of metric usage. The struct tide_kv is copied; what it points to must stay
+ * valid until free.
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_metric_usage_new(const struct tide_kv *documents,
                                                       struct tide_metric_usage **out);

@@ -1,5 +1,6 @@
 /* The querier serves the reading part of the Prometheus HTTP API with a query engine and a series
- * source. Source: Prometheus documentation, "HTTP API"; what Grafana asks for is in docs/api.md. */
+ * source. Source: Prometheus documentation, "HTTP API"; the endpoints that Grafana uses are in
+ * docs/api.md. */
 #ifndef TIDE_QUERIER_QUERIER_H
 #define TIDE_QUERIER_QUERIER_H
 
@@ -46,8 +47,8 @@ struct tide_querier_peers {
     uint64_t process;    /* A random number: ids of queries begin with it. */
     const char *address; /* The address of this process, for display. */
     /* Sends the request to all other queriers, and responds with tide_querier_lists_respond(), now
-     * or later. question is borrowed. own is the response of this process, and the function takes
-     * ownership of it. */
+     * or later. The request is borrowed. own is the response of this process, and the function
+     * takes ownership of it. */
     void (*response)(void *context, struct tide_http_exchange *x,
                      const struct tide_querier_list_request *question, struct tide_buf *own);
 };
@@ -75,10 +76,11 @@ struct tide_querier_options {
     struct tide_token_cluster tokens; /* Queries with tokens of other clusters are rejected. */
     struct tide_querier_limits bounds;
     struct tide_limits *tenant_limits; /* Borrowed until free. NULL: tenants have none. */
-    struct tide_usage *tenant_usage;   /* Gets what these limits reject. Borrowed. May be NULL. */
-    uint64_t total_memory_bytes_max;   /* For all queries together; 0: no limit. */
-    const char *version;               /* The program's, like the next two. Borrowed. */
-    const char *revision;              /* The commit. */
+    /* Counts the rejections by these limits. Borrowed. May be NULL. */
+    struct tide_usage *tenant_usage;
+    uint64_t total_memory_bytes_max; /* For all queries together; 0: no limit. */
+    const char *version;             /* The program's, like the next two. Borrowed. */
+    const char *revision;            /* The commit. */
     const char *build_date;
     const struct tide_querier_admin *admin;  /* Borrowed until free. NULL: there are no blocks. */
     struct tide_metric_usage *usage;         /* Borrowed until free. */
@@ -106,8 +108,8 @@ int64_t tide_querier_timeout_ms(void *context, const struct tide_http_exchange *
 uint32_t tide_querier_concurrent_max(void *context, struct tide_slice tenant);
 
 /* Writes a JSON array of at most TIDE_QUERIER_LIST_BYTES_MAX: queries as docs/api.md describes
- * them, or the id of the canceled query. server has the waiting requests. Fast, unless
- * question->may_wait. Threads: any. */
+ * them, or the id of the canceled query. server has the waiting requests. Fast, unless may_wait is
+ * set in the request. Threads: any. */
 void tide_querier_list(struct tide_querier *querier, struct tide_http_server *server,
                        const struct tide_querier_list_request *question, struct tide_buf *out);
 #define TIDE_QUERIER_LIST_BYTES_MAX (1u << 20)
@@ -120,7 +122,7 @@ struct tide_querier_lists {
     size_t array_count;
     const char *const *silent; /* Addresses of processes whose response is missing. */
     size_t silent_count;
-    const char *failure; /* Why no other process could be asked; NULL: they were. */
+    const char *failure; /* Why no other process could be contacted; NULL: the request was sent. */
 };
 /* Responds with the items of all arrays, and warns of what is missing. */
 void tide_querier_lists_respond(struct tide_http_exchange *x,

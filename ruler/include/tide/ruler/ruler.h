@@ -52,7 +52,7 @@ struct tide_lint_result {
 struct tide_lint_source {
     void *context;
     /* Evaluates a query whose result is a vector, now. The result is in arena. Errors with diag:
-     * TIDE_ERR_EXECUTION, the query is at fault; any other one ends the check. */
+     * TIDE_ERR_EXECUTION, the query has failed; any other one ends the check. */
     enum tide_err (*query)(void *context, struct tide_slice expr, struct tide_arena *arena,
                            struct tide_lint_result *out, struct tide_diag *diag);
 };
@@ -92,8 +92,8 @@ struct tide_ruler_options {
      * tide_clock_mono_ms(). Returns false if there was none. May be NULL. */
     bool (*write_outage)(void *context, int64_t *start_ms, int64_t *end_ms);
     void *context; /* For these two. */
-    /* The file that tells the next start which group has crashed the process (tide/base/crash.h).
-     * Only borrowed by tide_ruler_new(). NULL: there is none. */
+    /* The file in which the next start finds which group has crashed the process
+     * (tide/base/crash.h). Only borrowed by tide_ruler_new(). NULL: there is none. */
     const char *crash_path;
 };
 
@@ -108,7 +108,7 @@ TIDE_CHECK_RESULT enum tide_err tide_ruler_new(const struct tide_ruler_options *
 TIDE_CHECK_RESULT enum tide_err tide_ruler_reload(struct tide_ruler *ruler,
                                                   struct tide_ruler_settings *settings,
                                                   struct tide_diag *diag);
-/* Ends all evaluations. What they have not finished is evaluated at the next start. */
+/* Ends all evaluations. Unfinished evaluations are repeated at the next start. */
 void tide_ruler_stop(struct tide_ruler *ruler); /* NULL is allowed. */
 void tide_ruler_free(struct tide_ruler *ruler); /* NULL is allowed. */
 

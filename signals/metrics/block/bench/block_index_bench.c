@@ -1,4 +1,4 @@
-/* Question: what do writing and reading the index of a block cost, as its series grow?
+/* Measures the cost of writing and reading the index of a block, as the number of series grows.
  * Input: pods of 100 series with 8 labels, 25 pods in each service, and two samples in each series.
  * With `unique`, each series also has a label of its own. The cache has room for all pages.
  * Usage: block_index_bench [series [unique]]. The default is 250000. Prints CPU time. */

@@ -88,7 +88,7 @@ struct tide__cache_owner {
 /* Offers a page that was just parsed to the cache. The caller has a reference afterwards. */
 void tide__cache_put(struct tide__cache_owner *owner, const struct tide__page_type *type,
                      uint64_t offset, bool is_used, struct tide__cached *page);
-/* Drops all pages of a block that nobody uses any more. */
+/* Drops all pages of a block that is no longer used. */
 void tide__cache_drop(struct tide__cache_owner *owner);
 /* Counts sets that begin (1) and end (-1). */
 void tide__cache_count_sets(struct tide_block_cache *cache, int change);

@@ -332,7 +332,7 @@ static void test_block__neighbours_share_their_timestamps(void **unused)
 static void test_block__keeps_the_fingerprints_of_its_series(void **unused)
 {
     const struct tide_select select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
-    /* The first seed is the one whose are kept; they are asked for again. */
+    /* The results for the first seed are cached, so it is used again. */
     static const uint64_t seeds[] = {7, 6, 7, UINT64_MAX, 7};
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_block_info info;
@@ -361,8 +361,8 @@ static void test_block__keeps_the_fingerprints_of_its_series(void **unused)
     tide_arena_free(arena);
 }
 
-/* A row of reads with one batch, in an order of its own: timestamps stay as long as it says, and
- * the samples are those of the model, whether pages may stay or not. */
+/* A sequence of reads with one batch, in any order: timestamps stay valid as long as promised, and
+ * the samples are those of the model, whether or not pages may stay in the cache. */
 static void test_block__rows_of_reads_keep_what_they_say(void **unused)
 {
     const struct tide_select select = {.mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
@@ -481,7 +481,8 @@ static void test_block__refuses_what_does_not_fit(void **unused)
     assert_int_not_equal(access(path, F_OK), 0);
 }
 
-/* Whatever byte is corrupted, or wherever it is cut off: it is found, and nothing is answered. */
+/* Whatever byte is corrupted, or wherever it is cut off: the damage is detected, and no data is
+ * returned. */
 static void test_block__a_spoiled_byte_is_found(void **unused)
 {
     struct tide_block_info info;

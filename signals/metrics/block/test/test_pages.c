@@ -310,7 +310,7 @@ static void test_pages__a_reader_pins_one_group(void **unused)
         assert_in_range(pins.bytes, 1, fleet.len / 4);
     }
     tide__pins_deinit(&pins);
-    /* A query that cannot afford even that is answered, too. */
+    /* A query that cannot afford even that still succeeds. */
     set = select_by(block, "instance", "05", &limits);
     limits.memory_bytes_max = limits.memory_bytes + 100000;
     assert_int_equal(wrong_series(set, 5, TARGETS, 0, SLICES), 0);
@@ -486,7 +486,7 @@ static void test_cache__resists_scans_and_follows_the_working_set(void **unused)
     assert_int_equal(pages_use(&a, 0, 45), 45);
     assert_int_equal(pages_use(&b, 0, 50 * CACHE_PAGES), 0);
     assert_int_equal(pages_use(&a, 0, 45), 45);
-    /* More than fits beside the protected pages, which nobody uses any more. */
+    /* More than fits beside the protected pages, which are no longer used. */
     for (int i = 0; i < 20; i++)
         hits = pages_use(&b, 100000, 90);
     assert_int_equal(hits, 90);
@@ -503,7 +503,7 @@ static void test_cache__resists_scans_and_follows_the_working_set(void **unused)
 
 /* ---- Page tables ---- */
 
-/* Group n has 1 to 3 keys and 1 to 4 pages. The times of a page tell n and its place. */
+/* Group n has 1 to 3 keys and 1 to 4 pages. The times of a page encode n and its place. */
 static uint32_t table_write(uint32_t groups, struct tide_buf *file, struct tide_block *block)
 {
     struct tide__table_writer table = {.node.len = 0};

@@ -25,7 +25,7 @@ static uint64_t bits_of(double v)
     return bits;
 }
 
-/* Encodes and decodes by all kernels of this processor; answers the bytes taken. */
+/* Encodes and decodes by all kernels of this processor; returns the encoded size. */
 static size_t check(const uint64_t *bits, size_t count)
 {
     const struct tide__kernels *kernels[] = {tide__kernels_avx2(), tide__kernels_avx512()};

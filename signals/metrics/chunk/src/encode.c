@@ -1,3 +1,4 @@
+/* Appends float samples to open chunks; copies, loads and drops these chunks. */
 #include "tide/chunk/chunk.h"
 
 #include "tide/base/assert.h"

@@ -1,5 +1,5 @@
-/* Question: what does merging cost in time, memory and bytes? Merges the two-hour blocks of heads
- * into days and a fortnight.
+/* Measures the cost of compaction in time, memory and bytes. Merges the two-hour blocks of heads
+ * into days and a block range of 14 days.
  * Usage: compact_bench [targets [interval_s [days [memory_mib [churn]]]]]. With churn 1, all
  * targets are replaced every two hours. Each target has 500 series: 40 % constant, 30 % counters,
  * 20 % gauges with whole numbers and 10 % other gauges. Each target is scraped at its own times. */

@@ -207,7 +207,7 @@ static bool is_made_of(const struct fake_entry *rows, const struct fake_entry *s
 /* The store of the shard's owner, who removes unused objects. Here this happens at once. */
 static struct tide_objects *owners;
 
-/* Does the same as ingester/src/shard/catalog.c and replace.c. */
+/* Does the same as the catalog in ingester/src/shard/. */
 static void entry_remove(struct fake_catalog *f, struct tide_slice name)
 {
     struct fake_entry gone = *entry_find(f, name);
@@ -576,7 +576,7 @@ static uint64_t compare(struct world *w, uint32_t tenant, uint32_t shard,
     return found;
 }
 
-/* Compares one tenant's samples in a shard; answers how many the blocks have more. */
+/* Compares one tenant's samples in a shard; returns the number of extra samples in the blocks. */
 static uint64_t check_tenant(struct world *w, uint32_t tenant, uint32_t shard)
 {
     struct opened *o = test_calloc(1, sizeof(*o));
@@ -643,7 +643,7 @@ void world_check_merged(struct world *w)
             assert_int_equal(check_tenant(w, tenant, shard), 0);
 }
 
-/* Returns the number of samples that the rows were made from. */
+/* Returns the number of samples that were downsampled. */
 static double rows_count(struct world *w, const struct fake_entry *entry)
 {
     struct opened *o = test_calloc(1, sizeof(*o));

@@ -1,5 +1,5 @@
-/* A catalog in memory, a store in a folder, and a model of every sample that counts. What the
- * catalog knows outlives a process that is killed: it is in memory that its children share. */
+/* A catalog in memory, a store in a folder, and a model of every sample that counts. The catalog
+ * survives a process that is killed: it is in memory that its children share. */
 #ifndef TIDE_COMPACT_SUPPORT_WORLD_H
 #define TIDE_COMPACT_SUPPORT_WORLD_H
 
@@ -14,12 +14,12 @@
 #define SERIES 12u /* Series of a tenant. Series i is in shard i % SHARDS. */
 #define TICKS 1400u
 #define TICK_MS (INT64_C(3600) * 1000)
-#define START_MS (INT64_C(1400) * 14 * 24 * TICK_MS) /* A fortnight begins, long ago. */
+#define START_MS (INT64_C(1400) * 14 * 24 * TICK_MS) /* The start of a block range, long ago. */
 #define ENTRIES_MAX 256u
 #define TOMBSTONES_MAX 16u
 
 struct fake_entry {
-    struct tide_block_entry entry; /* Its slices are set when it is told. */
+    struct tide_block_entry entry; /* Its slices are set when it is listed. */
     char tenant[16];
     char name[TIDE_BLOCK_NAME_BYTES_MAX + 1];
 };
@@ -47,7 +47,7 @@ struct fake_catalog {
     struct fake_tombstone tombstones[TOMBSTONES_MAX];
     size_t tombstone_count;
     uint64_t index;
-    uint32_t not_led;      /* A shard that is another's; SHARDS: none. */
+    uint32_t not_led;      /* A shard that another compactor owns; SHARDS: none. */
     uint64_t not_led_asks; /* Calls for its blocks. */
     uint64_t replaced, refused;
 };
@@ -72,7 +72,7 @@ uint64_t draw(struct world *world, uint64_t below);
 /* The countdown-th step from now on has this fault. False: fewer were made. */
 void fault_set(enum fault fault, int countdown);
 bool fault_happened(void);
-/* After a process has died by one: the catalog's lock was its last. */
+/* Call this after a fault has killed a process, which may have held the catalog's lock. */
 void world_inherit(struct world *world);
 
 /* Begin a block, and add it to the store and the catalog, but not to the model. False: it had no
@@ -87,21 +87,23 @@ void world_bring_some(struct world *world, size_t count);
 void world_delete(struct world *world, uint32_t tenant, uint32_t series, unsigned first,
                   unsigned end);
 
-/* All objects that the catalog names are there and sound, and together have what the model has. */
+/* All objects that the catalog names are present and intact, and together have what the model
+ * has. */
 void world_check(struct world *world);
-/* The same, and each fortnight is one block, without a deleted sample. */
+/* The same, and each block range is one block, without a deleted sample. */
 void world_check_merged(struct world *world);
-/* Each block of samples has rows of both lengths beside it, of as many samples as it has. */
+/* Checks that each raw block has downsampled blocks of both resolutions, made from the same number
+ * of samples. */
 void world_check_rows(struct world *world);
-/* All blocks of samples are too old; rows stay. */
+/* Expires all raw blocks; downsampled blocks stay. */
 void world_expire_samples(struct world *world);
 bool world_has(struct world *world, const char *name); /* In the catalog. */
-/* Objects that the catalog does not name, and files that are neither. */
+/* Count the objects that the catalog does not list, and the temporary files. */
 size_t world_orphans(struct world *world);
 size_t world_temp_files(const struct world *world);
 
 struct tide_compactor *world_compactor(struct world *world, const char *temp, uint64_t bytes_per_s);
-/* Merges all, and expects that it can. */
+/* Compacts everything, and expects success. */
 void world_merge_all(struct world *world);
 
 #endif

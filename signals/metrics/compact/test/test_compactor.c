@@ -60,8 +60,8 @@ static void test_compactor__adds_downsampled_blocks_beside_raw_ones(void **state
     world_free(w);
 }
 
-/* Samples that arrive when only rows are left of their time get no rows. Of two rows for one time,
- * only one would count. */
+/* Samples that arrive when only downsampled data is left for their time are not downsampled. Of two
+ * aggregates for one interval, only one would count. */
 static void test_compactor__downsamples_a_time_range_once(void **state)
 {
     struct world *w = world_new(15);
@@ -79,8 +79,8 @@ static void test_compactor__downsamples_a_time_range_once(void **state)
     world_free(w);
 }
 
-/* When only rows are left of the time of replaced results, they stay as they are. They count as
- * newer than the tombstone, which ends it. */
+/* If only downsampled blocks are left for the time of replaced results, these blocks are kept. They
+ * count as newer than the tombstone, which is then removed. */
 static void test_compactor__keeps_downsampled_blocks_of_replaced_samples(void **state)
 {
     struct world *w = world_new(16);
@@ -274,7 +274,7 @@ static void test_compactor__merges_all_small_tenants_after_one_planner(void **st
     world_merge_all(w);
     world_check_merged(w);
     assert_int_equal(w->shared->entry_count, 2);
-    /* A block has the index of the survey that it was planned in. */
+    /* A block has the log index at which its compaction was planned. */
     assert_int_equal(w->shared->entries[0].entry.index, w->shared->entries[1].entry.index);
     world_free(w);
 }
@@ -400,7 +400,7 @@ static uint64_t not_led_asks(struct world *w)
     return asks;
 }
 
-/* Whoever asked for the merge may have died, or have found the shard's new owner. */
+/* The client that requested the compaction may have died, or have found the shard's new owner. */
 static void test_compactor__gives_up_a_request_when_the_shard_leaves(void **state)
 {
     struct world *w = world_new(18);

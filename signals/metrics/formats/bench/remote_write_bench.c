@@ -1,4 +1,4 @@
-/* Question: how much do the steps of one sample through the model cost? Input: bodies of 2,000
+/* Measures the cost of each step that a sample takes through the model. Input: bodies of 2,000
  * series with 11 labels and one sample each, like those of a Prometheus in Kubernetes. Baseline: 80
  * ns per sample for the scanner. */
 #include "support_write.h"

@@ -1,5 +1,5 @@
 /* Property: whatever the bytes, a read request is rejected as invalid or becomes queries within the
- * bounds whose matchers can be asked; decoding it twice gives the same. */
+ * bounds whose matchers can be evaluated; decoding it twice gives the same. */
 #include "tide/formats/remote_read.h"
 
 #include "tide/base/assert.h"

@@ -50,7 +50,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     for (int i = 0; i < 2; i++)
         reader->chunks[i] = tide_arena_new((size_t)16 << 20);
     err = open_parts(&input, reader, &diag);
-    /* A chunk may be named by many series: a bound, as time is not the question. */
+    /* Many series may refer to one chunk. This bounds the work, since speed is not under test. */
     for (int runs = 0; err == TIDE_OK && runs < 1000;) {
         err = tide_tsdb_next_series(reader, &labels, &diag);
         while (err == TIDE_OK && runs++ < 1000) {

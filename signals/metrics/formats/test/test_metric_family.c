@@ -151,7 +151,7 @@ static void test_metric_family__errors(void **state)
     tide_buf_deinit(&out);
 }
 
-/* Each takes one byte, and gets a line that tells its type. */
+/* Each takes one byte, and gets a line with its type. */
 static void test_metric_family__many_without_metrics_are_too_large(void **state)
 {
     static const uint8_t empty[10000];

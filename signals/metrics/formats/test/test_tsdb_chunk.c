@@ -15,7 +15,7 @@
 
 #define MAX 300
 
-/* Encodes all samples and decodes each chunk, which must be what it was made of; answers the number
+/* Encodes all samples and decodes each chunk, which must be what it was made of; returns the number
  * of chunks. */
 static size_t round_trip(const struct tide_series_samples *samples)
 {

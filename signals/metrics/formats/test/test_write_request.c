@@ -363,7 +363,7 @@ static void test_write_request__v2_has_start_timestamps_of_samples_or_series(voi
 
 /* ---- Bad series ---- */
 
-/* Reads the first item and its labels; answers the message. */
+/* Reads the first item and its labels; returns the message. */
 static void check_bad_labels(struct tide_write_scanner *scanner, enum tide_write_version version,
                              struct tide_slice body, const char *message)
 {
@@ -558,7 +558,7 @@ static void test_write_request__v2_names_bad_references(void **state)
     tide_write_scanner_free(scanner);
 }
 
-/* Reads the first item, whose labels are good, and answers what is wrong with its metadata. */
+/* Reads the first item, whose labels are good, and returns what is wrong with its metadata. */
 static const char *metadata_error(enum tide_write_version version, struct tide_slice body)
 {
     struct tide_write_scanner *scanner = scanner_of(&tide_write_limits_default);
@@ -663,7 +663,7 @@ static void test_write_request__exemplar_labels_are_sorted_and_bounded(void **st
 
 /* ---- Malformed bodies ---- */
 
-/* Walks the whole body and reads all there is; answers the first error of the walk itself. */
+/* Walks the whole body and reads all there is; returns the first error of the walk itself. */
 static enum tide_err walk(struct tide_write_scanner *scanner, enum tide_write_version version,
                           struct tide_slice body, struct tide_diag *diag)
 {

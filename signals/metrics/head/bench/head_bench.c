@@ -1,9 +1,9 @@
-/* Question: what does a head cost a sample and a series? Input: targets of 700 series each, scraped
+/* Measures the cost of a head per sample and per series. Input: targets of 700 series each, scraped
  * every 15 s with some jitter, in target order as Prometheus sends them, 2,000 samples a call; of
  * the series 4 in 10 are constant, 3 are counters, 2 move now and then, 1 is noise. Seeded.
- * Usage: head_bench [series] [scrapes]. Baseline: the prototype (7-17 ns an append in target
- * order, 170-280 B a series before sealed data). One JSON line a figure. At the end: what the heads
- * of small tenants take, with all memory that the allocator has given out. */
+ * Usage: head_bench [series] [scrapes]. Baseline: the prototype (7-17 ns an append in target order,
+ * 170-280 B a series before sealed data). Prints one line of JSON for each result. At the end: what
+ * the heads of small tenants take, with all memory that the allocator has given out. */
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

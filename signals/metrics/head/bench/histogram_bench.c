@@ -1,7 +1,7 @@
-/* Question: what does a native histogram cost a head? Input: 2,000 series scraped every 15 s, 240
+/* Measures the cost of a native histogram in a head. Input: 2,000 series scraped every 15 s, 240
  * times; 20 buckets at schema 3 around a middle, of which a scrape with some tens of observations
  * moves about half. Seeded. Baseline: the same as 22 classic series, at 13 ns an append and 2 to 4
- * bytes a sample. One JSON line a figure. */
+ * bytes a sample. Prints one line of JSON for each result. */
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/head/head.h"

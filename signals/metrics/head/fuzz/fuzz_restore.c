@@ -1,8 +1,8 @@
-/* Property: whatever the sections of a checkpoint say, restoring it answers TIDE_OK or
- * TIDE_ERR_CORRUPT, and what it answers TIDE_OK to can be read, appended to, frozen and truncated,
- * at worst with TIDE_ERR_CORRUPT, without touching memory out of bounds. The input is a list of
- * sections (kind, 2 bytes of length, payload), which get right checksums and follow a sound index
- * of four series; the index has a fuzz target of its own. */
+/* Property: whatever the sections of a checkpoint say, restoring it returns TIDE_OK or
+ * TIDE_ERR_CORRUPT, and a restored head can be read, appended to, frozen and truncated, at worst
+ * with TIDE_ERR_CORRUPT, without touching memory out of bounds. The input is a list of sections
+ * (kind, 2 bytes of length, payload), which get right checksums and follow a sound index of four
+ * series; the index has a fuzz target of its own. */
 #include "tide/base/assert.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"

@@ -140,7 +140,7 @@ static uint64_t usual_delays(const struct tide__arrivals *a)
     return delays[1] & (delays[0] | delays[2]);
 }
 
-/* ---- Telling ---- */
+/* ---- Reporting ---- */
 
 void tide_head_origin(struct tide_head *head, enum tide_head_origin origin)
 {

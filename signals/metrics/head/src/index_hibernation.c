@@ -5,7 +5,7 @@
 
 /* An index that has hibernated for this many pushes when it is woken is used rarely. */
 #define RARELY_CALLS 16u
-/* An index that is woken again and again stays awake for this many pushes without use. */
+/* An index that is woken repeatedly stays awake for this many pushes without use. */
 #define PATIENCE_MAX 64u
 
 /* Makes the index from its bytes. If there is no memory, it waits. */

@@ -1,3 +1,4 @@
+/* Begins and ends a flush, and truncates the head: removes old samples and empty series. */
 #include "head_private.h"
 
 #include "tide/base/assert.h"

@@ -600,7 +600,7 @@ static void compare_stats(struct model *m)
     }
 }
 
-/* A timestamp array that a row of reads gave. */
+/* A timestamp array that a sequence of reads returned. */
 struct met {
     const int64_t *times_ms;
     size_t count;
@@ -629,7 +629,7 @@ static void meet(struct met *met, size_t *met_count, const struct tide_series_sa
     met[(*met_count)++] = (struct met){samples->times_ms, samples->count, hash};
 }
 
-/* Reads the set in a row of short reads, as queries over long ranges do. */
+/* Reads the set in a sequence of short reads, as queries over long ranges do. */
 static void compare_runs(struct model *m, struct tide_series_set *set, int64_t mint_ms,
                          int64_t maxt_ms)
 {

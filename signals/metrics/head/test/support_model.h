@@ -1,5 +1,5 @@
 /* A head next to a naive model of it: arrays of samples and of encoded histograms. Random
- * operations are done to both, and every answer is compared. */
+ * operations are done to both, and every result is compared. */
 #ifndef TIDE_HEAD_SUPPORT_MODEL_H
 #define TIDE_HEAD_SUPPORT_MODEL_H
 

@@ -118,7 +118,7 @@ static void test_arrival_stats__samples_before_the_first_request_may_be_late(voi
     tide_head_free(head);
 }
 
-/* Returns whether an answer lists this sample. */
+/* Returns whether a response lists this sample. */
 static bool tells(const struct tide_arrivals *a, int i, int64_t ts_ms)
 {
     char metric[16];

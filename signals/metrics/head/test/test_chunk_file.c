@@ -1,4 +1,4 @@
-/* Heads with a chunk file. test_head_model.c and test_head_threads.c check their answers. */
+/* Heads with a chunk file. test_head_model.c and test_head_threads.c check their query results. */
 #include "head_private.h"
 #include "support_model.h"
 

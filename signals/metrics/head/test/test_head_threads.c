@@ -26,7 +26,7 @@ struct shared {
     atomic_bool over;
 };
 
-/* The value of a sample follows from its time, so that a reader can tell what is right. */
+/* The value of a sample follows from its time, so that a reader can verify it. */
 static uint64_t bits_at(int64_t ts_ms, uint32_t series)
 {
     return tide_value_bits((double)((uint64_t)ts_ms * (series % 7)));
@@ -209,7 +209,7 @@ static void test_head__lets_readers_in_while_it_is_written(void **state)
             freezing = true;
         }
         if (k % 200 == 60 && k > 200) {
-            /* Told before it is done, since readers look after they have read. */
+            /* Announced before the truncation, because readers check it after they have read. */
             dropped_ms = (k - 150) / 100 * options.partition_ms;
             atomic_store(&shared.dropped_ms, dropped_ms);
             add_short_lived(shared.head, SERIES + (size_t)k * SHORT_LIVED);

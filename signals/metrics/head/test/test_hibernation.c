@@ -1,5 +1,5 @@
 /* When the index of a head hibernates, and what that changes. The tests of the model check that
- * answers and checkpoints stay the same. */
+ * query results and checkpoints stay the same. */
 #include "support_model.h"
 
 #include "head_private.h"

@@ -147,7 +147,7 @@ static enum tide_err apply_exemplars(struct tenant *tenant, const struct tide_pu
     return known == TIDE_ERR_NO_MEMORY ? known : TIDE_OK;
 }
 
-/* Stores metadata. What does not fit is dropped, since it only helps people. */
+/* Stores metadata. What does not fit is dropped, since it is only informational. */
 static enum tide_err apply_metadata(struct tenant *tenant, const struct tide_push *push)
 {
     struct tide_metadata_table *store = NULL;
@@ -164,8 +164,8 @@ static enum tide_err apply_metadata(struct tenant *tenant, const struct tide_pus
 }
 
 /* Takes back rejects of zeros if the stored sample is a zero with the other sign. Prometheus sends
- * -0 as 0, but its blocks have -0, so imports would else be rejected. This changes only the answer,
- * and comes after all that depends on the rejects. */
+ * -0 as 0, but its blocks have -0, so imports would otherwise be rejected. This changes only the
+ * response, and comes after all that depends on the rejects. */
 static enum tide_err accept_zeros(struct applier *applier, struct tenant *tenant,
                                   const struct tide_push *push, const uint32_t *refs)
 {
@@ -267,7 +267,7 @@ static enum tide_err append_deduplicated(struct applier *applier, struct tenant 
 /* Rules that read results of this age may have been evaluated without them. */
 #define OLD_RESULTS_MS 15000
 
-/* Tells the head what rulers need to know of how a push has arrived. */
+/* Records in the head how a push has arrived, for rulers. */
 static void note_arrival(const struct applier *applier, struct tide_head *head,
                          const struct tide_push *push)
 {

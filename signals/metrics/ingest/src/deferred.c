@@ -6,7 +6,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-/* ---- What is noted apart ---- */
+/* ---- Deferred samples ---- */
 
 struct deferred *tide__deferred_ref(struct deferred *deferred)
 {

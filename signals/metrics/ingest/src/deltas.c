@@ -1,10 +1,10 @@
-/* Running sums of deltas: data points of OpenTelemetry with delta temporality. The newest
- * sample of a series is its sum so far, of which a copy stays when that sample is flushed. So the
- * sum is on all replicas and in checkpoints.
+/* Running sums of deltas: data points of OpenTelemetry with delta temporality. The newest sample of
+ * a series is its sum so far, of which a copy stays when that sample is flushed. So the sum is on
+ * all replicas and in checkpoints.
  *
  * Only a delta that is newer than the sum is added. An older one is either a retry, which must
- * count once, or out of order, which its sender must hear of. Samples cannot tell these apart, and
- * may be in blocks. So each series remembers its last deltas. */
+ * count once, or out of order, which must be reported to its sender. The samples do not distinguish
+ * these cases, and may be in blocks. So each series remembers its last deltas. */
 #include "ingest_private.h"
 
 #include "tide/base/mem.h"
@@ -19,9 +19,9 @@ TIDE_COUNTER(repeated_deltas, "tide_ingester_delta_points_deduplicated_total", "
 #define REMEMBERED_MIN 32u
 #define REMEMBERED_MAX 1024u
 
-/* A sum with more exponential buckets begins anew, unless the delta alone has as many. So
- * deltas that each bring a new bucket cannot make a sum that costs more and more to store. SDKs
- * send at most 160 positive and 160 negative ones. */
+/* A sum with more exponential buckets is reset, unless the delta alone has as many. So deltas that
+ * each bring a new bucket cannot make a sum that costs more and more to store. SDKs send at most
+ * 160 positive and 160 negative ones. */
 #define SUM_BUCKETS_MAX 640u
 
 /* Identifies a delta that was added. */
@@ -224,7 +224,7 @@ static enum tide_err check_old(const struct deltas *deltas, const struct delta *
     return TIDE_ERR_OUT_OF_ORDER;
 }
 
-/* Notes that a delta was added. earlier: how many of its series came before it in the push. */
+/* Records that a delta was added. earlier: how many of its series came before it in the push. */
 static enum tide_err remember(struct series_table *table, const struct delta *delta, size_t earlier)
 {
     struct deltas *deltas;

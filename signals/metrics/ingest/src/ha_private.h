@@ -27,7 +27,8 @@
 /* Samples farther from 1970 are not deduplicated, so that differences of times do not overflow. */
 #define TIDE__HA_SERIES_TIME_MS_MAX (TIDE_HEAD_TIME_MS_MAX / 2)
 
-/* Most gaps that a series remembers. Beyond that, the shortest one counts as covered. */
+/* Maximum number of gaps that a series remembers. Beyond that, the shortest one counts as
+ * covered. */
 #define TIDE__HA_SERIES_GAPS_MAX 255u
 
 /* Samples that were taken, without a gap that another one would fit into. */
@@ -62,7 +63,8 @@ TIDE_CHECK_RESULT enum tide_err tide__ha_series_take(struct tide__ha_series *m, 
 
 /* For a table of struct tide__ha_series. */
 extern const struct series_table_type tide__ha_series_type;
-/* Like tide__series_table_restore(), for the layout of programs that knew only the last gap. */
+/* Like tide__series_table_restore(), for the layout of older versions, which stored only the last
+ * gap. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_series_restore_legacy(struct series_table *table,
                                                                struct tide_slice bytes,
                                                                uint32_t ref_count);
@@ -91,14 +93,14 @@ struct tide__ha_push {
     const struct tide_head_time_range *range;
     struct tide_arena *arena;
 };
-/* Leaves out what another replica has written already. The result is in the arena. Errors:
+/* Drops the samples that another replica has written already. The result is in the arena. Errors:
  * TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_dedup(const struct tide__ha_push *m,
                                                struct tide__ha_accepted *out);
 
 /* ---- Metrics ---- */
 
-/* Counts what was taken from whom. */
+/* Counts the accepted samples by HA replica. */
 struct tide__ha_counters {
     pthread_mutex_t lock;           /* Guards the others. No other lock is taken under it. */
     struct tide__ha_counter *items; /* By rising key. */

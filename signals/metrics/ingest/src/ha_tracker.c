@@ -27,8 +27,8 @@ static int64_t reach_of(const struct tide__ha_series *m)
     return reach_for(c < low ? low : c > high ? high : c);
 }
 
-/* Returns whether another sample may fit between two. It goes by the shortest recent distance,
- * because two gaps in a row make the median too long. */
+/* Returns whether another sample may fit between two. It uses the shortest recent distance, because
+ * two gaps in a row make the median too long. */
 static bool is_gap(const struct tide__ha_series *m, int64_t from_ms, int64_t to_ms)
 {
     uint32_t shortest_ms = m->steps_ms[0];
@@ -182,8 +182,8 @@ static size_t range_at(const struct tide__ha_series *m, int64_t ts_ms)
 
 /* ---- Samples ---- */
 
-/* Decides about a sample that is not newer than all others. At the distance of an interval, nobody
- * can tell that two replicas read a counter at different moments. */
+/* Decides about a sample that is not newer than all others. At the distance of an interval, it is
+ * not visible that two replicas read a counter at different times. */
 static enum tide_err take_out_of_order(struct tide__ha_series *m, uint32_t replica, int64_t ts_ms,
                                        bool *taken)
 {

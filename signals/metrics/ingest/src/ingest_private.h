@@ -110,7 +110,7 @@ TIDE_CHECK_RESULT enum tide_err tide__resolve(struct applier *applier, struct te
                                               const struct tide_push *push,
                                               struct tide_head_time_range range, bool no_new_series,
                                               struct tide__resolved *out);
-/* Prepares the answer: gives samples whose series was rejected the reason for that, and converts
+/* Prepares the response: gives samples whose series was rejected the reason for that, and converts
  * applier->new_refs to references of the log, which distributors use. */
 void tide__resolved_answer(struct applier *applier, const struct tenant *tenant,
                            const struct tide_push *push, struct tide_head_time_range range,
@@ -148,13 +148,13 @@ TIDE_CHECK_RESULT enum tide_err tide__deltas_save_sum(struct tenant *tenant, uin
  * TIDE_ERR_UNAVAILABLE clients would retry at once, and each attempt is in the Raft log. */
 TIDE_CHECK_RESULT enum tide_err tide__overwrite_check(const struct applier *applier,
                                                       const struct tide_push *push);
-/* Gives those samples their new value that the head has just rejected because another one is there,
- * and removes those that are to go. refs has the references of all samples. Hides the old results
- * that blocks have in the push's rule range. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+/* Overwrites the samples that the head has just rejected as duplicates, and removes those that the
+ * push deletes. refs has the references of all samples. Hides the old results that blocks have in
+ * the push's rule range. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
                                                 const struct tide_push *push, const uint32_t *refs,
                                                 const uint32_t *histogram_refs);
-/* Makes a new head note late samples from its first push on, if rules read its tenant. */
+/* Makes a new head track late samples from its first push on, if rules read its tenant. */
 void tide__watch_new_head(struct applier *applier, struct tenant *tenant);
 /* Returns the element of ingest.watched_ms for a tenant. */
 _Atomic int64_t *tide__watched_ms(struct ingest *ingest, struct tide_slice tenant);
@@ -189,8 +189,8 @@ TIDE_CHECK_RESULT enum tide_err tide__deferred_new(const struct ingest *ingest,
                                                    struct tide_head *head, struct deferred **out);
 struct deferred *tide__deferred_ref(struct deferred *deferred);
 void tide__deferred_unref(struct deferred *deferred); /* NULL is allowed. */
-/* Keeps a copy of those samples of a push that are older than the seal. The push has just been
- * applied. */
+/* Keeps a copy of those samples of a push that are older than the cut of the flush. The push has
+ * just been applied. */
 TIDE_CHECK_RESULT enum tide_err tide__defer(struct applier *applier, struct tenant *tenant,
                                             const struct tide_push *push, const uint32_t *refs,
                                             const uint32_t *histogram_refs);
@@ -244,7 +244,7 @@ TIDE_CHECK_RESULT enum tide_err tide__filter_begin(const struct ingest *ingest,
                                                    const struct tide_select *select,
                                                    const struct tide_pinned *pinned,
                                                    struct filter *out);
-/* Returns how to select from heads what tide__filter_apply() gets. */
+/* Returns the selection on heads whose result is passed to tide__filter_apply(). */
 struct tide_select tide__filter_select(const struct filter *filter,
                                        const struct tide_select *select);
 /* Takes over a set of series from heads, and returns one without the hidden samples. Errors: those
@@ -256,7 +256,8 @@ TIDE_CHECK_RESULT enum tide_err tide__filter_apply(const struct filter *filter,
                                                    struct tide_series_set **out);
 /* Returns whether a sample or exemplar of the series at this time is hidden. */
 bool tide__filter_hides(const struct filter *filter, struct tide_labels series, int64_t ts_ms);
-/* Joins the sets of all shards into one. Takes over the parts and their cover, even if it fails. */
+/* Joins the sets of all shards into one. Takes over the parts and the pinned shards, even if it
+ * fails. */
 TIDE_CHECK_RESULT enum tide_err tide__series_set_join(struct tide_series_set **parts,
                                                       size_t part_count, struct tide_pinned *pinned,
                                                       struct tide_series_set **out);

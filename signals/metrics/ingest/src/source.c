@@ -178,8 +178,8 @@ static enum tide_err give_arrivals(struct tide_head *head,
     return err;
 }
 
-/* Answers for one tenant in one shard. Names and values of labels go to the listing that all shards
- * share, everything else to the sink. */
+/* Serves a request for one tenant in one shard. Names and values of labels go to the listing that
+ * all shards share, everything else to the sink. */
 static enum tide_err tenant_ask(struct tenant *tenant, const struct tide_source_request *question,
                                 const struct filter *filter, struct tide_query_limits *limits,
                                 struct tide_label_collector *listing,

@@ -13,13 +13,13 @@ struct flush_store {
     struct tide_objects *objects;
 };
 
-/* A full hour ahead of the clock, so that telling shards the time changes nothing. */
+/* A full hour ahead of the clock, so that reporting the time to shards changes nothing. */
 extern int64_t flush_now_ms;
 
-/* For cmocka: *state becomes an open struct archived. */
+/* For cmocka: *state becomes an open struct flush_store. */
 int flush_setup(void **state);
 int flush_teardown(void **state);
-/* Moves all samples into blocks. Returns the first error. */
+/* Flushes all samples to blocks. Returns the first error. */
 enum tide_err flush_all(struct flush_store *a);
 /* Lists a block for a tenant in shard 0, as if it came from a backup. There is no such object. */
 void flush_add_block(struct flush_store *a, const char *tenant, int64_t min_ms, int64_t max_ms);

@@ -30,7 +30,7 @@ static int64_t store_clock_ms(void)
 
 void store_clock_set(struct store *store, int64_t clock_ms)
 {
-    /* The background thread tells the time under this lock. */
+    /* The background thread reports the time under this lock. */
     pthread_mutex_lock(&store->ingester->lock);
     atomic_store(&set_clock_ms, clock_ms);
     for (uint32_t i = 0; i < STORE_SHARDS; i++) {

@@ -27,10 +27,10 @@ int store_setup(void **state);
 int store_teardown(void **state);
 void store_open(struct store *store);
 void store_close(struct store *store);
-/* Opens and expects a failure; diag tells it. */
+/* Opens and expects a failure; diag has the reason. */
 enum tide_err store_open_err(struct store *store, struct tide_diag *diag);
 
-/* Sets the clock that all stores of the test go by, and has held it for an hour when this returns:
+/* Sets the clock that all stores of the test use, and has held it for an hour when this returns:
  * the logs of the open store know the time. Before the first call the clock is the machine's. */
 void store_clock_set(struct store *store, int64_t clock_ms);
 
@@ -39,8 +39,8 @@ void store_pass(struct store *store, int64_t ms);
 /* Applies store->options as a reload does, and waits until all logs have them. */
 void store_reload(struct store *store);
 
-/* Begins to move the samples before cut_ms into blocks, or ends it for INT64_MIN. Returns the index
- * of the seal in the log. */
+/* Begins a flush of the samples before cut_ms, or ends it for INT64_MIN. Returns the index of the
+ * seal in the log. */
 uint64_t store_seal(struct store *store, uint32_t shard, int64_t cut_ms);
 
 /* ---- Writing ---- */
@@ -64,7 +64,8 @@ struct outcome {
 };
 
 void request_init(struct request *request, struct store *store, const char *tenant);
-/* A new series {__name__="name", n="n"}. Answers what its samples use; *shard is where it lives. */
+/* Adds a new series {__name__="name", n="n"}. Returns the reference for its samples, and sets
+ * *shard. */
 uint32_t request_series(struct request *request, const char *name, int n, uint32_t *shard);
 /* One sample of such a series. */
 void request_sample(struct request *request, const char *name, int n, int64_t ts_ms, double value);
@@ -75,7 +76,7 @@ void request_histogram(struct request *request, const char *name, int n, int64_t
 void request_send(struct request *request, int64_t now_ms, struct outcome *out);
 void request_deinit(struct request *request);
 
-/* One sample, stored: the short way. */
+/* Writes one sample in a single call. */
 void write_one(struct store *store, const char *tenant, const char *name, int n, int64_t ts_ms,
                double value);
 

@@ -1,5 +1,5 @@
-/* What a deletion promises: what it matches is gone at its answer and stays away, all else stays,
- * and what comes later is kept. Tenants that have nothing left make room for others. */
+/* What a deletion promises: what it matches is gone when it returns and does not come back, all
+ * else stays, and what comes later is kept. Tenants that have nothing left make room for others. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -133,11 +133,12 @@ static void test_overwrite__samples_in_blocks_stay(void **state)
 
 /* ---- Results in blocks ---- */
 
-#define RESULTS 4       /* Series of the rule. */
-#define MOMENTS 90      /* One each minute. */
-#define BETWEEN_MS 7000 /* Another sender writes the same series so long after each moment. */
+#define RESULTS 4  /* Series of the rule. */
+#define MOMENTS 90 /* One each minute. */
+#define BETWEEN_MS                                                                                 \
+    7000 /* Another sender writes the same series this long after each evaluation time. */
 
-/* The result at each moment; 0: none. */
+/* The result at each evaluation time; 0: none. */
 struct results {
     int values[RESULTS][MOMENTS];
     int64_t first_ms;
@@ -170,7 +171,7 @@ static void write_between(const struct results *r)
     request_deinit(&request);
 }
 
-/* Replaces all results from one moment to another. Returns what the shards say. */
+/* Replaces all results between two evaluation times. Returns the result from the shards. */
 static enum tide_err write_span(struct results *r, int first, int last)
 {
     const struct tide_label label = {TIDE_SLICE(TIDE_LABEL_METRIC), TIDE_SLICE("x")};

@@ -1,5 +1,5 @@
-/* Retention by selector: samples past it are in no answer, whether they are in a head or in a
- * block, and results that had them count as old. */
+/* Retention by selector: samples past it are in no query result, whether they are in a head or in a
+ * block, and results that had them are invalidated. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -122,9 +122,9 @@ static void texts_check(struct texts *found, struct texts *expected)
     assert_int_equal(found->count, expected->count);
 }
 
-/* ---- Asking ---- */
+/* ---- Queries ---- */
 
-/* Callers ask again after TIDE_ERR_UNAVAILABLE: samples have just moved into blocks. */
+/* Callers retry after TIDE_ERR_UNAVAILABLE: samples have just moved into blocks. */
 static struct tide_series_set *select_all(const struct tide_source *source,
                                           const struct tide_select *select,
                                           struct tide_query_limits *limits)
@@ -351,7 +351,7 @@ static void add_range(void *context, int64_t min_ms, int64_t max_ms)
     range[1] = max_ms > range[1] ? max_ms : range[1];
 }
 
-/* Gets the times that have changed since the moment. */
+/* Gets the times that have changed since the epoch. */
 static void changed_since(struct flush_store *a, uint64_t since, int64_t range[2])
 {
     const struct tide_source *source = tide_ingest_source(a->store.ingester);

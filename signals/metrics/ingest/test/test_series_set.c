@@ -36,7 +36,7 @@ struct plain_set {
     const struct plain *plain;
     size_t first;
     bool *freed;
-    enum tide_err err; /* What its read answers. */
+    enum tide_err err; /* The result of its read. */
 };
 
 static enum tide_err plain_labels(struct tide_series_set *set, size_t i, struct tide_arena *arena,

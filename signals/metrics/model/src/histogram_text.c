@@ -1,3 +1,4 @@
+/* Parses a native histogram from text. */
 #include "tide/base/number.h"
 #include "tide/model/histogram.h"
 

@@ -1,6 +1,6 @@
-/* Whatever is asked about whatever samples: the engine answers or rejects with a reason, keeps to
- * its limits, and answers the same bits with one thread and with three. The first byte chooses the
- * samples, the others the query. FUZZ_SHOW=1 in the environment prints what is asked. */
+/* For any query and any samples, the engine returns a result or an error with a reason, keeps to
+ * its limits, and returns the same bits with one thread and with three. The first byte chooses the
+ * samples, the others the query. FUZZ_SHOW=1 in the environment prints the query. */
 #include "support_hostile.h"
 #include "support_result.h"
 

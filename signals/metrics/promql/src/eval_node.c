@@ -1,3 +1,4 @@
+/* Evaluates the nodes of a syntax tree as scalars or vectors. */
 #include "split_by_interval_private.h"
 #include "stats/node_stats_private.h"
 #include "stats/sample_stats_private.h"

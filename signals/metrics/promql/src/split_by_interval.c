@@ -31,14 +31,14 @@ TIDE_COUNTER(intervals_total, "tide_promql_split_intervals_total", "",
 /* A long interval has at least this many times the steps of the windows before it, whose samples
  * are read twice. */
 #define WINDOWS_MIN 8
-/* The points of a subquery may have the memory of so many sparse values, if its outer steps can be
- * split. */
+/* The points of a subquery may have the memory of this many sparse values, if its outer steps can
+ * be split. */
 #define SUBQUERY_SMALL_VALUES 2
 /* The load that the next interval should have, and the most that it grows at a time. */
 #define LOAD_WANTED 800.0
 #define GROWTH_MAX 4.0
-/* If memory runs out, the interval is cut to a quarter: at most so often in a query, and not if
- * there would be more than about so many intervals. Such a query could not finish anyway. */
+/* If memory runs out, the interval is cut to a quarter: at most this often in a query, and not if
+ * there would be more than about this many intervals. Such a query could not finish anyway. */
 #define MEMORY_RETRIES_MAX 16
 #define MEMORY_INTERVALS_MAX 1024
 
@@ -297,7 +297,8 @@ static double wanted_factor(const struct split *s)
     return LOAD_WANTED / (1.0 + atomic_load(&s->interval.load));
 }
 
-/* Decides after a failed attempt of so many steps whether fewer may succeed, and prepares that. */
+/* Decides after a failed attempt of this many steps whether fewer may succeed, and prepares
+ * that. */
 static bool shorten(struct split *s, size_t steps, enum tide_err err)
 {
     struct tide__eval *eval = s->eval;

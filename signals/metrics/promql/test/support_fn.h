@@ -178,7 +178,7 @@ static inline void fn_cut(struct fn_series *f, size_t step_count, int64_t first_
     };
 }
 
-/* Runs a range function over the windows; the answer is in out and out_present. */
+/* Runs a range function over the windows; the result is in out and out_present. */
 static inline void fn_run(struct fn_series *f, struct fn_eval *e, enum tide_fn fn)
 {
     const struct tide__function *function = tide__function(fn);
@@ -208,7 +208,7 @@ static inline void fn_run(struct fn_series *f, struct fn_eval *e, enum tide_fn f
     tide_arena_free(arena);
 }
 
-/* The answer of a single window over all samples given, with times 0, 10 s, 20 s, …. */
+/* The result of a single window over all samples given, with times 0, 10 s, 20 s, …. */
 static inline double fn_over(struct fn_series *f, struct fn_eval *e, enum tide_fn fn,
                              const double *values, size_t count)
 {
@@ -273,8 +273,8 @@ static inline void fn_assert_same(double got, double want)
         fail_msg("got %.17g, want %.17g", got, want);
 }
 
-/* Answers whether want holds for window s, with *out set if so; the definition, window by window.
- */
+/* Returns whether want holds for window s, with *out set if so; the definition, window by
+ * window. */
 typedef bool (*fn_definition)(const struct fn_series *f, const struct fn_eval *e, size_t s,
                               double *out);
 

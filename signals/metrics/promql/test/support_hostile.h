@@ -17,7 +17,7 @@ struct support_source *support_hostile_source(uint64_t seed, bool wide);
 /* A generator of queries over such series that draws from bytes first, from its state after them.
  */
 struct generator support_hostile_generator(const uint8_t *bytes, size_t count);
-/* Appends a query to text and answers how to ask it: at most 300 steps, times anywhere. expr is a
+/* Appends a query to text and returns its parameters: at most 300 steps, times anywhere. expr is a
  * view of text. */
 struct tide_engine_params support_hostile_query(struct generator *g, struct tide_buf *text);
 

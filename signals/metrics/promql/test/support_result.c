@@ -97,7 +97,8 @@ static void compare_series(const struct tide_result_series *a, const struct tide
     }
 }
 
-/* An annotation without its place in the query, "… (1:5)": the same may be asked in other words. */
+/* An annotation without its place in the query, "… (1:5)": equivalent queries may be written
+ * differently. */
 static struct tide_slice without_place(struct tide_slice annotation)
 {
     while (annotation.len > 0 && annotation.ptr[annotation.len - 1] != '(')

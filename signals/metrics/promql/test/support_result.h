@@ -1,4 +1,4 @@
-/* Comparing two answers of the engine bit by bit. */
+/* Compares two results of the engine bit by bit. */
 #ifndef TIDE_PROMQL_SUPPORT_RESULT_H
 #define TIDE_PROMQL_SUPPORT_RESULT_H
 
@@ -8,7 +8,7 @@ struct support_result {
     enum tide_err err;
     struct tide_diag diag;
     struct tide_engine_result *result; /* NULL after an error. */
-    /* Of the counter reset hints, only that of gauges is compared with this answer. The others
+    /* Of the counter reset hints, only that of gauges is compared with this result. The others
      * depend on whether the sample before the first window was read. */
     bool ignores_reset_hints;
 };
@@ -20,9 +20,9 @@ struct support_result support_ask(struct tide_engine *engine,
                                   struct tide_query_limits *limits);
 void support_result_free(struct support_result *answer);
 
-/* Appends to *difference what differs first; nothing when the answers are the same: error, labels,
- * times, bits of values and histograms (all NaNs count as one), warnings and infos
- * but for their places in the query. */
+/* Appends to *difference what differs first; nothing when the results are the same: error, labels,
+ * times, bits of values and histograms (all NaNs count as one), warnings and infos but for their
+ * places in the query. */
 void support_results_compare(const struct support_result *a, const struct support_result *b,
                              struct tide_buf *difference);
 

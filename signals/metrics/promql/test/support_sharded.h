@@ -19,7 +19,7 @@ struct support_sharded {
     size_t requests;    /* sent this many pushdown requests, */
     size_t answered;    /* and got them. */
     enum tide_err last; /* After all responses, a pushdown request fails with this error. */
-    /* Called with each answer of a shard, which it may replace. May be NULL. */
+    /* Called with each response of a shard, which it may replace. May be NULL. */
     struct tide_slice (*spoil)(void *context, struct tide_slice answer);
     void *spoil_context;
 };

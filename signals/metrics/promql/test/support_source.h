@@ -22,7 +22,7 @@ struct support_source {
     size_t capacity;
     bool share_times; /* Series with equal timestamps are read with one array for all. */
     const struct tide_changes *changes; /* The last changes of samples. NULL: just now. */
-    enum tide_err fail_read;            /* Unless TIDE_OK: what every read answers. */
+    enum tide_err fail_read;            /* Unless TIDE_OK: the error that every read returns. */
 };
 
 /* These abort when there is no memory. */

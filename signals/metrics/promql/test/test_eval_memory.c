@@ -78,8 +78,8 @@ static enum tide_err ask(const char *expr, bool instant, struct tide_query_limit
     return tide_engine_query(engine, &params, &src->source, limits, out, diag);
 }
 
-/* The query fails for the memory alone, holds none afterwards, and answers as before when nothing
- * fails: with a value, or with the error that is its answer. */
+/* The query fails for the memory alone, holds none afterwards, and returns the same as before when
+ * nothing fails: a value, or its expected error. */
 static void survive(const char *expr, bool instant)
 {
     struct tide_engine_result *result = NULL;

@@ -136,7 +136,7 @@ static bool same_bits(double a, double b)
     return tide_value_bits(a) == tide_value_bits(b) || (isnan(a) && isnan(b));
 }
 
-/* Both answers are the same in every bit; frees them. */
+/* Checks that both results are equal bit for bit, and frees them. */
 static void expect_same(struct tide_slice expr, struct support_result a, struct support_result b)
 {
     struct tide_buf difference = {0};
@@ -229,7 +229,7 @@ static const struct tide_result_series *find_series(const struct tide_engine_res
     return NULL;
 }
 
-/* Compares step s of a range answer with the instant answer at its time. */
+/* Compares step s of a range query with the instant query at its time. */
 static void expect_step(struct tide_slice expr, const struct tide_engine_result *range, size_t s,
                         const struct tide_engine_result *instant)
 {

@@ -72,7 +72,7 @@ static int compare_ascending(const void *a, const void *b)
     return x < y ? -1 : x > y;
 }
 
-/* The window without NaN, in order; answers how many. */
+/* The window without NaN, in order; returns the number of values. */
 static size_t numbers(const struct fn_series *f, size_t s, double *out)
 {
     size_t count = 0;

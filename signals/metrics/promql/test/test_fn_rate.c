@@ -140,7 +140,7 @@ struct example {
     enum reach reach;
     int64_t at_ms;
     int64_t range_ms;
-    double want; /* NaN: no answer. */
+    double want; /* NaN: no result. */
 };
 
 static void check_examples(int64_t step_ms, const double *values, size_t count,

@@ -1,5 +1,5 @@
-/* Whatever happened to the samples meanwhile, an answer with the help of the cache has the same
- * bits as one without it. REUSE_ROUNDS makes the test longer, REUSE_SEED changes its choices. */
+/* Whatever happened to the samples meanwhile, a result computed with the cache has the same bits as
+ * one without it. REUSE_ROUNDS makes the test longer, REUSE_SEED changes its choices. */
 #include "support_generate.h"
 #include "support_result.h"
 #include "support_sharded.h"
@@ -162,7 +162,7 @@ static struct tide_engine_params last_steps(const struct world *w, struct tide_s
                                        .step_ms = step_ms};
 }
 
-/* An answer with what it borrows. */
+/* A result with what it borrows. */
 struct asked {
     struct support_sharded sharded;
     struct tide_query_limits limits;
@@ -192,7 +192,7 @@ static void asked_free(struct asked *asked)
     support_sharded_deinit(&asked->sharded);
 }
 
-/* Compares the answers of all engines. */
+/* Compares the results of all engines. */
 static void expect_same(struct world *w, const struct tide_engine_params *params)
 {
     struct asked plain, other;

@@ -1,4 +1,4 @@
-/* Queries made to hurt: each gets an answer in little time and memory. */
+/* Hostile queries: each is parsed or rejected with little time and memory. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -260,7 +260,7 @@ static void test_parse__survives_each_failed_allocation(void **state)
     }
 }
 
-/* Queries with a byte changed, omitted or doubled: whatever the answer, it is one. */
+/* Queries with a byte changed, omitted or doubled: each is either parsed or rejected. */
 static void test_parse__answers_spoiled_queries(void **state)
 {
     struct generator generator = {.state = 7, .odd_spelling = true, .duration_expressions = true};

@@ -170,8 +170,8 @@ static void expect_plan(struct world *w, struct tide_engine *engine,
     support_result_free(&answer);
 }
 
-/* Asks both engines and compares the answers bit by bit, and what they read if either the querier
- * or the shards read everything. Returns whether there is a result. */
+/* Queries both engines and compares the results bit by bit, and what they read if either the
+ * querier or the shards read everything. Returns whether there is a result. */
 static bool expect_same(struct world *w, struct tide_engine_params *params)
 {
     struct tide_buf difference = {0};
@@ -398,7 +398,7 @@ static void test_pushdown__that_come_to_nothing_do_not_count(void **state)
     world_deinit(&w);
 }
 
-/* Whatever the query and however many the shards, the answer has the same bits. */
+/* Whatever the query and however many the shards, the result has the same bits. */
 static void test_pushdown__does_not_change_results(void **state)
 {
     static const char *const metrics[] = {"a_total", "b", "h_bucket"};
@@ -492,7 +492,7 @@ static void on_missing(void *context, uint32_t shard, enum tide_err why, const c
 {
     struct told *told = context;
 
-    assert_int_equal(told->answers, 0); /* The querier hears of it before any answer. */
+    assert_int_equal(told->answers, 0); /* The querier is notified before any response. */
     assert_int_equal(shard, 5);
     assert_int_equal(why, TIDE_ERR_NOT_LEADER);
     assert_string_equal(detail, "moved away");
@@ -506,7 +506,7 @@ static bool count_answer(void *context, const union tide_source_response *answer
     return true;
 }
 
-/* Keeps the request that the engine asks, and answers nothing. */
+/* Keeps the request of the engine, and returns no response. */
 static enum tide_err keep_request(void *context, const struct tide_source_request *request,
                                   struct tide_query_limits *limits, struct tide_response_sink sink,
                                   struct tide_diag *diag)
@@ -518,7 +518,7 @@ static enum tide_err keep_request(void *context, const struct tide_source_reques
     return TIDE_OK;
 }
 
-/* Has an ingester with shards 5 and 7 answer a query from the given samples. */
+/* Has an ingester with shards 5 and 7 evaluate a query on the given samples. */
 static enum tide_err answer_from(const struct world *w, const struct tide_source *samples,
                                  struct tide_slice expr, struct tide_query_limits *limits,
                                  struct told *told)
@@ -550,7 +550,7 @@ static enum tide_err answer_from(const struct world *w, const struct tide_source
     return err;
 }
 
-/* No part of an answer has a shard that another part lacks. */
+/* No part of a response has a shard that another part lacks. */
 static void test_pushdown__leave_out_a_shard_that_is_lost_meanwhile(void **state)
 {
     struct world w;
@@ -661,7 +661,7 @@ static struct tide_slice cut(void *context, struct tide_slice answer)
     return (struct tide_slice){answer.ptr, len < answer.len ? len : answer.len};
 }
 
-/* An answer that ends too early is an error, wherever it ends. */
+/* A response that ends too early is an error, wherever it ends. */
 static void test_pushdown__rejects_truncated_responses(void **state)
 {
     static const char *const queries[] = {"stddev by (job) (b)", "b", "min(b)", "quantile(0.5, b)"};
@@ -705,7 +705,7 @@ static struct tide_slice shorten_usage(void *context, struct tide_slice answer)
 }
 
 /* An ingester does not decide how many steps a query has. Its counts are rejected or omitted, and
- * nobody reads behind them. */
+ * nothing is read past their end. */
 static void test_pushdown__use_no_statistics_of_other_steps(void **state)
 {
     static const char *const queries[] = {"min(b)", "sum(rate(a_total[1m]))"};
@@ -730,7 +730,7 @@ static void test_pushdown__use_no_statistics_of_other_steps(void **state)
     world_deinit(&w);
 }
 
-/* Keeps the length of the longest answer. */
+/* Keeps the length of the longest response. */
 static struct tide_slice measure(void *context, struct tide_slice answer)
 {
     size_t *longest = context;

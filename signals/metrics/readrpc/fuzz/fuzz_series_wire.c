@@ -1,6 +1,6 @@
-/* Property: any bytes are a message of the read protocol or corrupt, whichever is asked for; what
- * decodes may be used, and samples come back from what they are encoded to. The first byte says
- * which decoder reads the rest. */
+/* Property: any bytes are a message of the read protocol or corrupt, whichever type is expected;
+ * what decodes may be used, and samples come back from what they are encoded to. The first byte
+ * says which decoder reads the rest. */
 #include "wire_private.h"
 
 #include "tide/base/assert.h"
@@ -87,7 +87,7 @@ static void check_samples(struct tide_slice bytes, struct tide_arena *arena)
     tide_buf_deinit(&again);
 }
 
-/* An answer is one to a single question, and can be given again. */
+/* A response belongs to a single kind of request, and can be encoded again. */
 static void check_found(struct tide_slice bytes, struct tide_arena *arena)
 {
     enum tide_err err;
@@ -102,7 +102,7 @@ static void check_found(struct tide_slice bytes, struct tide_arena *arena)
     for (unsigned ask = TIDE_REQUEST_LABELS; ask <= TIDE_REQUEST_ARRIVALS; ask++) {
         union tide_source_response response;
 
-        if (ask == TIDE_REQUEST_PUSHDOWN) /* Its answers look like those to LABELS. */
+        if (ask == TIDE_REQUEST_PUSHDOWN) /* Its responses look like those to LABELS. */
             continue;
         err = tide__read_response_of((enum tide_request_kind)ask, found, arena, &response);
         check_err(err);

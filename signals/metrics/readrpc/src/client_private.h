@@ -20,7 +20,7 @@ struct tide__sample_request {
     Series__Range range;               /* The series that have not arrived yet. */
     struct tide__page *first, *last;
     bool complete;
-    bool abandoned; /* Nobody waits for it. It is freed once it is complete. */
+    bool abandoned; /* No reader waits for it. It is freed once it is complete. */
     enum tide_err err;
 };
 

@@ -2,7 +2,7 @@
  * process, whichever nodes lead the shards.
  *
  * Readers go through a set in runs of series; several readers may take runs in turn. From the
- * second run on, the next runs are asked for while the query works on this one. */
+ * second run on, the next runs are prefetched while the query works on this one. */
 #include "client_private.h"
 
 #include "tide/base/assert.h"
@@ -10,10 +10,10 @@
 
 #include <stdlib.h>
 
-/* How many runs are asked for ahead. They are as long as the last one. */
+/* Number of runs that are prefetched. They are as long as the last one. */
 #define PREFETCH_RUNS ((size_t)4)
-/* In a run of so few series, a node is asked once for those of all its shards. Each shard then
- * decodes the whole answer. */
+/* In a run of at most this many series, a node gets one request for all its shards. Each shard then
+ * decodes the whole response. */
 #define JOIN_SERIES 128u
 
 /* The series of one shard. */
@@ -26,11 +26,11 @@ struct part {
     size_t start; /* Its index in this set. */
 };
 
-/* A run whose samples were asked for. It is kept until readers have taken all of it. */
+/* A run whose samples were requested. It is kept until readers have taken all of it. */
 struct fetch {
     struct fetch *next;
     size_t first, count;
-    size_t left;    /* Series that nobody has taken yet. */
+    size_t left;    /* Series that no reader has taken yet. */
     unsigned users; /* Readers that are taking some. */
     int64_t mint_ms, maxt_ms;
     size_t piece_count;
@@ -53,9 +53,9 @@ struct set {
 
     /* Guarded by the session's lock. */
     struct fetch *fetches;
-    /* The progress of the readers, which tells which runs they need next. */
+    /* The progress of the readers, which predicts which runs they need next. */
     int64_t scan_mint_ms, scan_maxt_ms;
-    size_t scan_next; /* All series before it were asked for. */
+    size_t scan_next; /* All series before it were requested. */
     size_t scan_run;  /* Length of the longest run. */
 };
 
@@ -120,7 +120,7 @@ static enum tide_err set_label_values(struct tide_series_set *base, size_t first
     return err;
 }
 
-/* ---- Asking for samples ---- */
+/* ---- Requesting samples ---- */
 
 static void fetch_drop_locked(struct fetch *fetch)
 {
@@ -130,8 +130,8 @@ static void fetch_drop_locked(struct fetch *fetch)
     tide_mem_free(fetch);
 }
 
-/* Asks a node for the series of item i, and for those of later items that it has if the run is
- * short. They follow each other in the node's set. */
+/* Requests the series of item i from a node, and those of later items that the node has if the run
+ * is short. They follow each other in the node's set. */
 static enum tide_err request_page_locked(struct fetch *fetch, size_t i)
 {
     struct fetched *item = &fetch->pieces[i];
@@ -156,7 +156,7 @@ static enum tide_err request_page_locked(struct fetch *fetch, size_t i)
     return err;
 }
 
-/* Asks for a run. Returns NULL if there is no memory; any other failure is kept in the fetch for
+/* Requests a run. Returns NULL if there is no memory; any other failure is kept in the fetch for
  * the reader that wants it. */
 static struct fetch *fetch_start_locked(struct set *set, size_t first, size_t count,
                                         int64_t mint_ms, int64_t maxt_ms)
@@ -187,7 +187,7 @@ static struct fetch *fetch_start_locked(struct set *set, size_t first, size_t co
     return fetch;
 }
 
-/* Returns the fetch with series i, or NULL if it was not asked for. */
+/* Returns the fetch with series i, or NULL if it was not requested. */
 static struct fetch *fetch_of_locked(const struct set *set, size_t i, int64_t mint_ms,
                                      int64_t maxt_ms)
 {
@@ -198,8 +198,8 @@ static struct fetch *fetch_of_locked(const struct set *set, size_t i, int64_t mi
     return NULL;
 }
 
-/* Asks for those series of a run that were not asked for yet. Returns false if there is no memory.
- */
+/* Requests those series of a run that were not requested yet. Returns false if there is no
+ * memory. */
 static bool fetch_run_locked(struct set *set, size_t first, size_t count, int64_t mint_ms,
                              int64_t maxt_ms)
 {
@@ -242,7 +242,7 @@ static void fetches_drop_locked(struct set *set, bool all)
     }
 }
 
-/* Asks for a run, and for the runs after it if the readers go through the set in order. */
+/* Requests a run, and prefetches the runs after it if the readers go through the set in order. */
 static bool fetch_ahead_locked(struct set *set, size_t first, size_t count, int64_t mint_ms,
                                int64_t maxt_ms)
 {
@@ -273,7 +273,7 @@ static bool fetch_ahead_locked(struct set *set, size_t first, size_t count, int6
         const size_t here = left < count ? left : count;
 
         if (!fetch_run_locked(set, set->scan_next, here, mint_ms, maxt_ms))
-            break; /* A reader will ask for it. */
+            break; /* A reader will request it. */
         set->scan_next += here;
     }
     return true;
@@ -440,7 +440,7 @@ static enum tide_err take_run_locked(struct set *set, size_t first, size_t count
         fetch->users++;
         err = fetch_wait_locked(set, fetch);
         if (err == TIDE_OK) {
-            tide_read_session_unlock(session); /* Nobody changes a complete fetch. */
+            tide_read_session_unlock(session); /* A complete fetch is immutable. */
             err = take_fetch(fetch, &t);
             tide_read_session_lock(session);
             if (err == TIDE_OK && t.count > 0)
@@ -552,7 +552,7 @@ static enum tide_err node_order(const struct set *set, const uint32_t *order, st
     return TIDE_OK;
 }
 
-/* Other nodes keep their order, and are asked for lists of series. */
+/* Other nodes keep their order, and get requests for lists of series. */
 static enum tide_err set_reorder(struct tide_series_set *base, const uint32_t *order)
 {
     const struct set *set = (const struct set *)base;

@@ -1,4 +1,4 @@
-/* Answers reads of series by other processes from a tide_source. */
+/* Serves reads of series by other processes from a tide_source. */
 #include "tide/readrpc/readrpc.h"
 
 #include "wire_private.h"

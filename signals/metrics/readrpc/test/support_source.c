@@ -211,7 +211,7 @@ static bool wants(const struct tide_select *select, uint32_t shard)
     return false;
 }
 
-/* Tells a block and a tombstone of each shard. */
+/* Reports a block and a tombstone of each shard. */
 static void tell_catalog(const struct fake_source *fake, const struct tide_select *select)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -312,7 +312,7 @@ static enum tide_err fake_select(void *context, const struct tide_select *select
     return err;
 }
 
-/* Answers with what a series has. Returns whether more is wanted. */
+/* Responds with the data of a series. Returns whether more is wanted. */
 static bool response_for(const struct fake_source *fake, const struct tide_source_request *question,
                          size_t i, struct tide_response_sink sink)
 {

@@ -26,10 +26,10 @@ struct fake_source {
     _Atomic bool blocks;   /* Selections wait until it is false or they are canceled. */
     _Atomic uint64_t sets; /* Alive. */
     _Atomic uint64_t selects;
-    _Atomic uint64_t asks;        /* Questions other than selections. */
-    _Atomic uint64_t needs_bytes; /* Memory that each selection and question needs for a moment. */
-    _Atomic uint64_t proven;      /* Selections and questions that came with a proof. */
-    _Atomic uint64_t anywhere;    /* Requests that any replica may answer. */
+    _Atomic uint64_t asks;        /* Requests other than selections. */
+    _Atomic uint64_t needs_bytes; /* Memory that each selection and request needs temporarily. */
+    _Atomic uint64_t proven; /* Selections and requests that came with a leadership confirmation. */
+    _Atomic uint64_t anywhere; /* Requests that any replica may serve. */
     _Atomic uint64_t reads;
 };
 

@@ -282,7 +282,7 @@ static void test_cluster_source__several_readers_share_a_selection(void **state)
     cluster_stop(&c);
 }
 
-/* What was told of blocks, in the order of its text. */
+/* The blocks that were reported, sorted by their text. */
 struct told {
     char lines[4 * SHARDS][64];
     size_t count;
@@ -524,7 +524,7 @@ static void test_cluster_source__a_node_that_hangs_is_left(void **state)
     check_moves(true);
 }
 
-/* A node that is slow goes on when another one was asked for its shards. */
+/* A slow node continues after its shards were requested from another node. */
 static void *hurry_when_helped(void *context)
 {
     struct cluster *c = context;
@@ -579,8 +579,8 @@ static void test_cluster_source__a_slow_node_responses_if_the_others_cannot(void
     check_second_try(false);
 }
 
-/* Node 1 hangs, and nobody else has all of its shards. Without them the answer would be wrong, and
- * it may still come. */
+/* Node 1 hangs, and no other node has all of its shards. Without them the result would be wrong,
+ * and it may still come. */
 static void check_waits(uint32_t replicas, uint32_t other)
 {
     struct cluster c;
@@ -628,7 +628,7 @@ static void test_cluster_source__the_shard_that_cannot_response_is_named(void **
     assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag),
                      TIDE_ERR_NOT_LEADER);
     assert_non_null(strstr(diag.text, "shard 5"));
-    /* It asked again for half of the time. */
+    /* It retried for half of the time. */
     assert_in_range(limits.deadline_mono_ms - tide_clock_mono_ms(), 1, 15000);
     assert_true(atomic_load(&c.nodes[1].fake.selects) > 1);
     cluster_stop(&c);
@@ -716,7 +716,7 @@ static void test_cluster_source__a_canceled_call_ends_on_both_sides(void **state
                      TIDE_ERR_CANCELED);
     assert_in_range(tide_clock_mono_ms() - start_ms, 90, 8000);
     pthread_join(thread, NULL);
-    /* Its source was told: stopping waits for it, and it still blocks others. */
+    /* Its source was notified: stopping waits for it, and it still blocks others. */
     cluster_stop(&c);
 }
 
@@ -765,7 +765,7 @@ static void test_cluster_source__limits_travel(void **state)
     late.deadline_mono_ms = tide_clock_mono_ms() + 150;
     assert_int_equal(c.source->select(c.source->context, &select, &late, &set, &diag),
                      TIDE_ERR_TIMEOUT);
-    /* Also when nobody can be asked in time. */
+    /* Also when no node can be reached in time. */
     late.deadline_mono_ms = tide_clock_mono_ms() - 1;
     assert_int_equal(c.source->select(c.source->context, &select, &late, &set, &diag),
                      TIDE_ERR_TIMEOUT);
@@ -808,13 +808,13 @@ static void test_cluster_source__votes_prove_who_leads(void **state)
     atomic_store(&c.nodes[0].term, 0);
     select_by_votes(&c, 1, 0);
     atomic_store(&c.nodes[0].term, 5);
-    /* If node 1 leads everything, the other one is not asked, and there is no majority. */
+    /* If node 1 leads everything, the other one gets no request, and there is no majority. */
     fake_view_lead_all(c.view, 1);
     select_by_votes(&c, 1, 0);
     cluster_stop(&c);
 }
 
-/* Asks for all labels, and returns how often the nodes were asked. */
+/* Requests all labels, and returns the number of requests that the nodes received. */
 static uint64_t ask_labels(struct cluster *c, struct tide_query_limits *limits, enum tide_err err)
 {
     const struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS,
@@ -842,7 +842,7 @@ static void test_cluster_source__nodes_share_the_memory_of_a_query(void **state)
     atomic_store(&c.nodes[0].fake.needs_bytes, 40 << 20);
     atomic_store(&c.nodes[1].fake.needs_bytes, 40 << 20);
     assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 2);
-    /* More than a half: this node is asked again when the other one is done. */
+    /* More than a half: this node gets another request when the other one is done. */
     atomic_store(&c.nodes[0].fake.needs_bytes, 60 << 20);
     assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 3);
     atomic_store(&c.nodes[0].fake.needs_bytes, 110 << 20);
@@ -858,14 +858,14 @@ static void test_cluster_source__any_replica_responses_if_it_may(void **state)
 
     (void)state;
     series_count =
-        10; /* A node that is slow to answer is probed, and a late probe counts as failed. */
+        10; /* A node that is slow to respond is probed, and a late probe counts as failed. */
     cluster_start(&c, false);
     series_count = SERIES;
-    /* One node answers for all shards, and the next query goes to the other one. */
+    /* One node responds for all shards, and the next query goes to the other one. */
     for (int i = 0; i < 4; i++)
         assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 1);
     assert_int_equal(atomic_load(&c.nodes[0].fake.asks), 2);
-    /* If one is behind or gone, the other one answers at once. */
+    /* If one is behind or gone, the other one responds at once. */
     fake_source_lead_all(&c.nodes[1].fake, false);
     assert_int_equal(ask_labels(&c, &limits, TIDE_OK) + ask_labels(&c, &limits, TIDE_OK), 3);
     node_stop(&c.nodes[1]);
@@ -893,7 +893,7 @@ static void test_cluster_source__a_follower_may_take_its_time(void **state)
 
     (void)state;
     cluster_start(&c, false);
-    /* On a busy machine a probe may be late, and then the other node is rightly asked. */
+    /* On a busy machine a probe may be late, and then the other node correctly gets the request. */
     for (int tries = 0; tries < 20 && asks != 1; tries++) {
         pthread_t thread;
 
@@ -907,7 +907,7 @@ static void test_cluster_source__a_follower_may_take_its_time(void **state)
     assert_int_equal(asks, 1);
 }
 
-/* ---- Questions ---- */
+/* ---- Source requests ---- */
 
 struct found {
     uint64_t count;

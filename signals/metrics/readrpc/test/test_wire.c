@@ -85,7 +85,7 @@ static void test_wire__impossible_requests_are_refused(void **state)
     }
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 static void test_wire__responses_are_to_their_question(void **state)
 {

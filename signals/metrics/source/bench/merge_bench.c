@@ -1,10 +1,10 @@
-/* Question: what does it cost that samples are in several blocks instead of one? Input: targets of
- * 100 series each, scraped every minute, cut into 1 to 360 blocks by time; of the series 4 in 10
- * are constant, 3 are counters, 2 move now and then, 1 is noise. Seeded. They are read as the
- * evaluator reads them, the second time, when pages are in memory. Then many series with few
- * samples each, in three inputs: what finding them costs. CPU time, the least of some runs.
- * Usage: merge_bench [series [days [series of the second question]]]. Baseline: one block. One JSON
- * line a figure. */
+/* Measures the cost of reading samples from several blocks instead of one. Input: targets of 100
+ * series each, scraped every minute, cut into 1 to 360 blocks by time; of the series 4 in 10 are
+ * constant, 3 are counters, 2 move now and then, 1 is noise. Seeded. They are read as the evaluator
+ * reads them, the second time, when pages are in memory. Then many series with few samples each, in
+ * three inputs: what finding them costs. CPU time, the least of some runs.
+ * Usage: merge_bench [series [days [series of the second part]]]. Baseline: one block. Prints one
+ * line of JSON for each result. */
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/block/block.h"

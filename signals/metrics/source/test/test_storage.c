@@ -226,7 +226,7 @@ static struct tide_slice label_of(struct tide_series_set *set, size_t i, struct 
     return value;
 }
 
-/* Reads all that is selected, and compares; answers how many samples there were. */
+/* Reads all that is selected, and compares; returns the number of samples. */
 static uint64_t compare_set(struct tide_series_set *set, const struct tide_select *select)
 {
     struct tide_batch batch = {.arena = tide_arena_new(0), .keeps = true};
@@ -631,7 +631,7 @@ static void test_storage__a_block_that_is_gone_is_named(void **state)
     assert_non_null(strstr(diag.text, "tenant t"));
     assert_int_equal(limits.memory_bytes, 0);
     assert_int_equal(live, 0);
-    /* Who has asked for long enough is told that asking again does not help. */
+    /* A caller that has retried for long enough gets an error that is not retryable. */
     limits.block_missed_ms = tide_clock_mono_ms() - 60000;
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag), TIDE_ERR_IO);
     limits.block_missed_ms = 0;
@@ -654,7 +654,7 @@ static enum tide_err first_page(void *context, const struct tide_block_page *pag
     return TIDE_END;
 }
 
-/* Changes a byte of the first page, whose sum then tells. */
+/* Changes a byte of the first page, so that its checksum fails. */
 static void block_spoil(size_t p)
 {
     struct tide_block_page page;

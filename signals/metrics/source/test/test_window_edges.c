@@ -439,7 +439,7 @@ static bool same_values(const struct tide_result_series *a, const struct tide_re
     return true;
 }
 
-/* Statistics need all samples, so the same query with them tells what the answer must be. */
+/* Statistics need all samples, so the same query with them gives the expected result. */
 static void test_window_edges__queries_answer_as_with_all_samples(void **state)
 {
     /* Each with a duration in between. */

@@ -1,4 +1,4 @@
-/* Bodies of remote_write 1.0 for series that are sent again and again. Their labels are encoded and
+/* Bodies of remote_write 1.0 for series that are sent repeatedly. Their labels are encoded and
  * compressed once. A scrape then only puts its times and values into the compressed body, which
  * takes some nanoseconds for each sample. */
 #ifndef TIDE_LOADGEN_BODY_H
@@ -9,7 +9,7 @@
 /* Series that share their timestamps have the same clock: a number from 0, up to this. */
 #define TIDE_BODY_CLOCKS_MAX ((uint32_t)1 << 26)
 
-/* Memory for building bodies, which a thread uses again and again. Zeroed at first. */
+/* Memory for building bodies, which a thread reuses. Zeroed at first. */
 struct tide_body_scratch {
     uint32_t *symbols;
     size_t symbol_count;

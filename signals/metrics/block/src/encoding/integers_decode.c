@@ -1,3 +1,4 @@
+/* Decodes integer sequences, one mini-block at a time. */
 #include "integers_private.h"
 
 #include "tide/base/assert.h"

@@ -1,8 +1,8 @@
 /* Chunks in a form that gives each value without decoding the ones before it. Pages that are read
- * again and again get it in memory; files never have it. The values are integers divided by a power
- * of ten. Each line of them is stored as its distance above a straight line, because counters and
- * many gauges are nearly straight for a while. This takes about as much memory as the chunk did.
- * The shortest chunks become plain doubles. */
+ * repeatedly get it in memory; files never have it. The values are integers divided by a power of
+ * ten. Each line of them is stored as its distance above a straight line, because counters and many
+ * gauges are nearly straight for a while. This takes about as much memory as the chunk did. The
+ * shortest chunks become plain doubles. */
 #include "samples_private.h"
 #include "values_private.h"
 

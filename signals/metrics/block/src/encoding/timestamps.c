@@ -1,3 +1,4 @@
+/* Encodes and decodes the timestamps in blocks. */
 #include "tide/block/times.h"
 
 #include "integers_private.h"

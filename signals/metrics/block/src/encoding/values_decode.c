@@ -1,3 +1,4 @@
+/* Decodes the sample values in blocks. */
 #include "values_private.h"
 
 #include <math.h>

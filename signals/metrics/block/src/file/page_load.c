@@ -111,8 +111,8 @@ static void claim_end(struct tide_block *block, struct tide__claim *claim)
     pthread_mutex_unlock(&block->lock);
 }
 
-/* Waits until the page of the claim is in the cache, or nobody else reads it. In the second case
- * *out is NULL, and the claim has begun. */
+/* Waits until the page of the claim is in the cache, or no other thread reads it. In the second
+ * case *out is NULL, and the claim has begun. */
 static enum tide_err find_or_claim(struct tide_block *block, const struct tide__page_type *type,
                                    struct tide__claim *claim, struct tide__cached **out)
 {

@@ -73,8 +73,8 @@ struct tide__time_filter {
 struct tide__time_filter tide__time_filter_of(const struct tide_block_info *info,
                                               const struct tide_select *select);
 enum tide__presence { TIDE__ABSENT, TIDE__PRESENT, TIDE__UNCERTAIN };
-/* Returns whether a selection takes the series of a time range. Only the samples can tell if it is
- * TIDE__UNCERTAIN. */
+/* Returns whether a selection takes the series of a time range. Only the samples can decide if it
+ * is TIDE__UNCERTAIN. */
 enum tide__presence tide__time_filter_test(const struct tide__time_filter *filter,
                                            const struct tide__time_range *range);
 

@@ -45,7 +45,7 @@ struct tide__symbol_summary {
 void tide__symbol_summary_join(struct tide__symbol_summary *summary,
                                const struct tide__symbol_summary *other);
 
-/* Postings are spilled in records of so many series. */
+/* Postings are spilled in records of this many series. */
 #define TIDE__RUN_POSTINGS 1024u
 
 struct tide__index_run {

@@ -3,7 +3,7 @@
 
 /* Nanoseconds to find out whether a candidate has a pair, like tide__series_scan_cost(). */
 #define PROBE_COST 200u
-/* The series of a pair are tested in batches of so many ranges. */
+/* The series of a pair are tested in batches of this many ranges. */
 #define PROBE_RANGES 64u
 #define CHECK_EVERY 1024u
 

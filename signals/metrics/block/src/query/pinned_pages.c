@@ -1,5 +1,5 @@
-/* Holds the pages that a reader works on, so that it asks the cache once for all series of a group.
- */
+/* Holds the pages that a reader works on, so that it needs one cache lookup for all series of a
+ * group. */
 #include "samples_private.h"
 
 #include "tide/base/mem.h"

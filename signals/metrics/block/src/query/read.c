@@ -29,7 +29,7 @@ TIDE_COUNTER(needed_bytes, "tide_block_needed_bytes_total", "",
 /* Smaller amounts are not charged, because the arena has that much room anyway. */
 #define CHARGE_BYTES_MIN (32u << 10)
 /* A cursor reads this many chunks whatever their size. Shorter reads would decode the same chunks
- * again and again, and a merge would write them in fragments. */
+ * repeatedly, and a merge would write them in fragments. */
 #define FEW_CHUNKS 4u
 /* Number of stored columns for which the part within the time range is remembered. */
 #define BOUNDS 128u

@@ -5,7 +5,7 @@
 
 /* Series numbers are fetched from the set in batches of this size. */
 #define BATCH_SERIES 256u
-/* The values of so many series are read from a remote store together. */
+/* The values of this many series are read from a remote store together. */
 #define AHEAD_SERIES 1024u
 #define VALUE_SLOTS_MIN 16u
 

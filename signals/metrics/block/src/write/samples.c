@@ -19,7 +19,7 @@
 /* A group ends with the series that reaches one of these limits. */
 #define GROUP_BYTES_MAX ((size_t)2 << 20)
 #define GROUP_CHUNKS_MAX 32768u
-/* After so many pages of a group, more than there were block ranges since 1970, a page may have
+/* After this many pages of a group, more than there were block ranges since 1970, a page may have
  * slices that are far apart. The entries of a group must fit into one node of the page table. */
 #define GROUP_PAGES_APART_MAX 2048u
 

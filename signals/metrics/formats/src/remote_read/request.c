@@ -1,3 +1,4 @@
+/* Parses and encodes remote read requests. */
 #include "tide/formats/remote_read.h"
 
 #include "tide/proto/proto.h"

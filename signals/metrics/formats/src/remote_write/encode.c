@@ -1,3 +1,4 @@
+/* Encodes labels, samples and histograms for remote_write requests. */
 #include "tide/formats/write_encode.h"
 
 #include "tide/codec/protobuf.h"

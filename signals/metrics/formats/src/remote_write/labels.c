@@ -348,7 +348,7 @@ struct tide_slice tide_write_label(const struct tide_write_scanner *scanner,
     struct tide_label label;
     const char *why;
 
-    source.is_ascii = true; /* Nobody asks whether this text is UTF-8. */
+    source.is_ascii = true; /* This text is not checked for valid UTF-8. */
     while (tide__next_label(&source, &label, &why) == TIDE_OK)
         if (tide_slice_eq(label.name, name))
             return label.value;

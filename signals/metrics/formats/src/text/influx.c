@@ -6,7 +6,7 @@
 
 #define NS_PER_MS 1000000
 /* A malformed point costs only its first line, so what it has read beyond that is read again. After
- * so many such points, texts must end in their line. Otherwise the time would be quadratic. */
+ * this many such points, texts must end in their line. Otherwise the time would be quadratic. */
 #define OVERRUNS_MAX 16u
 #define INVALID_VALUE "a field value is not a float64, a boolean or a quoted string"
 

@@ -1,3 +1,4 @@
+/* Sorts and validates the labels that were parsed from a text format. */
 #include "tide/formats/text_labels.h"
 
 static const char *error_of(struct tide_label label, const struct tide_write_limits *limits)

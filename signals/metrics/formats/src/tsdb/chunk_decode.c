@@ -277,7 +277,7 @@ static enum tide_err take_layout(struct histograms *h)
         return err;
     if (h->bits.over)
         return cut_off(h->diag);
-    /* Check only what bounds and indexes rely on. Whoever stores the histograms checks their
+    /* Check only what bounds and indexes rely on. The code that stores the histograms checks their
      * counts. */
     buckets = (size_t)layout->positive_count + layout->negative_count;
     zeros = tide_arena_new_array(h->arena, buckets + 1, sizeof(*zeros));

@@ -1,3 +1,4 @@
+/* Encodes samples as chunks of Prometheus' TSDB. */
 #include "chunk_private.h"
 
 #include "tide/base/assert.h"

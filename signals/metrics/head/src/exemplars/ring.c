@@ -1,3 +1,4 @@
+/* The exemplar store: a ring buffer of exemplars. */
 #include "tide/head/exemplars.h"
 
 #include "exemplar_series_private.h"

@@ -1,3 +1,4 @@
+/* The table of the series that have exemplars, with their labels. */
 #include "exemplar_series_private.h"
 
 #include "tide/base/mem.h"

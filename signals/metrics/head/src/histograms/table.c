@@ -1,3 +1,4 @@
+/* The table of a head's series with native histograms, and their chunks. */
 #include "histograms_private.h"
 #include "start_timestamps_private.h"
 

@@ -27,7 +27,7 @@ struct tide__extent {
 TIDE_CHECK_RESULT enum tide_err tide__chunk_file_write(struct tide_chunk_file *file,
                                                        struct tide_slice bytes, bool waits,
                                                        struct tide__extent *out);
-/* Frees an extent that nobody reads any more. The thread of the file frees the disk space. */
+/* Frees an extent that is no longer read. The thread of the file frees the disk space. */
 void tide__chunk_file_release(struct tide_chunk_file *file, const struct tide__extent *extent);
 /* Ends the process if an extent does not have the bytes that were written. */
 void tide__extent_verify(const struct tide__extent *extent);

@@ -72,7 +72,8 @@ TIDE_CHECK_RESULT enum tide_err tide__map_batch(struct tide_head *head,
 void tide__map_ahead(struct tide_head *head, struct tide__slab_pool *slab_pool,
                      struct tide__map_queue *queue);
 
-/* Lets the thread of the file work on a head that is complete, and that nobody else uses yet. */
+/* Lets the thread of the file work on a head that is complete, and that no other thread uses
+ * yet. */
 void tide__mapping_start(struct tide_head *head);
 /* The first and the last step of freeing a head. The last one frees all mapped chunks. */
 void tide__mapping_stop(struct tide_head *head);

@@ -1,3 +1,4 @@
+/* The table of a head's series with out-of-order samples, and their chunks. */
 #include "ooo_private.h"
 
 #include "start_timestamps_private.h"

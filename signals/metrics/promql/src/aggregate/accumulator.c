@@ -1,9 +1,10 @@
+/* Accumulators of aggregations: add series, merge accumulators, and compute the result. */
 #include "aggregate_private.h"
 #include "avx2_private.h"
 
 #include "tide/base/assert.h"
 
-/* From so many present steps of a word on, it is quicker to add all steps at once. */
+/* From this many present steps of a word on, it is quicker to add all steps at once. */
 #define MANY_STEPS 12
 
 bool tide__accumulator_new(enum tide_aggregate op, size_t step_count, struct tide_arena *arena,

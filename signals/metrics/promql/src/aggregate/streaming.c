@@ -39,7 +39,7 @@ struct group_finder {
     uint32_t known_group;
 };
 
-/* The partial states of a thread are merged when they have so many groups or bytes. They should
+/* The partial states of a thread are merged when they have this many groups or bytes. They should
  * stay in the cache. */
 #define PARTIAL_GROUPS_MAX 1024u
 #define PARTIAL_BYTES_MAX (2u << 20)

@@ -1,3 +1,4 @@
+/* Range functions over windows that may have both floats and native histograms. */
 #include "range_histograms_private.h"
 
 #include "over_time_private.h"

@@ -27,7 +27,8 @@ struct tide__kinds {
 };
 /* Interpolates between histogram i and the next one. If is_counter is set and the counter was reset
  * between them, the interpolation starts from zero. *out is NULL if the two are incompatible.
- * *reconciled tells whether their custom bounds differed. Returns false if there is no memory. */
+ * *reconciled is set to whether their custom bounds differed. Returns false if there is no
+ * memory. */
 bool tide__mixed_between(const struct tide__range_args *args, uint32_t i, int64_t at_ms,
                          bool is_counter, bool *reconciled, const struct tide_histogram **out);
 struct tide__kinds tide__window_kinds(const struct tide__range_args *args, size_t s);

@@ -236,7 +236,7 @@ static struct kept trim_zero(const struct tide_histogram *h, double at, bool upp
 }
 
 /* Trims the buckets of one side. Writes the remaining counts to `counts` and adds them to *total.
- * *has_any tells whether a bucket had observations. Returns true if any count changed. */
+ * *has_any is set to whether a bucket had observations. Returns true if any count changed. */
 static bool trim_side(const struct tide_histogram *h, bool positive, double at, bool upper,
                       double *counts, struct kept *total, bool *has_any)
 {

@@ -1,3 +1,4 @@
+/* Sums an array of native histograms. */
 #include "tide/promql/histograms.h"
 
 #include "hist_private.h"

@@ -1,3 +1,4 @@
+/* Parses the label set of a series in PromQL notation. */
 #include "tide/promql/parse.h"
 
 /* Returns whether the text is {} without labels, which is no selector. */

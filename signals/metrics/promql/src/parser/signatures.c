@@ -1,3 +1,4 @@
+/* The signatures of PromQL functions, and their lookup by name. */
 #include "tide/promql/functions.h"
 
 #include "tide/base/assert.h"

@@ -1,3 +1,4 @@
+/* Collects the statistics of each node of a query: series, samples, memory and time. */
 #include "node_stats_private.h"
 
 #include "tide/base/clock.h"

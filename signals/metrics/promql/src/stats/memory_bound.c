@@ -67,7 +67,7 @@ static double hold(struct need *need, double rows, double step_bytes)
     return rows;
 }
 
-/* Returns the memory of an arena with so many bytes. Its chunks double in size. */
+/* Returns the memory of an arena with this many bytes. Its chunks double in size. */
 static double arena(double bytes)
 {
     return bytes < ARENA / 2 ? ARENA : ARENA + 2 * bytes;
@@ -154,7 +154,7 @@ static double samples_rows(struct need *need, const struct tide_expr *expr)
 
 /* ---- Other nodes ---- */
 
-/* Adds groups of so many series, and returns their number. */
+/* Adds groups of this many series, and returns their number. */
 static double hold_groups(struct need *need, enum tide_aggregate op, double groups, double series)
 {
     const double sums = !tide__accumulator_has_sum(op)      ? 0

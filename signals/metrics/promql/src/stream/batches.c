@@ -1,3 +1,4 @@
+/* Computes the rows of a stream in batches of series, on several threads. */
 #include "functions/range_eval_private.h"
 #include "stats/node_stats_private.h"
 #include "stats/sample_stats_private.h"

@@ -5,17 +5,17 @@
  * if the window is much longer than the resolution. */
 #include "stream_private.h"
 
-/* Least number of rows in a window whose borders are not borders of rows. */
+/* Minimum number of downsampling intervals in a window that is not aligned with them. */
 #define ROWS_MIN 100
-/* The same limit for functions that extrapolate to the window's borders. Rows keep the times of the
- * first and last sample, so a shorter window is enough. This allows rate(x[$__rate_interval]),
- * whose range is a little more than a step. */
+/* The same limit for functions that extrapolate to the window's borders. Downsampled data keeps the
+ * times of the first and last sample, so a shorter window is enough. This allows
+ * rate(x[$__rate_interval]), whose range is a little more than a step. */
 #define ROWS_MIN_GUESSED 10
 
 struct need {
     unsigned aggregates;
-    /* Rows give the same result as samples. If false, rows are used only where no samples are left.
-     */
+    /* Downsampled data gives the same result as raw samples. If false, it is used only where no raw
+     * samples are left. */
     bool answered;
     bool guesses;
 };

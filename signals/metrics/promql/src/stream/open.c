@@ -234,7 +234,7 @@ size_t tide__stream_samples(const struct tide__stream *stream)
     return samples > BATCH_POINTS ? BATCH_POINTS : (size_t)samples;
 }
 
-/* Returns the number of series in a batch if each has so many points. */
+/* Returns the number of series in a batch if each has this many points. */
 static size_t batch_of(size_t points)
 {
     const size_t series = BATCH_POINTS / (points + 1);

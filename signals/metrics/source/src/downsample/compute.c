@@ -280,7 +280,7 @@ enum tide_err tide__downsample(const struct tide_series_samples *samples, int64_
                          tide_downsample_interval_end(samples->times_ms[i], resolution_ms));
     /* An interval has up to two samples in the aggregates of last values, resets and sums, and one
      * in each other aggregate. Histograms may add both sides of each reset, and those that cannot
-     * be added; start timestamps may add the former. */
+     * be added; start timestamps may add samples at resets, too. */
     m.capacity = intervals * (TIDE_DOWNSAMPLE_AGGREGATES + 3);
     if (samples->histograms != NULL)
         m.capacity += 2 * samples->count;

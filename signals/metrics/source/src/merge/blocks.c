@@ -1,3 +1,4 @@
+/* Merges the series of several blocks in order, with a cursor for each block. */
 #include "tide/source/block_merge.h"
 
 #include "downsample/downsample_private.h"

@@ -16,7 +16,7 @@
 /* Series whose hashes a cursor gets at once. */
 #define CHUNK_SERIES 256u
 #define NONE UINT32_MAX
-/* A group gets a filter when so many more of its series were in one input than in several. */
+/* A group gets a filter when this many more of its series were in one input than in several. */
 #define LONE_SERIES_MIN 16
 /* Series for each word of a filter. About 3 % of them then pass for shared although they are not.
  */

@@ -24,7 +24,7 @@ struct tide__merge_input {
     size_t tombstone_count;
 };
 
-/* Says which of 64 consecutive merged series, a row of the table, one input has. */
+/* Marks which of 64 consecutive merged series, a row of the table, one input has. */
 struct tide__merge_word {
     uint64_t has; /* Bit i % 64 stands for series i. Never 0. */
     uint32_t input;

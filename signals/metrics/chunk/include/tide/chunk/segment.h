@@ -14,7 +14,7 @@ struct tide_segment {
 _Static_assert(sizeof(struct tide_segment) == 32, "two segments fill a cache line");
 
 /* A zeroed pool is empty. Ids begin with 1. Threads: one at a time may change the pool; others may
- * read segments only while nobody changes it. */
+ * read segments only while no thread changes it. */
 struct tide_segments {
     struct tide_pages pages;
     uint32_t free; /* First of the chain of free segments, or 0. */

@@ -54,7 +54,7 @@ struct tide_write_item {
     bool has_metadata;
     /* Static text that says why the metadata cannot be stored, or NULL. */
     const char *metadata_error;
-    /* The fault is a reference to a symbol that the body does not have: the series is invalid. */
+    /* The error is a reference to a symbol that the body does not have: the series is invalid. */
     bool has_unknown_symbol;
     /* Private to the scanner: the record of this series, and the start timestamp (or 0) of those of
      * its samples and histograms that have none of their own. */

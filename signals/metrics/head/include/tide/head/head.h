@@ -110,8 +110,8 @@ TIDE_CHECK_RESULT enum tide_err tide_head_append_histograms(
 TIDE_CHECK_RESULT enum tide_err tide_head_truncate(struct tide_head *head, int64_t before_ms);
 
 /* Does the same, but the series for which keeps() returns true stay without samples. They keep
- * their references and count as series, but selections leave them out. keeps() is called under the
- * lock of the head. */
+ * their references and count as series, but selections omit them. keeps() is called under the lock
+ * of the head. */
 TIDE_CHECK_RESULT enum tide_err
 tide_head_truncate_keeping(struct tide_head *head, int64_t before_ms,
                            bool (*keeps)(void *context, uint32_t ref), void *context);
