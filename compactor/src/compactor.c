@@ -1,7 +1,7 @@
 /* The compactor's threads. Each takes a free shard, checks its blocks, runs one turn of its jobs
  * (scheduler.c) and releases the shard. The shard that has been due longest is next. There is one
  * thread more than turns may run, because a merge may take an hour. The extra thread keeps checking
- * shards, which also tells their owners that the shards are being served. */
+ * shards, which also shows their owners that the shards are being served. */
 #include "compactor_private.h"
 
 #include "tide/base/assert.h"
@@ -51,7 +51,7 @@ void tide__shard_retry_locked(struct tide__shard *shard, bool is_failure, enum t
 }
 
 /* Returns how long a shard without work is left alone. A compactor in a process of its own always
- * waits CHECK_MS, because its checks tell the ingesters that it is running. */
+ * waits CHECK_MS, because its checks show the ingesters that it is running. */
 static int64_t pause_ms(const struct tide_compactor *c)
 {
     const int64_t all_ms = (int64_t)c->shard_count * CHECK_PER_SHARD_MS;
@@ -97,7 +97,8 @@ static enum tide_err planner(struct tide_compactor *c, struct tide__shard *shard
         return err;
     tide__planner_deinit(&shard->planner);
     pthread_mutex_lock(&c->lock);
-    /* Forgets the request. Nobody may ask again, and it would keep this thread busy forever. */
+    /* Forgets the request. The caller may never poll again, and it would keep this thread busy
+     * forever. */
     shard->unserved = shard->until != 0;
     if (shard->unserved)
         shard->requested = 0;
@@ -168,7 +169,7 @@ static void visit(struct tide_compactor *c, struct tide__shard *shard)
 /* ---- Threads ---- */
 
 /* Gets the number of shards from the catalog, without holding the lock, because the catalog has its
- * own. Returns when to ask again. */
+ * own. Returns when to check again. */
 static int64_t shards_init(struct tide_compactor *c)
 {
     const uint32_t count = c->env.catalog->shard_count(c->env.catalog->context);
@@ -275,7 +276,7 @@ static enum tide_err merge_locked(struct tide_compactor *c, uint32_t number, uin
     shard = &c->shards[number];
     if (begins && shard->failure != TIDE_OK) /* Another request tries again. */
         shard->merged = shard->requested = 0;
-    if (begins) /* The catalog has just answered: this process serves the shard again. */
+    if (begins) /* The catalog has just responded: this process serves the shard again. */
         shard->unserved = false;
     if (shard->merged >= index)
         return shard->failure == TIDE_OK ? TIDE_OK

@@ -20,8 +20,8 @@ struct tide__shard {
     uint64_t merged;    /* Everything up to this index is merged, or has failed. */
     bool clear_backoff; /* Failed merges are to be tried again. */
     bool unserved;      /* The last request came for a shard that this process does not serve. */
-    /* Its place in the queue of shards that wait for other merges to end, or 0. Lower numbers come
-     * first. */
+    /* Its position in the queue of shards that wait for other merges to end, or 0. Lower numbers
+     * come first. */
     uint64_t ticket;
     uint64_t disk_bytes;   /* Additional disk space that its next or running turn needs. */
     uint64_t stored_bytes; /* Size of its blocks at the last check. */
@@ -33,10 +33,10 @@ struct tide__shard {
     struct tide__work work;
     /* The tenant of the last large job. Tenants take turns. */
     char served[TIDE_TENANT_BYTES_MAX + 1];
-    uint64_t until; /* `asked` at the last check; 0 if nothing was asked for. */
+    uint64_t until; /* `asked` at the last check; 0 if no merge was requested. */
 };
 
-/* What a running job needs of its own. */
+/* The per-job state of a running job. */
 struct tide__slot {
     struct tide_compactor *compactor;
     bool busy;                       /* Protected by the compactor's lock. */

@@ -1,3 +1,4 @@
+/* Lists the blocks and tombstones of a shard, and plans the jobs for each of its tenants. */
 #include "downsample_private.h"
 #include "job_private.h"
 

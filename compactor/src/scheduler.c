@@ -1,7 +1,7 @@
 /* Decides which jobs run, and runs them. Shards with jobs take turns in the order in which they
- * asked. In its turn a shard runs the small jobs of all tenants, and then one large job, for which
- * the tenants take turns, too. So one listing serves thousands of small tenants, and no tenant's
- * backlog holds up the others. */
+ * were queued. In its turn a shard runs the small jobs of all tenants, and then one large job, for
+ * which the tenants take turns, too. So one listing serves thousands of small tenants, and no
+ * tenant's backlog holds up the others. */
 #include "compactor_private.h"
 
 #include "tide/base/assert.h"

@@ -1,4 +1,4 @@
-/* Which blocks are rewritten because of retention by selector, and when. */
+/* Tests which blocks are rewritten because of retention by selector, and when. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -113,7 +113,7 @@ static bool step(struct store *s)
     assert_true(merged >= 1);
     assert_true(merged <= s->options.blocks_max);
     assert_true(merged == 1 || result.bytes <= s->options.bytes_max);
-    /* One alone has to be cut, or has something to erase. */
+    /* A merge of a single block splits it, or erases deleted samples. */
     assert_true(!plan.next_erases || merged == 1);
     assert_true(plan.next_erases || merged > 1 ||
                 fortnight(result.min_ms) != fortnight(result.max_ms));
@@ -217,7 +217,7 @@ static void test_policy__leaves_what_is_alone(void **state)
 
 /* ---- As time goes by ---- */
 
-/* Two hours of it: the block of the heads for the two hours before the last. */
+/* Two hours pass: the heads flush a block for the two hours before the last. */
 static void pass(struct store *s, uint64_t bytes)
 {
     const int64_t begin_ms = s->options.now_ms - 4 * HOUR_MS;
@@ -280,7 +280,7 @@ static void test_policy__waits_for_late_blocks(void **state)
     s->options.now_ms += 1;
     assert_true(step(s));
     assert_int_equal(s->count, 1);
-    /* Little is not worth writing much again, at first. */
+    /* At first, a little new data does not justify rewriting a large block. */
     bring(s, START_MS + HOUR_MS, START_MS + 2 * HOUR_MS, 10);
     assert_false(step(s));
     s->options.now_ms += TIDE__DAY_MS - 1;
@@ -333,7 +333,7 @@ static double late_year(uint64_t seed, uint64_t often)
         }
         run(s);
     }
-    /* One a block range, one late one for each of its days, and a few more. */
+    /* One for each block range, one late one for each of its days, and a few more. */
     assert_true(s->blocks_most < (size_t)26 * (1 + 14 + 4));
     written = (double)s->written / (double)s->brought;
     s->options.now_ms += 4 * WEEKS_MS;
@@ -371,7 +371,7 @@ static void test_policy__erases_what_was_deleted_once(void **state)
     assert_true(step(s));
     assert_int_equal(s->written, 10);
     assert_false(step(s));
-    /* One of what was written since then touches nothing. */
+    /* A deletion of samples that were written later affects no block. */
     bring(s, START_MS + 3 * WEEKS_MS, START_MS + 3 * WEEKS_MS, 10);
     s->tombstones[0].min_ms = s->tombstones[0].max_ms = START_MS + 3 * WEEKS_MS;
     s->options.all = true;

@@ -1,5 +1,5 @@
-/* Blocks on the disks of a cluster's members. Leaders put new blocks into a folder apart, and the
- * test says which members have them. All failures end the test. */
+/* Blocks on the disks of a cluster's members. Leaders put new blocks into a separate folder, and
+ * the test says which members have them. All failures end the test. */
 #ifndef SUPPORT_BLOCKS_H
 #define SUPPORT_BLOCKS_H
 

@@ -37,7 +37,7 @@ static void send_frame(void *context, uint32_t node, struct tide_buf *frame)
     struct cluster *c = from->cluster;
 
     pthread_rwlock_rdlock(&c->lock);
-    /* A frame for nobody is lost, and so is one that cannot be read. */
+    /* A frame for an unknown node is lost, and so is one that cannot be read. */
     if (node >= 1 && node <= CLUSTER_NODES && c->members[node - 1].ingester != NULL &&
         tide_raft_receive(tide_ingester_raft(c->members[node - 1].ingester), from->node, frame) !=
             TIDE_OK)

@@ -22,7 +22,7 @@ struct member {
     struct tide_ingester_cluster self;
     struct tide_ingester *ingester; /* NULL: closed. Under cluster->lock. */
     _Atomic int64_t clock_wrong_ms; /* By how much its clock is ahead. */
-    _Atomic uint32_t fetches;       /* Files it brought from others. */
+    _Atomic uint32_t fetches;       /* Files it fetched from others. */
     struct tide_objects *blocks;    /* See support_blocks.h; NULL: it keeps none. */
     _Atomic uint32_t spoils;        /* Number of coming files that get extra bytes at their end. */
 };
@@ -46,22 +46,22 @@ void cluster_close(struct cluster *c, uint32_t node);
 /* The next version of the map, to all that are open. */
 void cluster_map_next(struct cluster *c);
 
-/* Waits until some node leads shard, and answers which. */
+/* Waits until some node leads shard, and returns that node. */
 uint32_t cluster_leader(struct cluster *c, uint32_t shard);
 /* Sends a push to all nodes in turn until one has stored it. */
 void cluster_push(struct cluster *c, uint32_t shard, struct tide_slice item);
 
-/* Marks shard, waits until all count nodes have the digest of that mark, and that it is the same on
- * all. */
+/* Appends a digest request to the shard's log, waits until all count nodes have that digest, and
+ * checks that they agree. */
 void cluster_digest(struct cluster *c, uint32_t shard, const uint32_t *nodes, uint32_t count);
 /* Returns what node reports about shard, until the next call; NULL: nothing. */
 const Cluster__ShardReport *cluster_report(struct cluster *c, uint32_t node, uint32_t shard);
-/* Waits until ready() answers true, at most half a minute. */
+/* Waits until ready() returns true, at most half a minute. */
 void cluster_wait(struct cluster *c, bool (*ready)(struct cluster *c, void *context), void *context,
                   const char *what);
 
-/* Tells the shard's log the time, whoever leads, until an hour has passed by it; and answers the
- * time that it then knows. */
+/* Writes the time into the shard's log, on whichever node leads, until an hour has passed by that
+ * time. Returns the time of the log. */
 int64_t cluster_clock_hold(struct cluster *c, uint32_t shard);
 
 /* ---- Moving replicas ---- */
@@ -80,7 +80,7 @@ bool cluster_has_nothing(struct cluster *c, void *context);
 void cluster_map_move(struct cluster *c, uint32_t from, uint32_t to);
 void cluster_map_forget(struct cluster *c, uint32_t node);
 
-/* Half a second, in which what must not happen could. */
+/* Waits half a second, to give a forbidden event the chance to happen. */
 void cluster_pause(void);
 
 #endif

@@ -1,5 +1,5 @@
-/* While memory is short, new series are refused first, and those who take most of it first of all;
- * what is written already goes on. */
+/* While memory is short, new series are rejected first, starting with the tenants that use most
+ * memory. Writes to existing series continue. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -36,7 +36,8 @@ static int teardown(void **state)
     return 0;
 }
 
-/* What becomes of a sample of series n: TIDE_OK, why it was refused, or why the push was. */
+/* Returns the outcome for a sample of series n: TIDE_OK, or the error of the sample or of its
+ * push. */
 static enum tide_err write_at(struct store *store, const char *tenant, int n, int64_t ts_ms)
 {
     struct request request;
@@ -86,7 +87,7 @@ static void test_admission__new_series_and_large_tenants_go_first(void **state)
     assert_int_equal(write_at(store, "new", 1, 5000), TIDE_OK);
 }
 
-/* There is nobody to make room for. */
+/* There is no other tenant to make room for. */
 static void test_admission__who_is_alone_is_not_large(void **state)
 {
     struct store *store = *state;

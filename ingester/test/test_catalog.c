@@ -251,12 +251,13 @@ static void change_list(struct model *m, const struct merge *merge, const Store_
     m->done += due;
     m->refused += !due;
     check(m);
-    if (err == TIDE_OK && draw(m, 3) == 0) /* The answer was lost. */
+    if (err == TIDE_OK && draw(m, 3) == 0) /* The response was lost. */
         assert_int_not_equal(tide__catalog_change(&m->blocks, 0, change),
                              change->n_with == 0 ? TIDE_OK : TIDE_ERR_BUSY);
 }
 
-/* Replaces the sources by one block or two; or gives the only one rows, or a newer index. */
+/* Replaces the sources by one block or two; or downsamples the only source, or gives it a newer
+ * index. */
 static void merge_end(struct model *m, struct merge *merge)
 {
     struct tide_arena *arena = tide_arena_new(0);

@@ -1,4 +1,5 @@
-/* Checkpoint files: they bound the log, name themselves in it, and are believed in nothing. */
+/* Checkpoint files: they bound the log, the log refers to them, and their content is never
+ * trusted. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -171,8 +172,8 @@ static void test_checkpoint__a_damaged_or_missing_file_keeps_the_store_from_open
     store_open(store);
 }
 
-/* A process that ends between the log's naming a fetched checkpoint and the renaming of its file.
- */
+/* A process that ends after the log has recorded a fetched checkpoint, but before its file is
+ * renamed. */
 static void test_checkpoint__a_fetched_file_that_the_log_names_counts(void **state)
 {
     struct store *store = *state;
@@ -262,7 +263,8 @@ static enum tide_err restore_bytes(struct store *store, uint32_t id, uint64_t in
     return err;
 }
 
-/* A checkpoint of two tenants with exemplars and metadata; the store is closed. *index is its. */
+/* A checkpoint of two tenants with exemplars and metadata; the store is closed. *index is its log
+ * index. */
 static struct tide_buf some_checkpoint(struct store *store, uint32_t *id, uint64_t *index)
 {
     const struct tide_metadata metadata = {TIDE_SLICE("x"), TIDE_KIND_GAUGE, TIDE_SLICE("Help."),
@@ -312,7 +314,8 @@ static void test_checkpoint__restores_what_was_written(void **state)
     tide_buf_deinit(&bytes);
 }
 
-/* The sums agree in all of these: what the bytes say must be refused, or be good, by itself. */
+/* The checksums are right in all of these, so validation alone must reject or accept the
+ * content. */
 static void test_checkpoint__cut_or_altered_bytes_do_no_harm(void **state)
 {
     struct store *store = *state;

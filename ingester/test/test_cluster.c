@@ -1,6 +1,6 @@
-/* What ingesters promise that share shards: whoever leads takes writes and answers reads, others
- * refuse; what was acknowledged outlives any one of them; replicas move as the map says, and all
- * end up with the same state. */
+/* Guarantees of ingesters that share shards: the leader accepts writes and serves reads, and the
+ * others reject them; acknowledged data survives the loss of any one node; replicas move as the map
+ * says, and all reach the same state. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -117,8 +117,8 @@ static void test_cluster__the_clocks_of_most_replicas_count(void **state)
         if (wrong > 0)
             atomic_store(&c->members[(leader - 1 + wrong - 1) % 3].clock_wrong_ms, year_ms);
         now_ms = cluster_clock_hold(c, 0);
-        /* The leader itself may write an older reading meanwhile. Then the jump has to hold anew.
-         */
+        /* The leader itself may write an older reading meanwhile. Then the jump has to last for the
+         * whole period again. */
         for (int n = 0; n < 10 && now_ms <= expected_ms - 60000; n++)
             now_ms = cluster_clock_hold(c, 0);
         assert_true(now_ms > expected_ms - 60000 && now_ms < expected_ms + 60000);
@@ -159,7 +159,7 @@ static bool all_have_their_retention(struct cluster *c, void *context)
     return true;
 }
 
-/* A value with a slip of the pen is given to an ingester, or to all. */
+/* A value with a typo is given to one ingester, or to all. */
 static void test_cluster__a_shorter_retention_deletes_nothing_for_an_hour(void **state)
 {
     struct cluster *c = *state;
@@ -316,7 +316,7 @@ static void test_cluster__one_that_is_far_behind_fetches_a_checkpoint(void **sta
     open_three(c);
     write_some(c, 0, 20);
     cluster_close(c, 3);
-    /* More than what stays of the log after a checkpoint, for those who are a little behind. */
+    /* More than what stays of the log after a checkpoint, for replicas that lag a little. */
     for (int n = 100; n < 150; n++)
         cluster_write(c, n, 1000, 20000);
     checkpoint_all(c);
@@ -371,8 +371,8 @@ static void test_cluster__replicas_move_as_the_map_says(void **state)
     digests_agree(c);
 }
 
-/* It was closed while it was moved away: what it has goes once it hears of that, and an older map
- * brings nothing back. */
+/* It was closed while its replicas moved away. They are deleted once it gets the new map, and an
+ * older map does not restore them. */
 static void test_cluster__one_that_missed_its_removal_is_cleared(void **state)
 {
     struct cluster *c = *state;
@@ -401,7 +401,7 @@ static void test_cluster__one_that_missed_its_removal_is_cleared(void **state)
     assert_int_equal(cluster_samples(c), 200);
 }
 
-/* What a newer map has brought does not go by an older one. */
+/* An older map does not remove the replicas that a newer one has added. */
 static void test_cluster__an_older_map_destroys_nothing(void **state)
 {
     struct cluster *c = *state;
@@ -455,7 +455,7 @@ static void test_cluster__a_replica_that_a_restored_map_does_not_know_is_kept(vo
     tide_cluster_map_free(old);
 }
 
-/* A replica is not taken for one that nobody wants while its node takes in the first map. */
+/* A replica is not mistaken for an unwanted one while its node applies the first map. */
 static void test_cluster__a_slow_disk_destroys_nothing(void **state)
 {
     struct cluster *c = *state;
@@ -468,7 +468,7 @@ static void test_cluster__a_slow_disk_destroys_nothing(void **state)
     digests_agree(c);
     cluster_close(c, 3);
     cluster_map_next(c);
-    /* Writing down which map it has seen takes until somebody reads this. */
+    /* Saving the version of the last map blocks until the test reads this. */
     snprintf(path, sizeof(path), "%s/map-seen.tmp", last->dir);
     assert_int_equal(mkfifo(path, 0600), 0);
     cluster_open(c, 3);
@@ -623,7 +623,7 @@ static void test_cluster__a_directory_is_one_nodes_of_one_cluster(void **state)
     other = c->members[0].self;
     other.identity_seed++;
     assert_int_equal(tide_ingester_open(&alone, &ingester, NULL), TIDE_ERR_INVALID);
-    /* A log that is gone took votes with it. */
+    /* The votes were lost with the log. */
     snprintf(log, sizeof(log), "%s/log", c->members[0].dir);
     snprintf(moved, sizeof(moved), "%s-moved", log);
     assert_int_equal(rename(log, moved), 0);

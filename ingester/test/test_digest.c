@@ -1,5 +1,5 @@
-/* What a digest promises: it is the same for the same content, restored or applied, and another one
- * for any other content. */
+/* A digest is the same for the same content, whether restored or applied, and differs for any other
+ * content. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -94,7 +94,7 @@ static void test_digest__of_a_replay_is_that_of_the_first_time(void **state)
     fill(store, 100 * HOUR_MS);
     assert_int_equal(tide_ingester_checkpoint(store->ingester, NULL), TIDE_OK);
     fill(store, 101 * HOUR_MS);
-    /* The copy tells its log the time at once. It has to be the same time. */
+    /* The copy writes the time into its log at once. It has to be the same time. */
     store_clock_set(store, 500000 * HOUR_MS);
     digest = digest_of(store, 1);
     /* As a killed process leaves it: the log after the checkpoint has to be replayed. */

@@ -10,7 +10,7 @@
 
 #include "tide/base/mem.h"
 
-/* A worker, and a node with two shards: 0 changes in the tests, and 1 rests all the time. */
+/* A worker, and a node with two shards: 0 changes in the tests, and 1 is quiescent all the time. */
 struct world {
     struct tide_ingester *ingester;
     struct tide_shard *shards[2];
@@ -61,7 +61,7 @@ static void test_dirty__a_shard_is_due_until_it_rests(void **state)
     for (int i = 0; i < 3; i++)
         assert_true(turn(w));
     tide__shard_quiescent(w->shards[0], true);
-    assert_true(turn(w)); /* It sees the last change before the rest. */
+    assert_true(turn(w)); /* It sees the last change before quiescence. */
     assert_false(turn(w));
     tide__shard_quiescent(w->shards[0], false);
     assert_true(turn(w));
@@ -91,7 +91,7 @@ static void test_dirty__other_changes_are_noticed_once(void **state)
     tide__shard_changed(w->shards[0]);
     assert_true(turn(w));
     assert_false(turn(w));
-    /* This does not put a busy shard to rest. */
+    /* This does not make a busy shard quiescent. */
     tide__shard_quiescent(w->shards[0], false);
     tide__shard_changed(w->shards[0]);
     assert_true(turn(w));

@@ -32,7 +32,7 @@ static void add(struct catalog *blocks, const char *tenant, int64_t from_day, in
     assert_int_equal(tide__catalog_add(blocks, &entry), TIDE_OK);
 }
 
-/* A tenant that has written a gigabyte a day. Whole fortnights are merged, and those that are too
+/* A tenant that has written a gigabyte a day. Whole block ranges are merged, and those that are too
  * old are gone. */
 static struct catalog written(int64_t days, int64_t kept_days)
 {
@@ -85,7 +85,7 @@ static void test_disk_forecast__never_fills_if_retention_comes_first(void **stat
     struct catalog young = written(30, 90);
 
     (void)state;
-    /* It ends up with 104 days, since blocks are deleted when all of a fortnight is too old. */
+    /* It ends up with 104 days, since blocks are deleted when all of a block range is too old. */
     assert_days(full_in_days(&young, retention, &nothing_seen, 70 * GIB), 70);
     assert_days(full_in_days(&young, retention, &nothing_seen, 78 * GIB), INFINITY);
     tide__catalog_deinit(&young);
@@ -108,7 +108,7 @@ static void test_disk_forecast__never_fills_if_the_size_limit_comes_first(void *
     tide__catalog_deinit(&blocks);
 }
 
-/* Rows are a tenth of the samples they are made of. */
+/* Downsampled blocks are a tenth of the size of their raw blocks. */
 static void test_disk_forecast__rows_may_be_kept_for_longer(void **state)
 {
     const struct tide_retention retention = {.time_ms = 90 * DAY_MS,

@@ -1,4 +1,4 @@
-/* Old samples go from heads into blocks: at any moment each is in the one or the other. */
+/* Old samples go from heads into blocks: at any time each is in the one or the other. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -92,7 +92,7 @@ static void test_flush__moves_everything_into_blocks(void **state)
     c = count_blocks(a);
     assert_int_equal(c.blocks, STORE_SHARDS);
     assert_int_equal(c.samples, 2 * 20 * 101);
-    /* The list is the log's: it is there after a replay, and after a checkpoint. */
+    /* The catalog is part of the replicated state: it survives a replay and a checkpoint. */
     store_close(&a->store);
     store_open(&a->store);
     assert_int_equal(count_blocks(a).samples, 2 * 20 * 101);
@@ -137,7 +137,7 @@ static void test_flush__samples_far_apart_share_slices(void **state)
 }
 
 /* Otherwise merges would have to cut the blocks. One sample is millions of years older, and must
- * not make the search for fortnights long. */
+ * not make the search for block ranges long. */
 static void test_flush__large_blocks_end_with_a_fortnight(void **state)
 {
     struct flush_store *a = *state;
@@ -276,7 +276,7 @@ static void test_flush__samples_that_come_meanwhile_stay(void **state)
     request_deinit(&request);
     assert_non_null(strstr(read_all(&a->store, "t", "old"), ":1 "));
 
-    /* It holds over a checkpoint. */
+    /* It survives a checkpoint. */
     assert_int_equal(tide_ingester_digest_request(a->store.ingester, 0, &index), TIDE_OK);
     assert_int_equal(tide_ingester_digest(a->store.ingester, 0, &index, &before), TIDE_OK);
     store_close(&a->store);
@@ -441,7 +441,7 @@ static void test_flush__a_replacement_counts_only_for_what_is_there(void **state
     assert_int_equal(names.tombstones, 1);
     assert_int_equal(catalog->list(catalog->context, 0, &order_sink, &seen, &diag), TIDE_OK);
     assert_true(order.tombstone > order.block);
-    /* Again, by whoever had no answer; also when something has become of a part of it. */
+    /* A retry after a lost response, also when a part of the result has changed since. */
     assert_int_equal(replace(a, seen, gone, with, 2), TIDE_OK);
     assert_int_equal(replace(a, seen, with[0].name, NULL, 0), TIDE_OK);
     assert_int_equal(replace(a, seen, gone, with, 2), TIDE_OK);
@@ -497,7 +497,7 @@ static void test_flush__replaced_blocks_go_when_no_query_reads_them(void **state
     tide__replaced_gc(a->store.ingester);
     assert_false(has_object(a, old));
     after->ops->free(after);
-    /* Nobody reads the next one, so it goes at once. */
+    /* No query reads the next one, so it is removed at once. */
     names.count = 0;
     assert_int_equal(catalog->list(catalog->context, 0, &sink, &seen, NULL), TIDE_OK);
     assert_int_equal(replace(a, seen, with[0].name, &with[1], 1), TIDE_OK);
@@ -682,7 +682,7 @@ static void test_flush__the_oldest_blocks_go_when_there_is_no_room(void **state)
         assert_int_equal(count_blocks(a).blocks, STORE_SHARDS * (i + 2));
         assert_int_equal(count_blocks(a).samples, 20 * 101 + 60 * (i + 1));
     }
-    /* What is older than all there is comes and goes. */
+    /* A block that is older than all others is added and then dropped. */
     fill(a, "x", flush_now_ms - 500 * HOUR_MS);
     assert_int_equal(flush_all(a), TIDE_OK);
     assert_int_equal(count_blocks(a).samples, 20 * 101 + 180);
@@ -723,7 +723,7 @@ static void test_flush__a_store_has_one_owner(void **state)
     store_deinit(&other.store);
 }
 
-/* As stores have it that were begun before there were marks. */
+/* Like a store that was created before there were ownership markers. */
 static void put_old_identity(struct flush_store *a)
 {
     char name[64], path[160];
@@ -770,7 +770,7 @@ static uint32_t memory_percent(void)
     return atomic_load(&used_percent);
 }
 
-/* What is too young to go goes when memory runs out. */
+/* Samples that are too recent for a flush are flushed when memory runs out. */
 static void test_flush__short_memory_moves_what_there_is(void **state)
 {
     struct flush_store *a = *state;

@@ -1,5 +1,5 @@
 /* Opens a data directory that this version must read, as every later one must: the text files, the
- * log, checkpoints, blocks and the mark in the store of blocks. A later version gets a golden
+ * log, checkpoints, blocks and the mark in the block store. A later version gets a golden
  * directory of its own beside this one.
  *
  * Made by this program itself: TIDE_GOLDEN_MAKE=test/golden/store

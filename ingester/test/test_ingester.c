@@ -1,5 +1,5 @@
-/* What the ingester promises to those who write and read: what was answered is there, also after a
- * crash and with other limits; what is refused is told by its place; limits hold. */
+/* The ingester's guarantees to writers and readers: acknowledged data is kept, also after a crash
+ * and with other limits; rejected samples are reported by their index; limits hold. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -42,7 +42,7 @@ static void test_ingester__gives_back_what_was_pushed(void **state)
         tide_push_add_sample(&request.builders[shard], ref, 500, tide_value_bits(-n)); /* Late. */
     }
     for (uint32_t i = 0; i < STORE_SHARDS; i++)
-        assert_true(used[i]); /* Else this tests less than it says. */
+        assert_true(used[i]); /* Otherwise the test would not cover what it claims. */
     request_send(&request, 1000, &out);
     assert_int_equal(out.err, TIDE_OK);
     assert_int_equal(out.ref_count, 30);
@@ -88,7 +88,8 @@ static void test_ingester__takes_samples_by_reference(void **state)
     assert_string_equal(read_all(store, "a", "x"), "x{n=\"1\"} 1000:1 2000:2\n");
 }
 
-/* Two of what is refused and two of what is not, in one push: told in the order of the samples. */
+/* Two rejected and two accepted samples in one push: they are reported in the order of the
+ * samples. */
 static void test_ingester__refusals_name_their_samples_in_order(void **state)
 {
     struct store *store = *state;
@@ -104,7 +105,7 @@ static void test_ingester__refusals_name_their_samples_in_order(void **state)
 
     tide_push_add_sample(builder, ref, 3000, tide_value_bits(3));
     tide_push_add_sample(builder, ref, 1000, tide_value_bits(7));   /* Another value. */
-    tide_push_add_sample(builder, 12345, 3000, tide_value_bits(1)); /* A reference nobody gave. */
+    tide_push_add_sample(builder, 12345, 3000, tide_value_bits(1)); /* An unassigned reference. */
     tide_push_add_sample(builder, ref, 1000, tide_value_bits(1));   /* The same again. */
     tide_push_add_sample(builder, ref, 2000, tide_value_bits(2));   /* Late. */
     tide_push_add_sample(builder, ref, 2000, tide_value_bits(9));   /* Another value in one push. */
@@ -392,13 +393,13 @@ static void test_ingester__what_the_retention_leaves_behind_is_dropped(void **st
     store_open(store);
     store_clock_set(store, start_ms);
     write_one(store, "a", "x", 1, start_ms, 1);
-    /* The clock of whoever pushes deletes nothing. */
+    /* The clock of the sender deletes nothing. */
     for (int n = 100; n < 130; n++)
         write_one(store, "b", "y", n, start_ms + 10 * HOUR_MS, 1);
     assert_string_not_equal(read_all(store, "a", "x"), "");
     store_clock_set(store, start_ms + 10 * HOUR_MS);
     assert_string_equal(read_all(store, "a", "x"), "");
-    /* Its old reference is unknown now: the sender is asked for the labels. */
+    /* Its old reference is unknown now: the sender must send the labels. */
     request_init(&request, store, "a");
     request_series(&request, "x", 1, &shard);
     tide_push_builder_reset(&request.builders[shard]);
@@ -407,7 +408,7 @@ static void test_ingester__what_the_retention_leaves_behind_is_dropped(void **st
     assert_int_equal(out.reject_count, 1);
     assert_int_equal(out.rejects[0].why, TIDE_ERR_NOT_FOUND);
     request_deinit(&request);
-    /* With labels it begins anew, and a restart does not bring the old sample back. */
+    /* With labels the series is created again, and a restart does not bring the old sample back. */
     write_one(store, "a", "x", 1, start_ms + 10 * HOUR_MS, 2);
     store_close(store);
     store_open(store);
@@ -444,7 +445,7 @@ static void test_ingester__tenants_may_have_a_retention_of_their_own(void **stat
     assert_int_equal(out.reject_count, 1);
     assert_int_equal(out.rejects[0].why, TIDE_ERR_TOO_OLD);
     request_deinit(&request);
-    store_close(store); /* They are in the log: a start without them takes them back. */
+    store_close(store); /* They are in the log, and a start without them reverts them. */
     store->options.tenant_count = 0;
     store_open(store);
     store_clock_set(store, start_ms + 50 * HOUR_MS);
@@ -523,7 +524,7 @@ static void test_ingester__a_clock_that_is_set_back_is_told_at_once(void **state
     shard = store->ingester->shards[0];
     /* Returns when this store leads the shard. */
     assert_int_equal(tide_ingester_digest_request(store->ingester, 0, &index), TIDE_OK);
-    pthread_mutex_lock(&store->ingester->lock); /* The background thread tells the time, too. */
+    pthread_mutex_lock(&store->ingester->lock); /* The background thread logs the time, too. */
     for (int round = 0; round < 2; round++) {
         tide__clock_propose_due(shard, false);
         /* Waits until it is applied. */
@@ -571,7 +572,7 @@ static void test_ingester__samples_of_the_future_are_refused(void **state)
     assert_int_equal(out.rejects[0].why, TIDE_ERR_TOO_NEW);
     assert_int_equal(out.rejects[1].why, TIDE_ERR_TOO_NEW);
     assert_int_equal(out.exemplar_reject_count, 1);
-    /* A clock that was set back is told apart from a sender that is ahead, however long ago. */
+    /* A clock that was set back is distinguished from a sender that is ahead, however long ago. */
     for (int round = 0; round < 2; round++) {
         out = send_at(store, NOW_MS, NOW_MS - 24 * HOUR_MS);
         assert_int_equal(out.err, TIDE_ERR_CLOCK);
@@ -690,8 +691,8 @@ static void crash_child_with_settings(const char *dir)
     raise(SIGKILL);
 }
 
-/* The log is replayed under the rules it was written under: else references would shift, and
- * samples that were answered would be gone or, worse, another series'. */
+/* The log is replayed with the settings that it was written with. Otherwise references would shift,
+ * and acknowledged samples would be lost or, worse, belong to another series. */
 static void
 test_ingester__other_options_after_a_crash_change_nothing_that_was_answered(void **state)
 {
@@ -710,7 +711,7 @@ test_ingester__other_options_after_a_crash_change_nothing_that_was_answered(void
     }
 }
 
-/* Lowering a limit keeps new things out. What is stored already is not in question. */
+/* Lowering a limit keeps new things out. What is stored already is not affected. */
 static void test_ingester__lower_limits_never_keep_a_store_from_opening(void **state)
 {
     struct store *store = *state;

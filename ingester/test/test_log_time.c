@@ -51,7 +51,7 @@ static void test_log_time__a_jump_ahead_counts_after_an_hour(void **state)
 
     (void)state;
     begin(&time, &real_ms);
-    pass(&time, &real_ms, 1, YEAR_MS); /* For a moment. */
+    pass(&time, &real_ms, 1, YEAR_MS); /* Briefly. */
     assert_true(time.now_ms == real_ms);
     pass(&time, &real_ms, 1, 0);
     for (int round = 0; round < 3; round++) { /* Three times nearly an hour are not one. */
@@ -73,7 +73,7 @@ static void test_log_time__what_nobody_measured_does_not_count(void **state)
     (void)state;
     begin(&time, &real_ms);
     pass(&time, &real_ms, 30, YEAR_MS);
-    real_ms += 100 * HOUR_MS; /* Nobody was there. */
+    real_ms += 100 * HOUR_MS; /* No leader was running. */
     tide__time_update(&time, real_ms + YEAR_MS, 0);
     assert_true(time.now_ms == START_MS + 30 * MINUTE_MS);
     /* One reading that claims a day counts for two minutes. */
@@ -158,8 +158,8 @@ static void test_log_time__clocks_at_the_ends_of_their_range_do_no_harm(void **s
     }
 }
 
-/* Clocks that jump at random, and gaps. The time never runs ahead of what it was and what has
- * passed since, but to a time that each reading of the last hour had reached. And it gets there. */
+/* Random clock jumps and gaps. The time never advances by more than the elapsed time, except to a
+ * time that each reading of the last hour had reached. It does reach that time. */
 static void test_log_time__against_all_readings_of_the_last_hour(void **state)
 {
     static int64_t clocks_ms[3000], at_ms[3000];

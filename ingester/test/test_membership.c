@@ -1,5 +1,5 @@
-/* What a leader asks for next: members come before others go, never fewer voters than the map
- * wants, one change at a time, and no end before the group is as the map says. */
+/* The next membership change of a leader: members come before others go, never fewer voters than
+ * the map wants, one change at a time, and no end before the group is as the map says. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -77,7 +77,7 @@ static void test_membership__nothing_is_done_when_all_is_well(void **state)
     expect_none(&s, false);
     s.shard.preferred = 1;
     expect_none(&s, false);
-    s.members.settled = false; /* Somebody else's change is under way. */
+    s.members.settled = false; /* Another change is under way. */
     expect_none(&s, true);
 }
 

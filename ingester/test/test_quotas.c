@@ -42,8 +42,8 @@ static bool is_scarce(const struct outcome *out)
     return is;
 }
 
-/* Writes a sample to each of count new series, 50 at a time, and again as long as the answer is
- * that there may be room soon. Returns how many were refused for good, each with this error. */
+/* Writes a sample to each of count new series, 50 at a time, and again as long as the response says
+ * that there may be room soon. Returns how many were rejected permanently, each with this error. */
 static uint32_t write_new(struct store *store, const char *tenant, const char *name, int first,
                           int count, enum tide_err why)
 {
@@ -124,7 +124,7 @@ static void test_quotas__a_limit_below_the_number_of_shards_is_exact_too(void **
     assert_int_equal(count_lines(read_all(store, "a", "x")), 2);
 }
 
-/* Waits until the shards have applied the rules that were to be written: the background thread
+/* Waits until the shards have applied the settings that were to be written: the background thread
  * takes the lock for each turn. */
 static void settings_await(struct store *store)
 {
@@ -202,7 +202,8 @@ static void test_quotas__places_of_deleted_series_are_free_again(void **state)
                      TIDE_OK);
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
         assert_int_equal(tide_ingester_delete(store->ingester, shard, &tombstone, NULL), TIDE_OK);
-    /* For some seconds the shards go on refusing series for good, without asking again. */
+    /* For some seconds the shards go on rejecting series permanently, without requesting quota
+     * again. */
     while (write_new(store, "a", "y", 0, 40, TIDE_ERR_SERIES_LIMIT) > 0) {
         assert_true(tide_clock_mono_ms() < deadline_ms);
         pause_ms(100);
@@ -235,7 +236,7 @@ static void test_quotas__huge_demands_of_other_nodes_keep_to_the_limit(void **st
     assert_int_equal(write_new(store, "a", "x", 0, 200, TIDE_ERR_SERIES_LIMIT), 100);
 }
 
-/* ---- Two that divide at the same time ---- */
+/* ---- Two nodes that rebalance at the same time ---- */
 
 #define LIMIT 1000u
 
@@ -245,7 +246,7 @@ struct divider {
     unsigned seed;
 };
 
-/* Sends one step to one shard. Returns what it has then. */
+/* Sends one step to one shard. Returns its quota afterwards. */
 static Store__Quota ask(struct divider *d, uint32_t shard, Store__Quotas__Step step,
                         uint32_t series, struct tide_arena *arena)
 {
@@ -280,7 +281,7 @@ static void *divide_often(void *context)
         assert_non_null(arena);
         for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
             sum += ask(d, shard, STORE__QUOTAS__STEP__TAKE, 0, arena).series;
-        /* All of the rest to one shard, so that any fault adds up. */
+        /* All remaining quota goes to one shard, so that any fault adds up. */
         if (sum < LIMIT)
             (void)ask(d, (uint32_t)rand_r(&d->seed) % STORE_SHARDS, STORE__QUOTAS__STEP__GIVE,
                       LIMIT - sum, arena);
@@ -305,7 +306,7 @@ static void test_quotas__two_nodes_that_divide_never_give_more_than_there_is(voi
             assert_int_equal(pthread_create(&threads[i], NULL, divide_often, &dividers[i]), 0);
         for (int i = 0; i < 2; i++)
             pthread_join(threads[i], NULL);
-        /* A step of an old round changes nothing, but tells what there is. */
+        /* A step of an old round changes nothing, but reports the current quotas. */
         for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
             sum +=
                 ask(&(struct divider){.store = store}, shard, STORE__QUOTAS__STEP__TAKE, 0, arena)
@@ -333,7 +334,7 @@ static void test_quotas__limits_are_exact_as_soon_as_the_format_has_them(void **
     store_open(store);
     while (tide_format() < TIDE_FORMAT_SERIES_LIMITS)
         pause_ms(10);
-    settings_await(store); /* The older format level has rules, too. */
+    settings_await(store); /* The older format level has settings, too. */
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
         while (ask(&(struct divider){.store = store}, shard, STORE__QUOTAS__STEP__LOOK, 0, arena)
                    .series_max != 100) {

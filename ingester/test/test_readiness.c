@@ -22,7 +22,7 @@ static void done(void *context, const struct tide_push_result *result)
     *(enum tide_err *)context = result->err;
 }
 
-/* Pushes bytes that no ingester can read, and returns what the gate says to them. */
+/* Pushes bytes that no ingester can read, and returns the error of the readiness sink. */
 static enum tide_err push(const struct tide_ingester_readiness *readiness)
 {
     enum tide_err err = TIDE_OK;
@@ -54,7 +54,7 @@ static void count_change(void *context, int64_t min_ms, int64_t max_ms)
     ++*(int *)context;
 }
 
-/* Asks which samples have ever changed. */
+/* Queries which samples have ever changed. */
 static enum tide_err changes(struct tide_ingester_readiness *readiness, int *count)
 {
     const struct tide_source source = tide_ingest_source_when_ready(readiness);

@@ -1,5 +1,5 @@
-/* Ingesters keep blocks on their disks. Each replica gets the blocks that it lacks, damaged ones
- * are copied again, and a block leaves a node only when all replicas have it. */
+/* Ingesters keep blocks on their disks. Each replica gets the blocks that it is missing, damaged
+ * ones are copied again, and a block leaves a node only when all replicas have it. */
 #include "tide/block/block.h"
 
 #include <setjmp.h>
@@ -183,7 +183,7 @@ static void test_repair__damage_that_a_reader_found_is_repaired(void **state)
     struct sound sound = {.node = 3, .name = name};
     struct goal one = {.node = 3, .blocks = 1};
 
-    cluster_open(c, 4); /* Only a node that answers is known to have no copy. */
+    cluster_open(c, 4); /* Only a node that responds is known to have no copy. */
     blocks_make(c, first_three, 3);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
         cluster_digest(c, shard, first_three, 3); /* Now all know the blocks. */
@@ -192,7 +192,7 @@ static void test_repair__damage_that_a_reader_found_is_repaired(void **state)
     assert_int_equal(verify(c, 3, name), TIDE_ERR_CORRUPT);
     tide_ingester_block_suspect(c->members[2].ingester, name);
     cluster_wait(c, is_sound, &sound, "the block is sound again");
-    /* If nobody has a good copy, the damaged one stays. */
+    /* If no node has a good copy, the damaged one stays. */
     for (uint32_t node = 1; node <= 3; node++) {
         snprintf(path, sizeof(path), "%s/blocks/%s", c->members[node - 1].dir, name);
         blocks_flip(path);

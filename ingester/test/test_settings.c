@@ -1,4 +1,4 @@
-/* The rules of a shard, as they stand in its log, and which blocks they keep. */
+/* The settings of a shard in its Raft log, and which blocks they keep. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -154,7 +154,7 @@ static void test_settings__each_tenant_has_its_own(void **state)
     tide__catalog_deinit(&blocks);
 }
 
-/* Against dropping one after the other. */
+/* Compared with dropping one block after the other. */
 static void test_settings__the_oldest_go_until_the_rest_fits(void **state)
 {
     const struct tide_tenant_retention *none = NULL;
@@ -277,7 +277,7 @@ static void test_settings__know_when_they_keep_less(void **state)
     assert_true(tide__shard_settings_keep_less(&settings, &less));
 }
 
-/* ---- Rows in place of samples ---- */
+/* ---- Downsampled blocks in place of raw blocks ---- */
 
 static void test_settings__know_how_long_rows_are_kept(void **state)
 {
@@ -297,7 +297,8 @@ static void test_settings__know_how_long_rows_are_kept(void **state)
     tide_buf_deinit(&bytes);
 }
 
-/* Block 0 has samples, 1 their rows of 5 minutes and 2 of an hour; 3 to 5 the same, later. */
+/* Block 0 is raw; 1 and 2 are its downsampled blocks of 5 minutes and 1 hour. 3 to 5 are the same
+ * for a later time. */
 static void add_with_rows(struct catalog *blocks)
 {
     for (int n = 0; n < 6; n++) {
@@ -328,8 +329,8 @@ static void test_settings__rows_may_outlive_samples(void **state)
         {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 250, "245"},
         {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 1000, "25"},
         {{0, 0, {50, 0}}, 150, "02345"},
-        {{0, 0, {50, 50}}, 150, "02345"}, /* Without any they would be made again, for ever. */
-        {{0, 239, {0, 0}}, 150, "12345"}, /* Samples go first when there is no room. */
+        {{0, 0, {50, 50}}, 150, "02345"}, /* Else it is downsampled again and again. */
+        {{0, 239, {0, 0}}, 150, "12345"}, /* Raw blocks are deleted first when there is no room. */
         {{0, 39, {0, 0}}, 150, "345"},
     };
 
@@ -349,7 +350,7 @@ static void test_settings__samples_stay_until_they_are_downsampled(void **state)
 {
     const struct {
         struct tide_retention retention;
-        int64_t late_max_ms; /* Of block 6, which has samples and no rows. */
+        int64_t late_max_ms; /* Of block 6, which is raw and not downsampled. */
         const char *kept;
     } cases[] = {
         {{50, 0, {0, TIDE_RETENTION_FOREVER}}, 300, "256"},
@@ -357,7 +358,7 @@ static void test_settings__samples_stay_until_they_are_downsampled(void **state)
          150,
          "2356"}, /* It must be added to block 3 first. */
         {{50, 0, {850, 0}}, 300, "46"},
-        {{50, 0, {0, 600}}, 300, ""}, /* Its rows would be too old as well. */
+        {{50, 0, {0, 600}}, 300, ""}, /* Its downsampled blocks would be too old as well. */
         {{50, 0, {0, 0}}, 300, ""},
         {{0, 100, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}},
          -100,
@@ -389,7 +390,7 @@ static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(vo
         {{0, 0, {0, 0}}, {50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}}, "1245"},
         {{0, 0, {0, 0}}, {50, 0, {0, TIDE_RETENTION_FOREVER}}, "25"},
         {{850, 0, {0, 0}}, {50, 0, {0, 0}}, "345"},
-        /* These rows are the best that is left. */
+        /* These downsampled blocks are the best that is left. */
         {{50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}},
          {50, 0, {0, TIDE_RETENTION_FOREVER}},
          "1245"},
@@ -411,8 +412,8 @@ static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(vo
     }
 }
 
-/* Years of a tenant that reaches its bound. A fortnight's samples are made into rows when the next
- * one is over, if they are still there. */
+/* Years of a tenant that reaches its size limit. A block range is downsampled when the next one is
+ * over, if its samples still exist. */
 static void test_settings__rows_leave_room_for_new_samples(void **state)
 {
     const struct shard_settings with = {.retention = {.bytes_max = 500}};

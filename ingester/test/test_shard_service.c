@@ -1,4 +1,4 @@
-/* An ingester answers questions about its shards, asked through RPC as in a cluster. */
+/* An ingester serves requests about its shards, sent by RPC as in a cluster. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -81,7 +81,7 @@ static void test_shard_service__digests_of_replicas_are_compared(void **state)
     assert_true(digests[0].index > 0 && digests[0].value.hi != 0);
     assert_true(same);
 
-    shards[0].replica_count = 2; /* A node that nobody can reach. */
+    shards[0].replica_count = 2; /* An unreachable node. */
     shards[0].replicas[1].id = TIDE_RAFT_REPLICA(2, 1);
     assert_int_equal(tide_shard_digests(view, 0, 100, digests, &count, &same, &diag), TIDE_OK);
     assert_int_equal(count, 2);
@@ -135,7 +135,7 @@ static void test_shard_service__deletions_reach_the_catalog(void **state)
     tide_arena_free(arena);
 }
 
-/* Each shard is the business of one of the compactors that ask. */
+/* Each shard is assigned to one of the compactors that send requests. */
 static void test_shard_service__are_shared_out_among_compactors(void **state)
 {
     struct tide_cluster_catalog compactors[] = {{view, 11}, {view, 22}};

@@ -13,7 +13,7 @@
 /* Older samples wait: their two hours have been over for AFTER_MS, whenever they began. */
 #define WAIT_MS (NOW_MS - AFTER_MS - INT64_C(7200000))
 
-/* Counts the answers to pushes. */
+/* Counts the responses to pushes. */
 struct answers {
     pthread_mutex_t lock;
     pthread_cond_t came;
@@ -66,7 +66,7 @@ static void setup(struct store *store, bool old)
         write_at(store, OLD_MS);
 }
 
-/* Offers a push with one sample of series n, which may have to wait. If it waits, it is answered
+/* Offers a push with one sample of series n, which may have to wait. If it waits, it completes
  * later. Sets *shard to its shard. */
 static bool waits(struct store *store, int n, int64_t ts_ms, uint32_t *shard)
 {
@@ -126,7 +126,7 @@ static void test_throttle__without_old_samples_nothing_waits(void **state)
     store_deinit(&store);
 }
 
-/* Keeps the loop thread of a shard busy until it gets an answer of another one. */
+/* Keeps the loop thread of a shard busy until it gets a response of another one. */
 static void wait_for_one(void *context, uint64_t applied)
 {
     (void)context;

@@ -94,7 +94,7 @@ static void test_unreadable__a_shard_stops_before_what_a_newer_version_wrote(voi
         assert_false(has_stopped(store, 2));
         assert_int_equal(tide_ingester_stopped_shards(store->ingester), 2);
         assert_int_equal(missing(store), 3);
-        /* After TIDE_ERR_UNAVAILABLE a querier would ask again. */
+        /* After TIDE_ERR_UNAVAILABLE a querier would retry. */
         assert_int_equal(read_all_shards(store), TIDE_ERR_NEWER);
         assert_int_equal(propose(store, 0, TIDE_PUSH_VERSION, 0), TIDE_ERR_NOT_LEADER);
         store_close(store);

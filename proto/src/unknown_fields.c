@@ -1,3 +1,4 @@
+/* For tests: adds unknown fields to messages, as a newer program would. */
 #include "grown_private.h"
 
 #define NEW_FIELD 1000u

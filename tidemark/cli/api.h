@@ -24,7 +24,7 @@ void api_close(struct api *api); /* Also after a failed api_open(), or if zeroed
  * TIDE_ERR_NOT_FOUND for any status other than 2xx. */
 TIDE_CHECK_RESULT enum tide_err api_get(struct api *api, const char *path, struct tide_diag *diag);
 
-/* Sends a POST request without a body, and gets the answer into api->answer. Errors, with diag:
+/* Sends a POST request without a body, and gets the response into api->answer. Errors, with diag:
  * those of http_client_post(); TIDE_ERR_EXECUTION for any status other than 2xx. */
 TIDE_CHECK_RESULT enum tide_err api_post(struct api *api, const char *path, struct tide_diag *diag);
 /* Appends a text with all bytes percent-encoded. */
@@ -40,7 +40,8 @@ struct api_range {
 TIDE_CHECK_RESULT enum tide_err api_query(struct api *api, const char *query,
                                           const struct api_range *range, bool fresh,
                                           struct tide_diag *diag);
-/* Returns the value of the only series in the answer to an instant query; NAN if there is none. */
+/* Returns the value of the only series in the response to an instant query; NAN if there is
+ * none. */
 double api_value(const struct api *api);
 
 #endif

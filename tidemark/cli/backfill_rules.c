@@ -64,7 +64,7 @@ static void show_progress(struct backfill *b, int64_t next_ms)
             b->group_count, is_terminal && done < 1 ? '\r' : '\n');
 }
 
-/* Sends a request about these groups, and parses the answer. The caller frees *root.
+/* Sends a request about these groups, and parses the response. The caller frees *root.
  * start_ms  The start of the next step; negative: the groups are listed. */
 static enum tide_err request(struct backfill *b, const char *file, const char *group,
                              int64_t start_ms, json_t **root, struct tide_diag *diag)

@@ -118,7 +118,7 @@ static const char *time_text(int64_t ms, char text[40])
         len = strftime(text, 30, "%Y-%m-%dT%H:%M:%S", &parts);
     if (len > 0)
         snprintf(text + len, 40 - len, ".%03dZ", (int)rest);
-    else /* Years beyond what the system can tell. */
+    else /* Years beyond what the system can represent. */
         snprintf(text, 40, "%" PRId64 " ms", ms);
     return text;
 }

@@ -25,10 +25,10 @@ int export_cli(int argc, char **argv);
 /* tidemark import: imports Prometheus blocks. Returns 3 if some samples were
  * refused. */
 int import_cli(int argc, char **argv);
-/* tidemark backup: copies what a Tidemark has to another place. Returns 3 if blocks are damaged,
- * and left out. */
+/* tidemark backup: copies the data of a Tidemark into a repository. Returns 3 if blocks are
+ * damaged, and left out. */
 int backup_cli(int argc, char **argv);
-/* tidemark restore: brings a backup into a running Tidemark. */
+/* tidemark restore: restores a backup into a running Tidemark. */
 int restore_cli(int argc, char **argv);
 /* tidemark test-rules: runs unit tests of rules. Returns 1 also if a test fails. */
 int test_rules_cli(int argc, char **argv);
@@ -39,12 +39,12 @@ int backfill_rules_cli(int argc, char **argv);
 int slo_cli(int argc, char **argv);
 
 /* Prints what the relabelling rules make of a series such as x{a="b"}: its new labels, or
- * "dropped". tenant may be NULL. Errors, with diag: TIDE_ERR_INVALID, series is no label set. */
+ * "dropped". tenant may be NULL. Errors, with diag: TIDE_ERR_INVALID, series is not a label set. */
 TIDE_CHECK_RESULT enum tide_err relabel_show(const struct tide_tenant_relabel *tenant_relabel,
                                              const char *series, const char *tenant,
                                              struct tide_diag *diag);
 /* Checks the rules with the data of a running Tidemark or Prometheus, and prints what is wrong.
- * Errors with diag: those of tide_ruler_lint(); TIDE_ERR_UNAVAILABLE, it does not answer. */
+ * Errors with diag: those of tide_ruler_lint(); TIDE_ERR_UNAVAILABLE, it does not respond. */
 TIDE_CHECK_RESULT enum tide_err lint_rules(const struct tide_ruler_settings *settings,
                                            const char *url, uint64_t *faults,
                                            struct tide_diag *diag);

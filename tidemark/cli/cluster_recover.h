@@ -1,6 +1,5 @@
-/* tidemark cluster recover: continues a cluster that has lost most replicas of some shards for
- * good.
- */
+/* tidemark cluster recover: continues a cluster that has lost most replicas of some shards
+ * permanently. */
 #ifndef TIDEMARK_CLUSTER_RECOVER_H
 #define TIDEMARK_CLUSTER_RECOVER_H
 

@@ -35,7 +35,7 @@ TIDE_CHECK_RESULT enum tide_err http_client_new(const struct http_client_options
                                                 struct http_client **out, struct tide_diag *diag);
 void http_client_free(struct http_client *client); /* NULL is allowed. */
 
-/* Gets the body of a successful answer piece by piece. */
+/* Gets the body of a successful response piece by piece. */
 struct http_sink {
     /* Called before each try. Drops all that earlier tries have brought. */
     enum tide_err (*begin)(void *context, struct tide_diag *diag);
@@ -52,13 +52,13 @@ struct http_answer {
     char text[512];
 };
 
-/* Sends a POST request. If the server does not
- * answer, or answers 429 or 5xx, tries again after the time in Retry-After, or else after longer
- * and longer pauses. The first failure is printed on standard error.
+/* Sends a POST request. If the server does not respond, or responds with 429 or 5xx, tries again
+ * after the time in Retry-After, or else after longer and longer pauses. The first failure is
+ * printed on standard error.
  *
- * sink  May be NULL: then nothing of a good answer is kept.
+ * sink  May be NULL: then nothing of a good response is kept.
  *
- * Errors: TIDE_ERR_UNAVAILABLE, retry_for_ms has passed; TIDE_ERR_CANCELED; what the sink answered.
+ * Errors: TIDE_ERR_UNAVAILABLE, retry_for_ms has passed; TIDE_ERR_CANCELED; those of the sink.
  * Any other status is TIDE_OK. */
 TIDE_CHECK_RESULT enum tide_err http_client_post(struct http_client *client, const char *path,
                                                  struct tide_slice body,

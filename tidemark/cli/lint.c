@@ -15,7 +15,7 @@ struct store {
     struct tide_buf request, answer;
 };
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 static enum tide_err begin_answer(void *context, struct tide_diag *diag)
 {
@@ -68,7 +68,7 @@ static enum tide_err read_answer(const struct store *store, struct tide_arena *a
     return err;
 }
 
-/* Explains an answer with a status of 4xx. */
+/* Explains a response with a status of 4xx. */
 static enum tide_err read_error(const struct http_answer *answer, struct tide_diag *diag)
 {
     tide_diag_set(diag, "%s", answer->text);
@@ -79,7 +79,7 @@ static enum tide_err read_error(const struct http_answer *answer, struct tide_di
                                answer->status);
 }
 
-/* ---- Questions ---- */
+/* ---- Requests ---- */
 
 static enum tide_err query(void *context, struct tide_slice expr, struct tide_arena *arena,
                            struct tide_lint_result *out, struct tide_diag *diag)

@@ -31,13 +31,13 @@ struct option_row {
     void *to;
 };
 
-/* Prints the usage if the arguments ask for it with --help or -h. Returns whether they do. */
+/* Prints the usage if the arguments request it with --help or -h. Returns whether they do. */
 bool options_help(int argc, char **argv, const char *usage);
 
 /* Reads all arguments behind argv[0]. A dot in a name is the same as a hyphen, and nothing behind
  * "--" is an option.
  *
- * rest_count  Gets the number of arguments that are no options. They are moved to argv[1] and the
+ * rest_count  Gets the number of arguments that are not options. They are moved to argv[1] and the
  *             elements after it. NULL: there may be none.
  *
  * Errors, with diag: TIDE_ERR_INVALID. */

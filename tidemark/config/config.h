@@ -191,7 +191,7 @@ const char **config_flag(struct config_flags *flags, const char *key);
 /* Prints the help for the configuration flags to standard output. */
 void config_flags_print(void);
 
-/* ---- Generated documents ---- */
+/* ---- Generated documentation ---- */
 
 /* Appends docs/configuration-reference.md. */
 void config_write_reference(struct tide_buf *out);

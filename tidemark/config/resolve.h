@@ -30,7 +30,7 @@ TIDE_CHECK_RESULT enum tide_err config_resolve_relabeling(struct config *c, stru
 
 /* selectors.c: compiles the retention_selectors of owner, which is the root or a tenant. If some
  * series are kept longer than retention says, retention is raised to the longest time, and *out
- * gets selectors that limit all other series to the former time. */
+ * gets selectors that limit all other series to the original time. */
 TIDE_CHECK_RESULT enum tide_err config_resolve_selectors(struct config *c,
                                                          const struct config_values *owner,
                                                          struct tide_retention *retention,

@@ -140,7 +140,7 @@ static enum tide_err resolve_blocked(const struct config *c, const struct config
     return TIDE_OK;
 }
 
-/* Tidemark's own metrics are exempt from the global series limits: nobody else writes to their
+/* Tidemark's own metrics are exempt from the global series limits: no client writes to their
  * tenant, and alerts would be silent without some of them. */
 static struct tide_tenant_limits inherited_limits(const struct config *c, const char *tenant)
 {

@@ -29,7 +29,7 @@
 /* Calls under way may take this long to end. Then they are canceled. */
 #define SERVER_GRACE_MS 300
 
-/* Time limit for the cluster to agree on a store of blocks. */
+/* Time limit for the cluster to agree on a block store. */
 #define MARK_MS 5000
 #define MARK_POLL_MS 50
 
@@ -48,7 +48,7 @@ struct node {
     struct tide_read_server *read;
     struct tide_shard_service *shard_service;
     struct tide_ingester_readiness gate;
-    struct tide_source heads; /* Reads through the gate. */
+    struct tide_source heads; /* Reads through the readiness check. */
     struct pushdown *pushdown;
     bool control_started;
     struct tide_alarms *alarms;
@@ -330,8 +330,8 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
     return err == TIDE_OK ? tide_alarms_new(self->control, &self->alarms) : err;
 }
 
-/* Implements tide_compactor_options.rests. Ingesters that keep the blocks merge them, too, unless
- * there are processes for that. */
+/* Implements tide_compactor_options.on_demand. Ingesters that keep the blocks merge them, too,
+ * unless there are processes for that. */
 static bool on_demand(void *context)
 {
     const struct node *self = context;

@@ -23,8 +23,8 @@ TIDE_CHECK_RESULT enum tide_err node_open(const struct config *config,
  * called any more. NULL is allowed. */
 void node_close(struct node *self);
 
-/* Return the gate of its shards, and the source that also evaluates pushed-down subexpressions. A
- * distributor or querier of the same process uses them without RPC. */
+/* Return the readiness check of its shards, and the source that also evaluates pushed-down
+ * subexpressions. A distributor or querier of the same process uses them without RPC. */
 const struct tide_ingester_readiness *node_gate(const struct node *self);
 const struct tide_source *node_source(const struct node *self);
 const struct tide_identity *node_identity(const struct node *self);

@@ -26,7 +26,7 @@ void member_address_write(const char *listen, char out[TIDE_CLUSTER_ADDRESS_BYTE
 /* Limits to one second how long writes wait for a leader. Call it once all responses are sent. NULL
  * is allowed. */
 void member_end_writes(struct member *member);
-/* Closes the member. All HTTP requests must have been answered. An ingester first transfers its
+/* Closes the member. All HTTP requests must have completed. An ingester first transfers its
  * leadership to other nodes, so that writers need not wait for an election. NULL is allowed. */
 void member_close(struct member *member);
 

@@ -85,7 +85,7 @@ static uint32_t usage_percent(struct tide_memory_use usage)
         larger(percent_of(usage.resident, watch.bytes_max),
                percent_of(usage.address, watch.address_max - watch.address_max / ADDRESS_SPARE));
     /* The next segment of a full table is as large as all before it, and the tables of all shards
-     * may be full at the same moment. */
+     * may be full at the same time. */
     const uint32_t soon = percent_of(usage.address + usage.resident, watch.address_max);
 
     if (usage.address == 0)
@@ -99,10 +99,10 @@ static bool is_over(struct tide_memory_use usage)
            usage.address > watch.address_max - watch.address_max / ADDRESS_SPARE;
 }
 
-/* The allocator keeps freed memory for KEPT_MS before it returns it to the system. A thread of
- * the allocator also does this when nothing is allocated any more, such as after a backfill has
- * gone into blocks. Near the limit, memory is returned at once. Otherwise writes would be refused
- * for memory that nobody uses. */
+/* The allocator keeps freed memory for KEPT_MS before it returns it to the system. A thread of the
+ * allocator also does this when nothing is allocated any more, such as after a backfill has gone
+ * into blocks. Near the limit, memory is returned at once. Otherwise writes would be refused for
+ * memory that is not in use. */
 #ifdef TIDE_JEMALLOC
 static void purge_with_decay(void)
 {

@@ -108,8 +108,8 @@ static enum tide_err open_member(struct process *process, struct tide_diag *diag
     return TIDE_OK;
 }
 
-/* Checks access to the store of blocks, unless it is a folder or the settings of a cluster name it.
- * If the server refuses access, the configuration is wrong and the process does not start. If the
+/* Checks access to the block store, unless it is a folder or the settings of a cluster name it. If
+ * the server refuses access, the configuration is wrong and the process does not start. If the
  * server cannot be reached the process starts all the same, because writes and recent queries need
  * no blocks. */
 static enum tide_err try_store(const struct config *c, struct tide_diag *diag)
@@ -219,8 +219,8 @@ static enum tide_err make_tier(struct process *process)
     return TIDE_OK;
 }
 
-/* Implements tide_compactor_options.rests for the role of a compactor: an ingester that keeps
- * blocks itself merges those that it leads, without asking others for them. */
+/* Implements tide_compactor_options.on_demand for the role of a compactor: an ingester that keeps
+ * blocks itself merges those that it leads, without fetching them from others. */
 static bool skips_compaction(void *context)
 {
     const struct process *process = context;
@@ -317,7 +317,7 @@ static enum tide_err make_backup(struct process *process)
     return tide_backup_api_new(&options, &process->backup);
 }
 
-/* Makes what evaluates queries, and the ruler, which also serves the rules API on queriers. */
+/* Creates the query engine, and the ruler, which also serves the rules API on queriers. */
 static enum tide_err make_reader(struct process *process, struct tide_diag *diag)
 {
     enum tide_err err = make_tier(process);
@@ -358,7 +358,7 @@ enum tide_err process_ready(const struct process *process, struct tide_diag *dia
         return member_ready(process->member, diag);
     err = tide_ingester_health(process->ingester);
     if (err != TIDE_OK)
-        /* Queries are answered; what is not ready is writing. */
+        /* Queries are served; only writes are not ready. */
         tide_diag_set(diag, "answers queries but refuses writes: %s", tide_err_text(err));
     stopped = err == TIDE_OK ? tide_ingester_stopped_shards(process->ingester) : 0;
     if (stopped > 0)

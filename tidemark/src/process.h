@@ -27,19 +27,19 @@ struct process {
     const _Atomic bool *stop;         /* Set by the first signal. */
     int lock;                         /* File descriptor of the data directory's lock; -1: none. */
     struct cluster_settings
-        *cluster_settings; /* The settings that a cluster shares, and the store of blocks. */
-    struct member *member; /* NULL: there is no cluster. */
+        *cluster_settings;          /* The settings that a cluster shares, and the block store. */
+    struct member *member;          /* NULL: there is no cluster. */
     struct tide_ingester *ingester; /* Only without a cluster; else the member has it. */
     /* The distributor writes to sink, and the querier reads from source. */
     const struct tide_push_sink *sink;
-    const struct tide_source *source; /* Heads; heads and blocks once tier is there. */
+    const struct tide_source *source; /* Heads; heads and blocks once `tier` is set. */
     struct tide_storage *tier;        /* NULL without the role of a querier. */
     struct tide_source tier_source;
     struct tide_admin *admin; /* NULL without a role that needs it. */
     uint64_t identity_seed;
     uint32_t shard_count;
     struct tide_usage *tenant_usage; /* How much of their limits tenants use in this process. */
-    uint64_t tenant_usage_id;        /* The number of this process for that. */
+    uint64_t tenant_usage_id;        /* The number of this process in usage reports. */
     struct tide_worker *tenant_usage_worker; /* NULL: there is no cluster. */
     struct tide_distributor *distributor;    /* NULL without the role, as the next two. */
     struct tide_engine *engine;
@@ -56,13 +56,13 @@ struct process {
     bool memory_watched;
 };
 
-/* Return the bounds of writes and of queries in a configuration. */
+/* Return the limits of writes and of queries in a configuration. */
 struct tide_write_limits process_write_limits(const struct config *config);
 struct tide_querier_limits process_query_limits(const struct config *config);
 /* Returns the options of an ingester, with or without a cluster. */
 struct tide_ingester_options process_ingester_options(const struct config *config,
                                                       struct tide_objects *objects);
-/* Returns what is the same for all compactors of the process. */
+/* Returns the options shared by all compactors of the process. */
 struct tide_compactor_options process_compactor_options(const struct config *config,
                                                         struct cluster_settings *cluster_settings,
                                                         uint64_t identity_seed);
@@ -70,11 +70,10 @@ struct tide_compactor_options process_compactor_options(const struct config *con
  * have one each; if a process has both roles, they share the memory for blocks. */
 struct tide_storage_options process_source_options(const struct config *config,
                                                    struct cluster_settings *cluster_settings);
-/* Frees the results that an engine keeps for later queries. For memory_reclaimer_add(); the context
- * is the engine. */
+/* Frees the results cache of an engine. For memory_reclaimer_add(); the context is the engine. */
 void process_drop_results_cache(void *engine);
 /* Opens the data directory and, by role, the shards or the cluster. Errors with diag;
- * TIDE_ERR_CANCELED: the process has been told to stop. */
+ * TIDE_ERR_CANCELED: the process has been requested to stop. */
 TIDE_CHECK_RESULT enum tide_err process_open_store(struct process *process, struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err process_make_roles(struct process *process, struct tide_diag *diag);
 /* Returns TIDE_OK if the process can do everything that its roles need. */
@@ -112,12 +111,12 @@ TIDE_CHECK_RESULT enum tide_err process_limits_show(const struct process *proces
 
 /* ---- status_fanout.c ---- */
 
-/* Returns the functions with which the querier asks the other processes; NULL: there is no cluster.
- */
+/* Returns the functions with which the querier sends requests to the other processes; NULL: there
+ * is no cluster. */
 const struct tide_querier_peers *process_peers(struct process *process);
-/* Answers a request for the senders of a tenant. context is the process. */
+/* Handles a request for the HA replicas of a tenant. context is the process. */
 void process_handle_ha_status(void *context, struct tide_http_exchange *x);
-/* Answers questions of other processes from now on, until process_status_fanout_stop(). The HTTP
+/* Handles requests of other processes from now on, until process_status_fanout_stop(). The HTTP
  * server must run in between. */
 void process_status_fanout_start(struct process *process);
 void process_status_fanout_stop(struct process *process);

@@ -26,7 +26,7 @@ enum tide_err pushdown_open(const struct config *config, struct cluster_settings
 
     if (pushdown == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tier.recent = heads; /* Its sets know the order of series, so the tier needs no seed. */
+    tier.recent = heads; /* Its sets know the order of series, so the storage needs no seed. */
     err = tide_storage_new(&tier, &pushdown->tier);
     if (err == TIDE_OK)
         err = tide_engine_new(&engine, &pushdown->engine);

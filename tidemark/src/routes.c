@@ -1,3 +1,4 @@
+/* Assembles the HTTP routes of a process, handles its own ones, and starts the server. */
 #include "process.h"
 
 #include "reload.h"
@@ -25,7 +26,7 @@ static void respond_text(struct tide_http_exchange *x, int status, const char *t
     tide_http_respond(x, status, "text/plain; charset=utf-8", &body);
 }
 
-/* ---- What senders to InfluxDB ask before they write ---- */
+/* ---- Requests that InfluxDB clients send before they write ---- */
 
 #define INFLUX_VERSION "1.8.10" /* The version whose protocol Tidemark speaks. */
 
@@ -52,8 +53,8 @@ static void handle_influx_health(void *context, struct tide_http_exchange *x)
     tide_http_respond(x, ready ? 200 : 503, "application/json", &body);
 }
 
-/* Answers every InfluxQL query with an empty result: senders create their database, which is not
- * needed here, or look whether they may read. */
+/* Responds to every InfluxQL query with an empty result: senders create their database, which is
+ * not needed here, or look whether they may read. */
 static void handle_influx_query(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
@@ -129,7 +130,7 @@ static void respond_json(struct tide_http_exchange *x, enum tide_err err,
     tide_http_respond(x, tide_err_http_status(err), content_type, body);
 }
 
-/* Lists the calls that this process answers, and what they need. */
+/* Lists the calls that this process serves, and what they need. */
 static void handle_routes(void *context, struct tide_http_exchange *x)
 {
     const struct tide_diag diag = {{0}};
@@ -162,7 +163,7 @@ static void handle_cluster(void *context, struct tide_http_exchange *x)
     respond_json(x, err, &diag, &body);
 }
 
-/* Answers with the blocks of a tenant. If tenant is empty, with those of all. */
+/* Responds with the blocks of a tenant. If tenant is empty, with those of all. */
 static void answer_blocks(const struct process *process, struct tide_slice tenant,
                           struct tide_http_exchange *x)
 {
@@ -224,8 +225,8 @@ static void handle_blocks_of_all(void *context, struct tide_http_exchange *x)
     answer_blocks(context, (struct tide_slice){NULL, 0}, x);
 }
 
-/* Answers /api/v1/status/flags for tools that take this for a Prometheus: how long samples are
- * kept, and which calls are allowed. */
+/* Serves /api/v1/status/flags for tools that take this for a Prometheus: how long samples are kept,
+ * and which calls are allowed. */
 static void handle_flags(void *context, struct tide_http_exchange *x)
 {
     const struct config *c = ((const struct process *)context)->config;

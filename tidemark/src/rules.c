@@ -1,3 +1,4 @@
+/* Creates the ruler of a process, and reloads its rules. */
 #include "process.h"
 
 #include <stdio.h>

@@ -31,7 +31,7 @@
 
 /* ---- Signals ---- */
 
-/* Static: read by a thread that nobody joins. */
+/* Static: read by a thread that is never joined. */
 static struct {
     sigset_t set;
     _Atomic bool stop;
@@ -42,7 +42,7 @@ static struct {
     bool reload;
 } signals = {.lock = PTHREAD_MUTEX_INITIALIZER, .came = PTHREAD_COND_INITIALIZER};
 
-/* Returns the next signal that asks to stop. SIGHUP asks the main thread to reload. */
+/* Returns the next signal that requests a stop. SIGHUP makes the main thread reload. */
 static int await_stop_signal(void)
 {
     int signal_number;
@@ -133,7 +133,7 @@ static enum tide_err signals_start(void)
     return TIDE_OK;
 }
 
-/* Reloads the configuration as often as it is asked for, until the process is to stop. */
+/* Reloads the configuration on each request, until the process is to stop. */
 static void serve_signals(struct process *process)
 {
     pthread_mutex_lock(&signals.lock);
@@ -180,8 +180,8 @@ static int64_t grace_tick(void *context)
     return TIDE_WORKER_IDLE;
 }
 
-/* The server waits for all of its calls, and some of them may wait for a store that never answers.
- */
+/* The server waits for all of its calls, and some of them may wait for a store that never
+ * responds. */
 static void stop_server(struct process *process)
 {
     struct grace grace = {cluster_settings_objects(process->cluster_settings),

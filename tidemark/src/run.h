@@ -4,8 +4,8 @@
 
 #include "config.h"
 
-/* Runs until SIGTERM or SIGINT, then drains: answers what is in flight, checkpoints, closes. A
- * second signal ends at once. SIGHUP reads the configuration again by flags. Errors, before
+/* Runs until SIGTERM or SIGINT, then drains: completes the requests in flight, checkpoints, closes.
+ * A second signal ends at once. SIGHUP reads the configuration again by flags. Errors, before
  * anything was served: with diag, such as TIDE_ERR_BUSY when the directory or the address is in
  * use. */
 TIDE_CHECK_RESULT enum tide_err run(const struct config_flags *flags, const struct config *config,

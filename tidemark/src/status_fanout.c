@@ -1,5 +1,6 @@
 /* Lists that each process keeps for itself: running and costly queries, and senders. In a cluster,
- * a process that is asked for one asks the others, too. No thread waits for the answers. */
+ * a process that gets a request for one forwards it to the others. No thread waits for the
+ * responses. */
 #include "process.h"
 
 #include "tide/base/mem.h"
@@ -108,7 +109,7 @@ void process_handle_ha_status(void *context, struct tide_http_exchange *x)
     }
 }
 
-/* Answers a question of another process, in a thread that receives messages. */
+/* Handles a request of another process, in a thread that receives messages. */
 static void tell(void *context, const struct tide_cluster_request *asked, struct tide_buf *out)
 {
     const struct process *process = context;

@@ -14,7 +14,7 @@
  * own. With force the blocks in the old store are abandoned. own is the configuration of this
  * process, which may have the credentials of the store. Errors with diag: TIDE_ERR_INVALID, there
  * are blocks and no new store for them, the last change is not complete, or the new store cannot be
- * used or belongs to another Tidemark. Blocks for some seconds if the store does not answer. */
+ * used or belongs to another Tidemark. Blocks for some seconds if the store does not respond. */
 TIDE_CHECK_RESULT enum tide_err store_migration_plan(const struct config *own,
                                                      const struct tide_cluster_map *map, bool force,
                                                      struct tide_cluster_map *next,
@@ -22,7 +22,7 @@ TIDE_CHECK_RESULT enum tide_err store_migration_plan(const struct config *own,
 /* Checks that the store in settings does not belong to another Tidemark, and puts the owner's mark
  * there, unless that is 0: then the store need not be available. own may have the credentials of
  * the store. Errors with diag: TIDE_ERR_EXISTS, the store belongs to another Tidemark; errors of
- * the store. Blocks for some seconds if the store does not answer. */
+ * the store. Blocks for some seconds if the store does not respond. */
 TIDE_CHECK_RESULT enum tide_err store_prepare(const struct config *own, struct tide_slice settings,
                                               const struct tide_objects_owner *owner,
                                               struct tide_diag *diag);

@@ -1,3 +1,4 @@
+/* Starts the telemetry of a process: storing its own metrics, and exporting its spans. */
 #include "process.h"
 
 #include "memory.h"

@@ -7,7 +7,7 @@
 
 /* ---- flush.c ---- */
 
-/* Starts moving samples into blocks; does nothing without a object store. The shards must be
+/* Starts moving samples into blocks; does nothing without an object store. The shards must be
  * open. */
 TIDE_CHECK_RESULT enum tide_err tide__flusher_start(struct tide_ingester *ingester,
                                                     struct tide_diag *diag);
@@ -63,7 +63,7 @@ struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
 
 /* ---- gc.c ---- */
 
-/* Age at which an object that no log names is removed. Until then somebody may be about to publish
+/* Age at which an object that no log names is removed. Until then a node may be about to publish
  * it; publishing gives up after half of this time. */
 #define TIDE__ORPHAN_MS (2 * TIDE_BLOCK_PUBLISH_MS)
 
@@ -83,10 +83,10 @@ struct candidates {
     bool again;        /* They were removed before. */
 };
 
-/* Removes those of the objects that belong to the shard and that its log does not name. Returns how
- * many of the shard's blocks the store lacks, if the list is whole. */
+/* Removes those of the objects that belong to the shard and that its catalog does not list. Returns
+ * how many of the shard's blocks are missing from the store, if the list is complete. */
 uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c);
-/* Removes unused objects, and counts blocks that the store lacks, for the shards that this node
+/* Removes unused objects, and counts blocks missing from the store, for the shards that this node
  * leads. The store must be ours. */
 void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop);
 

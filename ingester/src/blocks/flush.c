@@ -351,7 +351,7 @@ void tide__flusher_stop(struct tide_ingester *ingester)
     ingester->flusher = NULL;
 }
 
-/* ---- What is asked for ---- */
+/* ---- Requested flushes ---- */
 
 static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct tide_shard **out,
                              struct tide_diag *diag)

@@ -36,7 +36,7 @@
 #define SAMPLES_SHORT 200000u
 #define SERIES_SAMPLES_SHORT 10u
 #define EVICT_MS 20000
-/* A seal that nobody works on is ended after this time, as the log counts it. */
+/* An abandoned seal is ended after this time, by the time of the Raft log. */
 #define LEFT_MS 30000
 
 /* The approximate content of a shard's heads. */
@@ -167,8 +167,8 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
     return mono_ms - wait->changed_ms < QUIET_MS;
 }
 
-/* Ages are measured from the time of the Raft log, so a clock that is wrong for a moment does not
- * make samples old. */
+/* Ages are measured from the time of the Raft log, so a clock that is briefly wrong does not make
+ * samples old. */
 static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
                           const struct tide_signal *signal, bool *soon, bool *evicts)
 {

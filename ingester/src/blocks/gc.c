@@ -114,11 +114,11 @@ static uint64_t count_missing(struct tide_ingester *ingester, uint32_t shard,
     return count;
 }
 
-/* ---- What nobody names ---- */
+/* ---- Unreferenced objects ---- */
 
 /* After the store was listed, this node proves that it leads the shard. So it knows all blocks that
  * were published by then. Ages also count by the time of the Raft log, so that a clock that is
- * wrong for a moment makes no object old. */
+ * briefly wrong makes no object old. */
 uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const struct candidates *c)
 {
     const struct tide_pin_request select = {.shards = &shard, .shard_count = 1};

@@ -9,9 +9,9 @@
 
 #include <stdio.h>
 
-/* A query that takes longer than this, or that selected its series at a former leader, begins again
- * if a block that it reads is gone. If replaced blocks take more than one part in REPLACED_PART of
- * the space of all blocks, that time is shorter. */
+/* A query that takes longer than this, or that selected its series at a previous leader, begins
+ * again if a block that it reads is gone. If replaced blocks take more than one part in
+ * REPLACED_PART of the space of all blocks, that time is shorter. */
 #define REPLACED_MS 150000
 #define REPLACED_MS_MIN 10000
 #define REPLACED_PART 32u

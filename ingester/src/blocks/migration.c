@@ -1,4 +1,4 @@
-/* Copies blocks from the former object store into the new one, for the shards that this node
+/* Copies blocks from the previous object store into the new one, for the shards that this node
  * leads. Until that is done, all processes read from both (tide/object/migration.h). A shard is
  * done when the new store has all blocks that its log names. After a crash or a change of leaders
  * the next pass finds what is still missing. */
@@ -38,8 +38,8 @@ struct migration {
     struct tide_ingester *ingester;
     struct tide_objects *previous, *newest;
     uint64_t mark;    /* The ownership marker of the previous store. */
-    uint64_t closed;  /* The ownership marker of the last previous store that nobody can put blocks
-                         into. */
+    uint64_t closed;  /* The ownership marker of the last previous store that no node can write
+                         blocks to. */
     char path[4200];  /* The file of the block that is being copied. */
     uint64_t failed;  /* The mark for which the last pass failed; 0: it did not. */
     int64_t retry_ms; /* After a failure: when to try again, by tide_clock_mono_ms(). */
@@ -410,7 +410,7 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
 /* ---- The thread ---- */
 
 /* Removes the ownership marker of the previous store. A node that has not heard of the change can
- * then publish no block there. If the store is out of reach, nobody can do so anyway. Without a
+ * then publish no block there. If the store is out of reach, no node can do so anyway. Without a
  * cluster there is no other node, and both stores have the same mark. */
 static void close_previous(struct migration *migration)
 {

@@ -81,7 +81,7 @@ enum tide_err tide__ownership_check(const struct tide_ingester *ingester, struct
             return TIDE_OK;
         if (err != TIDE_ERR_NOT_FOUND)
             return tide_diag_err(diag, err, "%s", cause.text);
-        /* The caller did not ask for an object, so this is not "not found". */
+        /* The caller did not request an object, so this is not "not found". */
         if (ingester->replicas == NULL || tide_clock_mono_ms() >= until_ms)
             return tide_diag_err(diag, TIDE_ERR_IO, "%s", cause.text);
         tide_clock_sleep_ms(FOLLOW_POLL_MS);

@@ -1,5 +1,5 @@
-/* Collects which shards of this node have exceeded a quota, and asks the leader of shard 0 for
- * more. */
+/* Collects which shards of this node have exceeded a quota, and requests more from the leader of
+ * shard 0. */
 #include "quota_private.h"
 
 #include "tide/base/clock.h"
@@ -9,11 +9,11 @@
 #include <pthread.h>
 
 #define NEEDS_MAX 100000u
-/* A need is asked for again after this time. */
+/* Demand is reported again after this time. */
 #define ASK_MS 1000
-/* If no shard has a place left, series are rejected for good for this long, */
+/* If no shard has quota left, series are rejected permanently for this long, */
 #define FULL_MS 15000
-/* and it is asked again after this long, as series may have ended. */
+/* and more quota is requested again after this long, as series may have ended. */
 #define FULL_ASK_MS 5000
 /* A need is forgotten if nothing was rejected for so long. */
 #define FORGET_MS 60000
@@ -25,12 +25,12 @@ struct need {
     struct tide_map_node node;
     struct quota_key key; /* Its texts follow this structure. */
     uint32_t shard;
-    uint32_t series;    /* Most that a single push has lacked since the last answer. */
+    uint32_t series;    /* The largest shortfall of a single push since the last response. */
     uint32_t in_push;   /* How many the last push has lacked. */
     uint64_t push;      /* Index of that push. */
     int64_t refused_ms; /* When that was. */
-    int64_t asked_ms;   /* When it was asked for; 0: not since the last answer. */
-    int64_t full_ms;    /* When the answer was that there is none left; 0: it was another one. */
+    int64_t asked_ms;   /* When quota was requested; 0: not since the last response. */
+    int64_t full_ms;    /* When a response said that no quota is left; 0: the last one did not. */
 };
 
 struct quota_demand {
@@ -152,7 +152,7 @@ void tide__quota_demand_reset(struct tide_ingester *ingester, uint32_t shard)
     pthread_mutex_unlock(&needs->lock);
 }
 
-/* ---- Asking ---- */
+/* ---- Requests ---- */
 
 static bool is_due(const struct need *need, int64_t now_ms)
 {
@@ -237,7 +237,7 @@ static enum tide_err gather(struct quota_demand *needs, struct request *request)
     return err;
 }
 
-/* Has the needs of a request asked for again soon. */
+/* Schedules the demand in a request to be reported again soon. */
 static void forget_asked(struct quota_demand *needs, const struct tide_quotas *asked)
 {
     pthread_mutex_lock(&needs->lock);

@@ -11,9 +11,9 @@
  *
  * Both are commands in the shards' Raft logs. A shard accepts only the GIVE of the last round that
  * it has seen, and rounds have increasing numbers. So the quotas together never exceed the limit,
- * whoever fails, and even if two nodes rebalance at the same time: whoever gives has lowered the
- * quotas of all shards before. If nothing is left, the shards are told, and reject new series as
- * over the limit.
+ * whichever node fails, and even if two nodes rebalance at the same time: the node that gives has
+ * lowered the quotas of all shards before. If nothing is left, the shards are notified, and reject
+ * new series as over the limit.
  *
  * shard/quota.c has the replicated quotas of a shard. demand.c knows what the shards of this node
  * need, rebalance.c runs the rounds, and rpc.c connects them. */
@@ -27,9 +27,9 @@
 struct quota_demand;
 TIDE_CHECK_RESULT enum tide_err tide__quota_demand_new(struct quota_demand **out);
 void tide__quota_demand_free(struct quota_demand *needs); /* NULL is allowed. */
-/* Notes the answer of the node that divides. */
+/* Records the response of the node that rebalances the quotas. */
 void tide__quota_granted(struct tide_ingester *ingester, uint32_t shard, const Store__Quota *quota);
-/* Forgets all such answers for a shard, because its limits have changed. */
+/* Forgets all such responses for a shard, because its limits have changed. */
 void tide__quota_demand_reset(struct tide_ingester *ingester, uint32_t shard);
 /* Sends demand to the node that rebalances. */
 typedef enum tide_err (*tide__demand_sender)(struct tide_ingester *ingester,
@@ -43,7 +43,8 @@ int64_t tide__quota_demand_send(struct tide_ingester *ingester, tide__demand_sen
 struct quota_rounds;
 TIDE_CHECK_RESULT enum tide_err tide__quota_rounds_new(struct quota_rounds **out);
 void tide__quota_rounds_free(struct quota_rounds *rounds); /* NULL is allowed. */
-/* Divides the limits of which shards need more. Returns when to look again. For the worker. */
+/* Rebalances the limits for which shards need more quota. Returns when to call it again. For the
+ * worker. */
 int64_t tide__quota_rounds_turn(struct tide_ingester *ingester);
 
 /* ---- rpc.c ---- */
@@ -57,7 +58,7 @@ TIDE_CHECK_RESULT enum tide_err tide__quotas_call(struct tide_ingester *ingester
                                                   struct tide_quotas *answer);
 /* ---- worker.c ---- */
 
-/* Start and stop the thread that asks and divides. */
+/* Start and stop the thread that requests and rebalances quotas. */
 TIDE_CHECK_RESULT enum tide_err tide__quotas_start(struct tide_ingester *ingester);
 void tide__quotas_stop(struct tide_ingester *ingester);
 void tide__quotas_free(struct tide_ingester *ingester);

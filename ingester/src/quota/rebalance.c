@@ -15,10 +15,10 @@
 #define ROUND_MAX 200u
 /* Limit for the memory of all limits that are being divided: so many parts, of some bytes each. */
 #define PARTS_MAX (4u << 20)
-/* Places that a shard has asked for are kept for it so long, even if it does not use them: a
- * distributor waits before it sends again. */
+/* Quota that a shard has requested is reserved for this long, even if it is not used: a distributor
+ * waits before it sends again. */
 #define HOLD_MS 3000
-/* A limit that no shard has asked for is forgotten after this time. */
+/* A limit without requests from any shard is forgotten after this time. */
 #define FORGET_MS 60000
 /* After a failed round the pause doubles, up to this. */
 #define RETRY_MS 100
@@ -28,7 +28,7 @@
 
 /* The share of one shard in a limit. */
 struct part {
-    uint32_t needed;  /* How many places it lacks. */
+    uint32_t needed;  /* How much more quota it needs. */
     uint32_t held;    /* How many are kept for it, */
     int64_t until_ms; /* until this time. */
     /* In the round that is under way. */
@@ -131,7 +131,7 @@ struct round {
     struct tide_ingester *ingester;
     uint64_t number;
     uint32_t shards;
-    uint32_t answers; /* So many shards have answered the first step. */
+    uint32_t answers; /* Number of shards that have responded to the first step. */
     struct division *list[ROUND_MAX];
     uint32_t count;
 };
@@ -268,7 +268,7 @@ static enum tide_err send(struct round *round, Store__Quotas__Step step, struct 
     return err;
 }
 
-/* Divides the places that no shard has: first among those that need some, then equally. */
+/* Divides the unassigned quota: first among those that need some, then equally. */
 static void divide(struct division *division, uint32_t shards)
 {
     const int64_t now_ms = tide_clock_mono_ms();
@@ -325,7 +325,7 @@ static enum tide_err run(struct round *round, struct tide_arena *arena)
     err = send(round, STORE__QUOTAS__STEP__TAKE, arena);
     if (err != TIDE_OK)
         return err;
-    /* A shard without a leader may have places, or series that nobody has counted. */
+    /* A shard without a leader may have quota, or series that were not counted. */
     if (round->answers < round->shards)
         return TIDE_ERR_UNAVAILABLE;
     pthread_mutex_lock(&rounds->lock);

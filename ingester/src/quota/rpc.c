@@ -35,7 +35,7 @@ static void proposals_unref(struct proposals *proposals)
 
 static void done(void *context, const struct tide_push_result *result)
 {
-    (void)result; /* The shard tells which round it knows. */
+    (void)result; /* The shard reports which round it knows. */
     proposals_unref(context);
 }
 
@@ -93,7 +93,7 @@ static bool has_effect(const Store__Quotas *quotas)
     return has;
 }
 
-/* Tells what the shard has after its part of the request. */
+/* Reports what the shard has after its part of the request. */
 static enum tide_err conclude(struct tide_shard *shard, const Store__Quotas *request,
                               struct tide_arena *arena, struct tide_quotas *out)
 {

@@ -16,7 +16,7 @@ static enum tide_err send_demand(struct tide_ingester *ingester, const struct ti
                                                        demand, arena, &nothing, &diag);
 }
 
-/* Asks for what the shards of this node need, and divides if this node leads shard 0. */
+/* Requests quota for the shards of this node, and rebalances if this node leads shard 0. */
 static int64_t turn(void *context)
 {
     struct tide_ingester *ingester = context;

@@ -110,7 +110,7 @@ void tide__repair_cleanup(struct repair *repair)
     struct leftovers left = {.before_ms = tide_clock_wall_ms() - TIDE__ORPHAN_MS};
     size_t count = 0;
 
-    /* A folder with a mark is the store that is in use, or belongs to somebody else. */
+    /* A folder with a mark is the store that is in use, or belongs to another owner. */
     if (tide_objects_list(repair->folder, "", see_file, &left, NULL) == TIDE_OK && !left.is_store &&
         left.files.count > 0)
         left.is_there = tide_mem_array(left.files.count, sizeof(bool));

@@ -18,7 +18,7 @@
 /* At most one failure is logged in this time: if one block cannot be copied, others cannot either.
  */
 #define LOG_INTERVAL_MS 60000
-/* A node that did not answer is not asked again for this long. */
+/* A node that did not respond is skipped for this long. */
 #define SILENT_MS 60000
 
 TIDE_COUNTER(copied, "tide_ingester_repair_copied_blocks_total", "",
@@ -134,7 +134,7 @@ static void note_failure(struct repair *repair, struct repair_task *repair_task,
                          enum tide_err err, const struct tide_diag *diag)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    /* At the first time, a compaction may have replaced the block a moment ago. */
+    /* On the first attempt, a compaction may just have replaced the block. */
     const bool lost = err == TIDE_ERR_NOT_FOUND && repair_task->failures > 0;
     const int64_t most_ms = lost ? LOST_MS_MAX : RETRY_MS_MAX;
 

@@ -1,5 +1,5 @@
 /* Hands off the blocks of shards that have moved away: they stay until all new replicas have them.
- * Also tells other nodes which blocks this one has. */
+ * Also reports to other nodes which blocks this one has. */
 #include "repair_private.h"
 
 #include "tide/base/assert.h"
@@ -12,7 +12,7 @@
 TIDE_COUNTER(removed, "tide_ingester_handoff_deleted_blocks_total", "",
              "Blocks of moved shards deleted after all new replicas had copied them.");
 
-/* ---- Answers for other nodes ---- */
+/* ---- Responses to other nodes ---- */
 
 static bool is_clearing(struct repair *repair)
 {
@@ -59,7 +59,7 @@ enum tide_err tide_ingester_blocks_status(struct tide_ingester *ingester, uint32
     return TIDE_OK;
 }
 
-/* ---- Asking them ---- */
+/* ---- Requests to other nodes ---- */
 
 static int by_shard(const void *a, const void *b)
 {
@@ -69,7 +69,7 @@ static int by_shard(const void *a, const void *b)
     return (first > second) - (first < second);
 }
 
-/* The answers of all replicas about some blocks, taken together. */
+/* The responses of all replicas about some blocks, taken together. */
 struct verdict {
     struct tide_block_file files[TIDE_BLOCKS_STATUS_MAX];
     enum tide_block_presence claims[TIDE_BLOCKS_STATUS_MAX];
@@ -77,7 +77,7 @@ struct verdict {
     bool needed[TIDE_BLOCKS_STATUS_MAX];    /* Some replica lacks it, or may lack it. */
 };
 
-/* Asks all replicas of the shard about count blocks. */
+/* Requests the status of count blocks from all replicas of the shard. */
 static void ask(const struct repair *repair, uint32_t id, struct verdict *v, size_t count)
 {
     const struct tide_ingester_cluster *cluster = &repair->ingester->replicas->cluster;

@@ -140,7 +140,7 @@ static void repairs_reduce(struct repair *repair, struct repair_list *repairs,
     repairs->count = kept;
 }
 
-/* Tells reports how much the shard lacks. */
+/* Publishes for the reports how much of the shard's blocks is missing on this node. */
 static void repairs_tell(struct repair *repair, uint32_t id)
 {
     const struct repair_list *repairs = &repair->repairs[id];

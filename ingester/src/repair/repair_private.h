@@ -7,18 +7,18 @@
 
 #include "blocks/blocks_private.h"
 
-/* A block that this node should have and lacks, or has corrupted. */
+/* A block that should be on this node, but is missing or corrupted. */
 struct repair_task {
-    struct tide_slice name; /* In names of its shard, with a NUL behind it. */
+    struct tide_slice name; /* Points into the names of its shard. NUL-terminated. */
     uint64_t bytes;
     int64_t newest_ms; /* Time of its newest sample. */
     int64_t retry_ms;  /* Not copied before this time, by tide_clock_mono_ms(). */
-    uint32_t failures; /* In a row. */
+    uint32_t failures; /* Consecutive. */
     bool damaged;      /* The folder has it, and it is corrupted. */
     bool lost;         /* No node has a good copy. */
 };
 
-/* The wants of one shard. */
+/* The blocks of one shard that need repair. */
 struct repair_list {
     int64_t compare_ms; /* When to compare the shard with the folder, by tide_clock_mono_ms(); 0:
                            nothing has changed. */
@@ -48,7 +48,7 @@ struct repair {
     char copy_path[4200]; /* Where a block is written before it is checked. */
 
     pthread_mutex_t lock; /* Guards what follows. Also held while a block of a shard that has moved
-                             away is removed, and while another node is told which blocks are here:
+                             away is removed, and while this node reports its blocks to another:
                              each of two nodes might else remove its copy because of the other. */
     char suspects[SUSPECTS_MAX][TIDE_BLOCK_NAME_BYTES_MAX + 1];
     uint32_t suspect_count;
@@ -62,8 +62,8 @@ struct repair {
 
     /* For the worker alone. */
     struct tide_cluster_map *map;              /* The map that was looked at last; NULL: none. */
-    int64_t silent_ms[TIDE_CLUSTER_NODES_MAX]; /* By the place of a node in the map: it is not asked
-                                                  before this time. */
+    int64_t silent_ms[TIDE_CLUSTER_NODES_MAX]; /* By the index of a node in the map: it gets no
+                                                  request before this time. */
     struct repair_list *repairs;               /* One for each shard of the map. */
     struct dirty_tracker dirty;
     struct files due;       /* Blocks that are to be read next. */
@@ -76,7 +76,8 @@ struct repair {
 
 /* ---- worker.c ---- */
 
-/* Starts looking after the blocks on the disk of this node. Does nothing if it keeps none. */
+/* Starts repairing and scrubbing the blocks on the disk of this node. Does nothing if it keeps
+ * none. */
 TIDE_CHECK_RESULT enum tide_err tide__repair_start(struct tide_ingester *ingester);
 void tide__repair_stop(struct tide_ingester *ingester);
 /* Returns whether the blocks of this node's shards belong on its disk. */
@@ -88,7 +89,7 @@ void tide__repair_report(const struct tide_ingester *ingester, struct Cluster__R
 
 void tide__repair_list_clear(struct repair_list *repairs);
 
-/* Forgets what the shards lack, since their blocks are in another store. */
+/* Forgets the missing blocks of the shards, since their blocks are in another store. */
 void tide__repair_forget(struct repair *repair);
 
 /* Compares the shards whose lists have changed. A replica that is behind may still list blocks that
@@ -97,8 +98,8 @@ void tide__repair_compare(struct repair *repair);
 
 /* Notes that the folder has a corrupted block of a shard, so that it is copied again at once. */
 void tide__repair_corrupted(struct repair *repair, uint32_t shard, const char *name);
-/* Tells the reports about a try to copy a block, which is the want at this place in the list of its
- * shard. If it was copied, the want is removed. */
+/* Records for the reports an attempt to copy the block at this index in the list of its shard. If
+ * the block was copied, it is removed from the list. */
 void tide__repair_copy_done(struct repair *repair, uint32_t shard, size_t at, bool copied);
 /* Returns whether the folder has a file of this name and size. */
 bool tide__repair_has(struct tide_objects *folder, const char *name, uint64_t bytes);
@@ -113,21 +114,22 @@ void tide__files_clear(struct files *files);
 bool tide__repair_holds(const struct repair *repair, uint32_t shard);
 /* Returns whether a replica of the shard is on this node and will not leave it. */
 bool tide__repair_stays(const struct repair *repair, uint32_t shard);
-/* Lets the worker rest for as long as this many bytes take at the rate of the node. */
+/* Makes the worker sleep for as long as this many bytes take at the rate of the node. */
 void tide__repair_throttle(struct repair *repair, int64_t began_ms, uint64_t bytes);
 
 /* ---- copy.c ---- */
 
-/* Copies the next block that this node lacks: corrupted ones first, then by their newest sample.
+/* Copies the next block that needs repair: corrupted ones first, then by their newest sample.
  * Returns whether there was one. */
 bool tide__repair_copy(struct repair *repair);
 
 /* ---- scrub.c ---- */
 
-/* Notes the blocks whose turn to be read has come since the last call. files has all blocks. */
+/* Queues the blocks that have become due for scrubbing since the last call. files has all
+ * blocks. */
 void tide__scrub_plan(struct repair *repair, const struct files *files);
-/* Reads the next block that a reader has found corrupted, or whose turn has come. Returns whether
- * there was one. */
+/* Reads the next block that a reader has found corrupted, or that is due for scrubbing. Returns
+ * whether there was one. */
 bool tide__scrub_suspect(struct repair *repair);
 bool tide__scrub_next(struct repair *repair);
 
@@ -139,8 +141,8 @@ bool tide__handoff(struct repair *repair, struct files *files);
 
 /* ---- cleanup.c ---- */
 
-/* Removes blocks that the store in use has, too, and those that no log names, if they are an hour
- * old. For a cluster that no longer keeps its blocks on the disks of its ingesters. */
+/* Removes blocks that the store in use has, too, and those that no catalog lists, if they are an
+ * hour old. For a cluster that no longer keeps its blocks on the disks of its ingesters. */
 void tide__repair_cleanup(struct repair *repair);
 
 #endif

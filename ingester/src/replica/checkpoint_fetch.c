@@ -1,8 +1,8 @@
 /* Fetches checkpoints of other replicas, for replicas on this node that are new or too far behind.
  *
  * A fetched file gets a temporary name and is read at once. This checks the file and builds the
- * state in it. Only then the log is told that the fetch has succeeded. When the log has recorded
- * the checkpoint, the shard uses that state. */
+ * state in it. Only then is the log notified that the fetch has succeeded. When the log has
+ * recorded the checkpoint, the shard uses that state. */
 #include "replica_private.h"
 
 #include "tide/base/assert.h"

@@ -116,7 +116,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     TIDE_ASSERT(TIDE_RAFT_NODE_OF(replica) == ingester->replicas->cluster.node);
     TIDE_ASSERT(!slot->open && slot->dying == NULL);
     /* An empty voter could vote for a leader that lacks entries which this replica has
-     * acknowledged. The reports tell the cluster to replace it. */
+     * acknowledged. The reports make the cluster replace it. */
     if (slot->held == 0 && wanted_state(slot, replica) == TIDE_REPLICA_VOTER) {
         slot->lost = replica;
         tide_log(TIDE_LOG_WARN, "ingester",
@@ -243,7 +243,8 @@ static enum tide_err replica_destroy(struct tide_ingester *ingester, uint32_t id
     if (err != TIDE_OK)
         return err;
     TIDE_ASSERT(replica == slot->held && replica == shard->replica);
-    TIDE_ASSERT(!slot->open && atomic_load(&shard->refs) == 0); /* Nobody uses what is destroyed. */
+    TIDE_ASSERT(!slot->open &&
+                atomic_load(&shard->refs) == 0); /* What is destroyed is no longer in use. */
     if (replica == slot->unknown)
         tide_raft_group_abandon(shard->group);
     tide_raft_group_stats(shard->group, &stats);
@@ -347,7 +348,7 @@ static int64_t open_or_destroy(void *context)
     pthread_mutex_unlock(&replicas->lock);
     work(ingester, id, what, replica, &copy);
     if (copy.open)
-        tide_worker_wake(replicas->fetchers); /* The replica may have asked for a checkpoint before
+        tide_worker_wake(replicas->fetchers); /* The replica may have requested a checkpoint before
                                                  it could be used. */
     pthread_mutex_lock(&replicas->lock);
     TIDE_ASSERT(slot->busy);

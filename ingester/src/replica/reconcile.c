@@ -17,7 +17,7 @@
  * came back. It doubles with each try. */
 #define TRANSFER_BACKOFF_MS 2000
 #define TRANSFER_BACKOFF_MS_MAX 64000
-/* During a transfer a shard has no leader for a moment, so only this many run at a time. */
+/* During a transfer a shard briefly has no leader, so only this many run at a time. */
 #define TRANSFERS_MAX 2u
 #define TRANSFER_TIME_MS 1000
 /* A new leader keeps the leadership for at least this long, even if another node is preferred. That

@@ -38,7 +38,7 @@ struct transfer {
     int64_t led_ms;   /* Since when this node is known to lead it; 0: it does not. */
     int64_t start_ms; /* Time of the last try; 0: none since this node leads. */
     int64_t after_ms; /* No new try before this time. */
-    uint32_t tries;   /* In a row. */
+    uint32_t tries;   /* Consecutive. */
 };
 
 #define TIDE__WORKERS_MAX 16u
@@ -71,9 +71,9 @@ struct replicas {
     bool fetch_stopping;
     uint32_t fetches_wanted; /* Shards whose request was not taken yet. */
 
-    struct tide_worker *reconciler; /* Takes new maps, and hands leadership on. */
+    struct tide_worker *reconciler; /* Applies new maps, and transfers leadership. */
     struct tide_worker *openers;    /* Open and destroy replicas. */
-    struct tide_worker *fetchers;   /* Bring checkpoints of other replicas. */
+    struct tide_worker *fetchers;   /* Fetch checkpoints of other replicas. */
 };
 
 /* ---- standalone.c ---- */
@@ -109,7 +109,8 @@ struct membership_step {
     uint64_t replica;
     uint32_t voters_min;
 };
-/* Decides by the map what the leader own, whose log ends at last_index, does next about shard. */
+/* Decides from the map which membership change the leader `own`, whose log ends at last_index,
+ * makes next in the shard. */
 struct membership_step tide__membership_step(const struct tide_cluster_map *map, uint32_t shard,
                                              const struct tide_raft_members *members, uint64_t own,
                                              uint64_t last_index);
@@ -120,7 +121,7 @@ struct membership_step tide__membership_step(const struct tide_cluster_map *map,
  * not newer than the given one (NULL: none), or if this node has followed a newer one before. */
 struct tide_cluster_map *tide__map_newer(struct tide_ingester *ingester,
                                          const struct tide_cluster_map *than);
-/* The turn of the thread that follows the map. */
+/* One iteration of the thread that follows the map. */
 int64_t tide__reconcile_turn(void *context);
 /* Implements tide_raft_app.leadership; context is the shard. */
 void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t leader);

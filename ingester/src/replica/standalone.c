@@ -3,7 +3,7 @@
 
 #include "tide/base/mem.h"
 
-/* A shard that replays a long log may take this long before it answers. */
+/* A shard that replays a long log may take this long before it responds. */
 #define READY_TIMEOUT_MS 600000
 
 struct opening {

@@ -78,7 +78,8 @@ static double rate_of(const struct catalog *blocks, size_t first, size_t end, bo
     return bytes / span_ms;
 }
 
-/* Returns how long the rows of a tenant are kept, or its samples; INFINITY: forever. */
+/* Returns how long the downsampled blocks of a tenant are kept, or its samples; INFINITY:
+ * forever. */
 static double kept_ms(const struct tide_retention *retention, bool rows)
 {
     int64_t longest_ms = retention->time_ms;

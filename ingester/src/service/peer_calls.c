@@ -7,9 +7,9 @@
 
 #include "shard.pb-c.h"
 
-/* Time limit for an response_quotas about the blocks of a replica. */
+/* Time limit for a response about the blocks of a replica. */
 #define HELD_MS 10000
-/* Time limit for an response_quotas about quotas. */
+/* Time limit for a response about quotas. */
 #define QUOTAS_MS 5000
 
 static enum tide_err take_claims(const Shard__Response *response, uint32_t node, size_t count,
@@ -79,7 +79,8 @@ enum tide_err tide_shard_quotas(struct tide_cluster_view *view, uint32_t node, b
     return TIDE_OK;
 }
 
-/* Asks the node that leads the first of these shards, which answers for all that it leads. */
+/* Sends the request to the node that leads the first of these shards, which responds for all that
+ * it leads. */
 static enum tide_err read_quotas(struct tide_ingester *ingester, struct tide_cluster_view *view,
                                  const struct tide_quotas *request, struct tide_arena *arena,
                                  struct tide_quotas *response_quotas, struct tide_diag *diag)
@@ -127,7 +128,7 @@ enum tide_err tide_shards_quota_used(struct tide_ingester *ingester, struct tide
         for (size_t i = 0; err == TIDE_OK && i < response_quotas.count; i++) {
             if (response_quotas.list[i]->shard >= shards || response_quotas.list[i]->n_quotas != 1)
                 return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid quota response");
-            /* A shard whose leader changes may response_quotas twice. */
+            /* A shard whose leader changes may respond twice. */
             if (messages[response_quotas.list[i]->shard].n_quotas == 1)
                 *series += response_quotas.list[i]->quotas[0]->used;
             *in_force =

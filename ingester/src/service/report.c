@@ -1,4 +1,4 @@
-/* Reports on replicas, and answers requests of other nodes about them. */
+/* Reports on replicas, and serves requests of other nodes about them. */
 #include "service_private.h"
 
 #include "tide/base/hash.h"

@@ -41,7 +41,7 @@ tide__admit(struct tide_shard *shard, const struct tide_signal *signal, struct t
 TIDE_CHECK_RESULT enum tide_err tide__throttle_start(struct tide_ingester *ingester);
 /* Releases all pushes. No further ones may come. */
 void tide__throttle_stop(struct tide_ingester *ingester);
-/* Comes after the Raft node was closed, which answers all pushes. */
+/* Comes after the Raft node was closed, which completes all pushes. */
 void tide__throttle_free(struct tide_ingester *ingester);
 /* Takes over a backfill if it has to wait for queries. Returns false if it need not. Threads: any.
  */
@@ -71,7 +71,8 @@ struct blocks_growth {
 /* Adds the blocks of one shard. The sizes in settings are for all shards together. */
 void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
                              uint32_t shards, struct blocks_growth *sum);
-/* Returns how long it takes until room_bytes more are in use; INT64_MAX: that is not in sight. */
+/* Returns how long it takes until room_bytes more are in use; INT64_MAX: not in the foreseeable
+ * future. */
 int64_t tide__disk_full_in_ms(const struct tide_forecast *others,
                               const struct blocks_growth *blocks, uint64_t room_bytes);
 /* Returns whether this node keeps blocks in its data directory. */

@@ -15,10 +15,12 @@
 
 #include <pthread.h>
 
-/* Requests that wait. A compactor asks about some shards at a time, and people ask about one. */
+/* Requests that wait. A compactor sends requests for several shards at a time, and an operator for
+ * one. */
 #define QUEUE_MAX 256
 #define THREADS 4
-/* A compactor that has not asked for this long is gone. It needs less time to visit all shards. */
+/* A compactor that has sent no request for this long is gone. It needs less time to visit all
+ * shards. */
 #define COMPACTOR_MS 300000
 #define COMPACTORS_MAX 64
 
@@ -208,7 +210,7 @@ static uint64_t weight(uint64_t compactor, uint32_t shard)
 
 /* Records a compactor, and returns whether the shard is assigned to it. Of all recently seen
  * compactors, it is assigned to the one with the highest weight (rendezvous hashing). So compactors
- * need not know of each other, and a wrong answer only costs work that is done twice. */
+ * need not know of each other, and a wrong result only costs work that is done twice. */
 static bool is_assigned_to(struct tide_shard_service *service, uint32_t shard, uint64_t compactor)
 {
     const int64_t now_ms = tide_clock_mono_ms();
@@ -297,7 +299,7 @@ static enum tide_err serve(struct tide_shard_service *service, struct tide_slice
     return err;
 }
 
-/* Answers one request. */
+/* Handles one request. */
 static int64_t turn(void *context)
 {
     struct tide_shard_service *service = context;

@@ -1,5 +1,5 @@
-/* Throttles backfills while queries run. Nobody waits for the samples of an import, or of a client
- * that was away for hours, but somebody waits for each query. So those clients get their responses
+/* Throttles backfills while queries run. No user waits for the samples of an import, or of a client
+ * that was away for hours, but a user waits for each query. So those clients get their responses
  * later, and send less.
  *
  * Throttled pushes go to their shards in batches. Each batch is followed by a pause that is a
@@ -22,7 +22,7 @@
 #define WAIT_MS_MAX 1000
 /* Limit for all pushes that wait. Further ones do not wait. */
 #define HELD_BYTES_MAX ((size_t)16 << 20)
-/* Queries often follow one another. So old samples wait for a moment after the last one, too. */
+/* Queries often follow one another. So old samples wait briefly after the last one, too. */
 #define AFTER_QUERY_MS 50
 /* Pushes are searched for old samples until none have come for this time. */
 #define OLD_MS 60000
@@ -31,7 +31,7 @@
 TIDE_COUNTER(held_total, "tide_ingester_pushes_throttled_total", "",
              "Pushes of old samples delayed in favour of running queries.");
 
-/* A push that waits, or that was released and is not answered yet. */
+/* A push that waits, or that was released and has not completed yet. */
 struct held {
     struct held *next;
     struct throttle *throttle;
@@ -52,14 +52,14 @@ struct throttle {
     bool stopped;         /* No push waits any more. */
     struct held *first, **end;
     size_t bytes;      /* The waiting pushes have this size. */
-    uint32_t released; /* Pushes of this batch that are not answered yet. */
+    uint32_t released; /* Pushes of this batch that have not completed yet. */
     int64_t begun_ns;  /* When the batch began. */
     int64_t next_ns;   /* No batch begins before this time. */
 };
 
 /* ---- Which pushes wait ---- */
 
-/* Returns whether queries are running, or were a moment ago. */
+/* Returns whether queries are running, or were very recently. */
 static bool are_queries(struct throttle *throttle, int64_t now_ms)
 {
     if (tide__readers_any(&throttle->ingester->readers))

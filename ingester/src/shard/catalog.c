@@ -31,7 +31,7 @@ static bool is_downsampled_block(const struct tide_block_entry *entry)
 
 /* ---- Changes ---- */
 
-/* Rows have times up to this long after their samples. */
+/* Aggregates have times up to this long after their samples. */
 #define RESOLUTION_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
 static void note_change(const struct catalog *blocks, enum tide_signal_id signal,
@@ -41,8 +41,8 @@ static void note_change(const struct catalog *blocks, enum tide_signal_id signal
         blocks->changed(blocks->changed_context, signal, tenant, min_ms, max_ms);
 }
 
-/* Notes that a block was added, has another index, or is gone. If it is gone, its rows may now be
- * read in place of its samples. */
+/* Notes that a block was added, has another index, or is gone. If it is gone, its downsampled
+ * blocks may now be read in place of its samples. */
 static void note_block(const struct catalog *blocks, const struct tide_block_entry *entry,
                        bool gone)
 {
@@ -51,7 +51,8 @@ static void note_block(const struct catalog *blocks, const struct tide_block_ent
                                                     : entry->max_ms);
 }
 
-/* Notes a deletion. It hides whole rows, also those that it covers only in part. */
+/* Notes a deletion. It hides whole downsampling intervals, also those that it covers only in
+ * part. */
 static void note_tombstone(const struct catalog *blocks, const struct tide_tombstone *t)
 {
     note_change(
@@ -95,8 +96,8 @@ bool tide__catalog_has(const struct catalog *blocks, struct tide_slice name)
     return tide__catalog_find(blocks, name) != NULL;
 }
 
-/* Gets the places of the tenant's blocks around a place. Names begin with the tenant, so its blocks
- * stand together, and a change takes no longer with thousands of other tenants. */
+/* Gets the range of the tenant's blocks around a position. Names begin with the tenant, so its
+ * blocks are adjacent, and a change takes no longer with thousands of other tenants. */
 static void tenant_places(const struct catalog *blocks, struct tide_slice tenant, size_t at,
                           size_t *first, size_t *end)
 {
@@ -169,7 +170,7 @@ static void block_free(struct catalog *blocks, struct block *block)
     tide_mem_free(block);
 }
 
-/* ---- Rows in place of samples ---- */
+/* ---- Downsampled blocks in place of raw blocks ---- */
 
 /* Returns whether the first block has the downsampled data of the second. */
 static bool is_made_of(const struct tide_block_entry *rows, const struct tide_block_entry *block)
@@ -235,8 +236,8 @@ void tide__catalog_reindex(struct catalog *blocks, struct tide_slice name, uint6
 
 /* ---- What is no longer kept ---- */
 
-/* Returns the size of all blocks with a sample at since_ms or later: those with rows, or those with
- * samples. */
+/* Returns the size of all blocks with a sample at since_ms or later: either the downsampled or the
+ * raw ones. */
 static uint64_t bytes_since(struct block *const *list, size_t count, bool rows, int64_t since_ms)
 {
     uint64_t bytes = 0;
@@ -296,14 +297,14 @@ static struct kept_since kept_in_time(const struct tide_retention *retention, in
         since.rows_ms[i] = retention->rows_ms[i] == 0
                                ? since.samples_ms
                                : tide__time_before(now_ms, retention->rows_ms[i]);
-    /* Samples without any rows would be made into rows again. */
+    /* A raw block without downsampled blocks would be downsampled again. */
     *longest_ms = *longest_ms < since.samples_ms ? *longest_ms : since.samples_ms;
     return since;
 }
 
-/* Applies the size limit. Samples are deleted before the rows that were made of them. Rows may use
- * what samples leave, or half of the limit if that is more: else rows of past years would take all
- * of it, and new samples would be deleted before rows are made of them. */
+/* Applies the size limit. Raw blocks are deleted before their downsampled blocks. Downsampled
+ * blocks may use what raw blocks leave, or half of the limit if that is more. Otherwise those of
+ * past years would take all of it, and new samples would be deleted before they are downsampled. */
 static struct kept_since kept_in_size(struct block *const *list, size_t count, uint64_t bytes_max,
                                       int64_t newest_ms, struct kept_since since)
 {
@@ -367,8 +368,8 @@ static bool joins(const struct tide_block_entry *late, const struct tide_block_e
             (uint64_t)late->max_ms - (uint64_t)late->min_ms < (uint64_t)TIDE_BLOCK_RANGE_MS);
 }
 
-/* Returns whether rows that are kept stand for all samples of the block's time. Rows cannot take up
- * late samples once the block is gone. */
+/* Returns whether retained downsampled blocks cover all samples of the block's time range.
+ * Out-of-order samples cannot be added to them once the raw block is gone. */
 static bool is_downsampled(const struct policy *p, const struct tide_block_entry *block)
 {
     bool found = false;
@@ -393,8 +394,8 @@ static bool keeps(const struct policy *p, const struct tide_block_entry *entry)
     return false;
 }
 
-/* Returns whether an expired block has a replacement: it has samples that are downsampled, or rows
- * that go together with such samples. */
+/* Returns whether an expired block has a replacement: it has samples that are downsampled, or
+ * aggregates that go together with such samples. */
 static bool is_replaced(const struct policy *p, const struct tide_block_entry *entry)
 {
     for (size_t i = 0; is_downsampled_block(entry) && i < p->count; i++)

@@ -47,7 +47,7 @@ uint64_t tide__catalog_next_index(struct catalog *blocks);
  * name. */
 TIDE_CHECK_RESULT enum tide_err tide__catalog_add(struct catalog *blocks,
                                                   const struct tide_block_entry *entry);
-/* Returns the block at place i, below blocks->count. */
+/* Returns the block at index i, below blocks->count. */
 const struct tide_block_entry *tide__catalog_at(const struct catalog *blocks, size_t i);
 /* Returns the block with this name, or NULL. */
 const struct tide_block_entry *tide__catalog_find(const struct catalog *blocks,
@@ -57,13 +57,13 @@ bool tide__catalog_has(const struct catalog *blocks, struct tide_slice name);
  * tenant could have. */
 bool tide__catalog_use_index(const struct catalog *blocks, struct tide_slice tenant,
                              struct tide_slice name, uint64_t index);
-/* Removes a block that is being replaced, and the rows that were made of its samples. */
+/* Removes a block that is being replaced, and its downsampled blocks. */
 void tide__catalog_replace(struct catalog *blocks, struct tide_slice name);
 /* Gives sink the blocks that tide__catalog_replace() would remove. */
 void tide__catalog_list_replaced(const struct catalog *blocks, struct tide_slice name,
                                  const struct tide_catalog_sink *sink);
-/* Gives an unchanged block and its rows a new index, so that they count as newer than earlier
- * tombstones. */
+/* Gives an unchanged block and its downsampled blocks a new index, so that they count as newer than
+ * earlier tombstones. */
 void tide__catalog_reindex(struct catalog *blocks, struct tide_slice name, uint64_t index);
 /* Blocks of one tenant that were removed for one reason. */
 struct expired_blocks {
@@ -84,8 +84,8 @@ struct expiry {
 
 /* Removes the blocks that the settings no longer keep: those whose samples are all too old, and the
  * oldest ones of tenants that exceed their size limit. Then removes the tombstones that no block
- * needs any more. Rows may be kept longer than the samples they were made of; then samples stay
- * until they are downsampled. */
+ * needs any more. Downsampled blocks may be kept longer than raw blocks; then raw blocks stay until
+ * they are downsampled. */
 void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *settings,
                           const struct expiry *expiry);
 /* Removes nothing, but gives expiry->gone the blocks that stay only because of expiry->previous,

@@ -6,9 +6,9 @@
  * the new blocks as they hid those of the old ones. However often samples are deleted, compactions
  * are not repeated.
  *
- * Blocks of one tenant have the same index only if one change brought them, because rows are found
- * by the index of their samples. Changes take even indexes, and compactions the odd ones between.
- * If two compactions of a tenant read the same list, the second is rejected. */
+ * Blocks of one tenant have the same index only if one change brought them, because downsampled
+ * blocks are found by the index of their raw block. Changes take even indexes, and compactions the
+ * odd ones between. If two compactions of a tenant read the same list, the second is rejected. */
 #include "catalog_private.h"
 
 enum tide_err tide__catalog_add_all(struct catalog *blocks, uint32_t shard, uint64_t index,
@@ -58,7 +58,7 @@ static enum tide_err check(const struct catalog *blocks, const Store__Replace *c
         old += tide__catalog_has(blocks, tide_proto_slice(change->names[i]));
     for (size_t i = 0; i < change->n_with; i++)
         new += tide__catalog_has(blocks, tide_proto_slice(change->with[i]->name));
-    /* A compactor that lost the answer asks again. If one of its blocks is in the list, its change
+    /* A compactor that lost the response retries. If one of its blocks is in the list, its change
      * was made, and it must not delete them. */
     if (old < change->n_names)
         return new > 0 ? TIDE_END : TIDE_ERR_BUSY;

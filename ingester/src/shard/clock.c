@@ -83,8 +83,8 @@ bool tide__clock_propose_due(struct tide_shard *shard, bool now)
         return true;
     if (now_ms == INT64_MIN)
         return !first;
-    /* A clock that was set back is told at once. Until then, new samples that go into blocks are
-     * deleted if they are older than the retention by the time before. */
+    /* A clock that was set back is written to the log at once. Until then, new samples that go into
+     * blocks are deleted if they are older than the retention according to the previous time. */
     if (!first && !now && now_ms - mono_ms >= shard->clock_lead_ms - JUMP_MS &&
         (passed_ms < TELL_MS || (passed_ms < TELL_EMPTY_MS && tide__shard_is_empty(shard))))
         return true;

@@ -4,7 +4,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-/* Most bytes of values in one answer. */
+/* Most bytes of values in one response. */
 #define ANSWER_BYTES ((size_t)4 << 20)
 
 struct kv_entry {

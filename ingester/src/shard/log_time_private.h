@@ -2,7 +2,7 @@
  * leader of the shard writes readings of clocks into the log, and every replica computes the same
  * time from them.
  *
- * Clocks may be wrong for a moment or for days. So this time advances as leaders measure it with
+ * Clocks may be wrong briefly or for days. So this time advances as leaders measure it with
  * their monotonic clocks. A wall clock that is ahead of it counts only after it has been ahead for
  * TIDE__TIME_HELD_MS, and then by the least that it was ahead during that time. A wall clock that
  * is behind counts at once, since that deletes nothing.
@@ -36,7 +36,7 @@ struct shard_time {
 #define TIDE__TIME_NONE ((struct shard_time){.now_ms = INT64_MIN, .newest_ms = INT64_MIN})
 
 /* Updates the time from a reading of the clock. passed_ms is the time since the reading before, as
- * measured by the leader; 0 if this leader took none before. The very first reading is believed,
+ * measured by the leader; 0 if this leader took none before. The very first reading is trusted,
  * because there is nothing to delete yet. */
 void tide__time_update(struct shard_time *time, int64_t clock_ms, int64_t passed_ms);
 

@@ -9,8 +9,8 @@
 /* Limit for one proof, which takes a round of messages, whatever the deadline of the query: after
  * it the caller looks for another leader. */
 #define PROOF_TIMEOUT_MS 5000
-/* How long a query waits here for the writes of its token, in all shards together. After it another
- * replica is asked. */
+/* How long a query waits here for the writes of its token, in all shards together. After that the
+ * query tries another replica. */
 #define TOKEN_WAIT_MS 200
 
 void tide_pinned_release(struct tide_pinned *pinned)
@@ -82,7 +82,7 @@ static void ask(struct tide_ingester *ingester, struct confirmations *confirmati
     pthread_mutex_destroy(&confirmations->lock);
 }
 
-/* A shard that cannot be read fails the query, unless it asked for partial answers. */
+/* A shard that cannot be read fails the query, unless it allows partial results. */
 static enum tide_err missing(uint32_t shard, enum tide_err why, const char *detail,
                              const struct tide_query_limits *limits, struct tide_diag *diag)
 {
@@ -161,7 +161,7 @@ static enum tide_err pin_confirmed(struct tide_ingester *ingester,
     return err;
 }
 
-/* Does the same without a proof: the caller has one, or there is no cluster, so that nobody else
+/* Does the same without a proof: the caller has one, or there is no cluster, so that no other node
  * can lead. All samples acknowledged here have been applied. */
 static enum tide_err pin_local(struct tide_ingester *ingester,
                                const struct tide_pin_request *select, size_t count,
@@ -181,7 +181,7 @@ static enum tide_err pin_local(struct tide_ingester *ingester,
         if (ingester->replicas != NULL || !tide__shard_has_stopped(shard))
             out->pins[out->count++].state = tide__shard_state(shard);
         else
-            err = missing(shard->id, TIDE_ERR_NEWER, /* Asking again does not help. */
+            err = missing(shard->id, TIDE_ERR_NEWER, /* Retrying does not help. */
                           "a newer version of Tidemark has written to it", limits, diag);
         tide__shard_release(shard);
     }
@@ -206,7 +206,7 @@ static enum tide_err await_token(struct tide_shard *shard, const struct tide_que
     return err;
 }
 
-/* Returns why this replica of a shard may not answer; NULL: it may. */
+/* Returns why this replica of a shard may not serve the read; NULL: it may. */
 static const char *not_fresh(uint32_t shard, const struct tide_read_consistency *read_consistency,
                              const struct tide_raft_group_stats *stats)
 {
@@ -223,7 +223,7 @@ static const char *not_fresh(uint32_t shard, const struct tide_read_consistency 
                : NULL;
 }
 
-/* Takes the states of the replicas that are fresh enough. *led gets the shards that this node has
+/* Takes the states of the replicas that are recent enough. *led gets the shards that this node has
  * to be proven to lead: a leader that was paused does not know that there is a newer one. */
 static enum tide_err take_fresh(struct tide_ingester *ingester,
                                 const struct tide_pin_request *select, size_t count,

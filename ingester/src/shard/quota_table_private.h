@@ -33,7 +33,7 @@ void tide__quota_message(const struct quota_key *key, Store__Quota *out);
 struct quota; /* Its texts follow it in memory. */
 struct quotas {
     uint64_t round; /* The last one; 0: none. */
-    /* The limits have changed since the shard is there. From then on each tenant is in the list;
+    /* The limits have changed since the shard was created. From then on each tenant is in the list;
      * others may not have any series yet. */
     bool listed;
     struct quota **list; /* In the order of their keys. Other keys have an equal part. */
@@ -50,16 +50,16 @@ TIDE_CHECK_RESULT enum tide_err tide__quotas_restore(struct quotas *quotas,
 TIDE_CHECK_RESULT enum tide_err tide__apply_quotas(struct tide_shard *shard,
                                                    const Store__Quotas *quotas);
 /* Call it after other settings than before have come into force. Where they change a limit, the
- * shard keeps only the places that it uses, since it does not know what the other shards have. The
+ * shard keeps only the quota that it uses, since it does not know what the other shards have. The
  * first settings of a shard change nothing. Errors: TIDE_ERR_NO_MEMORY. */
 struct shard_settings;
 TIDE_CHECK_RESULT enum tide_err tide__quotas_settings_changed(struct tide_shard *shard,
                                                               const struct shard_settings *before);
 
-/* Returns what the shard has of the limits in request. For the applier. NULL: no memory. */
+/* Returns the shard's quotas for the limits in request. For the applier. NULL: no memory. */
 Store__Quotas *tide__quotas_report(const struct tide_shard *shard, const Store__Quotas *request,
                                    struct tide_arena *arena);
-/* Returns the limit that the options ask for; 0: there is none. Threads: any. */
+/* Returns the limit that the options specify; 0: there is none. Threads: any. */
 uint32_t tide__quota_limit_desired(struct tide_ingester *ingester, const struct quota_key *key);
 
 #endif

@@ -1,6 +1,6 @@
 /* Counts the queries that may read blocks, by epoch. The next epoch begins only when all queries of
- * the one before the current have ended. So two epochs after a block was replaced, nobody reads it.
- */
+ * the one before the current have ended. So two epochs after a block was replaced, no query reads
+ * it. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"

@@ -142,8 +142,7 @@ static enum tide_err settings_replace(struct tide_shard *shard,
     struct grace *grace = &state->grace;
     struct shard_settings before = state->settings;
     const struct shard_settings *previous = grace->active ? &grace->previous : &before;
-    /* The first settings of a shard are no change, although pushes may come a moment before them.
-     */
+    /* The first settings of a shard are no change, although pushes may come shortly before them. */
     const bool deletes = before.tenants_max != TIDE__TENANTS_MAX_NONE &&
                          tide__shard_settings_keep_less(previous, settings) &&
                          (lowers_a_size(state, previous, settings) ||

@@ -11,7 +11,7 @@
 
 #include "tide/base/mem.h"
 
-/* Rows have times up to this long after their samples, and are hidden as a whole. */
+/* Aggregates have times up to this long after their samples, and are hidden as a whole. */
 #define RESOLUTION_MS_MAX tide_resolutions_ms[TIDE_RESOLUTIONS - 1]
 
 /* Immutable. Reference-counted, since readers use it while others are set. */

@@ -167,7 +167,7 @@ static uint64_t share_of(uint64_t bytes_max, uint32_t shards)
     return share == 0 && bytes_max > 0 ? 1 : share;
 }
 
-/* Borrows the times of rows. */
+/* Borrows the retention times of downsampled blocks. */
 static void retention_to_message(const struct tide_retention *retention, uint32_t shards,
                                  Store__Retention *out)
 {

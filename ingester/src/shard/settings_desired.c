@@ -1,5 +1,5 @@
-/* The settings that the configuration asks for, which may be reloaded. Those in force are in the
- * Raft log of each shard. */
+/* The settings of the configuration, which may be reloaded. Those in force are in the Raft log of
+ * each shard. */
 #include "shard_private.h"
 
 #include "tide/base/slice.h"
@@ -13,7 +13,7 @@ static bool copy_tenants(struct tide_arena *memory, const struct tide_ingester_o
 
     for (size_t i = 0; copied && i < options->tenant_count; i++) {
         tenants[i] = options->tenants[i];
-        tenants[i].selectors = (struct tide_selectors){.list = NULL}; /* They are in standing. */
+        tenants[i].selectors = (struct tide_selectors){.list = NULL}; /* In the selector set. */
         tenants[i].tenant = tide_arena_copy(memory, options->tenants[i].tenant);
         copied = tenants[i].tenant.ptr != NULL;
     }

@@ -69,23 +69,23 @@ struct tide_retention tide__shard_settings_retention(const struct shard_settings
                                                      struct tide_slice tenant);
 
 /* Returns how long samples of the tenant stay while they are not downsampled yet: as long as their
- * rows would. 0: they do not wait for downsampling. May be TIDE_RETENTION_FOREVER. */
+ * downsampled blocks would. 0: they do not wait for downsampling. May be TIDE_RETENTION_FOREVER. */
 int64_t tide__shard_settings_downsampling_wait(const struct shard_settings *settings,
                                                struct tide_slice tenant);
 
-/* Returns the shortest time of the tenant's selectors that the settings before do not have, or have
+/* Returns the shortest time of the tenant's selectors that the old settings do not have, or have
  * with a longer time; 0: there is no such selector. */
 int64_t tide__shard_settings_new_selector_time(const struct shard_settings *before,
                                                const struct shard_settings *after,
                                                struct tide_slice tenant);
 
-/* Returns whether the settings after have a lower limit on the size of the tenant's blocks. */
+/* Returns whether the new settings have a lower limit on the size of the tenant's blocks. */
 bool tide__shard_settings_keep_fewer_bytes(const struct shard_settings *before,
                                            const struct shard_settings *after,
                                            struct tide_slice tenant);
 
-/* Returns whether the settings after keep some tenant's samples, blocks or rows for a shorter time,
- * or fewer bytes of them, than the settings before. */
+/* Returns whether the new settings keep some tenant's samples, raw blocks or downsampled blocks for
+ * a shorter time, or fewer bytes of them, than the old settings. */
 bool tide__shard_settings_keep_less(const struct shard_settings *before,
                                     const struct shard_settings *after);
 

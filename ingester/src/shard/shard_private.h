@@ -67,7 +67,7 @@ struct shard_state {
     atomic_uint_fast32_t refs;
     const struct tide_ingester *ingester;
 
-    /* The moment (tide/signal/changes.h) when the shard got this state, or when a tenant was last
+    /* The epoch (tide/signal/changes.h) when the shard got this state, or when a tenant was last
      * removed, or blocks of one changed that has no head. Relaxed: the locks of what has changed
      * order it. */
     _Atomic uint64_t epoch;
@@ -78,7 +78,7 @@ struct shard_state {
     uint32_t head_count;
     uint32_t tenant_counts[TIDE_SIGNALS]; /* Heads of each signal. */
     struct catalog blocks;
-    int64_t selectors_ms; /* The time by which retention by selector goes; INT64_MIN: not known. */
+    int64_t selectors_ms; /* The reference time of retention by selector; INT64_MIN: not known. */
     struct kv kv;
     struct quotas quotas;
 
@@ -144,7 +144,7 @@ struct tide_shard {
     _Atomic bool fetch_stop;
     _Atomic uint64_t term; /* The term when the leader last changed. Relaxed. */
     /* Its list of blocks has changed since the repair worker last looked. Relaxed, like the next
-     * three, which say what this node lacks and how much of that no node has. */
+     * three, which say how much is missing on this node and how much of that no node has. */
     _Atomic bool blocks_changed;
     _Atomic uint64_t missing_blocks, missing_bytes, lost_blocks;
     /* In a cluster: the time that the clocks of most replicas have reached, minus
@@ -184,7 +184,7 @@ struct tide_shard {
 
     /* For the applier alone. */
     void *appliers[TIDE_SIGNALS];
-    uint64_t client_index; /* Index of the push that is applied; 0: nobody waits for its answer. */
+    uint64_t client_index; /* Index of the push that is applied; 0: no client waits for it. */
 
     pthread_mutex_t files_lock; /* Level 2. Guards the fields up to the blank line. */
     uint64_t checkpoint_index;  /* Index of the last checkpoint; 0: none. */
@@ -230,7 +230,7 @@ struct disk {
     struct tide_forecast others; /* All but the blocks of this node. For the background worker. */
 
     _Atomic uint64_t bytes, free_bytes; /* Relaxed, like the next one. */
-    _Atomic int64_t full_ms; /* Wall clock time when writes will be rejected; 0: not in sight. */
+    _Atomic int64_t full_ms; /* Wall clock time when writes will be rejected; 0: not foreseeable. */
 };
 
 struct tide_ingester {
@@ -247,7 +247,7 @@ struct tide_ingester {
     void *contexts[TIDE_SIGNALS]; /* From tide_signal.open. */
     struct tide_catalog catalog;
     struct flusher *flusher;   /* NULL: everything stays in memory. */
-    struct replaced *replaced; /* NULL like archive. */
+    struct replaced *replaced; /* NULL without an object store. */
     struct readers readers;
 
     struct throttle *throttle; /* Pushes of old samples that wait for queries. */
@@ -255,7 +255,7 @@ struct tide_ingester {
     _Atomic int64_t backfill_ms;
     struct migration *migration;
     /* Level 0. Held by readers from putting blocks into the store until they are published.
-     * migration.c takes it for a moment, to wait for them. */
+     * migration.c takes it briefly, to wait for them. */
     pthread_rwlock_t publish_lock;
     struct repair *repair; /* NULL: this node keeps no blocks on its disk. */
 
@@ -279,13 +279,13 @@ struct tide_ingester {
 
     pthread_mutex_t lock;            /* Level 0: held while a checkpoint is taken. */
     struct tide_worker *background;  /* Checkpoints that are due, and the time. */
-    struct tide_format_state format; /* Its own. */
-    uint32_t settings_level; /* Its own: the format level when settings were last written. */
-    struct dirty_tracker clock_dirty;      /* Its own: for the time and the settings. */
-    struct dirty_tracker checkpoint_dirty; /* Its own. */
-    int64_t format_ms;         /* tide_clock_mono_ms() up to which the wait in format is counted. */
-    int64_t wall_offset_ms;    /* Its own: the wall clock less the monotonic one. 0: not known. */
-    struct tide_forecast fill; /* Its own: of memory. */
+    struct tide_format_state format; /* Worker only. */
+    uint32_t settings_level; /* Worker only: the format level when settings were last written. */
+    struct dirty_tracker clock_dirty;      /* Worker only: for the time and the settings. */
+    struct dirty_tracker checkpoint_dirty; /* Worker only. */
+    int64_t format_ms;      /* tide_clock_mono_ms() up to which the wait in format is counted. */
+    int64_t wall_offset_ms; /* Worker only: the wall clock minus the monotonic one. 0: not known. */
+    struct tide_forecast fill; /* Worker only: of memory. */
     _Atomic int64_t full_ms;   /* Wall clock time when memory will be full; 0: not soon. Relaxed. */
     struct disk disk;
 
@@ -304,7 +304,7 @@ static inline bool tide__shard_proposes(const struct tide_shard *shard)
            atomic_load_explicit(&shard->leads, memory_order_relaxed);
 }
 
-/* Tells the repair worker that the catalog has changed. */
+/* Notifies the repair worker that the catalog has changed. */
 static inline void tide__catalog_note_change(struct tide_shard *shard)
 {
     atomic_store_explicit(&shard->blocks_changed, true, memory_order_relaxed);
@@ -488,7 +488,7 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 
 /* ---- commands.c ---- */
 
-/* The first bytes of items that are no pushes: those begin with their version. A message of
+/* The first bytes of items that are not pushes: those begin with their version. A message of
  * proto/store.proto follows. */
 #define TIDE__ITEM_SETTINGS 0x80u           /* Settings */
 #define TIDE__ITEM_DIGEST 0x81u             /* Digest */
@@ -510,11 +510,11 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
 
-/* Applies an item that is no push. *outcome: what its proposer hears. Errors: TIDE_ERR_CORRUPT,
- * nothing has changed; TIDE_ERR_NO_MEMORY. */
+/* Applies an item that is not a push. *outcome: the result for its proposer. Errors:
+ * TIDE_ERR_CORRUPT, nothing has changed; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__item_apply(struct tide_shard *shard, uint64_t index,
                                                  struct tide_slice item, enum tide_err *outcome);
-/* Returns whether the options ask for other settings than those in force. For the applier, or
+/* Returns whether the options specify other settings than those in force. For the applier, or
  * before the first push. */
 bool tide__shard_settings_differ(const struct tide_shard *shard);
 /* Writes the settings of the options into the log. They decide about all later pushes. */
@@ -579,14 +579,14 @@ tide__selector_retention_new(const struct tide_ingester_options *options,
 /* Returns the selectors in force with a reference for the caller; NULL: there are none. */
 struct tide_selector_set *tide__selector_retention_use(struct tide_ingester *ingester);
 void tide__selector_retention_unref(struct tide_selector_set *selector_set); /* NULL is allowed. */
-/* Returns the selectors, which are borrowed. standing may be NULL. */
+/* Returns the selectors, which are borrowed. selector_set may be NULL. */
 struct selector_table tide__selector_retention_table(const struct tide_selector_set *selector_set);
 /* Returns a hash of the selectors of the options; 0: there are none. */
 uint64_t tide__selector_retention_hash(struct tide_ingester *ingester);
-/* Moves the tombstones of a shard on with the time in its log. For the applier. */
+/* Advances the tombstones of a shard to the time in its log. For the applier. */
 void tide__selector_retention_advance(struct tide_shard *shard);
 /* Gives sink the tombstones that follow from the selectors, for a tenant that has blocks, if they
- * hide samples from min_ms on. An empty tenant stands for all. standing may be NULL. Under
+ * hide samples from min_ms on. An empty tenant stands for all. selector_set may be NULL. Under
  * state->lock. */
 void tide__selector_retention_list(const struct tide_selector_set *selector_set,
                                    const struct shard_state *state,
@@ -619,7 +619,8 @@ int64_t tide__sealed_before(const struct shard_state *state, enum tide_signal_id
 bool tide__defer_is_full(const struct shard_state *state);
 /* Notes that a push was rejected for this reason, so that others are rejected before the log. */
 void tide__defer_rejected(struct shard_state *state);
-/* Apply items about blocks. *outcome: what the proposer hears. Errors: as tide__item_apply(). */
+/* Apply items about blocks. *outcome: the result for the proposer. Errors: as
+ * tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err tide__apply_seal(struct tide_shard *shard, uint64_t index,
                                                  const Store__Seal *seal);
 TIDE_CHECK_RESULT enum tide_err tide__apply_publish(struct tide_shard *shard,
@@ -642,8 +643,8 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_put(struct tide_shard *shard, uint64
 
 /* ---- delete.c ---- */
 
-/* Applies a deletion; the kind of its item says what it is for. *outcome: what the proposer hears.
- * Errors: as tide__item_apply(). */
+/* Applies a deletion; the kind of its item says what it is for. *outcome: the result for the
+ * proposer. Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err tide__apply_deletion(struct tide_shard *shard, uint8_t kind,
                                                      const Store__Deletion *deletion,
                                                      enum tide_err *outcome);

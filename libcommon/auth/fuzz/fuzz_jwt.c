@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #define NOW_S 1700000000
-/* Most bytes that the JSON parser may ask for in one check. */
+/* Most bytes that the JSON parser may allocate in one check. */
 #define JSON_BYTES_MAX ((size_t)4 << 20)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);

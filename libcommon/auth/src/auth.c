@@ -429,8 +429,9 @@ static enum tide_err may_attempt(struct tide_auth *auth, const struct tide_crede
 }
 
 /* Looks for a password among those that were right; *out stays NULL if it has to be checked. The
- * cache tells right from wrong as well as the hash does, so each lookup counts as a guess. While
- * one guess waits for its check, further ones wait behind it instead of asking the cache. */
+ * cache distinguishes right from wrong passwords as well as the hash does, so each lookup counts as
+ * a guess. While one guess waits for its check, further ones wait behind it instead of using the
+ * cache. */
 static enum tide_err find_password(struct tide_auth *auth, struct state *state,
                                    const struct tide_credentials *credentials,
                                    struct tide_slice user, bool thorough,

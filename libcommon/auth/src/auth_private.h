@@ -149,7 +149,8 @@ struct tide__issuer {
 struct tide__jwt_result {
     struct tide_identity *identity; /* Owned by the caller. */
     int64_t valid_s;                /* It holds for this long. */
-    bool is_signed; /* By a configured key. Set after errors, too: such a token is no guess. */
+    bool is_signed; /* By a configured key. Set after errors, too: such a token does not count as a
+                       guess. */
 };
 /* Checks a signed token at the time now_s. Errors with diag: TIDE_ERR_DENIED, TIDE_ERR_NO_MEMORY.
  */
@@ -195,8 +196,8 @@ const struct tide__user *tide__users_by_password(const struct tide__users *users
 struct tide__login_cache;
 struct tide__login_cache *tide__login_cache_new(void);
 void tide__login_cache_free(struct tide__login_cache *logins);
-/* Returns who showed these credentials before, or NULL. Times are those of the monotonic clock, so
- * that a wrong wall clock does not extend them. */
+/* Returns the identity that presented these credentials before, or NULL. Times are those of the
+ * monotonic clock, so that a wrong wall clock does not extend them. */
 struct tide_identity *tide__login_cache_find(struct tide__login_cache *logins,
                                              struct tide_slice credentials, int64_t now_s);
 void tide__login_cache_add(struct tide__login_cache *logins, struct tide_slice credentials,

@@ -1,3 +1,4 @@
+/* Computes SHA-256 digests. */
 #include "auth_private.h"
 
 #include "tide/base/assert.h"

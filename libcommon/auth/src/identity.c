@@ -1,3 +1,4 @@
+/* Identities of authenticated clients: their rights, and the tenants that they may use. */
 #include "auth_private.h"
 
 #include "tide/base/assert.h"

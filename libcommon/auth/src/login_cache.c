@@ -1,3 +1,4 @@
+/* A cache of verified credentials, which saves repeating slow checks. */
 #include "auth_private.h"
 
 #include "tide/base/hash.h"
@@ -19,7 +20,7 @@ struct login {
 };
 
 struct tide__login_cache {
-    uint8_t salt[TIDE__DIGEST_BYTES]; /* So that nobody can compute a digest. */
+    uint8_t salt[TIDE__DIGEST_BYTES]; /* So that an attacker cannot compute a digest. */
 
     pthread_mutex_t lock; /* Guards the fields below. */
     uint64_t clock;

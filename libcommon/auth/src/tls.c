@@ -67,7 +67,7 @@ static enum tide_err use_certificate(SSL_CTX *ctx, const struct tide_buf *pem,
 static enum tide_err use_key(SSL_CTX *ctx, const struct tide_buf *pem, struct tide_diag *diag)
 {
     BIO *bio = reader_of(pem);
-    /* With an empty pass phrase OpenSSL does not ask for one on the terminal if the key is
+    /* With an empty pass phrase OpenSSL does not prompt for one on the terminal if the key is
      * encrypted. */
     EVP_PKEY *key =
         bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, NULL, (void *)(uintptr_t) "");
@@ -444,7 +444,7 @@ enum tide_err tide__tls_init(const struct tide__tls_settings *settings, struct t
     SSL_CTX_set_options(
         ctx, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_COMPRESSION |
                  (settings->prefer_server_cipher_suites ? SSL_OP_CIPHER_SERVER_PREFERENCE : 0));
-    /* Idle connections have no buffers. The other two suit answers that are sent in parts. */
+    /* Idle connections have no buffers. The other two suit responses that are sent in parts. */
     SSL_CTX_set_mode(ctx, SSL_MODE_RELEASE_BUFFERS | SSL_MODE_ENABLE_PARTIAL_WRITE |
                               SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     SSL_CTX_set_session_cache_mode(ctx, SSL_SESS_CACHE_OFF); /* Clients keep their tickets. */

@@ -1,3 +1,4 @@
+/* The table of users, with lookups by token, by certificate and by password. */
 #include "auth_private.h"
 
 #include "tide/base/hex.h"
@@ -103,7 +104,7 @@ static const struct tide__user *search(const struct tide__user *wanted,
     return found == NULL ? NULL : *found;
 }
 
-/* How long the search takes depends on digests, which nobody can choose. */
+/* How long the search takes depends on digests, which a client cannot choose. */
 const struct tide__user *tide__users_by_token(const struct tide__users *users,
                                               struct tide_slice token)
 {

@@ -1,3 +1,4 @@
+/* Reads the files that the web configuration names, and detects changes to them. */
 #include "auth_private.h"
 
 #include "tide/base/file.h"

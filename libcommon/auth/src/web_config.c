@@ -1,3 +1,4 @@
+/* Parses and validates the web configuration file. */
 #include "auth_private.h"
 
 #include "tide/base/number.h"

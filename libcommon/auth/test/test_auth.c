@@ -53,7 +53,7 @@ static struct tide_credentials shows(const char *authorization)
                                      .address = TIDE_SLICE("192.0.2.1")};
 }
 
-/* Finds out who sends this, thoroughly if need be. */
+/* Authenticates a request, with the slow check if necessary. */
 static enum tide_err ask(const struct tide_credentials *credentials)
 {
     enum tide_err err;
@@ -176,12 +176,13 @@ static void test_auth__slows_down_who_guesses(void **state)
     assert_int_equal(log_in("Basic Ym9iOnNlY3JldA=="), TIDE_ERR_UNAVAILABLE);
     /* The right password looks like the others, although it is known. */
     assert_int_equal(log_in("Basic YWxpY2U6c2VjcmV0"), TIDE_ERR_UNAVAILABLE);
-    /* Alice herself has not, even if the file was read again and her password must be hashed. */
+    /* Alice herself need not wait, even if the file was read again and her password must be
+     * hashed. */
     assert_int_equal(tide_auth_reload(access_, &diag), TIDE_OK);
     assert_int_equal(ask(&alice), TIDE_OK);
 }
 
-/* An attacker need not wait for the checks: a password that is known would be answered at once. */
+/* An attacker need not wait for the checks: a password that is known would be accepted at once. */
 static void test_auth__guesses_count_before_they_are_checked(void **state)
 {
     struct tide_credentials right = shows("Basic YWxpY2U6c2VjcmV0");
@@ -310,7 +311,7 @@ static void test_auth__follows_the_file(void **state)
     assert_int_equal(log_in("Basic YWxpY2U6c2VjcmV0"), TIDE_OK);
 }
 
-/* A file that somebody is writing, or that a full disk has cut, may end anywhere. */
+/* A file that is being written, or that a full disk has cut, may end anywhere. */
 static void test_auth__an_emptied_file_lets_nobody_in(void **state)
 {
     static const char *const cut[] = {"", "# Users\n", "basic_auth_users:\n",

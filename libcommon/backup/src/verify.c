@@ -1,3 +1,4 @@
+/* Verifies the blocks of a backup. */
 #include "verify_private.h"
 
 #include <inttypes.h>

@@ -1,5 +1,5 @@
 /* Up to the first NUL the input is a pattern, behind it a text. A refused pattern comes with a
- * reason; a match lies in the range told for the pattern; expanding agrees with matching. */
+ * reason; a match lies in the range reported for the pattern; expanding agrees with matching. */
 #include "tide/base/regex.h"
 
 #include <stdlib.h>

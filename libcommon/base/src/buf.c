@@ -1,3 +1,4 @@
+/* The growable buffer of tide/base/slice.h. */
 #include "tide/base/slice.h"
 
 #include "tide/base/mem.h"

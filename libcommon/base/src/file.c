@@ -314,7 +314,7 @@ struct tide_file_writer {
     uint32_t crc;
     uint64_t bytes;   /* All bytes added, buffered ones included. */
     uint64_t written; /* Bytes in the file. */
-    uint64_t handed;  /* The kernel has been told to write this many of them. */
+    uint64_t handed;  /* Writeback was started for this many of them. */
     char *path;
     char *path_tmp;
     size_t used; /* Bytes in buffer. */

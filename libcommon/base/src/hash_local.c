@@ -3,8 +3,8 @@
  *
  * Two rounds spread each bit over a whole lane, but for a few differences between two keys it would
  * be likely that the next block cancels them. So each lane also adds up its blocks. A collision
- * would have to cancel in both, by chance of about 2^-128. This is no protection against somebody
- * who knows the seed. */
+ * would have to cancel in both, by chance of about 2^-128. This is no protection against an
+ * attacker who knows the seed. */
 #include "tide/base/hash_local.h"
 
 #if defined(__x86_64__)

@@ -1,7 +1,7 @@
 /* The queue of log lines on their way to standard error.
  * Standard error may not be read for a while: a log driver hangs, a pager or a terminal is stopped.
- * Then write() blocks the thread in this file, but nobody who logs. Lines that do not fit into the
- * queue are dropped and counted. */
+ * Then write() blocks the thread in this file, but no thread that logs. Lines that do not fit into
+ * the queue are dropped and counted. */
 #include "log_private.h"
 
 #include "tide/base/cond.h"

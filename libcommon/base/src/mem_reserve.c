@@ -58,7 +58,7 @@ void tide_mem_pressure_set(bool on)
     atomic_store_explicit(&under_pressure, on, memory_order_relaxed);
 }
 
-/* Logs when the answer of tide_mem_is_available() changes. */
+/* Logs when the result of tide_mem_is_available() changes. */
 static void log_change(bool is)
 {
     if (atomic_load_explicit(&logged, memory_order_relaxed) != is ||

@@ -1,3 +1,4 @@
+/* The bounds-checked reader of tide/base/slice.h. */
 #include "tide/base/slice.h"
 
 void tide_get_fail(struct tide_reader *r)

@@ -1,3 +1,4 @@
+/* Parses times, as seconds or as RFC 3339, into milliseconds since 1970. */
 #include "tide/base/number.h"
 
 #include <math.h>

@@ -44,7 +44,7 @@ static void test_cond_wait__nobody_signals__false_when_the_time_has_come(void **
     (void)state;
     gate_init(&gate);
     pthread_mutex_lock(&gate.lock);
-    /* A wait that took the time for one of the wall clock would be over at once. */
+    /* A wait that mistook the deadline for wall clock time would end at once. */
     while (tide_cond_wait_until(&gate.changed, &gate.lock, until_ms))
         assert_true(tide_clock_mono_ms() <= until_ms + 10000);
     assert_true(tide_clock_mono_ms() >= until_ms);

@@ -132,7 +132,7 @@ static void test_forecast__merges_do_not_matter(void **state)
     assert_true(tide_forecast_window_ms(&weeks.forecast) >= 10 * DAY_MS);
 }
 
-/* Somebody copies 50 GiB to the disk, and deletes them days later. */
+/* An operator copies 50 GiB to the disk, and deletes them days later. */
 static void test_forecast__a_jump_does_not_matter(void **state)
 {
     struct weeks weeks = weeks_new();

@@ -57,7 +57,7 @@ static void test_regex__takes_text_that_is_not_utf8(void **state)
     (void)state;
     assert_false(matches("ab", "\xff\xfe"));
     assert_true(matches("(?:\\x00|.*)b", "ab"));
-    (void)matches(".*", "\xff\xfe\x80"); /* Either answer, but no crash. */
+    (void)matches(".*", "\xff\xfe\x80"); /* Either result, but no crash. */
 }
 
 static void test_regex__knows_both_forms_of_named_groups(void **state)

@@ -27,7 +27,7 @@ static void test_sort_by_key__orders_by_the_upper_half_and_keeps_the_rest(void *
             for (size_t i = 0; i < count; i++) {
                 assert_false(seen[(uint32_t)items[i]]);
                 seen[(uint32_t)items[i]] = true;
-                /* Equal keys in the order they had, which the lower half tells. */
+                /* Equal keys in the order they had, which the lower half records. */
                 assert_true(i == 0 || items[i - 1] < items[i]);
             }
         }

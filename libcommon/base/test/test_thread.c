@@ -31,7 +31,7 @@ static void test_thread_lower_priority__changes_only_itself(void **state)
     assert_int_equal(pthread_create(&thread, NULL, give_way, &niceness), 0);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(getpriority(PRIO_PROCESS, 0), before);
-    if (before < 5) /* Nobody may raise its own priority. */
+    if (before < 5) /* A thread may not raise its own priority. */
         assert_int_equal(niceness, 5);
 }
 

@@ -78,7 +78,7 @@ static void test_worker__a_queue_is_emptied_before_it_stops(void **state)
             assert_int_equal(queue.waiting, 0);
             assert_int_equal(queue.done, 1 + round % 5);
             assert_true(tide_worker_stopping(queue.worker));
-            tide_worker_wake(queue.worker); /* Nobody is there to hear it. */
+            tide_worker_wake(queue.worker); /* No thread is running to be woken. */
             tide_worker_stop(queue.worker);
             tide_worker_free(queue.worker);
         }

@@ -1,4 +1,4 @@
-/* Asks other processes through an ingester, and answers their requests. */
+/* Sends requests to other processes through an ingester, and handles their requests. */
 #include "tide/cluster/broadcast.h"
 
 #include "messages_private.h"
@@ -7,11 +7,11 @@
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
-/* An ingester gathers answers for a second. */
+/* An ingester gathers responses for a second. */
 #define REQUEST_TIMEOUT_MS 2000
 #define RESPOND_TIMEOUT_MS 1000
 
-/* ---- Answering ---- */
+/* ---- Handling requests ---- */
 
 void tide_cluster_set_request_handler(struct tide_cluster_view *view,
                                       tide_cluster_request_handler answer, void *context)
@@ -38,7 +38,7 @@ void tide__broadcast_respond(struct tide_cluster_view *view,
     pthread_mutex_unlock(&answerer->lock);
 }
 
-/* If the response does not arrive, the ingester reports this process as silent. */
+/* If the response does not arrive, the ingester reports this process as unreachable. */
 static void answered(void *context, enum tide_err err, const char *detail,
                      struct tide_buf *response)
 {
@@ -63,7 +63,7 @@ void tide__broadcast_receive(struct tide_cluster_view *view, struct tide_rpc_cha
     tide_buf_deinit(&message);
 }
 
-/* ---- Asking ---- */
+/* ---- Sending requests ---- */
 
 struct asking {
     void (*done)(void *context, enum tide_err err, const struct tide_diag *diag,

@@ -1,16 +1,16 @@
-/* Asks the cluster for its status, and sends it commands, through any ingester that answers. */
+/* Requests the status of the cluster, and sends it commands, through any ingester that responds. */
 #include "control/control_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/raft/node.h"
 
-/* If an ingester has not answered in this time, another one is asked. */
+/* If an ingester has not responded in this time, another one is tried. */
 #define TRY_MS 4000
 #define RETRY_MS 100
 
-/* Returns the node to ask in a turn: first the control leader, if it is known, then the nodes
- * that hold it, then all others. Returns 0 if there is none. */
+/* Returns the node to try next: first the control leader, if it is known, then the nodes that hold
+ * it, then all others. Returns 0 if there is none. */
 static uint32_t choose(struct tide_cluster_view *view, const struct tide_cluster_map *map,
                        uint32_t turn)
 {
@@ -29,8 +29,8 @@ static bool is_final(enum tide_err err)
            err != TIDE_ERR_CANCELED && err != TIDE_ERR_LIMIT;
 }
 
-/* Asks one ingester after another until one gives a final answer or the time is over. The request
- * is only borrowed. */
+/* Tries one ingester after another until one gives a final response or the time is over. The
+ * request is only borrowed. */
 static enum tide_err ask(struct tide_cluster_view *view, const char *method,
                          struct tide_slice request, int64_t timeout_ms, struct tide_buf *response,
                          struct tide_diag *diag)

@@ -23,10 +23,10 @@ struct tide__process {
     Cluster__Process message;
     char roles[64], address[TIDE_CLUSTER_ADDRESS_BYTES], program[TIDE_CLUSTER_PROGRAM_BYTES];
 };
-/* Returns false if a text of from is too long, or no text. */
+/* Returns false if a text of from is too long, or not valid text. */
 bool tide__process_copy(const Cluster__Process *from, struct tide__process *out);
 
-/* Return whether a message that was read keeps the bounds that proto/cluster.proto names. */
+/* Return whether a message that was read is within the bounds that proto/cluster.proto names. */
 bool tide__hello_valid(const Cluster__Hello *hello);
 bool tide__join_valid(const Cluster__JoinRequest *join);
 TIDE_CHECK_RESULT enum tide_err tide__report_check(const Cluster__Report *report,

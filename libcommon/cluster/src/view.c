@@ -1,6 +1,6 @@
-/* Each view has one thread, which opens streams again, saves maps and tells others what has
- * changed. Messages are read on the threads of the RPC library, which hold the lock only for
- * moments. A new map is passed to the thread of the view, since saving it waits for the disk. */
+/* Each view has one thread, which opens streams again, saves maps and notifies listeners of
+ * changes. Messages are read on the threads of the RPC library, which hold the lock only briefly. A
+ * new map is passed to the thread of the view, since saving it waits for the disk. */
 #include "tide/cluster/view.h"
 
 #include "map_private.h"
@@ -248,9 +248,9 @@ void tide_cluster_view_release(struct tide_cluster_view *view, const struct tide
     map_unref(map);
 }
 
-/* Returns whether there is a map of at least this version. Version 0 asks for any map that
- * certainly belongs to the cluster that is there. With that of another cluster, shards and series
- * identities would be permanently wrong. */
+/* Returns whether there is a map of at least this version. Version 0 accepts any map that certainly
+ * belongs to the cluster that is there. With that of another cluster, shards and series identities
+ * would be permanently wrong. */
 static bool is_there_locked(const struct tide_cluster_view *view, uint64_t version)
 {
     if (view->map == NULL || view->map->version < version)
@@ -498,7 +498,7 @@ static void watch_request(void *context, struct tide_buf *out)
     cluster__watch_request__init(&request);
     if (cluster != NULL)
         request.cluster_id = tide_proto_bytes((struct tide_slice){cluster, sizeof(view->pin)});
-    /* An ingester tells this in its reports. */
+    /* An ingester includes this in its reports. */
     process.differing = view->self == 0 ? view->differing : 0;
     if (process.id != 0)
         request.process = &process;
@@ -622,8 +622,7 @@ static void follow_map_locked(struct tide_cluster_view *view)
     }
 }
 
-/* Forgets which shards a silent node leads, since it cannot be reached. Once it is back, it tells
- * them again. */
+/* Forgets which shards an unreachable node leads. Once it is back, it reports them again. */
 static void forget_silent_locked(struct tide_cluster_view *view, struct watch *watch,
                                  int64_t now_ms)
 {
@@ -649,7 +648,7 @@ static void count_leaderless_locked(const struct tide_cluster_view *view)
     tide_metric_set(&leaderless, count);
 }
 
-/* Returns whether to ask the seeds: no node of the map has been connected for a while. */
+/* Returns whether to contact the seeds: no node of the map has been connected for a while. */
 static bool seeds_wanted_locked(struct tide_cluster_view *view, int64_t now_ms)
 {
     int64_t connected = 0;

@@ -14,16 +14,17 @@ TIDE_CHECK_RESULT enum tide_err tide__cluster_view_dir(struct tide_cluster_view 
                                                        const char *dir);
 /* Accepts only maps of this cluster from now on, and drops that of another one. */
 void tide__cluster_view_pin(struct tide_cluster_view *view, const uint8_t cluster_id[16]);
-/* Tells the view which node this process is. It then does not watch this node, and publishes a map
- * only when it is durable. Otherwise a node could destroy a replica, crash, and open it again,
- * empty, by an older map. */
+/* Sets which node this process is. It then does not watch this node, and publishes a map only when
+ * it is durable. Otherwise a node could destroy a replica, crash, and open it again, empty, by an
+ * older map. */
 void tide__cluster_view_self(struct tide_cluster_view *view, uint32_t node);
 /* Notes that an ingester has said just now whether a distributor is connected to it. */
 void tide__cluster_view_distributor(struct tide_cluster_view *view, bool is_connected);
-/* Returns what this process tells of itself; its id is 0 if it takes no part in the cluster. */
+/* Returns what this process reports about itself; its id is 0 if it takes no part in the
+ * cluster. */
 Cluster__Process tide__cluster_view_process(const struct tide_cluster_view *view);
-/* Has fn called on the thread of the view after each new map. NULL ends that, and waits for a call
- * that is under way. */
+/* Registers fn to be called on the thread of the view after each new map. NULL ends that, and waits
+ * for a call that is under way. */
 void tide__cluster_view_hook(struct tide_cluster_view *view, void (*fn)(void *context),
                              void *context);
 /* Waits for a map of at least this version. Errors: TIDE_ERR_TIMEOUT. */
@@ -39,7 +40,7 @@ struct tide_rpc_channel *tide__cluster_view_contact(struct tide_cluster_view *vi
 /* ---- broadcast.c ---- */
 
 struct tide__request_handler {
-    pthread_mutex_t lock; /* Guards the fields, and is held while a request is answered. */
+    pthread_mutex_t lock; /* Guards the fields, and is held while a request is handled. */
     tide_cluster_request_handler answer; /* May be NULL. */
     void *context;
 };
@@ -47,7 +48,7 @@ struct tide__request_handler *tide__cluster_view_request_handler(struct tide_clu
 /* Appends the response of this process. */
 void tide__broadcast_respond(struct tide_cluster_view *view,
                              const Cluster__ProcessRequest *question, struct tide_buf *out);
-/* Answers a request of the ingester behind a channel. */
+/* Handles a request of the ingester behind a channel. */
 void tide__broadcast_receive(struct tide_cluster_view *view, struct tide_rpc_channel *channel,
                              const Cluster__ProcessRequest *question);
 

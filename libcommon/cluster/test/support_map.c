@@ -76,7 +76,7 @@ struct tide_cluster_map *support_map(uint64_t seed)
         node->id = map->next_node + (uint32_t)support_random(&state, 300);
         map->next_node = node->id + 1;
         node->state = (enum tide_node_state)support_random(&state, 4);
-        /* Nobody answers there, and no name is looked up. */
+        /* Nothing listens there, and no name is looked up. */
         snprintf(node->address, sizeof(node->address), "127.0.0.1:%u", 1 + i);
         if (support_random(&state, 2) == 0)
             snprintf(node->zone, sizeof(node->zone), "zone-%u", i % 3);

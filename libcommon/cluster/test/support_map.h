@@ -1,4 +1,4 @@
-/* A map that uses all there is, from a seed. */
+/* Generates a map that uses all features, from a seed. */
 #ifndef TIDE_CLUSTER_SUPPORT_MAP_H
 #define TIDE_CLUSTER_SUPPORT_MAP_H
 

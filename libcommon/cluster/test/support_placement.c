@@ -117,7 +117,7 @@ uint64_t model_used(const struct model *model, uint32_t node)
     return used;
 }
 
-/* Copies what members lack, and removes what nobody needs any more. */
+/* Copies what members are missing, and removes what no node needs any more. */
 static void disks_tick(struct model *model)
 {
     for (uint32_t s = 0; model->disks != NULL && s < model->map->shard_count; s++) {
@@ -296,7 +296,7 @@ static void check_shard(const struct model *model, const struct tide_cluster_map
         const struct tide_cluster_replica *now = replica_in(is, was->replicas[i].id);
 
         if (now == NULL) {
-            /* Dropped: it is no member any more, and was told to go. */
+            /* Dropped: it is no member any more, and was marked as leaving. */
             assert_int_equal(was->replicas[i].state, TIDE_REPLICA_LEAVING);
             for (uint32_t j = 0; j < group->member_count; j++)
                 assert_true(group->members[j].replica != was->replicas[i].id);

@@ -33,7 +33,7 @@ struct model_node {
 struct model {
     uint64_t random;
     bool slow;
-    uint32_t dead_ticks; /* Silent for so long is dead; 0: never. */
+    uint32_t dead_ticks; /* A node that is unreachable for this long is dead; 0: never. */
     struct tide_placement_options options;
     struct tide_cluster_map *map;
     struct tide_cluster_map *old[MODEL_MAPS_MAX]; /* By version. */

@@ -55,7 +55,8 @@ static void take(void *context, enum tide_err err, const struct tide_diag *diag,
     pthread_mutex_unlock(&reply->lock);
 }
 
-/* Asks until so many processes have answered or are silent: they may not know each other yet. */
+/* Repeats the request until this many processes have responded or are unreachable: they may not
+ * know each other yet. */
 static struct reply ask(struct rig *rig, uint32_t index, const char *role, size_t texts,
                         size_t silent)
 {
@@ -113,14 +114,14 @@ static void test_broadcast__reach_all_other_processes_of_a_role(void **state)
     tide_cluster_set_request_handler(rig.nodes[2].view, tell_name, (void *)(uintptr_t) "c");
     assert_string_equal(ask(&rig, 0, "ingester", 2, 0).texts, "b names team one;c names team one;");
     assert_string_equal(ask(&rig, 2, "ingester", 2, 0).texts, "a names team one;b names team one;");
-    (void)ask(&rig, 0, "ingest", 0, 0); /* Nobody has this role. */
+    (void)ask(&rig, 0, "ingest", 0, 0); /* No process has this role. */
 
     tide_cluster_set_request_handler(rig.nodes[1].view, tell_too_much, NULL);
     assert_string_equal(ask(&rig, 0, "ingester", 1, 1).texts, "c names team one;");
     rig_deinit(&rig);
 }
 
-/* Never answers while the lock is held. */
+/* Never responds while the lock is held. */
 static void hang(void *lock, const struct tide_cluster_request *question, struct tide_buf *out)
 {
     (void)question, (void)out;
@@ -128,7 +129,7 @@ static void hang(void *lock, const struct tide_cluster_request *question, struct
     pthread_mutex_unlock(lock);
 }
 
-/* Asks a node for all queriers. Returns how many are silent. */
+/* Broadcasts to all queriers through a node. Returns how many are unreachable. */
 static size_t count_silent(struct tide_rpc_channel *channel)
 {
     struct tide_buf bytes = {0}, response = {0};

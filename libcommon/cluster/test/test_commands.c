@@ -11,7 +11,7 @@
 
 #include <stdio.h>
 
-/* Alive but those in the mask. */
+/* All nodes are alive except those in the mask. */
 static uint32_t silent, dead;
 
 static struct tide__node_liveness ask(void *context, uint32_t node)

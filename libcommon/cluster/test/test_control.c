@@ -1,4 +1,4 @@
-/* Clusters of several ingesters in one process: beginning, joining, orders, restarts. */
+/* Clusters of several ingesters in one process: bootstrap, joining, commands, restarts. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -91,7 +91,7 @@ static void test_control__three_seeds_begin_once_all_are_there(void **state)
     rig_up(&rig, 0);
     rig_up(&rig, 1);
     rig_sleep_ms(1500);
-    /* Two of three begin nothing. */
+    /* Two of three seeds do not bootstrap a cluster. */
     assert_false(rig_has_identity(&rig, 0));
     assert_false(rig_has_identity(&rig, 1));
     rig_up(&rig, 2);
@@ -107,7 +107,7 @@ static void test_control__three_seeds_begin_once_all_are_there(void **state)
     }
     for (uint32_t i = 0; i < 3; i++)
         assert_int_not_equal(rig_leader_wait(&rig, i, LONG_MS), 0);
-    /* Asked of any of them; all report to the one that leads. */
+    /* Any node returns the status; all report to the one that leads. */
     for (uint32_t i = 0; i < 3; i++) {
         uint32_t alive = 0;
         size_t processes = 0;
@@ -192,7 +192,7 @@ static void test_control__a_later_node_joins_is_filled_and_another_drains(void *
                              (struct tide_cluster_command){.what = TIDE_CLUSTER_DRAIN, .node = 1},
                              &diag),
                      TIDE_OK);
-    /* Group 0 moves with the rest: whoever leads it changes its own members. */
+    /* Group 0 moves with the shards: its leader changes its own members. */
     assert_true(rig_map_wait(&rig, 3, first_is_drained, LONG_MS));
     assert_int_equal(
         command(&rig, 3,
@@ -200,7 +200,7 @@ static void test_control__a_later_node_joins_is_filled_and_another_drains(void *
         TIDE_OK);
     assert_true(rig_map_wait(&rig, 3, first_is_removed, LONG_MS));
     assert_true(rig_map_wait(&rig, first, first_is_removed, LONG_MS));
-    /* It is not let in again with what it was. */
+    /* It cannot join again with its old identity. */
     rig_down(&rig, first);
     rig_up(&rig, first);
     assert_int_equal(rig_joined(&rig, first), TIDE_ERR_INVALID);
@@ -310,7 +310,7 @@ static void test_control__a_node_may_come_back_at_another_address(void **state)
     rig_deinit(&rig);
 }
 
-/* Usually it is the one that started later, unless the other one was slow to answer it. */
+/* Usually it is the one that started later, unless the other one was slow to respond to it. */
 static void one_is_excluded_wait(struct rig *rig, uint32_t a, uint32_t b)
 {
     struct tide_diag why;
@@ -426,7 +426,7 @@ static void test_control__a_dead_node_is_replaced_in_group_0_too(void **state)
     rig_init(&rig, 4, 8);
     rig.dead_after_ms = 4000;
     up_all(&rig, 4);
-    /* Whoever leads group 0 is the one to lose. */
+    /* The node that is lost is the leader of group 0. */
     status = status_of(&rig, 0);
     dead_node = status.known->control_leader;
     tide_cluster_status_deinit(&status);
@@ -493,7 +493,7 @@ static void test_control__seeds_that_differ_begin_nothing(void **state)
     rig_deinit(&rig);
 }
 
-/* Seeds whose files differ in the rest are one cluster: it is as the first of them has it. */
+/* Seeds whose other settings differ form one cluster, with the settings of the first seed. */
 static void test_control__who_begins_says_how_many_shards(void **state)
 {
     struct rig rig;
@@ -593,7 +593,7 @@ static void plan(struct rig *rig, const uint32_t lost[2], enum tide_err wanted,
         fail_msg("%s: %s", tide_err_text(err), diag.text);
 }
 
-/* Ingesters answer before they have opened their logs, which may take minutes. Their samples are
+/* Ingesters respond before they have opened their logs, which may take minutes. Their samples are
  * not lost, and must not be given up. */
 static void test_control__a_node_that_still_starts_is_not_lost(void **state)
 {

@@ -83,7 +83,7 @@ static void test_placement__initial_spreads_over_zones(void **state)
     }
 }
 
-/* But to note that its replicas have begun, each by its own word: they do so once. */
+/* The only changes record that the replicas have reported their start, once for each. */
 static void test_placement__a_new_cluster_has_nothing_to_do(void **state)
 {
     struct model model;
@@ -192,7 +192,7 @@ static void test_placement__dead_nodes_are_replaced_when_there_is_another(void *
     model.dead_ticks = 20;
     model.nodes[2].up = false;
     assert_true(model_settle(&model, 2000));
-    /* Nobody else could take them; but others lead. */
+    /* No other node could take them; but others lead. */
     for (uint32_t s = 0; s < 32; s++) {
         assert_int_equal(model.map->shards[s].replica_count, 3);
         assert_true(model.map->shards[s].preferred != 2);

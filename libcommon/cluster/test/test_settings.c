@@ -146,7 +146,7 @@ static void test_mark__the_first_counts_until_it_is_given_up(void **state)
     tide_cluster_map_free(map);
 }
 
-/* ---- Another store of blocks ---- */
+/* ---- Another block store ---- */
 
 static void test_store_change__ends_when_every_leader_is_done(void **state)
 {

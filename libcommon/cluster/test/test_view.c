@@ -54,7 +54,7 @@ static void lone_close(struct lone *lone)
     tide_rpc_env_free(lone->env);
 }
 
-/* A port nobody listens on. */
+/* A port without a listener. */
 static const char *const nowhere[] = {"127.0.0.1:1"};
 
 static void test_view__believes_the_highest_term(void **state)
@@ -128,7 +128,7 @@ static void test_view__keeps_the_newest_map_for_the_next_start(void **state)
     assert_int_equal(tide__cluster_view_await(lone.view, 11, LONG_MS), TIDE_OK);
     assert_true(held->version == 10);
     tide_cluster_view_release(lone.view, held);
-    /* It is told a moment after all can see it. */
+    /* The listener is notified shortly after the change is visible. */
     for (int i = 0; i < 3000 && atomic_load(&lone.changes) < 2; i++)
         rig_sleep_ms(20);
     assert_true(atomic_load(&lone.changes) >= 2);
@@ -145,7 +145,7 @@ static void test_view__keeps_the_newest_map_for_the_next_start(void **state)
                      tide_cluster_view_channel(lone.view, held->nodes[0].id));
     assert_null(tide_cluster_view_channel(lone.view, held->next_node));
     tide_cluster_view_release(lone.view, held);
-    /* What was only read from a file gives way to a cluster that is there. */
+    /* A map that was only read from a file is replaced by that of a running cluster. */
     map->cluster_id[0] ^= 1;
     map->version = 1;
     tide_cluster_view_offer(lone.view, map);
@@ -153,7 +153,7 @@ static void test_view__keeps_the_newest_map_for_the_next_start(void **state)
         rig_sleep_ms(20);
     assert_true(version_of(lone.view) == 1);
     lone_close(&lone);
-    /* A spoiled file is no map. */
+    /* A corrupt file yields no map. */
     snprintf(path, sizeof(path), "%s/cluster.map", lone.dir);
     assert_int_equal(truncate(path, 20), 0);
     lone_open(&lone, nowhere, 1);
@@ -164,7 +164,7 @@ static void test_view__keeps_the_newest_map_for_the_next_start(void **state)
     tide_cluster_map_free(map);
 }
 
-/* Who begins by it knows that the cluster is there still. */
+/* A process that starts from it first confirms that the cluster still exists. */
 static void test_view__a_kept_map_counts_once_its_cluster_has_answered(void **state)
 {
     struct lone lone = {.dir = ""};
@@ -193,7 +193,7 @@ static void test_view__a_kept_map_counts_once_its_cluster_has_answered(void **st
     assert_int_equal(tide_cluster_view_wait(lone.view, LONG_MS, NULL), TIDE_OK);
     assert_true(version_of(lone.view) == 1);
     lone_close(&lone);
-    /* A node of the cluster needs nobody to say so. */
+    /* A node of the cluster needs no confirmation. */
     lone_open(&lone, nowhere, 1);
     tide__cluster_view_pin(lone.view, map->cluster_id);
     assert_int_equal(tide_cluster_view_wait(lone.view, 0, NULL), TIDE_OK);
@@ -231,7 +231,7 @@ static void test_view__follows_whoever_is_left_and_keeps_what_it_knew(void **sta
     leader = tide_cluster_view_leader(lone.view, 2, NULL);
     assert_int_equal(leader, rig.nodes[1].identity.node);
     rig_down(&rig, 0); /* The seed. */
-    rig_down(&rig, 1); /* Its lead is still believed: nobody has said otherwise. */
+    rig_down(&rig, 1); /* It still counts as the leader: no node has reported another one. */
     assert_int_equal(tide_cluster_view_leader(lone.view, 2, NULL), leader);
     rig_up(&rig, 1);
     assert_int_equal(rig_joined(&rig, 1), TIDE_OK);

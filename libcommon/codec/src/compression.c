@@ -13,7 +13,7 @@
 /* First buffer for output of unknown size. It doubles whenever it is full. */
 #define GROW_BYTES_MIN (64u << 10)
 /* Larger zstd windows are rejected, because the sender chooses the size and the receiver pays the
- * memory. RFC 8878, 3.1.1.1.2, asks every decoder to support 8 MiB. */
+ * memory. RFC 8878, 3.1.1.1.2, recommends that every decoder support 8 MiB. */
 #define ZSTD_WINDOW_LOG_MAX 23
 
 static enum tide_err too_large(size_t bytes_max, struct tide_diag *diag)
@@ -256,8 +256,8 @@ enum tide_err tide_write_check_start(enum tide_write_encoding encoding, struct t
         return TIDE_OK;
     if (encoding == TIDE_ENCODING_ZSTD && zstd_claims_more(body, bytes_max))
         return too_large(bytes_max, diag);
-    /* Maximum number of bodies that are cut off, or no gzip at all, also end with such a claim.
-     * Only decompressing tells them from a body that is too large. */
+    /* Most bodies that are cut off, or not gzip at all, also end with such a claim. Only
+     * decompressing distinguishes them from a body that is too large. */
     if (encoding == TIDE_ENCODING_GZIP && gzip_claim(body) > bytes_max)
         return TIDE_OK;
     made =

@@ -214,7 +214,7 @@ static void test_decompress__the_first_byte_reveals_garbage(void **state)
         assert_int_equal(tide_write_check_start(encoding, tide_buf_view(&body), 100, &diag),
                          TIDE_ERR_INVALID);
         body.len = 0;
-        encoding = make_body(way, TIDE_SLICE("\x0e"), &body); /* A kind that there is not. */
+        encoding = make_body(way, TIDE_SLICE("\x0e"), &body); /* An invalid kind. */
         assert_int_equal(tide_write_check_start(encoding, tide_buf_view(&body), 100, &diag),
                          TIDE_ERR_INVALID);
         if (encoding == TIDE_ENCODING_ZSTD && way != 2) /* Way 2 does not contain its size. */

@@ -1,7 +1,7 @@
-/* Question: what does a request cost the server? Measures the server's CPU time for POST requests
- * of 64 KiB with a 204 response, and the resident memory of idle connections before and after their
- * first request. The clients run in another process. The default is 4 connections, 100,000 requests
- * and 4,000 idle connections. */
+/* What does a request cost the server? Measures the server's CPU time for POST requests of 64 KiB
+ * with a 204 response, and the resident memory of idle connections before and after their first
+ * request. The clients run in another process. The default is 4 connections, 100,000 requests and
+ * 4,000 idle connections. */
 #include <arpa/inet.h>
 #include <netinet/in.h>
 #include <pthread.h>
@@ -107,7 +107,7 @@ static double resident_kib(void)
     return (double)pages * (double)sysconf(_SC_PAGESIZE) / 1024;
 }
 
-/* Connects, tells that it has, then sends a request on each and tells again. */
+/* Connects and reports that, then sends a request on each connection and reports again. */
 static void run_idle(int told, int go_on)
 {
     static const char request[] = "POST /write HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\nx";

@@ -1,5 +1,5 @@
-/* Property: whatever a client sends on the port for gRPC after the preface, the server answers with
- * whole frames, closes the connection when the client has, and gives back all memory of the
+/* Property: whatever a client sends on the port for gRPC after the preface, the server responds
+ * with whole frames, closes the connection when the client has, and gives back all memory of the
  * connection and its calls. A handler only gets messages within the limit of its route. */
 #include "event_loop_private.h"
 
@@ -104,8 +104,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     while (at + 9 <= answer.len)
         at += 9 +
               ((size_t)answer.ptr[at] << 16 | (size_t)answer.ptr[at + 1] << 8 | answer.ptr[at + 2]);
-    /* A long answer may have been cut, because the socket was full when the client closed its side.
-     */
+    /* A long response may have been cut, because the socket was full when the client closed its
+     * side. */
     TIDE_ASSERT(answer.len > 0 && (at == answer.len || answer.len > 4096));
     tide_buf_deinit(&sent);
     tide_buf_deinit(&answer);

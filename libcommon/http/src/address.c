@@ -1,3 +1,4 @@
+/* Formats the IP address of a client as text. */
 #include "server_private.h"
 
 #include <arpa/inet.h>

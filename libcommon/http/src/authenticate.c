@@ -1,6 +1,6 @@
 /* Finds out who has sent a request. Checking a password takes long on purpose, so threads of their
  * own do that. They serve the addresses of clients round robin at low priority: a flood
- * of wrong passwords delays nobody who is logged in already. */
+ * of wrong passwords delays no user who is logged in already. */
 #include "event_loop_private.h"
 
 #include "tide/base/thread.h"

@@ -19,13 +19,13 @@
 #define BODY_BYTES_AT_ONCE ((size_t)128 << 10)
 /* How long a client has to notice that the connection is ending. */
 #define LINGER_MS 2000
-/* A handler learns only after this time that its client has disconnected, because most answer
+/* A handler learns only after this time that its client has disconnected, because most respond
  * sooner. */
 #define DISCONNECT_MS 100
 /* A client has this much time for the handshake of TLS. */
 #define HANDSHAKE_MS 10000
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 /* Reads what TLS has received already, because the socket will not report it. */
 static void read_rest(struct tide__http_conn *conn)
@@ -148,7 +148,7 @@ static void reject(struct tide__http_conn *conn, int status, const char *why)
 
 /* ---- Requests ---- */
 
-/* Passes a complete request to its pool, or answers it if it was refused. */
+/* Passes a complete request to its pool, or responds to it if it was refused. */
 static void dispatch(struct tide__http_conn *conn)
 {
     if (tide__http_request_queue(conn->x))

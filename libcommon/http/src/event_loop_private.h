@@ -113,7 +113,7 @@ bool tide__http_conn_open(struct tide__http_loop *loop, int fd, const struct soc
 void tide__http_conn_woken(struct tide_http_exchange *x, bool last);
 /* Checks the timeouts of a connection. May free conn. */
 void tide__http_conn_check(struct tide__http_conn *conn, int64_t now_ms);
-/* Closes the socket, and tells the handler if there is one. May free conn. */
+/* Closes the socket, and notifies the handler if there is one. May free conn. */
 void tide__http_conn_close(struct tide__http_conn *conn);
 
 /* ---- request.c: the same for HTTP/1.1 and gRPC ---- */
@@ -166,7 +166,7 @@ enum tide__http_sent {
 /* Sends as much of a response as possible. The connection must be in phase RESPONSE, and the
  * exchange must have a response. */
 enum tide__http_sent tide__http_send(struct tide__http_conn *conn);
-/* Sends "100 Continue", which asks the client for the body. */
+/* Sends "100 Continue", which requests the body from the client. */
 bool tide__http_send_continue(struct tide__http_conn *conn);
 
 /* ---- io.c ---- */
@@ -177,7 +177,7 @@ ssize_t tide__http_io_read(struct tide__http_conn *conn, void *to, size_t bytes_
 /* Sends a, then b. Returns the number of bytes sent, 0 if the client must receive some first, or -1
  * if it has disconnected. */
 ssize_t tide__http_io_write(struct tide__http_conn *conn, struct tide_slice a, struct tide_slice b);
-/* Tells the client that nothing more will be sent. */
+/* Signals to the client that nothing more will be sent. */
 void tide__http_io_end(struct tide__http_conn *conn);
 void tide__http_io_close(struct tide__http_conn *conn);
 
@@ -187,7 +187,7 @@ enum tide__http_handshake {
     TIDE__HTTP_HANDSHAKE_DONE,
     TIDE__HTTP_HANDSHAKE_READS,  /* The client has to send more, */
     TIDE__HTTP_HANDSHAKE_WRITES, /* or to receive more. */
-    TIDE__HTTP_HANDSHAKE_PLAIN,  /* It does not use TLS, and has been told. */
+    TIDE__HTTP_HANDSHAKE_PLAIN,  /* It does not use TLS, and has been sent an error. */
     TIDE__HTTP_HANDSHAKE_BROKEN
 };
 /* Returns whether new connections use TLS. */

@@ -1,3 +1,4 @@
+/* An exchange is one request and its response. Handlers use it through these functions. */
 #include "encode_private.h"
 #include "event_loop_private.h"
 #include "server_private.h"
@@ -188,7 +189,7 @@ void tide_http_on_disconnect(struct tide_http_exchange *x, void (*fn)(void *cont
     pthread_mutex_unlock(&x->lock);
 }
 
-/* ---- Answers: called by handlers ---- */
+/* ---- Responses: called by handlers ---- */
 
 static bool has_control(const char *text)
 {
@@ -310,7 +311,7 @@ static enum tide_err check_wait(const struct tide_http_exchange *x)
     return TIDE_OK;
 }
 
-/* Waits a moment for the client to receive something. If it does not, the thread is marked as
+/* Waits briefly for the client to receive something. If it does not, the thread is marked as
  * stalled, so that the pool replaces it. */
 static void wait_locked(struct tide_http_exchange *x, bool *stalls)
 {
@@ -390,7 +391,7 @@ void tide_http_end(struct tide_http_exchange *x, bool complete)
     tide__http_loop_wake_unlock(x); /* From here on x may have been freed. */
 }
 
-/* ---- Answers of the server itself ---- */
+/* ---- Responses of the server itself ---- */
 
 void tide__http_refuse(struct tide_http_exchange *x, int status, const char *format, ...)
 {

@@ -1,3 +1,4 @@
+/* Parses the parameters of query strings and form bodies, and decodes percent escapes. */
 #include "server_private.h"
 
 #include "tide/base/hex.h"

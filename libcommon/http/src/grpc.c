@@ -18,7 +18,7 @@ enum grpc_status {
     GRPC_UNAUTHENTICATED = 16
 };
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 /* Returns the status of a call that has failed. Clients retry only after UNAVAILABLE. */
 static enum grpc_status status_of(const struct tide_http_exchange *x)

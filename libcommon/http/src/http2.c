@@ -40,7 +40,7 @@ static void stream_free(struct tide__http_stream *stream)
     tide_mem_free(stream);
 }
 
-/* Frees a stream, or tells its handler that nobody waits for the response. */
+/* Frees a stream, or notifies its handler that the client no longer waits for the response. */
 static void stream_close(struct tide__http_stream *stream)
 {
     stream->id = 0;

@@ -1,3 +1,4 @@
+/* The metrics of the HTTP server. */
 #include "server_private.h"
 
 /* Labels are the pool and the class of the status. The last row counts requests that matched no

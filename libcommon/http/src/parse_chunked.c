@@ -1,3 +1,4 @@
+/* Parses request bodies in the chunked transfer coding of HTTP/1.1. */
 #include "parse_private.h"
 
 #include "tide/base/hex.h"

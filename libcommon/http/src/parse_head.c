@@ -1,3 +1,4 @@
+/* Parses the request line and the header fields of an HTTP/1.1 request. */
 #include "parse_private.h"
 
 /* Headers that decide where the body ends or whose data it is. They may occur only once, because a

@@ -1,3 +1,4 @@
+/* The table of routes: finds the route for the method and path of a request. */
 #include "server_private.h"
 
 #include "tide/base/mem.h"

@@ -165,7 +165,7 @@ static enum next next_piece(struct tide_http_exchange *x)
     return NEXT_READY;
 }
 
-/* Answers a HEAD request for a stream before its handler is done. The handler then sees a
+/* Responds to a HEAD request for a stream before its handler is done. The handler then sees a
  * disconnect. */
 static enum next next_of_head(struct tide_http_exchange *x)
 {

@@ -191,7 +191,7 @@ void tide_http_server_stop(struct tide_http_server *server, int64_t grace_ms)
             shutdown(server->listeners[i], SHUT_RDWR);
     poke_all(server);
     wait_idle(server, now_ms + grace_ms);
-    /* Closes the remaining connections, and tells their handlers. */
+    /* Closes the remaining connections, and notifies their handlers. */
     atomic_store(&server->closing, true);
     poke_all(server);
     wait_idle(server, 0);

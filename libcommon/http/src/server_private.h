@@ -230,8 +230,8 @@ struct tide_http_server {
 
     pthread_mutex_t lock;     /* For waiting until all exchanges have ended. */
     pthread_cond_t none_left; /* Signalled when an exchange ends while the server is stopping. */
-    atomic_uint exchanges; /* Number of exchanges. Release and acquire, so that whoever reads 0 sees
-                              all their effects. */
+    atomic_uint exchanges; /* Number of exchanges. Release and acquire, so that a thread that reads
+                              0 sees all their effects. */
 };
 
 /* ---- address.c ---- */
@@ -282,7 +282,7 @@ void tide__http_audit(const struct tide_http_exchange *x);
 bool tide__http_cors_allows(const struct tide_http_exchange *x);
 /* Adds headers that let a browser show the response to such a page. */
 void tide__http_cors(struct tide_http_exchange *x);
-/* Adds headers that answer a preflight request (OPTIONS). x->allow has the methods. */
+/* Adds headers for the response to a preflight request (OPTIONS). x->allow has the methods. */
 void tide__http_cors_preflight(struct tide_http_exchange *x);
 
 /* ---- compress.c ---- */
@@ -327,7 +327,7 @@ bool tide__http_pool_push(struct tide__http_pool *pool, struct tide_http_exchang
 TIDE_CHECK_RESULT bool tide__http_pool_stall(void);
 /* Call this after tide__http_pool_stall() has returned true, when the thread continues. */
 void tide__http_pool_resume(void);
-/* Answers queries that have waited too long for a thread. Threads: any. */
+/* Rejects queries that have waited too long for a thread. Threads: any. */
 void tide__http_pool_expire(struct tide_http_server *server);
 /* Waits for the threads to end. The queue must be empty. */
 void tide__http_pool_stop(struct tide__http_pool *pool);

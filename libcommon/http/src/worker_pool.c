@@ -1,3 +1,4 @@
+/* The worker pools: threads that run handlers, and the queues of waiting requests. */
 #include "server_private.h"
 
 #include "tide/base/clock.h"
@@ -39,7 +40,7 @@ static void refuse(struct tide_http_exchange *x, int status, const char *why)
     tide__http_respond_refusal(x);
 }
 
-/* Answers a request whose parameters cannot be parsed. */
+/* Rejects a request whose parameters cannot be parsed. */
 static void refuse_params(struct tide_http_exchange *x, enum tide_err err)
 {
     if (err == TIDE_ERR_TOO_LARGE)
@@ -59,7 +60,7 @@ static void run(struct tide_http_exchange *x)
 
     tide_metric_observe(&tide__http_queue_seconds[pool],
                         (double)(tide_clock_mono_ns() - x->queued_ns) * 1e-9);
-    if (tide_http_disconnected(x)) { /* The client may ask again. */
+    if (tide_http_disconnected(x)) { /* The client may retry. */
         refuse(x, 503, "the client disconnected while its request was waiting");
         return;
     }
@@ -311,7 +312,7 @@ static bool is_rejected(void *context, struct tide_fair_item *item)
     const struct visitor *visitor = context;
     struct tide_http_exchange *x = tide__http_exchange_of(item);
 
-    /* Whoever takes the request out of the queue will check for errors. */
+    /* The thread that takes the request out of the queue will check for errors. */
     if (x->query.len + x->body.len <= INSPECT_BYTES_MAX)
         (void)parse_params(x);
     return !visitor->fn(visitor->context, x);

@@ -66,7 +66,7 @@ bool metric_reaches(const char *name, double value)
 
 /* ---- Handlers ---- */
 
-/* Answers with all it was given. */
+/* Echoes the whole request. */
 static void echo(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf out = {0};
@@ -103,7 +103,7 @@ static void count_gone(void *context)
     atomic_fetch_add(&((struct gate *)context)->disconnected, 1);
 }
 
-/* Holds its exchanges until the gate opens. */
+/* Holds its exchanges until `open` is set. */
 static void held(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf out = {0};
@@ -170,7 +170,7 @@ static void stream(void *context, struct tide_http_exchange *x)
     atomic_fetch_add(&stream_done, 1);
 }
 
-/* Answers from a thread of its own, after the handler has returned. */
+/* Responds from a thread of its own, after the handler has returned. */
 static void *answer_later(void *argument)
 {
     struct tide_buf out = {0};

@@ -11,9 +11,9 @@ static const struct tide_slice no_body = {NULL, 0};
 
 extern struct tide_http_server *server; /* NULL: it does not run. */
 extern uint16_t port;
-extern struct client_answer answer; /* For the last answer. Freed by server_teardown(). */
+extern struct client_answer answer; /* For the last response. Freed by server_teardown(). */
 
-/* The server answers /held only while `open` is set. The other members count what happens to
+/* The server responds to /held only while `open` is set. The other members count what happens to
  * requests for /held and /stream. */
 struct gate {
     atomic_int entered;
@@ -23,8 +23,8 @@ struct gate {
 extern struct gate gate;
 
 /* /stream sends `bytes` bytes in pieces of `piece`, with pauses of `pause` ms. With `cut`, the
- * answer ends before it is complete. These are parameters of the request. The counters say how
- * often a write was canceled, how often it took too long, and how many answers have ended. */
+ * response ends before it is complete. These are parameters of the request. The counters say how
+ * often a write was canceled, how often it took too long, and how many responses have ended. */
 extern atomic_int stream_canceled, stream_late, stream_done;
 extern _Atomic bool stream_stop; /* Set by tests to end all writes. */
 /* Returns byte i of what /stream sends. */
@@ -49,10 +49,10 @@ void expect_alive(void);
 
 /* Begins a POST request, and sends all but the last byte of its body. Returns the connection. */
 int send_half(const char *path, const char *headers, size_t bytes);
-/* Sends the last byte. Returns the status of the answer. */
+/* Sends the last byte. Returns the status of the response. */
 int end_half(int fd);
 
-/* A handler that answers 204. */
+/* A handler that responds with 204. */
 void server_no_content(void *context, struct tide_http_exchange *x);
 
 #endif

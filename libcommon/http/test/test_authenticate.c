@@ -33,7 +33,7 @@ static char path[] = "/tmp/tide_login_XXXXXX";
 static struct tide_auth *access_;
 static struct tide_http_server *server;
 
-/* Answers with the user, and checks that the body is whole. */
+/* Responds with the user, and checks that the body is whole. */
 static void tell(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
@@ -43,7 +43,7 @@ static void tell(void *context, struct tide_http_exchange *x)
     tide_http_respond(x, tide_http_body(x).len % BODY_BYTES == 0 ? 200 : 500, "text/plain", &body);
 }
 
-/* Answers with the tenant that pays for the request. */
+/* Responds with the tenant that pays for the request. */
 static void reply_billed_tenant(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
@@ -88,7 +88,7 @@ static int teardown(void **state)
 }
 
 /* Sends requests with right and wrong passwords. The body comes while the password is checked.
- * Returns how many answers were wrong. */
+ * Returns how many responses were wrong. */
 static void *send_some(void *context)
 {
     struct client_answer answer = {0};
@@ -135,7 +135,7 @@ static void test_authenticate__checks_passwords_beside_other_work(void **state)
     }
 }
 
-/* Requests wait in the lane of their tenant and use its memory, also those that need no tenant. */
+/* Requests wait in the queue of their tenant and use its memory, also those that need no tenant. */
 static void test_authenticate__nobody_else_pays(void **state)
 {
     static const struct {

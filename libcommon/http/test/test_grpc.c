@@ -25,7 +25,7 @@ enum { CLOSED = -1, REFUSED_STREAM = -7, CANCEL = -8 };
 static char received[4096]; /* The payloads of DATA frames before the last result. */
 static size_t received_len;
 
-/* Answers with the encoding and the message. */
+/* Responds with the encoding and the message. */
 static void echo(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf out = {0};
@@ -36,7 +36,7 @@ static void echo(void *context, struct tide_http_exchange *x)
     tide_http_respond(x, 200, NULL, &out);
 }
 
-/* Answers only when the gate is open, also if the client has gone. */
+/* Responds only when the test allows it, also if the client has gone. */
 static void held(void *context, struct tide_http_exchange *x)
 {
     atomic_fetch_add(&gate.entered, 1);
@@ -258,7 +258,7 @@ static uint32_t segments_received(int fd)
 }
 
 /* The heads arrive in one read, and expand to ten times what a turn of the event loop decodes. A
- * turn sends all its answers in one segment. */
+ * turn sends all its responses in one segment. */
 static void test_grpc__heads_that_expand_much_take_several_turns(void **state)
 {
     /* POST, http, /, an authority, and seven times the newest entry of the dynamic table. */
@@ -316,7 +316,7 @@ static void test_grpc__nothing_stays_open_for_ever(void **state)
     (void)state;
     begin_with(2, 24 << 20);
     fd = connect_grpc();
-    send_frame(fd, SETTINGS, 0, 0, TIDE_SLICE("\0\4\0\0\0\0")); /* No window for answers. */
+    send_frame(fd, SETTINGS, 0, 0, TIDE_SLICE("\0\4\0\0\0\0")); /* No window for responses. */
     send_head(fd, END_HEADERS, 1, "/t/Echo", "te", "trailers");
     send_call(fd, 3, "/t/Echo", MESSAGE);
     assert_int_equal(result_of(fd, 1), 14);

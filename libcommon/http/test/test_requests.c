@@ -340,7 +340,7 @@ static void test_requests__continues_when_the_client_expects_it(void **state)
     client_send_str(fd, "abc");
     client_receive(fd, "POST", &answer);
     expect_body("echo POST /echo arg= tenant= body=abc");
-    /* And is spared the sending of what is too large. */
+    /* The client need not send a body that is too large. */
     client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\nContent-Length: 30000000\r\n"
                         "Expect: 100-continue\r\n\r\n");
     client_receive(fd, "POST", &answer);
@@ -362,7 +362,7 @@ static void test_requests__refuses_bodies_over_the_routes_bound(void **state)
     assert_int_equal(answer.status, 413);
     expect_body("{\"status\":413,\"error\":\"request body has 1001 bytes, at most 1000 are "
                 "accepted\"}");
-    /* In chunks, where no length warns. */
+    /* In chunks, so the length is not known in advance. */
     client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\nTransfer-Encoding: chunked\r\n\r\n"
                         "186a0\r\n");
     client_send(fd, body, 100000);

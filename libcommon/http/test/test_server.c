@@ -1,4 +1,4 @@
-/* Clients that go or are slow, and the start and stop of the server. */
+/* Clients that disconnect or are slow, and the start and stop of the server. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -13,7 +13,7 @@
 
 #include "support_server.h"
 
-/* ---- Clients that go, or are slow ---- */
+/* ---- Clients that disconnect or are slow ---- */
 
 static void test_server__notices_a_client_that_goes_during_a_query(void **state)
 {
@@ -191,10 +191,10 @@ static void test_server__a_tenant_leaves_a_thread_to_others(void **state)
         close(fds[i]);
     }
     expect_alive();
-    assert_int_equal(gate.entered, 2); /* Nothing was done for those who had gone. */
+    assert_int_equal(gate.entered, 2); /* Nothing was done for clients that had disconnected. */
 }
 
-/* Each of two holds all threads that it may; a third one, and a fourth, are answered. */
+/* Each of two tenants holds all threads that it may; a third one, and a fourth, are served. */
 static void test_server__greedy_tenants_leave_a_thread_to_each_other_one(void **state)
 {
     static const char *const greedy[] = {"a", "b"}, *const modest[] = {"c", "d"};

@@ -31,7 +31,7 @@ static bool wants_write;
 static sem_t sent, accepted;
 
 /* Replace the functions of OpenSSL that the server calls. The first attempt sends everything, waits
- * for the client's answer, and then finds that the socket takes no more. */
+ * for the client's response, and then finds that the socket takes no more. */
 int SSL_accept(SSL *tls)
 {
     static const char junk[65536];
@@ -65,7 +65,7 @@ int SSL_get_error(const SSL *tls, int result)
     return wanted ? SSL_ERROR_WANT_WRITE : next(tls, result);
 }
 
-/* The client answers only after the first attempt. */
+/* The client responds only after the first attempt. */
 static int wait_for_server(X509_STORE_CTX *chain, void *context)
 {
     (void)chain;

@@ -1,4 +1,4 @@
-/* Question: what do a million series cost in the index, and how long do its operations take? Input:
+/* What do a million series cost in the index, and how long do its operations take? Input:
  * series of 12 labels as a fleet of services makes them, target by target (or "interleaved"): 1,000
  * targets with 1,000 series each; pod and instance are the target's own, slot is unique to
  * the series. Seeded by construction: there is no randomness. Baseline: the prototype (20 B of

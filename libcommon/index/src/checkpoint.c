@@ -1,4 +1,4 @@
-/* Writes the series of one moment and reads them back. Layout: docs/format/index.md. The format has
+/* Writes a snapshot of the series and reads it back. Layout: docs/format/index.md. The format has
  * these rules, which reading checks: names and values are written once and numbered in order;
  * shapes refer to existing names, sorted by text; series are sorted by reference and refer to
  * existing shapes and values; nothing occurs twice; the checksum covers everything before it. */

@@ -35,7 +35,7 @@ struct tide_index *tide_index_ref(struct tide_index *index)
 
 void tide_index_unref(struct tide_index *index)
 {
-    /* Whoever frees the index must see all that others have written. */
+    /* The thread that frees the index must see all that others have written. */
     if (index == NULL || atomic_fetch_sub_explicit(&index->refcount, 1, memory_order_acq_rel) > 1)
         return;
     tide__symbols_deinit(&index->symbols);

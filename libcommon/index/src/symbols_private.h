@@ -71,8 +71,8 @@ struct tide__symbols {
     struct tide__table shape_table;
     uint32_t name_count;
     uint32_t shape_count;
-    /* Seed of the hashes of texts, taken from the first identity, which is keyed, so that nobody
-     * can choose texts that collide. 0 means none yet. */
+    /* Seed of the hashes of texts, taken from the first identity, which is keyed, so that a client
+     * cannot choose texts that collide. 0 means none yet. */
     uint64_t seed;
     uint64_t dead_bytes; /* Memory of values without series. */
     /* Level 5 in docs/LOCKS.md. Shared for reading orders, exclusive for creating them. It is only

@@ -1,4 +1,4 @@
-/* The promises of the index one by one, with label sets that can be read. */
+/* Tests the guarantees of the index one by one, with readable label sets. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

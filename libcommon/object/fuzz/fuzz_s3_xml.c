@@ -1,5 +1,5 @@
-/* Property: any answer is a page of a listing or none, and a page's objects are whole records with
- * a key; the text of an element fits where it is put. */
+/* Property: any response is either a page of a listing or invalid, and a page's objects are whole
+ * records with a key; the text of an element fits where it is put. */
 #include "s3_private.h"
 
 #include "tide/base/assert.h"

@@ -314,7 +314,7 @@ static void sweep_abandoned(const char *folder)
     struct stat info;
 
     while (dir != NULL && (entry = readdir(dir)) != NULL) {
-        /* For a hard link, only the change time tells when it was created. */
+        /* For a hard link, only the change time shows when it was created. */
         if (fstatat(dirfd(dir), entry->d_name, &info, 0) == 0 && S_ISREG(info.st_mode) &&
             to_ms(info.st_ctim) < tide_clock_wall_ms() - ABANDONED_MS)
             unlinkat(dirfd(dir), entry->d_name, 0);

@@ -91,8 +91,8 @@ static enum tide_err use(struct tide_objects *objects, struct tide_objects **out
                           lazy->why.text[0] != '\0' ? lazy->why.text : tide_err_text(err));
     }
     pthread_mutex_unlock(&lazy->lock);
-    /* Opening does not contact the server, so any failure is an error in the configuration that
-     * somebody has to correct. */
+    /* Opening does not contact the server, so any failure is an error in the configuration that an
+     * operator has to correct. */
     return err == TIDE_OK || err == TIDE_ERR_CANCELED ? err : TIDE_ERR_IO;
 }
 

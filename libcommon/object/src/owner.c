@@ -56,7 +56,7 @@ static enum tide_err belongs_to_another(struct tide_objects *objects, const stru
 {
     struct tide_blob blob;
 
-    /* The full name tells people which store this is. */
+    /* The full name shows operators which store this is. */
     if (tide_objects_get(objects, marks->another, &blob, NULL) != TIDE_OK)
         blob = (struct tide_blob){.name = NULL};
     tide_diag_set(diag,

@@ -1,5 +1,5 @@
 /* Keeps the keys that sign requests, and renews those that expire. The thread that notices that new
- * keys are due fetches them, so an idle store asks nobody. */
+ * keys are due fetches them, so an idle store sends no requests. */
 #include "s3_private.h"
 
 #include "tide/base/backoff.h"

@@ -51,7 +51,7 @@ struct tide__s3 {
     size_t idle_count, handle_count;
     /* Relaxed: checked often and without the lock, while data is transferred. */
     atomic_bool canceled;
-    /* On the monotonic clock: when the server last answered, and until when it counts as stalled
+    /* On the monotonic clock: when the server last responded, and until when it counts as stalled
      * for requests that have not waited yet. Relaxed: hints. */
     _Atomic int64_t answered_ms, stalled_until_ms;
 
@@ -96,7 +96,7 @@ bool tide__s3_credentials_refused(struct tide__s3 *s3, struct tide__s3_credentia
 
 /* ---- s3_role.c ---- */
 
-/* Determines from the environment who gives out keys. TIDE__S3_ROLE_NONE: nobody. */
+/* Determines from the environment the provider of keys. TIDE__S3_ROLE_NONE: there is none. */
 enum tide__s3_role tide__s3_find_role(const struct tide__s3 *s3);
 /* Gets new keys from the service of s3->role. Takes some seconds at most. Errors: those of
  * tide__s3_credentials_get(). */
@@ -133,8 +133,8 @@ struct tide__s3_response {
     bool repeated;       /* An earlier try may have been carried out. */
 };
 
-/* Sends a request, and repeats it until it is answered, the deadline passes, or repeating cannot
- * help. Errors, which name the object and the server's reason: TIDE_ERR_NOT_FOUND;
+/* Sends a request, and repeats it until it gets a response, the deadline passes, or repeating
+ * cannot help. Errors, which name the object and the server's reason: TIDE_ERR_NOT_FOUND;
  * TIDE_ERR_UNAVAILABLE, it may work later; TIDE_ERR_IO, it will not; TIDE_ERR_CANCELED;
  * TIDE_ERR_NO_MEMORY; those of tide_waiter_check(). */
 TIDE_CHECK_RESULT enum tide_err tide__s3_send(struct tide__s3 *s3,

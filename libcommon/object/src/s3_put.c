@@ -264,7 +264,7 @@ enum tide_err tide__s3_put(struct tide__s3 *s3, const char *name, const char *pa
     } else if (err == TIDE_OK) {
         err = put_in_parts(upload, diag);
     }
-    /* The file exists, but somebody else ended the upload. Putting the object again may work. */
+    /* The file exists, but another client ended the upload. Putting the object again may work. */
     if (err == TIDE_ERR_NOT_FOUND && upload->file.close != NULL)
         err = TIDE_ERR_UNAVAILABLE;
     tide_blob_close(&upload->file);

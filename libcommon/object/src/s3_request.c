@@ -252,7 +252,7 @@ static bool keys_expired(const char *method, const struct tide_http_client_respo
                                         "TokenRefreshRequired", "InvalidAccessKeyId"};
     char code[64] = "";
 
-    if (strcmp(method, "HEAD") == 0) /* Its response has no body that could tell the reason. */
+    if (strcmp(method, "HEAD") == 0) /* Its response has no body that could give the reason. */
         return http->status == 400;
     tide__s3_read_element(http->error_body, "Error/Code", code, sizeof(code));
     for (size_t i = 0; i < sizeof(codes) / sizeof(codes[0]); i++) {
@@ -378,7 +378,7 @@ static enum tide_err try_with_retries(const struct prepared *prepared,
                                       struct tide__s3_response *response, struct tide_diag *diag)
 {
     const struct tide__s3 *s3 = prepared->s3;
-    /* A waiter is told by its own error that its time is over, and so does not try again. */
+    /* A waiter gets its own timeout error, and so does not try again. */
     const bool is_waiters = tide_waiter_deadline(INT64_MAX) == prepared->deadline_ms;
 
     for (uint32_t tries = 1;; tries++) {

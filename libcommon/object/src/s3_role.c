@@ -16,7 +16,7 @@
 #define CONTAINER_URL "http://169.254.170.2"
 #define RESPONSE_BYTES_MAX 65536u
 #define TOKEN_BYTES_MAX 16384u
-/* Outside of Amazon's machines nobody answers, and a process should start quickly there. */
+/* Outside of Amazon's machines nothing responds, and a process should start quickly there. */
 #define METADATA_MS 2000
 #define METADATA_CONNECT_MS 1000
 #define STS_MS 5000

@@ -1,9 +1,9 @@
-/* An object store by hand, and for tests/object: a command a line, answered by a line that begins
- * with "ok" or with the name of an error.
+/* A command-line client of an object store, also for tests/object. Each line is a command, and gets
+ * a response line that begins with "ok" or with the name of an error.
  *
  *   object_tool URL [deadline_ms=N] [stall_ms=N] [part_bytes=N] [connections_max=N] [path_style=1]
  *
- *   put NAME PATH          open NAME [SIZE]: the object to read from then on; tells its size
+ *   put NAME PATH          open NAME [SIZE]: the object to read from then on; prints its size
  *   remove NAME            read OFFSET LEN PATH: into a file
  *   list [PREFIX]          readers THREADS TIMES: ranges of it by many, compared with one read
  *   metrics */

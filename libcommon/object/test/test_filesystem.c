@@ -243,7 +243,7 @@ static void test_filesystem__lists_by_prefix(void **state)
     assert_string_equal(list("", 100), "");
 }
 
-/* An object is as old as its putting, whatever is in it. */
+/* The age of an object counts from when it was put, whatever its content. */
 static void test_filesystem__says_when_an_object_was_put(void **state)
 {
     const char *path = source("source", "old");

@@ -88,7 +88,7 @@ static void test_lazy__a_cluster_has_a_store_of_its_own(void **state)
         tide_objects_lazy_set(objects, &(struct tide_objects_options){.url = TIDE_OBJECTS_CLUSTER}),
         TIDE_OK);
     assert_true(tide_objects_is_configured(objects) && tide_objects_is_peerstore(objects));
-    /* Nobody else can use such a store, so it needs no mark. */
+    /* No other cluster can use such a store, so it needs no mark. */
     assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, NULL), TIDE_OK);
     assert_int_not_equal(mark, 0);
     assert_int_equal(tide_objects_get(objects, "a", &blob, &diag), TIDE_ERR_IO);
@@ -122,7 +122,7 @@ static void test_mark__only_the_store_that_was_used_before(void **state)
     owner.mark = 9;
     assert_int_equal(tide_objects_claim(objects, &owner, temp, &diag), TIDE_OK);
     assert_int_equal(tide_objects_check_owner(objects, &owner, &mark, &diag), TIDE_OK);
-    /* Another ingester began at the same moment: who remembers none takes the lowest. */
+    /* Another ingester began at the same time: an owner that remembers no mark takes the lowest. */
     owner.mark = 3;
     assert_int_equal(tide_objects_claim(objects, &owner, temp, &diag), TIDE_OK);
     owner.mark = 0;

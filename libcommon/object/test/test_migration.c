@@ -1,4 +1,4 @@
-/* A pair of two folders: the newest store and the former one. */
+/* A pair of two folders: the newest store and the previous one. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -98,7 +98,7 @@ static void test_migration__has_what_either_store_has(void **state)
     assert_int_equal(get("a/3"), TIDE_OK);
     assert_int_equal(get("a/4"), TIDE_ERR_NOT_FOUND);
     assert_int_equal(listed(), 1);
-    /* The former store may be needed again, so nothing is removed there. */
+    /* The previous store may be needed again, so nothing is removed there. */
     assert_int_equal(tide_objects_remove(migration, "a/1", NULL), TIDE_OK);
     assert_int_equal(get("a/1"), TIDE_OK);
 
@@ -127,7 +127,7 @@ static void test_migration__an_unavailable_store_hides_no_object_of_the_other(vo
     set(before, "s3://bucket", 7);
     assert_int_equal(get("a/1"), TIDE_OK);
     put("a/3");
-    /* It may be in the store that does not answer, so it is not called missing. */
+    /* It may be in the store that does not respond, so it is not called missing. */
     assert_int_equal(tide_objects_get(migration, "a/2", &blob, &diag), TIDE_ERR_IO);
     assert_non_null(strstr(diag.text, "previous block store"));
 }

@@ -145,7 +145,7 @@ static enum tide__s3_role role_at(const char *endpoint)
     return role;
 }
 
-/* Nobody is asked before the first request. */
+/* The server is not contacted before the first request. */
 static void test_open__finds_who_gives_out_keys(void **state)
 {
     static const char *const amazon[] = {
@@ -254,7 +254,7 @@ static void cancel_while_waiting(const struct tide_objects_options *options, int
     close(fd);
 }
 
-/* One call waits for an answer, others for its connection. */
+/* One call waits for a response, others for its connection. */
 static void test_cancel__ends_calls_that_wait(void **state)
 {
     struct tide_objects_options options = good();

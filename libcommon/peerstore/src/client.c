@@ -14,13 +14,13 @@
 
 #include <stdlib.h>
 
-/* A node that does not answer a read in time is skipped. It gets another chance, with more
+/* A node that does not respond to a read in time is skipped. It gets another chance, with more
  * time, if no other node has the block. */
 #define READ_TIMEOUT_MS 2000
 #define LAST_TIMEOUT_MS 15000
-/* Nodes are asked again after this pause, so that a node that is back can be connected to. */
+/* Nodes are retried after this pause, so that a node that is back can be connected to. */
 #define RETRY_PAUSE_MS 100
-/* A node that refuses a read because it has too many is asked this often. */
+/* A node that refuses a read because it has too many is tried this often. */
 #define BUSY_PASSES_MAX 20
 #define LIST_TIMEOUT_MS 30000
 
@@ -39,11 +39,11 @@ static struct tide_peerstore *blocks_of(struct tide_objects *store)
 
 struct node {
     uint32_t id;
-    bool suspect;  /* It did not answer lately. */
-    uint64_t rank; /* The lowest is asked first. */
+    bool suspect;  /* It did not respond lately. */
+    uint64_t rank; /* The lowest is tried first. */
 };
 
-/* The other ingesters of the cluster, in the order in which they are asked. */
+/* The other ingesters of the cluster, in the order in which they are tried. */
 struct nodes {
     uint32_t count;
     struct node list[TIDE_CLUSTER_NODES_MAX];
@@ -56,8 +56,8 @@ static int by_rank(const void *a, const void *b)
     return x->rank < y->rank ? -1 : x->rank > y->rank;
 }
 
-/* Ranks replicas before other nodes, in an order that depends on the name: the same node is asked
- * for a block again, and has it in its cache. */
+/* Ranks replicas before other nodes, in an order that depends on the name: the same node serves a
+ * block again, and has it in its cache. */
 static uint64_t rank_of(const struct node *node, const struct tide_cluster_shard *shard,
                         const char *name)
 {
@@ -138,7 +138,7 @@ struct range {
     const char *name;
     uint64_t offset;
     size_t len;
-    uint64_t size; /* Size of the object, once a node has answered. */
+    uint64_t size; /* Size of the object, once a node has responded. */
 };
 
 static enum tide_err take_range(struct range *range, struct tide_slice response,
@@ -183,10 +183,10 @@ static enum tide_err read_at(struct tide_peerstore *blocks, const struct node *n
     return err;
 }
 
-/* Where an object is read. Relaxed: it only affects in which order nodes are asked. */
+/* Where an object is read. Relaxed: it only affects in which order nodes are tried. */
 struct origin {
-    atomic_uint node;         /* The node that has answered last, which is asked first; 0: none. */
-    _Atomic uint64_t damaged; /* Nodes with a damaged copy, which are asked last: see bit_of(). */
+    atomic_uint node;         /* The node that has responded last, which is tried first; 0: none. */
+    _Atomic uint64_t damaged; /* Nodes with a damaged copy, which are tried last: see bit_of(). */
 };
 
 static uint64_t bit_of(uint32_t node)
@@ -333,8 +333,8 @@ static bool object_suspect(void *context, uint64_t *size)
     } else if (!atomic_exchange_explicit(&object->own_damaged, true, memory_order_relaxed)) {
         tide__peerstore_report_suspect(object->blocks, object->name);
     }
-    /* Another thread may find a copy damaged while this one asks for it. Then there may be others.
-     */
+    /* Another thread may find a copy damaged while this one requests it. Then there may be
+     * others. */
     do {
         damaged = atomic_load_explicit(&object->origin.damaged, memory_order_relaxed);
         if (read_anywhere(object->blocks, &object->origin, &range, NULL, NULL) != TIDE_OK ||

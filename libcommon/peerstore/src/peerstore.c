@@ -15,7 +15,7 @@
 /* A put skips a node that has not accepted a piece for this long. */
 #define PATIENCE_MS 10000
 #define GRACE_MS 1000
-/* A node that did not answer is asked after all others for this long. */
+/* A node that did not respond is tried after all others for this long. */
 #define SUSPECT_MS 10000
 
 enum tide_err tide_peerstore_new(const struct tide_peerstore_options *options,

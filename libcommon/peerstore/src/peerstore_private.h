@@ -1,4 +1,4 @@
-/* The parts of the store of blocks "cluster". */
+/* The parts of the block store "cluster". */
 #ifndef TIDE_PEERSTORE_PEERSTORE_PRIVATE_H
 #define TIDE_PEERSTORE_PEERSTORE_PRIVATE_H
 
@@ -27,7 +27,7 @@ struct tide_peerstore {
     uint64_t disk_free_bytes_min;
     int64_t stall_ms; /* A put skips a node that has not accepted a piece for this long. */
     /* Least time that other replicas get once a quorum of the voters have a new block. They get as
-     * long as these took. Nodes that do not answer are not waited for. */
+     * long as these took. Nodes that do not respond are not waited for. */
     int64_t grace_ms;
     atomic_uint node; /* The number of this node; 0: none yet. */
     pthread_mutex_t
@@ -35,10 +35,10 @@ struct tide_peerstore {
     void (*doubt)(void *context, const char *name);
     void *suspect_context;
     atomic_bool canceled;        /* Calls of the store end now. */
-    struct tide_objects *folder; /* NULL: this process is no ingester. */
+    struct tide_objects *folder; /* NULL: this process is not an ingester. */
     struct tide__peerstore_service *service;
-    /* Until when a node is suspected not to answer, by its number modulo the length; monotonic.
-     * Relaxed: it only affects in which order nodes are asked. */
+    /* Until when a node is suspected not to respond, by its number modulo the length; monotonic.
+     * Relaxed: it only affects in which order nodes are tried. */
     _Atomic int64_t suspect_ms[TIDE__PEERSTORE_NODE_SLOTS];
     char path[]; /* Path of the folder. */
 };
@@ -48,12 +48,12 @@ extern const struct tide_objects_backend tide__peerstore_kind;
 enum tide_err tide__peerstore_put(struct tide_objects *store, const char *name, const char *path,
                                   struct tide_diag *diag);
 
-/* Remembers whether a node has answered, from the error of a call. */
+/* Remembers whether a node has responded, from the error of a call. */
 void tide__peerstore_record_result(struct tide_peerstore *blocks, uint32_t node, enum tide_err err);
-/* Returns whether a node did not answer in the last ten seconds. */
+/* Returns whether a node did not respond in the last ten seconds. */
 bool tide__peerstore_is_unreachable(struct tide_peerstore *blocks, uint32_t node);
 
-/* Passes on that a block of this node may be damaged. */
+/* Reports that a block of this node may be damaged. */
 void tide__peerstore_report_suspect(struct tide_peerstore *blocks, const char *name);
 
 void tide__peerstore_service_free(struct tide__peerstore_service *service); /* NULL is allowed. */

@@ -20,7 +20,7 @@
 #define PIECE_TIMEOUT_MS 10000
 #define END_TIMEOUT_MS 30000
 #define END_BYTES_PER_MS ((uint64_t)16 << 10)
-/* A node that cannot take a piece is asked again after a pause. */
+/* A node that cannot take a piece is retried after a pause. */
 #define PAUSE_MS 200
 
 TIDE_COUNTER(left_out, "tide_peerstore_replica_write_failures_total", "",
@@ -165,7 +165,7 @@ static uint32_t voters_in(const struct put *put, int state)
     return count;
 }
 
-/* Returns whether a node that answers is still getting the block. */
+/* Returns whether a node that responds is still getting the block. */
 static bool is_sending(const struct put *put)
 {
     bool sending = false;

@@ -25,7 +25,7 @@
 #define UPLOAD_PREFIX "upload-"
 /* An upload without a new piece for this long was abandoned by its sender. */
 #define ABANDONED_S 3600
-/* Blocks in one answer to a List. */
+/* Blocks in one response to a List. */
 #define PAGE_BLOCKS ((size_t)10000)
 
 enum { READERS, WRITERS, LANES };
@@ -116,7 +116,7 @@ static enum tide_err handle_suspect(struct tide_peerstore *blocks, const void *r
 
 /* ---- Writing ---- */
 
-/* Deletes uploads that nobody continues. Ignores errors, because such files only take space. */
+/* Deletes uploads that were abandoned. Ignores errors, because such files only take space. */
 static void remove_abandoned(const char *folder)
 {
     DIR *dir = opendir(folder);

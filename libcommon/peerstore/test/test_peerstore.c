@@ -1,5 +1,4 @@
-/* The store of blocks on the disks of several nodes, each of which is an RPC server of this
- * process. */
+/* The block store on the disks of several nodes, each of which is an RPC server of this process. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -37,7 +36,7 @@ static struct node {
     struct tide_peerstore *blocks;
     uint16_t port;
 } nodes[NODES_MAX + 1];
-static struct tide_peerstore *outside; /* Of a process that is no ingester. */
+static struct tide_peerstore *outside; /* Of a process that is not an ingester. */
 static struct tide_objects *store;     /* Its store. */
 static struct tide_buf content;
 
@@ -102,11 +101,11 @@ static int start(void **state)
     return 0;
 }
 
-/* A node that takes calls and never answers before the test ends. */
+/* A node that takes calls and never responds before the test ends. */
 static pthread_mutex_t held_lock = PTHREAD_MUTEX_INITIALIZER; /* Guards the following. */
 static struct tide_rpc_call *held[256];
 static uint32_t held_count;
-static bool holds; /* False while the servers stop, which wait for all answers. */
+static bool holds; /* False while the servers stop, which wait for all responses. */
 
 static void hold(void *context, struct tide_rpc_call *call, struct tide_buf *request)
 {
@@ -279,14 +278,14 @@ static void test_peerstore__most_replicas_are_enough(void **state)
     assert_true(is_on(1, BLOCK) && is_on(2, BLOCK));
     assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_OK);
     expect_range(&blob, 0, 1000);
-    /* The answer comes from another node if the one that was asked before is away. */
+    /* The response comes from another node if the one that was used before is away. */
     node_stop(1);
     expect_range(&blob, 5, 1000);
     node_start(1, 0);
     node_stop(2);
     expect_range(&blob, 7, 1500000);
     tide_blob_close(&blob);
-    /* Nobody knows whether a node that is away has a block. */
+    /* It is unknown whether a node that is away has a block. */
     assert_int_equal(tide_objects_get(store, "tenant/0/none.block", &blob, &diag),
                      TIDE_ERR_UNAVAILABLE);
     diag.text[0] = '\0';
@@ -365,7 +364,7 @@ static void test_peerstore__a_damaged_copy_is_passed_over_and_told(void **state)
     assert_int_equal(size, BLOCK_BYTES);
     assert_int_equal(heard[1], 1);
     assert_int_equal(heard[3], doubts - 1);
-    /* When all copies have been doubted, there is no other one. */
+    /* When all copies are suspect, there is no other one. */
     while (blob.try_other_copy(blob.context, &size))
         assert_true(++doubts <= REPLICAS);
     tide_blob_close(&blob);
@@ -432,7 +431,7 @@ static void test_peerstore__a_node_that_lost_pieces_gets_them_again(void **state
     node_start(2, 0);
 }
 
-/* Rejects every other read, as a busy node does that answers only when it is asked again. */
+/* Rejects every other read, like a busy node that serves only the retry. */
 static void reject_once(void *context, struct tide_rpc_call *call, struct tide_buf *request)
 {
     static atomic_uint reads;
@@ -501,7 +500,7 @@ static void test_peerstore__a_node_that_hangs_is_not_waited_for(void **state)
     assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_ERR_CANCELED);
 }
 
-/* Sends a message as it is. Returns the error of the answer. */
+/* Sends a message as it is. Returns the error of the response. */
 static void test_peerstore__a_read_ends_at_the_deadline_of_its_query(void **state)
 {
     struct tide_buf out = {0};
@@ -575,7 +574,7 @@ static void test_peerstore__pieces_must_fit(void **state)
         {5, 0, crc + 1, TIDE_ERR_CORRUPT},  /* That of the whole block. */
         {10, 5, crc, TIDE_ERR_NOT_FOUND},   /* The piece before it is missing. */
         {5, 0, crc, TIDE_OK},
-        {5, 0, crc, TIDE_OK},          /* The answer was lost. */
+        {5, 0, crc, TIDE_OK},          /* The response was lost. */
         {6, 0, crc, TIDE_ERR_INVALID}, /* Another block with the same name. */
     };
 

@@ -1,4 +1,4 @@
-/* Question: how much does the log cost? Sends proposals of a fixed size to several groups with a
+/* How much does the log cost? Sends proposals of a fixed size to several groups with a
  * limited number in flight, and writes checkpoints like a store. Then restarts and replays the log.
  * Baseline: the same with --no-sync.
  * Usage: raft_bench DIR [seconds] [--no-sync] */

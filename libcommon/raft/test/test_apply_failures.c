@@ -180,7 +180,7 @@ static void test_apply_failures__a_replica_stops_before_what_a_newer_program_wro
     old = cluster_leader(&cluster, 0, CLUSTER_NONE);
     cluster.apps[old][0].reads_below = NEWER;
     assert_int_equal(cluster_write(&cluster, old, 0, 1), TIDE_OK);
-    /* Nobody hears that it was stored, but it was. */
+    /* It was stored, although no proposer is notified. */
     assert_int_equal(cluster_write(&cluster, old, 0, NEWER), TIDE_ERR_UNAVAILABLE);
     leader = cluster_leader(&cluster, 0, old);
     assert_int_equal(cluster_write(&cluster, leader, 0, 2), TIDE_OK);

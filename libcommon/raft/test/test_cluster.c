@@ -68,7 +68,7 @@ static void test_cluster__replicates_every_write(void **state)
     leader = cluster_leader(&cluster, 0, CLUSTER_NONE);
     other = (leader + 1) % 3;
     assert_int_equal(cluster_write(&cluster, other, 0, 7), TIDE_ERR_NOT_LEADER);
-    for (uint32_t node = 0; node < 3; node++) { /* Followers answer, too. */
+    for (uint32_t node = 0; node < 3; node++) { /* Followers serve reads, too. */
         while (cluster_read(&cluster, node, 0, 5000, &count) != TIDE_OK) /* An election. */
             cluster_sleep_ms(1);
         assert_int_equal(count, 200);
@@ -198,7 +198,7 @@ static void wait_role(struct cluster *cluster, uint32_t group, uint64_t replica,
 
         if (now == role && settled)
             return;
-        /* A promotion gives up when the learner is slow: it is asked for again. */
+        /* A promotion gives up when the learner is slow: it is requested again. */
         if (role == TIDE_RAFT_VOTER && now == TIDE_RAFT_LEARNER && settled)
             change_until_taken(cluster, group, TIDE_RAFT_PROMOTE, replica);
         cluster_sleep_ms(5);
@@ -229,7 +229,7 @@ static uint64_t held_ticket(struct cluster_app *app)
     return ticket;
 }
 
-/* Nobody has the checkpoint any more: the leader has taken another one. */
+/* No node has the checkpoint any more: the leader has taken another one. */
 static void test_cluster__fetches_the_next_checkpoint_if_one_is_gone(void **state)
 {
     static struct cluster cluster;
@@ -279,7 +279,7 @@ static void test_cluster__moves_a_replica_by_fetching_a_checkpoint(void **state)
     change_until_taken(&cluster, 0, TIDE_RAFT_PROMOTE, fresh);
     wait_role(&cluster, 0, fresh, TIDE_RAFT_VOTER);
 
-    /* The one it replaces goes: leadership first, when it has it. */
+    /* The replaced replica is removed. If it leads, it first transfers leadership. */
     if (cluster_leader(&cluster, 0, CLUSTER_NONE) == 0) {
         change_until_taken(&cluster, 0, TIDE_RAFT_TRANSFER, fresh);
         (void)cluster_leader(&cluster, 0, 0);
@@ -403,8 +403,8 @@ static void test_cluster__a_full_disk_does_not_take_the_lead(void **state)
     cluster_close(&cluster);
 }
 
-/* One writer, and one reader that asks who says that it leads, while links are cut and frames are
- * lost: a read that starts after an acknowledged write sees it. */
+/* One writer, and one reader that reads from any replica that claims to lead, while links are cut
+ * and frames are lost: a read that starts after an acknowledged write sees it. */
 struct readers {
     struct cluster *cluster;
     atomic_uint_fast64_t acked; /* Writes; each is one value or more. */

@@ -1,5 +1,5 @@
-/* A child process proposes numbers and tells which were acknowledged; it is killed at random
- * moments. Then every acknowledged number must have been applied, once and in order. */
+/* A child process proposes numbers and reports which were acknowledged; it is killed at random
+ * times. Then every acknowledged number must have been applied, once and in order. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -92,7 +92,7 @@ static void world_init(struct world *world)
     world->next = &world->first;
 }
 
-/* Makes durable what was handed out, and tells the group. */
+/* Makes durable what was handed out, and notifies the group. */
 static void world_sync(struct world *world)
 {
     while (world->first != NULL) {

@@ -261,7 +261,7 @@ static void check_applied(void *context, uint64_t applied)
 {
     struct test_app *app = context;
 
-    /* Runs between two applies: what was told is all there is. */
+    /* Runs between two applies: the reported index covers everything that was applied. */
     app->restored_index = applied;
 }
 
@@ -395,7 +395,7 @@ static void test_node__leaks_nothing_over_many_lives(void **state)
     test_dir_remove(dir);
 }
 
-/* Writes what a program of before there were replica ids did. */
+/* Writes a log like a program from before replica ids existed. */
 static void write_old_log(const char *dir)
 {
     static const struct tide__members self = {1, {{1, TIDE__ROLE_VOTER}}};

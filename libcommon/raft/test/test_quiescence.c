@@ -20,7 +20,7 @@ static void write_until_taken(struct cluster *cluster, uint32_t group, uint64_t 
         cluster_sleep_ms(5);
 }
 
-/* Waits until all replicas of all groups on these nodes rest. */
+/* Waits until all replicas of all groups on these nodes are quiescent. */
 static void wait_quiescent(struct cluster *cluster, uint32_t node_count)
 {
     struct tide_raft_members members;
@@ -53,7 +53,7 @@ static bool all_recent(struct cluster *cluster, uint32_t group)
     return members.settled && recent == 3;
 }
 
-/* Opens three nodes whose groups have one entry, and waits until all of them rest. */
+/* Opens three nodes whose groups have one entry, and waits until all of them are quiescent. */
 static void open_quiescent(struct cluster *cluster)
 {
     cluster_open(cluster, 3, 3, GROUPS);
@@ -62,7 +62,7 @@ static void open_quiescent(struct cluster *cluster)
     wait_quiescent(cluster, 3);
 }
 
-/* The followers of quiescent groups still know that they are complete. A write wakes a group. */
+/* The followers of quiescent groups still know that they are up to date. A write wakes a group. */
 static void test_quiescence__groups_quiesce_until_somebody_writes(void **state)
 {
     static struct cluster cluster;
@@ -91,7 +91,7 @@ static void test_quiescence__groups_quiesce_until_somebody_writes(void **state)
     cluster_close(&cluster);
 }
 
-/* Nobody writes or reads, so the quiescent replicas themselves must notice that a leader has
+/* There are no writes or reads, so the quiescent replicas themselves must notice that a leader has
  * stopped or is cut off. */
 static void test_quiescence__another_replica_leads_when_the_leader_is_gone(void **state)
 {
@@ -133,7 +133,7 @@ static void test_quiescence__another_replica_leads_when_a_log_fails(void **state
     cluster_close(&cluster);
 }
 
-/* Without a member the leader does not quiesce. If another one rested alone, the digests of their
+/* Without a member the leader does not quiesce. If another one quiesced alone, the digests of their
  * nodes would differ, and wake all groups that they share. */
 static void test_quiescence__nobody_quiescent_while_a_member_is_gone(void **state)
 {

@@ -109,7 +109,7 @@ enum tide_err tide_tenant_relabel_new(const struct tide_tenant_relabel_config *a
 struct tide_tenant_relabel *tide_tenant_relabel_ref(struct tide_tenant_relabel *tenant_relabel)
 {
     if (tenant_relabel !=
-        NULL) /* Relaxed: the caller has a reference, so nobody frees it meanwhile. */
+        NULL) /* Relaxed: the caller has a reference, so it is not freed meanwhile. */
         atomic_fetch_add_explicit(&tenant_relabel->refs, 1, memory_order_relaxed);
     return tenant_relabel;
 }
@@ -171,7 +171,7 @@ tide_tenant_relabel_find(const struct tide_tenant_relabel *tenant_relabel, struc
     return out;
 }
 
-/* Removes the replica label from *labels if the series has several senders. */
+/* Removes the replica label from *labels if the series comes from an HA pair. */
 static enum tide_err remove_replica(const struct tide_tenant_relabel_rules *lists,
                                     struct tide_arena *arena, struct tide_labels *labels)
 {

@@ -1,7 +1,6 @@
 /* What do a call and a message of a stream cost, in time and in CPU of both processes? A server in
- * a process of its own on loopback, 16 in flight, answers of 16 bytes; with --tls CA CERT KEY over
- * mutual TLS. Baseline: the C core alone, in README. Usage: rpc_bench [seconds] [--tls …]
- */
+ * a process of its own on loopback, 16 in flight, responses of 16 bytes; with --tls CA CERT KEY
+ * over mutual TLS. Baseline: the C core alone, in README. Usage: rpc_bench [seconds] [--tls …] */
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/rpc/rpc.h"
@@ -71,7 +70,7 @@ static double cpu_us(void)
            (double)(u.ru_utime.tv_usec + u.ru_stime.tv_usec);
 }
 
-/* Tells its port, then its CPU time each time it is asked. */
+/* Reports its port, then its CPU time on each request. */
 static void serve(const struct tide_rpc_options *options, int in, int out)
 {
     struct tide_rpc_env *env;

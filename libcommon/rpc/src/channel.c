@@ -1,3 +1,4 @@
+/* The client side: channels, their connections, and unary calls. */
 #include "rpc_private.h"
 
 #include "tide/base/assert.h"
@@ -99,8 +100,8 @@ static struct tide__rpc_connection *connection_locked(struct tide_rpc_channel *c
 
 /* ---- Channels ---- */
 
-/* Returns address as gRPC wants it. Numeric addresses are marked, so that no name server is asked.
- */
+/* Returns address as gRPC wants it. Numeric addresses are marked, so that no name server is
+ * queried. */
 static char *target_new(const char *address)
 {
     const size_t bytes = strlen(address) + sizeof("dns:///");

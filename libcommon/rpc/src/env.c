@@ -1,3 +1,4 @@
+/* The RPC environment: starts gRPC and runs the poller threads. */
 #include "tcp/tcp_private.h"
 
 #include "tide/base/assert.h"

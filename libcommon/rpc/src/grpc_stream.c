@@ -189,7 +189,7 @@ static void close_stream(struct call_stream *stream)
     if (stream->handler != NULL)
         stream->handler->closed(stream->context, err, detail.text);
 
-    drop_queue_locked(stream); /* Nobody else uses the stream any more. */
+    drop_queue_locked(stream); /* No other thread uses the stream any more. */
     grpc_metadata_array_destroy(&stream->initial);
     grpc_metadata_array_destroy(&stream->trailing);
     grpc_slice_unref(stream->message);

@@ -94,8 +94,8 @@ static void on_probed(void *context, enum tide_err err, const char *detail)
     pthread_mutex_unlock(lock); /* The link may be gone now. */
 }
 
-/* Tries a TCP stream beside the one over gRPC. A server that was halted or busy at the wrong
- * moment looks like one behind a firewall, and a stream over gRPC may last for months. */
+/* Tries a TCP stream beside the one over gRPC. A server that was halted or busy at the wrong time
+ * looks like one behind a firewall, and a stream over gRPC may last for months. */
 static void probe(struct tide_rpc_link *link)
 {
     static const struct tide_rpc_stream_handler probing = {.closed = on_probed};

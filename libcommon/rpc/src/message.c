@@ -1,3 +1,4 @@
+/* Converts messages and errors to and from gRPC's byte buffers and statuses. */
 #include "rpc_private.h"
 
 #include "tide/base/assert.h"

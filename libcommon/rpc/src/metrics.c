@@ -1,3 +1,4 @@
+/* The metrics of RPC calls and streams. */
 #include "rpc_private.h"
 
 #define CALLS(side_, outcome_)                                                                     \

@@ -227,12 +227,12 @@ void tide__tcp_listener_shut(struct tide__tcp_listener *tcp_listener);
 void tide__tcp_listener_cancel(struct tide__tcp_listener *tcp_listener);
 void tide__tcp_listener_free(struct tide__tcp_listener *tcp_listener);
 
-/* Returns whether a TCP stream to the other side of the channel is worth a try. */
+/* Returns whether a TCP stream to the other side of the channel should be tried. */
 bool tide__tcp_should_try(struct tide_rpc_channel *channel);
 /* Opens a TCP stream, and takes ownership of `first`, its first message. If the server cannot be
  * reached on its TCP port, closed() gets TIDE_ERR_UNSUPPORTED, and tide__tcp_should_try() returns
  * false for a while. If the handler has no message(), the stream is a probe: closed() gets TIDE_OK
- * as soon as the server has answered. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
+ * as soon as the server has responded. Errors: TIDE_ERR_NO_MEMORY; then no callback is called. */
 TIDE_CHECK_RESULT enum tide_err tide__tcp_open(struct tide_rpc_channel *channel, const char *method,
                                                const struct tide_rpc_stream_handler *handler,
                                                void *context, struct tide_buf *first,
@@ -278,7 +278,7 @@ TIDE_CHECK_RESULT enum tide_err tide__rpc_outgoing_begin(struct tide_rpc_channel
                                                          struct tide__rpc_outgoing *out);
 /* Returns the first operation of a call. It sends the token, if there is one. */
 grpc_op tide__rpc_first_op(const struct tide__rpc_outgoing *outgoing);
-/* Releases the call. After the last call of a channel, the channel may be freed at any moment. */
+/* Releases the call. After the last call of a channel, the channel may be freed at any time. */
 void tide__rpc_outgoing_end(struct tide__rpc_outgoing *outgoing);
 
 /* ---- Streams: streams.c ---- */

@@ -1,3 +1,4 @@
+/* The RPC server: registers methods, accepts calls and streams, and dispatches them. */
 #include "rpc_private.h"
 
 #include "tide/base/assert.h"
@@ -17,7 +18,7 @@
 #define ARMED_STREAMING 2
 #define ARMED_UNKNOWN 1
 /* Shortest time between two pings of a client. Our clients ping once a second; gRPC's default of
- * five minutes would answer that with GOAWAY. */
+ * five minutes would respond to that with GOAWAY. */
 #define PING_INTERVAL_MIN_MS (TIDE__RPC_KEEPALIVE_MS / 4)
 /* Streams and calls of one connection at a time; more wait at the client. */
 #define STREAMS_PER_CONNECTION_MAX 8192

@@ -1,3 +1,4 @@
+/* Loads, checks and reloads the certificates for mutual TLS. */
 #include "tcp/tcp_private.h"
 
 #include "tide/base/file.h"
@@ -71,7 +72,7 @@ static X509 *first_certificate(const struct tide_buf *pem)
 static EVP_PKEY *private_key(const struct tide_buf *pem)
 {
     BIO *bio = BIO_new_mem_buf(pem->ptr, (int)pem->len - 1);
-    /* With an empty pass phrase OpenSSL does not ask for one on the terminal if the key is
+    /* With an empty pass phrase OpenSSL does not prompt for one on the terminal if the key is
      * encrypted. */
     EVP_PKEY *key =
         bio == NULL ? NULL : PEM_read_bio_PrivateKey(bio, NULL, NULL, (void *)(uintptr_t) "");

@@ -13,12 +13,12 @@ struct rig_gate {
     pthread_cond_t cond;
 };
 
-/* Methods: "/test.Rig/Echo" answers the request; "/test.Rig/Fail" answers the error named in it
- * with "detail of it"; "/test.Rig/Hold" answers nothing until rig_release(); "/test.Rig/Left"
- * answers the milliseconds left; "/test.Rig/Echoes" streams back each message, "/test.Rig/Count"
- * streams as many 64 KiB messages as the first one's number says, "/test.Rig/Sink" takes messages,
- * "/test.Rig/Refuse" opens nothing. "/test.Rig/OnlyCalls" does the same as "Echoes", but has no
- * TCP streams. */
+/* Methods: "/test.Rig/Echo" echoes the request; "/test.Rig/Fail" returns the error named in it with
+ * "detail of it"; "/test.Rig/Hold" does not respond until rig_release(); "/test.Rig/Left" returns
+ * the milliseconds left; "/test.Rig/Echoes" streams back each message, "/test.Rig/Count" streams as
+ * many 64 KiB messages as the first one's number says, "/test.Rig/Sink" takes messages,
+ * "/test.Rig/Refuse" opens nothing. "/test.Rig/OnlyCalls" does the same as "Echoes", but has no TCP
+ * streams. */
 struct rig {
     struct tide_rpc_env *env;
     struct tide_rpc_server *server;
@@ -43,7 +43,7 @@ void rig_start(struct rig *rig, const struct tide_rpc_options *options);
 void rig_stop(struct rig *rig);
 /* Listens again on the same port, after tide_rpc_server_stop(). */
 void rig_listen(struct rig *rig, uint16_t port);
-/* Answers what is held. */
+/* Responds to the held calls. */
 void rig_release(struct rig *rig);
 /* Waits until held_count or more calls are held. */
 void rig_wait_held(struct rig *rig, int count);
@@ -51,7 +51,7 @@ void rig_wait_held(struct rig *rig, int count);
 enum tide_err rig_call(struct rig *rig, const char *method, struct tide_slice request,
                        int64_t timeout_ms, struct tide_buf *response, struct tide_diag *diag);
 
-/* Asks for a ticket for a TCP stream. Fills what a client sends first, TIDE__GREETING_BYTES, and
+/* Requests a ticket for a TCP stream. Fills what a client sends first, TIDE__GREETING_BYTES, and
  * returns the port. */
 uint16_t rig_request_ticket(struct rig *rig, const char *method, uint8_t *greeting);
 int rig_connect(uint16_t port);

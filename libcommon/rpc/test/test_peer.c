@@ -30,7 +30,7 @@ struct process {
 };
 
 static struct process server; /* Runs a rig. */
-static struct process client; /* Opens a stream to the port it is told. */
+static struct process client; /* Opens a stream to the given port. */
 static struct rig rig;        /* Ours: its channel leads to the other process. */
 
 static void serve(int in, int out)
@@ -94,7 +94,7 @@ static void end_process(struct process *process)
     process->pid = 0;
 }
 
-/* Stops a process, and waits until all its threads have stopped. They go on answering for a moment
+/* Stops a process, and waits until all its threads have stopped. They go on responding briefly
  * after kill() has returned. */
 static void suspend(const struct process *process)
 {
@@ -224,7 +224,7 @@ static void test_peer__a_stopped_server_is_noticed_and_found_again(void **state)
     open_both(streams, 0);
     suspend(&server);
     before = tide_clock_mono_ms();
-    rig_client_open(&streams[2], &rig, "/test.Rig/Echoes", 0); /* Nobody gives it a ticket. */
+    rig_client_open(&streams[2], &rig, "/test.Rig/Echoes", 0); /* It has no ticket. */
     for (int i = 0; i < 3; i++) {
         rig_client_wait_closed(&streams[i]);
         assert_int_equal(streams[i].err, TIDE_ERR_UNAVAILABLE);

@@ -131,7 +131,7 @@ static void test_stream__is_refused_and_unknown_as_calls_are(void **state)
     rig_client_deinit(&client);
 }
 
-/* The server sends 64 MiB through a queue of 256 KiB, told by drained when to go on. */
+/* The server sends 64 MiB through a queue of 256 KiB, and continues when drained() is called. */
 static void test_stream__is_sent_as_fast_as_it_drains(void **state)
 {
     struct rig_client client;
@@ -189,7 +189,7 @@ static void test_stream__is_held_up_by_a_peer_that_pauses(void **state)
     tide_rpc_stream_resume(rig.sink);
     pthread_mutex_unlock(&rig.gate.lock);
     pthread_mutex_lock(&client.gate.lock);
-    while (client.drained == 0) /* Before the end, after which nobody is told. */
+    while (client.drained == 0) /* Before the end, after which no callback is called. */
         rig_gate_wait(&client.gate);
     pthread_mutex_unlock(&client.gate.lock);
     finish(&client);
@@ -202,7 +202,7 @@ static void test_stream__is_held_up_by_a_peer_that_pauses(void **state)
     rig_client_deinit(&client);
 }
 
-/* What came while it was paused is handed on before the end is told. */
+/* What came while it was paused is delivered before the end is reported. */
 static void test_stream__keeps_the_end_behind_what_was_sent(void **state)
 {
     struct rig_client client;

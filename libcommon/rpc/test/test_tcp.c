@@ -201,7 +201,7 @@ static int streams_needed(struct rig *rig, const char *method)
     return owner.opened;
 }
 
-/* Old servers do not know TCP streams at all, and answer in the same way. */
+/* Old servers do not know TCP streams at all, and respond in the same way. */
 static void test_tcp__a_link_uses_gRPC_if_it_must(void **state)
 {
     struct rig rig;
@@ -257,7 +257,7 @@ static void test_tcp__a_link_comes_back_from_gRPC(void **state)
     rig_stop(&rig);
 }
 
-/* Silent connections take all places for connections without a ticket. */
+/* Silent connections take all slots for connections without a ticket. */
 static void test_tcp__a_link_uses_gRPC_if_the_server_lets_nobody_in(void **state)
 {
     struct rig rig;

@@ -139,7 +139,7 @@ static void test_unary__keeps_the_deadline_and_passes_it_on(void **state)
                      TIDE_ERR_TIMEOUT);
     took = tide_clock_mono_ms() - before;
     assert_in_range(took, 290, 60000);
-    rig_release(&rig); /* An answer that nobody waits for. */
+    rig_release(&rig); /* A response that no caller waits for. */
 
     assert_int_equal(rig_call(&rig, "/test.Rig/Left", TIDE_SLICE("x"), 60000, &response, NULL),
                      TIDE_OK);
@@ -210,7 +210,7 @@ static void test_unary__refuses_more_than_allowed_at_once(void **state)
     rig_release(&rig);
     wait_outcomes(&outcomes, 0, 4);
     assert_int_equal(outcomes.count[1], 1);
-    /* The places are free again. */
+    /* The slots are free again. */
     call_async(&outcomes, "/test.Rig/Hold");
     rig_wait_held(&rig, 1);
     rig_release(&rig);
@@ -242,7 +242,7 @@ static void test_unary__takes_many_at_once_from_many_threads(void **state)
     while (outcomes.count[0] + outcomes.count[1] < 800)
         rig_gate_wait(&outcomes.gate);
     pthread_mutex_unlock(&outcomes.gate.lock);
-    /* Over 256 at once are refused; all others must have been answered. */
+    /* Over 256 at once are refused; all others must have got a response. */
     assert_true(outcomes.count[0] >= 256);
     if (outcomes.count[1] > 0)
         assert_int_equal(outcomes.last, TIDE_ERR_LIMIT);
@@ -330,7 +330,7 @@ static void test_server__stop_cancels_what_outlasts_the_grace(void **state)
     call_async(&outcomes, "/test.Rig/Hold");
     rig_wait_held(&rig, 1);
     assert_int_equal(pthread_create(&thread, NULL, stop_server, &grace_ms), 0);
-    wait_outcomes(&outcomes, 1, 1); /* The caller knows; the handler has not answered yet. */
+    wait_outcomes(&outcomes, 1, 1); /* The caller knows; the handler has not responded yet. */
     assert_true(outcomes.last == TIDE_ERR_UNAVAILABLE || outcomes.last == TIDE_ERR_CANCELED);
     rig_release(&rig);
     pthread_join(thread, NULL);
@@ -392,7 +392,7 @@ static void test_server__listens_on_all_addresses_without_a_host(void **state)
     snprintf(address, sizeof(address), "127.0.0.2:%u", (unsigned)tide_rpc_server_port(server));
     assert_int_equal(tide_rpc_channel_new(rig.env, address, &other.channel), TIDE_OK);
     assert_int_equal(rig_call(&other, "/test.Rig/Echo", TIDE_SLICE("x"), 60000, &response, NULL),
-                     TIDE_ERR_UNSUPPORTED); /* The server's own answer: it has no methods. */
+                     TIDE_ERR_UNSUPPORTED); /* The server's own response: it has no methods. */
     tide_rpc_channel_free(other.channel);
     tide_rpc_server_stop(server, 0);
 }

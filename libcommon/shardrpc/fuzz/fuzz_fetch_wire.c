@@ -1,4 +1,4 @@
-/* Property: any bytes are a request, a size, a piece, or none; a request that is read asks for no
+/* Property: any bytes are a request, a size, a piece, or none; a request that is read names no
  * other directory and comes back when written; a piece that is read lies in the bytes. */
 #include "fetch_wire_private.h"
 

@@ -1,4 +1,4 @@
-/* Property: any bytes are a frame of pushes, or answers, or corrupt; answers that are read
+/* Property: any bytes are a frame of pushes, or responses, or corrupt; responses that are read
  * come back from what they are encoded to. */
 #include "push_wire_private.h"
 

@@ -1,3 +1,4 @@
+/* Implements tide_catalog with requests to the shards of a cluster. */
 #include "tide/base/clock.h"
 #include "tide/proto/proto.h"
 #include "tide/shardrpc/client.h"

@@ -1,3 +1,4 @@
+/* Collects and compares the digests of the replicas of a shard. */
 #include "tide/base/clock.h"
 #include "tide/raft/node.h"
 #include "tide/shardrpc/client.h"
@@ -11,8 +12,8 @@
  */
 #define RESPONSE_MS_MIN 1000
 
-/* Asks node for the mark's or the digest's index, and the digest; node 0: the leader of the shard.
- */
+/* Requests from node the index of the digest request or of the digest, and the digest; node 0: the
+ * leader of the shard. */
 static enum tide_err ask(struct tide_cluster_view *view, Shard__Request__Method what,
                          uint32_t shard, int64_t deadline_ms, struct tide_replica_digest *out,
                          struct tide_diag *diag)
@@ -42,7 +43,7 @@ static enum tide_err ask(struct tide_cluster_view *view, Shard__Request__Method 
     return err;
 }
 
-/* Asks a replica for its digest until it has come to the mark at index. */
+/* Polls a replica for its digest until it has applied the digest request at index. */
 static void read_digest(struct tide_cluster_view *view, uint32_t shard, uint64_t index,
                         int64_t deadline_ms, struct tide_replica_digest *out)
 {

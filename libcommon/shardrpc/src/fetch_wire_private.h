@@ -25,8 +25,8 @@ TIDE_CHECK_RESULT enum tide_err tide__fetch_request_read(struct tide_slice bytes
 void tide__fetch_size_write(struct tide_buf *out, uint64_t size);
 TIDE_CHECK_RESULT enum tide_err tide__fetch_size_read(struct tide_slice bytes, uint64_t *size);
 
-/* Write one of the other answers, a piece of the file. begin returns where the caller must put len
- * bytes, or NULL if there is no memory. end completes the response. */
+/* Write one of the other responses, a piece of the file. begin returns where the caller must put
+ * len bytes, or NULL if there is no memory. end completes the response. */
 uint8_t *tide__fetch_piece_begin(struct tide_buf *out, size_t len);
 void tide__fetch_piece_end(struct tide_buf *out, uint64_t offset, size_t len);
 /* Reads a piece, which borrows from bytes. Errors: TIDE_ERR_CORRUPT, also if the checksum is wrong.

@@ -9,8 +9,8 @@ struct tide__hello {
     bool places; /* The sender reads the log indexes of pushes in responses. */
 };
 
-/* Writes a hello. from is the node of this process (0: it is no ingester), and to is the node that
- * it wants to reach. Returns false if the view has no map yet. */
+/* Writes a hello. from is the node of this process (0: it is not an ingester), and to is the node
+ * that it wants to reach. Returns false if the view has no map yet. */
 bool tide__hello_write(struct tide_cluster_view *view, uint32_t from, uint32_t to,
                        struct tide_buf *out);
 /* Reads a hello, and checks that it comes from the view's cluster. Errors with diag:

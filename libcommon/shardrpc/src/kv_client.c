@@ -1,3 +1,4 @@
+/* Implements tide_kv with requests to the shards. */
 #include "tide/shardrpc/client.h"
 
 #include "tide/base/clock.h"

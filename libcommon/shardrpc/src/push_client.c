@@ -5,8 +5,9 @@
  *   linked   at the link to its leader, waiting to be sent or for its response
  *   local    in the sink of this process, if this process leads the shard
  *
- * It leaves when it is answered, when its deadline has passed, or when the sink is freed. Its bytes
- * are kept until then. Each try has its own id, so a late response to an earlier try is ignored. */
+ * It leaves when it gets a response, when its deadline has passed, or when the sink is freed. Its
+ * bytes are kept until then. Each try has its own id, so a late response to an earlier try is
+ * ignored. */
 #include "tide/shardrpc/push.h"
 
 #include "hello_private.h"
@@ -73,7 +74,7 @@ struct push_list {
 struct shard_state {
     struct push_list parked;
     int64_t next_try_ms;
-    uint32_t failures; /* In a row. */
+    uint32_t failures; /* Consecutive. */
 };
 
 /* The link to one node. Lives as long as the sink. */
@@ -84,12 +85,12 @@ struct link {
     uint32_t node;
     struct push_list waiting;
     struct push_list sent;
-    uint64_t next_id;         /* Number of the next push that is sent. */
-    struct push **slots;      /* Sent pushes by id modulo slot_count; NULL: answered or given up. */
-    size_t slot_count;        /* A power of two. */
-    uint64_t oldest_id;       /* No lower id is in slots. */
-    int64_t looked_ms;        /* When requeue() last ran. */
-    struct tide_arena *arena; /* Memory for answers; only take_responses() uses it. */
+    uint64_t next_id;    /* Number of the next push that is sent. */
+    struct push **slots; /* Sent pushes by id modulo slot_count; NULL: completed or given up. */
+    size_t slot_count;   /* A power of two. */
+    uint64_t oldest_id;  /* No lower id is in slots. */
+    int64_t looked_ms;   /* When requeue() last ran. */
+    struct tide_arena *arena; /* Memory for responses; only take_responses() uses it. */
 };
 
 struct tide_push_client {
@@ -108,7 +109,7 @@ struct tide_push_client {
     int64_t until_ms; /* No push waits longer: tide_push_client_shutdown(). INT64_MAX: not called
                          yet. */
 
-    pthread_cond_t ended; /* The last local push was answered. */
+    pthread_cond_t ended; /* The last local push has completed. */
     struct tide_worker *timer;
 };
 

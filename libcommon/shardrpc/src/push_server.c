@@ -1,4 +1,4 @@
-/* Receives pushes from other processes and hands them to the sink of this process. Answers are
+/* Receives pushes from other processes and hands them to the sink of this process. Responses are
  * gathered until tide_push_server_flush(), and while a message is being sent. So a process
  * gets few messages, although its pushes went to many shards. */
 #include "tide/shardrpc/push.h"
@@ -13,8 +13,8 @@
 
 #include <pthread.h>
 
-/* When one peer's unanswered pushes have this many bytes, its stream is not read until some are
- * answered. */
+/* When one peer's pending pushes have this many bytes, its stream is not read until some have
+ * completed. */
 #define UNANSWERED_BYTES_MAX ((size_t)64 << 20)
 /* When this many bytes of responses wait for a peer that does not read them, its stream is ended.
  */
@@ -32,11 +32,11 @@ struct tide_push_server {
     pthread_mutex_t lock;
     pthread_cond_t idle; /* Signalled when the last peer is gone. */
     uint64_t peers;      /* Number of peers whose stream is open or whose pushes are in the sink. */
-    struct peer *first;  /* List of peers that have answers to send. */
+    struct peer *first;  /* List of peers that have responses to send. */
     struct peer *last;
 };
 
-/* One stream. Freed when it is closed and all its pushes are answered. */
+/* One stream. Freed when it is closed and all its pushes have completed. */
 struct peer {
     struct tide_push_server *server;
     bool known;  /* It has said hello. Only on_message() uses it. */
@@ -44,10 +44,10 @@ struct peer {
     pthread_mutex_t lock;
     struct tide_rpc_stream *stream; /* NULL: closed. */
     struct tide_buf responses;      /* Not sent yet. */
-    uint64_t last_id;               /* Id of the last response in answers. */
+    uint64_t last_id;               /* Id of the last response in responses. */
     bool sending;                   /* A message is being sent; on_drained() sends the next. */
     bool listed;                    /* It is in the server's list. */
-    bool ending;                    /* The stream is canceled; no more answers are kept. */
+    bool ending;                    /* The stream is canceled; no more responses are kept. */
     struct peer *next;              /* Guarded by the server's lock. */
     bool paused;
     size_t unanswered_bytes;
@@ -79,7 +79,7 @@ static void peer_unlock(struct peer *peer)
     pthread_mutex_unlock(&server->lock);
 }
 
-/* Ends the stream. The client sends unanswered pushes again on another one. */
+/* Ends the stream. The client sends pending pushes again on another one. */
 static void end_locked(struct peer *peer)
 {
     peer->ending = true;
@@ -101,8 +101,8 @@ static void send_responses_locked(struct peer *peer)
         end_locked(peer);
 }
 
-/* Puts the peer into the list of those with answers. The peer's lock is held, and taken before the
- * server's. */
+/* Puts the peer into the list of those with responses. The peer's lock is held, and taken before
+ * the server's. */
 static void list_locked(struct peer *peer)
 {
     struct tide_push_server *server = peer->server;
@@ -120,7 +120,7 @@ static void list_locked(struct peer *peer)
     pthread_mutex_unlock(&server->lock);
 }
 
-/* Removes the first peer that has answers from the list and returns it; NULL: none has. */
+/* Removes the first peer that has responses from the list and returns it; NULL: none has. */
 static struct peer *unlist(struct tide_push_server *server)
 {
     struct peer *peer;
@@ -323,7 +323,7 @@ void tide_push_server_free(struct tide_push_server *server)
         return;
     tide_push_server_flush(server); /* Peers in the list are not freed. */
     pthread_mutex_lock(&server->lock);
-    while (server->peers > 0) /* The sink answers all their pushes. */
+    while (server->peers > 0) /* The sink completes all their pushes. */
         pthread_cond_wait(&server->idle, &server->lock);
     pthread_mutex_unlock(&server->lock);
     pthread_cond_destroy(&server->idle);

@@ -69,7 +69,7 @@ enum tide_err tide__push_frame_next(struct tide__push_frame *frame,
     return TIDE_OK;
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 static void add_details(struct tide_buf *out, const struct tide_push_result *result)
 {
@@ -234,7 +234,7 @@ bool tide__push_is_retryable(enum tide_err err, int64_t full_ms)
         return true;
     case TIDE_ERR_DISK_FULL:
         return full_ms < TIDE__PUSH_DISK_FULL_MS;
-    default: /* The same push would be answered in the same way. */
+    default: /* The same push would get the same response. */
         return false;
     }
 }

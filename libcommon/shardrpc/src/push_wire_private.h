@@ -33,10 +33,10 @@ TIDE_CHECK_RESULT enum tide_err tide__push_frame_open(struct tide_slice bytes,
 TIDE_CHECK_RESULT enum tide_err tide__push_frame_next(struct tide__push_frame *frame,
                                                       struct tide__push_frame_item *out);
 
-/* ---- From the server: answers ---- */
+/* ---- From the server: responses ---- */
 
-/* Appends one answer to a message, which may be empty. The caller keeps *last_id, and sets it to 0
- * before each message. */
+/* Appends one response to a message, which may be empty. The caller keeps *last_id, and sets it to
+ * 0 before each message. */
 void tide__push_response_add(struct tide_buf *message, uint64_t *last_id, uint64_t id,
                              const struct tide_push_result *result);
 
@@ -46,7 +46,7 @@ struct tide__push_responses {
 };
 TIDE_CHECK_RESULT enum tide_err tide__push_responses_open(struct tide_slice bytes,
                                                           struct tide__push_responses *out);
-/* Gets the next answer. Arrays of *out are in arena. Returns TIDE_END after the last one. Errors:
+/* Gets the next response. Arrays of *out are in arena. Returns TIDE_END after the last one. Errors:
  * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__push_responses_next(struct tide__push_responses *responses,
                                                           struct tide_arena *arena, uint64_t *id,
@@ -58,8 +58,8 @@ TIDE_CHECK_RESULT enum tide_err tide__push_responses_next(struct tide__push_resp
  * resign. */
 #define TIDE__PUSH_DISK_FULL_MS 2000
 
-/* Returns whether a push that was answered with err is sent again. full_ms: for how long its
- * leader's disk has been full; 0: this is the first response that says so. */
+/* Returns whether a push that has failed with err is sent again. full_ms: for how long its leader's
+ * disk has been full; 0: this is the first response that says so. */
 bool tide__push_is_retryable(enum tide_err err, int64_t full_ms);
 /* Returns how long a shard waits before it is tried again, after this many failures in a row. */
 int64_t tide__retry_delay_ms(uint32_t failures);

@@ -1,4 +1,5 @@
-/* A call to one node. Messages are kept as they arrive; the thread that asked decodes them. */
+/* A call to one node. Messages are kept as they arrive; the thread that sent the request decodes
+ * them. */
 #include "read_client_private.h"
 
 #include "tide/base/assert.h"
@@ -212,7 +213,7 @@ static void probed(void *context, enum tide_err err, const char *detail, struct 
     (void)detail;
     (void)response;
     pthread_mutex_lock(&call->session->lock);
-    /* Any answer shows that it is alive. Old versions do not know the method. */
+    /* Any response shows that it is alive. Old versions do not know the method. */
     if ((err == TIDE_ERR_TIMEOUT || err == TIDE_ERR_UNAVAILABLE) && call->first == NULL) {
         call->is_abandoned = true;
         pthread_cond_broadcast(&call->session->moved);

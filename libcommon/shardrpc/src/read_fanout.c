@@ -1,5 +1,5 @@
-/* Asks all nodes that lead the wanted shards, each of them once for all its shards. Shards without
- * a response are asked for again while there is time. */
+/* Sends one request to each node that leads some of the wanted shards. Shards without a response
+ * are retried while there is time. */
 #include "read_round_private.h"
 
 #include "compress_private.h"
@@ -19,8 +19,8 @@
 /* A node that hangs does not close its connection. After this time without a message, the caller
  * checks whether another node leads its shards by now. */
 #define SUSPECT_MS 250
-/* If any replica may answer, a node that has sent nothing for so long is asked whether it is alive.
- * Others answer for one that is not. */
+/* If any replica may serve the read, a node that has sent nothing for so long gets a liveness
+ * check. Other nodes take over from one that fails it. */
 #define PROBE_MS 50
 
 TIDE_COUNTER(calls_sent, "tide_shardrpc_reads_sent_total", "",
@@ -48,16 +48,16 @@ static void mark_missing(struct tide__read_shard *wanted, enum tide_err why,
              detail.len == 0 ? "" : (const char *)detail.ptr);
 }
 
-/* Returns whether another node may answer, or the same node later. */
+/* Returns whether another node may serve the read, or the same node later. */
 static bool is_retryable(enum tide_err err)
 {
     return err == TIDE_ERR_NOT_LEADER || err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_CANCELED ||
            err == TIDE_ERR_BUSY;
 }
 
-/* ---- Asking ---- */
+/* ---- Sending requests ---- */
 
-/* Puts the unanswered shards that node leads into round->shards, and returns their number. */
+/* Puts the pending shards that node leads into round->shards, and returns their number. */
 static size_t gather(struct tide__read_round *round, uint32_t node)
 {
     size_t count = 0;
@@ -87,7 +87,7 @@ static uint64_t memory_share(const struct tide__read_round *round)
     return most == 0 ? 0 : part == 0 ? 1 : part;
 }
 
-/* Returns whether a node that has failed may be asked again with more memory. */
+/* Returns whether a node that has failed may be retried with more memory. */
 static bool retry_sequentially(struct tide__read_round *round, enum tide_err err)
 {
     if (err != TIDE_ERR_LIMIT || round->sequential || round->node_count < 2)
@@ -146,7 +146,7 @@ static void on_local_missing(void *context, uint32_t shard, enum tide_err why, c
         mark_missing(wanted, why, tide_slice_str(detail == NULL ? "" : detail));
 }
 
-/* Asks the source of this process. */
+/* Reads from the source of this process. */
 static enum tide_err run_local(struct tide__read_round *round, size_t count)
 {
     struct tide_read_fanout *fan = round->fan;
@@ -220,7 +220,7 @@ static enum tide_err send_all(struct tide__read_round *round)
     return err;
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 /* Returns whether one of the call's shards has another leader now. */
 static bool leader_changed(struct tide__read_round *round, const struct tide_read_call *call)
@@ -325,7 +325,7 @@ static enum tide_err take_message(struct tide__read_round *round, struct tide_re
     return call->handler->index(call->state, r.rest, index_bytes);
 }
 
-/* Reads what a node has answered, and frees the messages. */
+/* Reads the response of a node, and frees the messages. */
 static enum tide_err take_call(struct tide__read_round *round, struct tide_read_call *call)
 {
     struct tide_read_fanout *fan = round->fan;
@@ -351,7 +351,7 @@ static enum tide_err take_call(struct tide__read_round *round, struct tide_read_
     return err;
 }
 
-/* Returns whether the node has answered, and sets *err to why not. */
+/* Returns whether the node has responded, and sets *err to why not. */
 static bool has_answered(struct tide_read_call *call, enum tide_err *err)
 {
     bool ok;
@@ -363,7 +363,7 @@ static bool has_answered(struct tide_read_call *call, enum tide_err *err)
     return ok;
 }
 
-/* Gathers the votes of this round. They count only for its answers. */
+/* Gathers the votes of this round. They count only for its responses. */
 static enum tide_err take_votes(struct tide__read_round *round)
 {
     const struct tide_read_fanout *fan = round->fan;
@@ -447,8 +447,8 @@ static bool pause_before_next(const struct tide__read_round *round, uint32_t rou
     return *err == TIDE_OK;
 }
 
-/* Sets until when shards are asked for again: for some seconds, but at most for half of the time
- * that the deadline leaves. */
+/* Sets until when shards are retried: for some seconds, but at most for half of the time that the
+ * deadline leaves. */
 static void set_retry_deadline(struct tide__read_round *round)
 {
     const struct tide_query_limits *limits = round->fan->limits;

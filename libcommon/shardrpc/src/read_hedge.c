@@ -1,6 +1,6 @@
-/* Hedged reads. If a node takes much longer than the others, other replicas are asked for its
- * shards, too. They need not lead: each proves that it has everything that was acknowledged. The
- * first call continues, and the side that has answered first wins. */
+/* Hedged reads. If a node takes much longer than the others, its shards are requested from other
+ * replicas, too. They need not lead: each proves that it has everything that was acknowledged. The
+ * first call continues, and the side that responds first wins. */
 #include "read_round_private.h"
 
 #include "compress_private.h"
@@ -45,7 +45,7 @@ bool tide__read_is_slow_locked(const struct tide__read_round *round,
     return usual_ms >= 0 && now_ms - call->begun_ms > SLOW_TIMES * usual_ms + SLOW_MS;
 }
 
-/* ---- Asking ---- */
+/* ---- Sending requests ---- */
 
 static bool is_among(const uint32_t *nodes, size_t count, uint32_t node)
 {
@@ -93,7 +93,8 @@ static bool choose_nodes(const struct tide__read_round *round, const struct tide
     return all;
 }
 
-/* Leaves the shards of the slow call to it alone. Those who were asked already have only some. */
+/* Leaves the shards of the slow call to it alone. The hedged requests sent so far cover only some
+ * of them. */
 static void give_up(const struct tide__read_round *round, const struct tide_read_call *slow)
 {
     const struct tide_read_fanout *fan = round->fan;
@@ -116,7 +117,7 @@ enum tide_err tide__read_hedge(struct tide__read_round *round, struct tide_read_
         size_t count = 0;
 
         if (is_among(nodes, i, nodes[i]))
-            continue; /* Asked already. */
+            continue; /* Requested already. */
         for (size_t k = i; k < slow->shard_count; k++)
             if (nodes[k] == nodes[i])
                 round->shards[count++] = slow->shards[k];
@@ -145,7 +146,7 @@ static bool names_missing(struct tide_slice message)
     return r.failed;
 }
 
-/* Returns whether a hedged read has answered for all its shards. Nobody adds messages then. */
+/* Returns whether a hedged read has responded for all its shards. No messages are added then. */
 static bool is_whole(struct tide_read_call *call)
 {
     for (struct tide__read_message *m = call->first; m != NULL; m = m->next)
@@ -177,7 +178,7 @@ bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide
             all = false;
         }
     }
-    if (!any) /* Nobody else could be asked. */
+    if (!any) /* No other replica was available. */
         return done;
     for (size_t i = round->first_call; all && i < fan->call_count; i++) {
         struct tide_read_call *hedge = fan->calls[i];

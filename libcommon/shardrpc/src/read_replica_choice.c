@@ -1,8 +1,9 @@
+/* Chooses the replica that serves each shard in a round of a read. */
 #include "read_round_private.h"
 
 #include <stdatomic.h>
 
-/* The nodes that a round asks: the first `count` items of round->shards. */
+/* The nodes that a round sends requests to: the first `count` items of round->shards. */
 static bool is_chosen(const struct tide__read_round *round, size_t count, uint32_t node)
 {
     for (size_t i = 0; i < count; i++)
@@ -17,8 +18,8 @@ static bool may_response(const struct tide_cluster_replica *replica)
 }
 
 /* Returns the position of a replica that was not tried yet; replica_count: there is none. A node
- * that is asked anyway comes first, then the leader if another replica has failed, and then the
- * others in turn. */
+ * that gets a request anyway comes first, then the leader if another replica has failed, and then
+ * the others in turn. */
 static uint32_t untried(const struct tide__read_round *round, size_t chosen,
                         const struct tide__read_shard *wanted,
                         const struct tide_cluster_shard *shard, uint32_t turn)

@@ -6,12 +6,12 @@
 
 struct tide__read_shard {
     uint32_t shard;
-    uint32_t node; /* The node that is asked in this round; 0: none. */
-    unsigned
-        tried; /* Bits of its replicas in the map that were asked, if any of them may answer. */
+    uint32_t node;  /* The node that gets the request in this round; 0: none. */
+    unsigned tried; /* Bits of its replicas in the map that were tried, if any of them may serve the
+                       read. */
     bool answered;
     bool asked;        /* In this round. */
-    enum tide_err why; /* Why it was not answered. */
+    enum tide_err why; /* Why it got no response. */
     char detail[128];
 };
 
@@ -23,33 +23,34 @@ struct tide__read_round {
     size_t first_call; /* Calls before it belong to earlier rounds. */
     int64_t until_ms;  /* No round begins after it. */
     bool waited_long;  /* There was time enough for a lost ingester to come back. */
-    bool by_votes;     /* The votes of the nodes prove who leads, not the nodes themselves. */
+    bool by_votes;     /* Leadership is confirmed by the read votes of the nodes, not by each node
+                          itself. */
     bool unproven;     /* They did not suffice. */
-    size_t node_count; /* Nodes that are asked in this round. */
-    /* A node needed more than its part of the query's memory. From then on one node is asked after
-     * the other, and may use all that is left. */
+    size_t node_count; /* Nodes that get a request in this round. */
+    /* A node needed more than its part of the query's memory. From then on the nodes are queried
+     * one at a time, and each may use all that is left. */
     bool sequential;
     bool goes_on; /* The next round need not wait. */
     struct tide__read_votes votes;
 };
 
-/* Returns whether any replica may answer, and not only the leader of a shard. */
+/* Returns whether any replica may serve the read, and not only the leader of a shard. */
 static inline bool tide__read_any_replica(const struct tide_read_fanout *fan)
 {
     return fan->limits != NULL && fan->limits->read_consistency != NULL &&
            fan->limits->read_consistency->consistency != TIDE_CONSISTENCY_STRONG;
 }
 
-/* Chooses the node that is asked for each unanswered shard, and whether votes can prove that these
- * nodes lead. If any replica may answer, queries take turns among the nodes, and each asks as few
- * of them as possible. */
+/* Chooses the node that gets the request for each pending shard, and whether votes can prove that
+ * these nodes lead. If any replica may serve the read, queries take turns among the nodes, and each
+ * uses as few of them as possible. */
 void tide__read_choose_replicas(struct tide__read_round *round);
-/* Returns whether an unanswered shard has a replica that was not asked yet, so that there is no
- * need to wait. */
+/* Returns whether an pending shard has a replica that was not tried yet, so that there is no need
+ * to wait. */
 bool tide__read_has_untried_replica(const struct tide__read_round *round);
 
-/* Asks a node for the first count shards of round->shards. primary: a slow call for the same
- * shards, or NULL. Errors: TIDE_ERR_UNAVAILABLE, the node cannot be asked; TIDE_ERR_NO_MEMORY. */
+/* Requests the first count shards of round->shards from a node. primary: a slow call for the same
+ * shards, or NULL. Errors: TIDE_ERR_UNAVAILABLE, the node cannot be reached; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node,
                                                 size_t count, struct tide_read_call *primary);
 
@@ -59,10 +60,10 @@ TIDE_CHECK_RESULT enum tide_err tide__read_send(struct tide__read_round *round, 
  * session's lock. */
 bool tide__read_is_slow_locked(const struct tide__read_round *round,
                                const struct tide_read_call *call);
-/* Returns whether there is nothing more to wait for: the node has answered or failed, or a hedged
+/* Returns whether there is nothing more to wait for: the node has responded or failed, or a hedged
  * read has a response. */
 bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide_read_call *call);
-/* Asks other replicas for the shards of a slow call, if each shard has one. Errors:
+/* Requests the shards of a slow call from other replicas, if each shard has one. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__read_hedge(struct tide__read_round *round,
                                                  struct tide_read_call *slow);

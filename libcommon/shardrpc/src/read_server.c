@@ -527,7 +527,7 @@ static void *on_open(void *context, struct tide_rpc_stream *stream,
     return call;
 }
 
-/* Answers at once, however long the reads take. */
+/* Responds at once, however long the reads take. */
 static void alive(void *context, struct tide_rpc_call *call, struct tide_buf *request)
 {
     (void)context;

@@ -27,7 +27,7 @@ void fake_view_lead(struct tide_cluster_view *view, uint32_t shard, uint32_t nod
 void fake_view_lead_all(struct tide_cluster_view *view, uint32_t node);
 /* Shows another map from now on, which does not change any more; NULL: view->map. */
 void fake_view_show(struct tide_cluster_view *view, const struct tide_cluster_map *map);
-/* Node answers on this port of 127.0.0.1 from now on: its next channel leads there. */
+/* The node listens on this port of 127.0.0.1 from now on: its next channel leads there. */
 void fake_view_address(struct tide_cluster_view *view, uint32_t node, uint16_t port);
 
 /* Waits until *flag is at least wanted; fails the test after a minute. */

@@ -303,7 +303,7 @@ static void test_fetch__stops_when_told(void **state)
     assert_int_equal(b.err, TIDE_ERR_CANCELED);
     assert_true(sent_bytes() - before < 8 << 20); /* It has not waited for the whole file. */
     expect_no_file("copy");
-    /* Also while there is nobody to ask. */
+    /* Also while no node is reachable. */
     unserve();
     b.stop = false;
     start_fetch(&b);
@@ -355,7 +355,7 @@ static void test_fetch__the_receiver_has_a_rate_of_its_own(void **state)
     tide_buf_deinit(&content);
 }
 
-/* ---- Servers that do wrong ---- */
+/* ---- Servers that misbehave ---- */
 
 struct liar {
     const char *what;

@@ -20,7 +20,7 @@
 
 enum mood {
     MOOD_STORES,
-    MOOD_HOLDS, /* Answers nothing until it is told to. */
+    MOOD_HOLDS, /* Does not respond until it is released. */
     MOOD_RESPONSES_ERR
 };
 
@@ -139,7 +139,7 @@ static void node_start(struct node *node, struct tide_cluster_view *view, uint32
     fake_view_address(view, id, tide_rpc_server_port(node->rpc));
 }
 
-/* It dies: its connections break. What it held is answered to nobody. */
+/* It dies: its connections break. The responses to the pushes that it held are lost. */
 static void node_stop(struct node *node)
 {
     tide_rpc_server_stop(node->rpc, 0);
@@ -317,8 +317,8 @@ static void test_push__a_leader_that_dies_is_left(void **state)
     fake_view_free(view);
 }
 
-/* It answers nothing and breaks no connection, but its shards get another leader. Its late answers
- * are for nobody. */
+/* It does not respond and breaks no connection, but its shards get another leader. Its late
+ * responses are ignored. */
 static void test_push__a_leader_that_hangs_is_left(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
@@ -453,7 +453,7 @@ static void test_push__what_is_in_flight_is_bounded(void **state)
     assert_int_equal(atomic_load(&hedge.times), 1);
     assert_int_equal(hedge.err, TIDE_ERR_UNAVAILABLE);
     assert_int_equal(atomic_load(&first.times), 0);
-    tide_push_client_free(remote); /* Answers what is under way. */
+    tide_push_client_free(remote); /* Completes the pushes in flight. */
     assert_int_equal(atomic_load(&first.times), 1);
     assert_int_equal(first.err, TIDE_ERR_UNAVAILABLE);
     fake_view_free(view);
@@ -490,7 +490,7 @@ static void test_push__shards_led_here_are_reached_directly(void **state)
     fake_view_free(view);
 }
 
-/* A shard that answers slowly: the peer is not read from once so much is unanswered, and again when
+/* A shard that responds slowly: the peer is not read from once too much is pending, and again when
  * there is room. */
 static void test_push__a_slow_server_slows_its_peer(void **state)
 {
@@ -522,7 +522,7 @@ static void test_push__a_slow_server_slows_its_peer(void **state)
     fake_view_free(view);
 }
 
-/* Begun anew on the same address, it is another cluster. */
+/* Bootstrapped again on the same address, it is another cluster. */
 static void test_push__another_cluster_is_refused(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);

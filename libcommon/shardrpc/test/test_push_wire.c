@@ -64,7 +64,7 @@ static void test_push_wire__frames_are_packed_when_it_pays(void **state)
     tide_buf_deinit(&bytes);
 }
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 static const uint32_t some_refs[] = {7, 8, 5, TIDE_PUSH_NEW, 0x7fffffff, 0};
 static const struct tide_push_reject some_rejects[] = {
@@ -163,7 +163,7 @@ static void test_push_wire__a_cut_is_corrupt_or_ends_between_responses(void **st
         ends += err == TIDE_END;
         tide_mem_free(copy);
     }
-    assert_int_equal(ends, 4); /* After the version and three answers. */
+    assert_int_equal(ends, 4); /* After the version and three responses. */
     tide_buf_deinit(&bytes);
 }
 

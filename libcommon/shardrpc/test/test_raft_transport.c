@@ -20,7 +20,7 @@ struct node {
     uint32_t id;
     _Atomic uint64_t received;
     _Atomic uint64_t bytes;
-    _Atomic uint64_t wrong;   /* Frames from somebody else, or out of order. */
+    _Atomic uint64_t wrong;   /* Frames from another node, or out of order. */
     _Atomic uint64_t next;    /* Number the next frame should have. */
     _Atomic uint32_t expects; /* From whom. */
 };
@@ -65,8 +65,8 @@ static void node_stop(struct node *node)
     tide_raft_rpc_free(node->peers);
 }
 
-/* Bytes that do not pack, or hardly anything would cross. Made once: an instrumented build takes
- * its time for each. */
+/* Bytes that do not compress; otherwise hardly anything would be sent. Made once: an instrumented
+ * build takes its time for each. */
 static uint8_t noise[3 << 20];
 
 static int make_noise(void **state)
@@ -347,7 +347,7 @@ static void test_raft_transport__are_bounded_and_never_wait(void **state)
     assert_int_equal(tide_rpc_server_start(server, "127.0.0.1:0", NULL), TIDE_OK);
     fake_view_address(view, 2, tide_rpc_server_port(server));
     before = metric("tide_replication_frames_dropped_total");
-    /* One that waited would wait for ever: nobody reads. */
+    /* A blocking send would never return: the peer does not read. */
     for (uint64_t i = 0; i < 64; i++)
         send_frame(&a, 2, i, 1 << 20);
     assert_true(metric("tide_replication_frames_dropped_total") - before >= 20);

@@ -97,7 +97,7 @@ static void test_changes__no_change_is_missed(void **state)
             reported += report->changed[i];
             changed += model[i] > since;
         }
-        /* A part of the range gives the same answer for its buckets. */
+        /* A part of the range gives the same result for its buckets. */
         report = changed_since(&changes, since, bucket_ms(from), bucket_ms(to) + 1);
         assert_true(model[from] <= since || report->changed[from]);
     }

@@ -44,7 +44,7 @@ static void test_token__comes_back(void **state)
     tide_arena_free(arena);
 }
 
-/* Appends the text of a token with other places. */
+/* Appends the text of a token with other positions. */
 static void token_of(const char *places, struct tide_buf *out)
 {
     tide_token_write(&cluster, NULL, 0, out);

@@ -7,7 +7,7 @@
 #include <pthread.h>
 #include <stdio.h>
 
-/* Other tenants are not counted, and not kept to their rate, until one has been silent for long. */
+/* Other tenants are not counted, and not kept to their rate, until one has been idle for long. */
 #define TENANTS_MAX 100000u
 #define SILENT_MS 600000
 /* Over about this time rates are averages. */
@@ -50,7 +50,7 @@ static void entry_free(struct entry *entry)
     tide_mem_free(entry);
 }
 
-/* Forgets the tenants that were silent since before_ms. */
+/* Forgets the tenants that were idle since before_ms. */
 static void sweep(struct tide_usage *usage, int64_t before_ms)
 {
     TIDE_MAP_EACH (struct entry, entry, &usage->tenants)

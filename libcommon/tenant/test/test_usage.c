@@ -103,7 +103,7 @@ static void count(void *context, const struct tide_tenant_usage *of)
     counts[1] += tide_slice_eq(of->tenant, A);
 }
 
-/* Whoever may name any tenant hides none that was there before. */
+/* A client that may name any tenant cannot displace existing ones. */
 static void test_usage__lists_a_bounded_number_of_tenants(void **state)
 {
     struct tide_usage *usage = *state;

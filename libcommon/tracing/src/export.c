@@ -1,3 +1,4 @@
+/* The exporter: queues finished spans, and sends them to a collector with OTLP/HTTP. */
 #include "trace_private.h"
 
 #include "tide/base/clock.h"

@@ -1,3 +1,4 @@
+/* The recorder: parses traceparent headers, samples requests, and encodes spans. */
 #include "trace_private.h"
 
 #include "tide/base/clock.h"

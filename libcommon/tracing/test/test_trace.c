@@ -1,4 +1,4 @@
-/* Trace context, and a collector that never answers. */
+/* Trace context, and a collector that never responds. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -61,7 +61,7 @@ static long long metric(const char *name)
     return value;
 }
 
-/* 30 MB of spans end while the collector reads nothing. Nobody waits, and all are counted. */
+/* 30 MB of spans end while the collector reads nothing. No thread blocks, and all are counted. */
 static void test_tracing__drops_spans_if_the_collector_hangs(void **state)
 {
     static uint8_t text[1000];

@@ -16,8 +16,8 @@
  * one. */
 #define MERGE_POLL_MS 20
 #define MERGE_POLL_MS_MAX 500
-/* Most shards that are asked to flush at a time. An ingester has four threads for such requests,
- * and needs one for others. */
+/* Most shards that are flushed at a time. An ingester has four threads for such requests, and needs
+ * one for others. */
 #define FLUSHES_MAX 3u
 
 struct tide_admin {
@@ -79,7 +79,7 @@ static void broadcast_run(void *context, unsigned thread)
     pthread_mutex_unlock(&b->lock);
 }
 
-/* Asks the same of all shards, `threads` of them at a time. */
+/* Sends the same request to all shards, `threads` of them at a time. */
 static enum tide_err broadcast_all(struct tide_admin *admin, Shard__Request__Method ask,
                                    Store__Tombstone *tombstone, unsigned threads,
                                    int64_t deadline_ms, struct tide_diag *diag)
@@ -111,8 +111,8 @@ struct merging {
 };
 #define FINISHED UINT64_MAX
 
-/* Asks the leader of a shard whether its blocks are merged. Returns TIDE_ERR_BUSY if they are not
- * yet. */
+/* Checks with the leader of a shard whether its blocks are merged. Returns TIDE_ERR_BUSY if they
+ * are not yet. */
 static enum tide_err merge_shard(struct tide_admin *admin, uint32_t shard, uint64_t *index,
                                  int64_t deadline_ms, struct tide_diag *diag)
 {
@@ -135,7 +135,7 @@ static enum tide_err merge_shard(struct tide_admin *admin, uint32_t shard, uint6
     return err;
 }
 
-/* Asks about all shards that are not finished. Returns TIDE_ERR_BUSY if some still are not. */
+/* Polls all shards that are not finished. Returns TIDE_ERR_BUSY if some still are not. */
 static enum tide_err merge_round(struct tide_admin *admin, struct merging *merging,
                                  int64_t deadline_ms, struct tide_diag *diag)
 {

@@ -1,3 +1,4 @@
+/* Derives alarms from the state of a cluster, logs them and exports them as metrics. */
 #include "tide/admin/cluster_status.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
@@ -125,7 +126,7 @@ static void count_nodes(const struct tide_cluster_status *status, uint64_t count
     }
     for (size_t i = 0; i < status->known->n_processes; i++)
         counts[TIDE_ALARM_SETTINGS_MISMATCH] += status->known->processes[i]->differing > 0;
-    /* A compactor asks the leaders of shards only. */
+    /* A compactor contacts the leaders of shards only. */
     if (counts[TIDE_ALARM_NO_COMPACTOR] < alive)
         counts[TIDE_ALARM_NO_COMPACTOR] = 0;
 }

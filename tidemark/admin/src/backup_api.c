@@ -23,7 +23,7 @@ struct tide_backup_api {
     struct tide_metadata_store metadata;
 };
 
-/* Answers a request. Takes body over. */
+/* Responds to a request. Takes body over. */
 static void respond(struct tide_http_exchange *x, enum tide_err err, const struct tide_diag *diag,
                     struct tide_buf *body)
 {
@@ -130,7 +130,7 @@ static void handle_list(void *context, struct tide_http_exchange *x)
     respond(x, err, &diag, &body);
 }
 
-/* Answers with a Backup that has the metadata and exemplars of the parameter "tenant", or without
+/* Responds with a Backup that has the metadata and exemplars of the parameter "tenant", or without
  * it the states of all groups of rules. */
 static void handle_state(void *context, struct tide_http_exchange *x)
 {

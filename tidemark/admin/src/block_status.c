@@ -1,3 +1,4 @@
+/* Sums up the blocks and tombstones of tenants as JSON, for the status API. */
 #include "tide/admin/admin.h"
 
 #include "compaction_status_private.h"
@@ -11,7 +12,7 @@
 
 /* Most tenants that are listed. They are the ones with the largest blocks. */
 #define TENANTS_MAX 100u
-/* After waiting this long for shards that do not answer, the others are not asked any more. */
+/* After waiting this long for shards that do not respond, the others are skipped. */
 #define UNREACHABLE_MS 5000
 
 struct sum {
@@ -32,7 +33,7 @@ struct totals {
     size_t last; /* The one that was added to: most blocks follow one of the same tenant. */
     struct sum all;
     uint64_t tombstones;
-    uint32_t unreachable; /* Shards that did not answer. */
+    uint32_t unreachable; /* Shards that did not respond. */
     enum tide_err err;
 };
 

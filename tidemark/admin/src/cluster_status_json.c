@@ -1,3 +1,4 @@
+/* Formats the state of a cluster as JSON. */
 #include "cluster_status_private.h"
 
 #include "tide/base/hex.h"

@@ -19,7 +19,7 @@ bool tide__node_alive(const struct tide_cluster_status *status, uint32_t node);
 uint32_t tide__node_replicas(const struct tide_cluster_map *map, uint32_t node);
 uint32_t tide__node_leads(const struct tide_cluster_status *status, uint32_t node);
 
-/* How far blocks are copied from the previous store of blocks into the new one. */
+/* How far blocks are copied from the previous block store into the new one. */
 struct tide__store_migration {
     bool some; /* The store is being changed. */
     struct tide_slice from, to;

@@ -1,3 +1,4 @@
+/* Formats the state of a cluster as text tables. */
 #include "cluster_status_private.h"
 
 #include "tide/base/number.h"

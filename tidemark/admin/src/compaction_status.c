@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-/* Time limit for one ingester, and for all that do not answer. */
+/* Time limit for one ingester, and for all that do not respond. */
 #define REQUEST_MS 1000
 #define UNREACHABLE_MS 2000
 
@@ -106,7 +106,7 @@ static enum tide_err add(struct tide__compactor_statuses *all, Shard__CompactorS
     return err;
 }
 
-/* Asks the ingesters of a cluster. Those that do not answer are left out. */
+/* Requests the status from the ingesters of a cluster. Those that do not respond are left out. */
 static enum tide_err collect_ingesters(struct tide__compactor_statuses *all,
                                        struct tide_cluster_view *view, struct tide_arena *arena)
 {

@@ -1,5 +1,5 @@
-/* An operator asks a process that is alone to compact all its shards, and to delete samples in
- * them. */
+/* An operator requests a process without a cluster to compact all its shards, and to delete samples
+ * in them. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

@@ -16,7 +16,7 @@ int bench_report(int argc, char **argv);
 void report_untried(const json_t *profile, struct tide_buf *out);
 
 /* Appends that page. profiles: a list of them. `wanted` is the number of series that the reader
- * asks about, or 0: then one is chosen that tells the stores apart.
+ * is interested in, or 0: then one is chosen that distinguishes the stores.
  * Errors, with diag: TIDE_ERR_INVALID, a profile is malformed. */
 TIDE_CHECK_RESULT enum tide_err report_write(const json_t *profiles, double wanted,
                                              struct tide_buf *out, struct tide_diag *diag);

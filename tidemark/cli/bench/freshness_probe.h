@@ -6,7 +6,7 @@
 
 struct probe;
 
-/* Starts a thread that writes a sample each second and asks for it. The series has the label
+/* Starts a thread that writes a sample each second and queries it. The series has the label
  * cluster="bench-SEED", as the fleet with this seed has. store: borrowed. */
 TIDE_CHECK_RESULT enum tide_err probe_new(const struct store *store, uint64_t seed,
                                           struct probe **out, struct tide_diag *diag);

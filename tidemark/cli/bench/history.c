@@ -105,7 +105,7 @@ static enum tide_err write_samples(struct run *run, const struct sender_options 
 }
 
 /* Lets a Tidemark flush and compact everything, and notes the size of its blocks. Other stores have
- * no call that tells when they have finished. */
+ * no call that reports when they have finished. */
 static void compact(struct run *run, json_t *history)
 {
     struct http_client_options client = run->options->store.reader;
@@ -124,7 +124,8 @@ static void compact(struct run *run, json_t *history)
         const double samples = json_number_value(json_object_get(data, "samples"));
         const double bytes = json_number_value(json_object_get(data, "bytes"));
 
-        /* Blocks with other samples as well, or with rows, do not tell the size of the history. */
+        /* Blocks with other samples as well, or with downsampled data, do not show the size of the
+         * history. */
         if (samples == (double)run->samples) {
             json_object_set_new(history, "blocks_bytes", json_real(bytes));
             fprintf(run->out, "After compaction its blocks have %.1f MB, %.2f bytes a sample.\n",

@@ -51,7 +51,7 @@ struct query_load {
     atomic_bool canceled;
 };
 
-/* ---- What is asked ---- */
+/* ---- Query expressions ---- */
 
 static struct tide_slice metric_of(const struct tide_fleet_target *target, uint32_t k)
 {
@@ -143,7 +143,7 @@ static void add_recorded(struct query_load *p, const struct tide_fleet_target *t
     }
 }
 
-/* ---- Asking ---- */
+/* ---- Sending queries ---- */
 
 struct question {
     char text[512];

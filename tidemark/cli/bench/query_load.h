@@ -19,7 +19,7 @@ struct query_load;
 /* Starts two threads that send queries over the series of the fleet: that many each second, or
  * fewer if the store needs longer. Their kinds take turns.
  *
- * store, fleet  Borrowed. The number of series, and what belongs to it, may be set anew with
+ * store, fleet  Borrowed. The number of series, and what belongs to it, may be changed with
  *               query_load_set_fleet(). */
 TIDE_CHECK_RESULT enum tide_err query_load_new(const struct store *store,
                                                const struct tide_fleet *fleet, double per_second,

@@ -58,7 +58,7 @@ static const char style[] =
     "footer,.note{color:var(--soft);font-size:.88rem}footer{margin-top:2rem}"
     "</style>\n";
 
-/* The figures of a run at the number of series that the reader asks about. */
+/* The figures of a run at the number of series that the reader is interested in. */
 struct entry {
     const json_t *profile;
     const json_t *steps;
@@ -223,7 +223,7 @@ static void put_untried(struct tide_buf *out, const struct entry *entries, size_
                       "</code> estimates other loads from a run.</p>\n");
 }
 
-/* ---- The answer ---- */
+/* ---- The recommendation ---- */
 
 /* Returns how much a run needs in comparison with others: less is better. */
 static double cost(const struct entry *e)

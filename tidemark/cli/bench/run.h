@@ -75,7 +75,7 @@ TIDE_CHECK_RESULT enum tide_err run_load(struct run *run, struct load *load,
 TIDE_CHECK_RESULT enum tide_err run_check(struct run *run, uint64_t *missing,
                                           struct tide_diag *diag);
 
-/* Raises the load step by step until an objective breaks, and tells which one. */
+/* Raises the load step by step until an objective breaks, and reports which one. */
 TIDE_CHECK_RESULT enum tide_err ramp(struct run *run, struct tide_diag *diag);
 /* Sends twice as much as the store can take, then little, and watches whether it recovers. */
 TIDE_CHECK_RESULT enum tide_err overload(struct run *run, struct tide_diag *diag);

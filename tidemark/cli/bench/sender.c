@@ -22,7 +22,7 @@ struct batch {
     uint32_t series_count;
     uint32_t counted;     /* Series whose samples count as sender_stats.counted. */
     uint32_t each;        /* Samples of a series that the body has room for. */
-    uint64_t generations; /* Sum over all targets: tells whether one has been replaced. */
+    uint64_t generations; /* Sum over all targets: shows whether one has been replaced. */
     struct tide_body body;
 };
 
@@ -206,7 +206,7 @@ static void note_failure(struct worker *w, const struct http_answer *answer, uin
     pthread_mutex_unlock(&s->lock);
 }
 
-/* Sends a body until it is acknowledged, refused for good, or tried long enough. */
+/* Sends a body until it is acknowledged, rejected permanently, or tried long enough. */
 static void send_body(struct worker *w, const struct batch *b)
 {
     const struct sender_options *o = &w->sender->options;

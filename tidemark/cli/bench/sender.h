@@ -11,7 +11,7 @@
 struct sender_options {
     struct tide_fleet fleet;
     uint32_t scrape_count;    /* Scrapes of each series, after which the sender has finished. */
-    uint32_t scrapes_at_once; /* Samples of a series that stand together in a request. */
+    uint32_t scrapes_at_once; /* Samples of a series that are adjacent in a request. */
     uint32_t samples_per_request;
     uint32_t connections;
     struct http_client_options client; /* Its retry_for_ms is not used. */
@@ -20,7 +20,7 @@ struct sender_options {
      * as fast as they go (0). */
     bool on_time;
     double rate;
-    int64_t retry_for_ms; /* After 429, 5xx and lost connections. 0: no second try. */
+    int64_t retry_for_ms; /* After 429, 5xx and lost connections. 0: no retries. */
 };
 
 /* Counts of a sender so far. All members but behind_ms only grow. */
@@ -30,10 +30,10 @@ struct sender_stats {
     uint64_t counted; /* Samples of the metric with the name of an instance's series 0. */
     uint64_t bytes;   /* Their compressed bodies. */
     uint64_t retries;
-    uint64_t failures;     /* Requests that were refused for good or tried long enough, */
+    uint64_t failures;     /* Requests that were rejected permanently or tried long enough, */
     uint64_t lost_samples; /* with the samples in them. */
     int64_t making_ns;     /* Time spent on bodies, over all connections, */
-    int64_t waiting_ns;    /* and on waiting for answers. */
+    int64_t waiting_ns;    /* and on waiting for responses. */
     int64_t behind_ms;     /* How late the latest connection is. Always 0 without a time or rate. */
     struct latencies latencies; /* Latencies of acknowledged requests. */
 };
@@ -51,8 +51,8 @@ void sender_go(struct sender *sender, int64_t start_ms);
 void sender_stats(struct sender *sender, struct sender_stats *out);
 /* Waits until everything is sent, at most that long. Returns whether it is. */
 bool sender_wait(struct sender *sender, int64_t wait_ms);
-double sender_seconds(struct sender *sender); /* From sender_go() until it was. */
-/* Copies what the first failed request was answered; "" if none has failed. */
+double sender_seconds(struct sender *sender); /* From sender_go() until everything was sent. */
+/* Copies the response to the first failed request; "" if none has failed. */
 void sender_failure(struct sender *sender, char text[256]);
 /* Lets each connection finish its current request, or ends that as well (at_once). Then returns
  * TIDE_ERR_NO_MEMORY if one of them had to give up for that reason. */

@@ -43,7 +43,7 @@ enum tide_err store_find(struct store *store, struct tide_diag *diag)
 
     if (err == TIDE_OK)
         err = api_get(&api, "/metrics", &cause);
-    if (err == TIDE_ERR_NOT_FOUND) /* It has no metrics, or shows them to nobody. */
+    if (err == TIDE_ERR_NOT_FOUND) /* It has no metrics, or does not expose them. */
         err = TIDE_OK;
     else if (err != TIDE_OK)
         tide_diag_set(diag, "%s", cause.text);

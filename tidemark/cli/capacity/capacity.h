@@ -63,12 +63,12 @@ struct money prices_of(const struct prices *prices, const struct capacity_machin
 /* ---- live_usage.c ---- */
 
 #define FULL_MAX 16
-/* Facts about running servers besides their load. Only those of a Tidemark tell more than `kind`.
- */
+/* Facts about running servers besides their load. Only those of a Tidemark report more than
+ * `kind`. */
 struct running {
     const char *kind; /* "Prometheus"; of the last one. */
     json_t *blocks;   /* Their "bytes" and "samples". Owned by the caller; NULL: unknown. */
-    bool foresees;    /* A server tells when it will be full. */
+    bool foresees;    /* A server reports when it will be full. */
     /* The disks and memories that will be full, soonest first. */
     struct running_full {
         char what[96]; /* "the disk of a:9095" */
@@ -77,11 +77,11 @@ struct running {
     size_t full_count;
 };
 /* Reads the metrics of servers twice, watch_ms apart, and adds up their load. Each is a Prometheus,
- * a Mimir or a Tidemark. Sets what they tell in `asked`, unless it was given.
+ * a Mimir or a Tidemark. Sets what they report in `asked`, unless it was given.
  *
  * client  Without a URL. Borrowed, like all texts.
  *
- * Errors, with diag: a server does not answer; TIDE_ERR_UNSUPPORTED, it is none of these;
+ * Errors, with diag: a server does not respond; TIDE_ERR_UNSUPPORTED, it is none of these;
  * TIDE_ERR_NOT_FOUND, they get no samples. */
 TIDE_CHECK_RESULT enum tide_err live_usage_read(const struct option_texts *urls,
                                                 const struct http_client_options *client,
@@ -97,7 +97,7 @@ struct answer {
     const struct capacity_machine *machine;
     const struct capacity_plan *plan;
     const struct prices *prices;   /* NULL: none were given. */
-    const struct running *running; /* NULL: none was asked. */
+    const struct running *running; /* NULL: no server was queried. */
 };
 void print_table(const struct answer *answer);
 void print_json(const struct answer *answer);

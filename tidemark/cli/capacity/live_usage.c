@@ -45,7 +45,7 @@ struct sums {
     bool has_cluster;
 };
 
-/* ---- Answers ---- */
+/* ---- Responses ---- */
 
 /* Adds up the values of a metric, of all lines that begin with `name`. Returns NAN if there are
  * none. */
@@ -74,7 +74,7 @@ static double sum_of(const char *page, const char *name)
     return sum;
 }
 
-/* Gets a document of the API. NULL if the server does not have it, or refuses it. */
+/* Gets a JSON response of the API. NULL if the server does not have it, or refuses it. */
 static json_t *get_json(struct server *server, const char *path)
 {
     struct tide_diag ignored = {{0}};
@@ -131,7 +131,7 @@ static void look(struct server *server, struct sums *sums)
     server->samples_read = samples_read;
 }
 
-/* Mimir's metrics are spread over its processes, but it tells the rate of a tenant itself. */
+/* Mimir's metrics are spread over its processes, but it reports the rate of a tenant itself. */
 static enum tide_err add_mimir(struct server *server, struct sums *sums, struct tide_diag *diag)
 {
     json_t *stats = get_json(server, "/api/v1/user_stats");
@@ -170,7 +170,7 @@ static void read_retention(struct server *server, struct asked *asked)
     json_decref(root);
 }
 
-/* ---- What only a Tidemark tells ---- */
+/* ---- What only a Tidemark reports ---- */
 
 static void add_full(struct running *running, const char *what, const char *where, double at_ms)
 {
@@ -185,8 +185,8 @@ static void add_full(struct running *running, const char *what, const char *wher
     running->full_count++;
 }
 
-/* Reads the state of the cluster that the process belongs to, which others may have told already.
- * Returns false if it is alone. */
+/* Reads the state of the cluster that the process belongs to, which others may have reported
+ * already. Returns false if it has no cluster. */
 static bool read_cluster(struct server *server, struct sums *sums, struct running *running)
 {
     json_t *root = get_json(server, "/api/v1/status/cluster");

@@ -9,7 +9,7 @@
 #define DAY_S 86400.0
 
 /* The head is flushed into blocks of two hours. Compaction merges them into days, and days into
- * fortnights, each a quarter of its length after its end. */
+ * block ranges, each a quarter of its length after its end. */
 #define FLUSH_S (2 * HOUR_S)
 #define FORTNIGHT_S (14 * DAY_S)
 /* So on average, the newest three quarters of such a length are not merged yet. */
@@ -20,7 +20,7 @@
 /* A checkpoint has about the size of the head, and the log may grow to that size before the next
  * one. */
 #define LOGS_OF_MEMORY 2
-/* Compaction needs room for a new fortnight, but at most for this share of all blocks. */
+/* Compaction needs room for a new block range, but at most for this share of all blocks. */
 #define COMPACTION_SHARE_MAX 0.25
 
 /* The defaults of the configuration. */
@@ -32,7 +32,8 @@
 #define GRAPH_STEPS 720
 /* A block is divided by time into slices with up to this many samples of a series. */
 #define SLICE_SAMPLES 480
-/* rate() uses downsampled rows if its window has this many, and reads two samples of each. */
+/* rate() uses downsampled blocks if its window has this many intervals, and reads two samples of
+ * each. */
 #define WINDOW_ROWS_MIN 10
 #define ROW_SAMPLES_READ 2
 
@@ -65,8 +66,8 @@ static double created_per_s(const struct capacity_load *load)
     return fmin(load->series * load->churn_per_hour / HOUR_S, samples_per_s(load));
 }
 
-/* Returns at which rate blocks or rows of a length get entries: each series has one for each such
- * length in which it has a sample. */
+/* Returns at which rate blocks or downsampling intervals of a length get entries: each series has
+ * one for each such length in which it has a sample. */
 static double entries_per_s(const struct capacity_load *load, double length_s)
 {
     return fmin(load->series / length_s + created_per_s(load), samples_per_s(load));
@@ -88,8 +89,8 @@ static double row_bytes_per_s(const struct capacity_load *load, const struct cap
            entries_per_s(load, FORTNIGHT_S) * costs->index_bytes;
 }
 
-/* Returns how long data is stored. A block is only deleted as a whole, so that is up to a fortnight
- * longer than the retention. */
+/* Returns how long data is stored. A block is only deleted as a whole, so that is up to a block
+ * range longer than the retention. */
 static double stored_s(double retention_s)
 {
     return retention_s + fmin(fmax(retention_s - FORTNIGHT_S / 4, DAY_S), FORTNIGHT_S);
@@ -121,7 +122,7 @@ struct capacity_blocks capacity_blocks(const struct capacity_load *load,
 
 /* ---- A long query ---- */
 
-/* Returns the length of the rows that a long graph reads, or 0 if it reads samples. */
+/* Returns the resolution that a long graph reads, or 0 if it reads raw samples. */
 static double row_length_of(const struct capacity_load *load)
 {
     const double step_s = load->long_range_s / GRAPH_STEPS;
@@ -154,7 +155,7 @@ static struct capacity_query query_of(const struct capacity_load *load,
     const struct capacity_costs *costs = costs_of(model, nodes);
     const double range_s = load->long_range_s, row_s = row_length_of(load);
     const double share = load->long_series / load->series;
-    /* Only merged fortnights have rows. */
+    /* Only merged block ranges are downsampled. */
     const double rows_s = row_s > 0 ? fmax(0, range_s - UNMERGED * FORTNIGHT_S) : 0;
     const double blocks = shards_of(nodes) * (1 + range_s / FORTNIGHT_S);
     const double entries = load->long_series + share * range_s * entries_per_s(load, FORTNIGHT_S);

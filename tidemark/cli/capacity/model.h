@@ -19,7 +19,7 @@ struct capacity_machine {
 
 #define CAPACITY_MONTH_S (365.0 * 86400 / 12)
 #define CAPACITY_S3_LATENCY_S 0.02
-/* Downsampling makes rows of 5 minutes and rows of an hour. */
+/* Downsampling has the resolutions 5 minutes and 1 hour. */
 #define CAPACITY_RESOLUTIONS 2
 
 struct capacity_load {
@@ -50,7 +50,7 @@ struct capacity_blocks {
 /* What the long query costs. It is cold if none of its pages is in the block cache. */
 struct capacity_query {
     double series, samples; /* In its whole range. */
-    double row_s;           /* Length of the rows that it reads; 0: it reads only samples. */
+    double row_s;           /* The resolution that it reads; 0: it reads only raw samples. */
     double cold_cpu_s, warm_cpu_s;
     double memory_bytes;             /* Its own. */
     double read_bytes, cached_bytes; /* Cold: from blocks, and what that adds to the cache. */

@@ -22,7 +22,7 @@ struct tide_compactor_options {
      * earlier process are removed. Only one compactor may use it at a time. */
     const char *temp_dir;
     /* Most shards that are merged at a time, up to TIDE_COMPACTOR_THREADS_MAX. 0 means 1. Fewer are
-     * if memory_bytes_max is small, or if their merges would take more than a quarter of the
+     * merged if memory_bytes_max is small, or if their merges would take more than a quarter of the
      * blocks' disk space. Small merges mostly wait, so several of them run in each shard. */
     unsigned threads;
     /* Most bytes of blocks that all merges together read in a second. They write about as many. 0
@@ -32,11 +32,11 @@ struct tide_compactor_options {
     /* About how much memory all merges may use. A merge takes up to 64 MiB, whatever the size of
      * its blocks. With less it is slower. 0 means no limit. */
     uint64_t memory_bytes_max;
-    /* Returns whether to merge only what is asked for, because others merge the rest. The response
-     * may change. NULL means no. Threads: called from any thread. */
+    /* Returns whether to merge only on request, because other compactors do the regular merges. The
+     * result may change. NULL means no. Threads: called from any thread. */
     bool (*on_demand)(void *on_demand_context);
     void *on_demand_context;
-    /* Returns whether to downsample completed block ranges. The response may change. NULL means no.
+    /* Returns whether to downsample completed block ranges. The result may change. NULL means no.
      * Threads: called from any thread. */
     bool (*downsamples)(void *context);
     /* Returns the most bytes that a tenant's blocks may have in each shard before the oldest are
@@ -52,8 +52,8 @@ struct tide_compactor_options {
 TIDE_CHECK_RESULT enum tide_err tide_compactor_new(const struct tide_compactor_options *options,
                                                    struct tide_compactor **out,
                                                    struct tide_diag *diag);
-/* Tells the compactor to stop, without waiting. Current merges are abandoned, which loses no data.
- * Waiting and later calls return TIDE_ERR_CANCELED. Threads: safe to call from any thread. */
+/* Signals the compactor to stop, without waiting. Current merges are abandoned, which loses no
+ * data. Waiting and later calls return TIDE_ERR_CANCELED. Threads: safe to call from any thread. */
 void tide_compactor_stop(struct tide_compactor *compactor);
 /* Stops the compactor, waits for its threads and frees it. This takes at most as long as one call
  * of the catalog or the object store. No other call may be running. NULL is allowed. */
@@ -69,8 +69,8 @@ TIDE_CHECK_RESULT enum tide_err tide_compactor_compact_all(struct tide_compactor
                                                            struct tide_diag *diag);
 
 /* Merges everything in one shard in the same way, without waiting.
- * index  0 begins: it is set to the index up to which blocks and deletions are included (see
- *        tide_catalog.list). Later calls take it, also those of other compactors of the shard.
+ * index  Pass 0 first: it is set to the index up to which blocks and deletions are included (see
+ *        tide_catalog.list). Pass it to later calls, also to other compactors of the shard.
  * Errors, with a message in diag: TIDE_ERR_BUSY, it is not finished yet; TIDE_ERR_NOT_LEADER,
  * another process serves the shard; TIDE_ERR_CANCELED; the error of a merge that failed, after all
  * others are done. Threads: safe to call from any thread. */
@@ -101,7 +101,7 @@ struct tide_compactor_failure {
 };
 
 struct tide_compactor_status {
-    bool on_demand; /* It merges only what is asked for. */
+    bool on_demand; /* It merges only on request. */
     struct tide_compactor_merge running[TIDE_COMPACTOR_THREADS_MAX];
     size_t running_count;
     /* Merges that are due in the shards of this process, as of the last check. Running merges are

@@ -147,10 +147,10 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_open(const struct tide_ingester_op
                                                    struct tide_ingester **out,
                                                    struct tide_diag *diag);
 /* Changes retention, tenants, selectors, downsamples, tenants_max, limits and ahead_max_ms to those
- * of options; its other fields are ignored. The leader of each shard writes them into its log a
- * moment later, and they count from there on. If they would delete existing data of the shard, the
- * previous retention applies for another hour. Threads: any. Errors: TIDE_ERR_NO_MEMORY: nothing
- * changes. */
+ * of options; its other fields are ignored. The leader of each shard writes them into its log
+ * shortly afterwards, and they apply from that entry on. If they would delete existing data of the
+ * shard, the previous retention applies for another hour. Threads: any. Errors: TIDE_ERR_NO_MEMORY:
+ * nothing changes. */
 TIDE_CHECK_RESULT enum tide_err
 tide_ingester_settings_set(struct tide_ingester *ingester,
                            const struct tide_ingester_options *options);
@@ -196,9 +196,9 @@ const struct tide_catalog *tide_ingester_catalog(const struct tide_ingester *ing
 
 /* Returns the Raft node, for group 0 and for frames of other nodes. */
 struct tide_raft_node *tide_ingester_raft(const struct tide_ingester *ingester);
-/* Takes a newer cluster map; older ones are ignored. Replicas that this node should have are opened
- * and others destroyed, and the members of groups that it leads are changed one by one until they
- * are those of the map. Copies the map and returns at once. Threads: any. */
+/* Applies a newer cluster map; older ones are ignored. Replicas that this node should have are
+ * opened and others destroyed, and the members of groups that it leads are changed one by one until
+ * they are those of the map. Copies the map and returns at once. Threads: any. */
 void tide_ingester_map_set(struct tide_ingester *ingester, const struct tide_cluster_map *map);
 /* Transfers the leadership of each shard to another replica, and waits for that for at most
  * timeout_ms. A shard without another replica that could lead keeps its leader. For a node that is

@@ -1,4 +1,4 @@
-/* The KV store that services have in the shards of this node (tide/signal/kv.h). */
+/* The KV store (tide/signal/kv.h) in the shards of this node. */
 #ifndef TIDE_INGESTER_KV_H
 #define TIDE_INGESTER_KV_H
 

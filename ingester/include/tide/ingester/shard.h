@@ -1,4 +1,4 @@
-/* What a signal (tide/signal/signal.h) may ask of the ingester: the replicated state that decides
+/* The ingester's interface for signals (tide/signal/signal.h): the replicated state that decides
  * about a push, and the heads and blocks that a query reads. */
 #ifndef TIDE_INGESTER_SHARD_H
 #define TIDE_INGESTER_SHARD_H
@@ -17,7 +17,7 @@ void tide_ingester_each_head(struct tide_ingester *ingester, enum tide_signal_id
 
 /* ---- One replica of a shard. Only in tide_signal.decode and .apply. ---- */
 
-/* The times that decide about the items of a push. All replicas get the same. */
+/* The time bounds for the items of a push. All replicas get the same. */
 struct tide_push_bounds {
     int64_t oldest_ms, newest_ms; /* Items outside are rejected as too old or too new. */
     /* The clock is behind the time of the Raft log, so items after newest_ms are not the sender's
@@ -54,7 +54,7 @@ const struct tide_tenant_limits *tide_shard_limits(const struct tide_shard *shar
  * stands for all series. */
 uint32_t tide_shard_quota(const struct tide_shard *shard, struct tide_slice tenant,
                           struct tide_label label);
-/* Reports that this quota has kept a series from being created, so that the shard asks for a larger
+/* Reports that this quota has kept a series from being created, so that the shard requests a larger
  * one. Returns the error for the series' items, which may differ between replicas. */
 enum tide_err tide_shard_quota_exceeded(struct tide_shard *shard, struct tide_slice tenant,
                                         struct tide_label label);
@@ -81,7 +81,7 @@ struct tide_pinned {
 };
 
 /* Pins the requested shards. In a cluster each must first confirm that its state is as recent as
- * the limits ask for: by default, that it has all writes acknowledged before the call. Shards that
+ * the limits require: by default, that it has all writes acknowledged before the call. Shards that
  * cannot are left out if limits->missing is set. limits may be NULL. Errors with diag:
  * TIDE_ERR_NOT_LEADER, TIDE_ERR_UNAVAILABLE, TIDE_ERR_TIMEOUT, TIDE_ERR_NEWER. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
@@ -92,7 +92,7 @@ void tide_pinned_release(struct tide_pinned *pinned);
 /* Returns the tenant's head in the i-th shard, or NULL if it has none. */
 void *tide_pinned_head(const struct tide_pinned *pinned, size_t i);
 /* Returns whether anything in the i-th shard may have changed after this epoch
- * (tide/signal/changes.h) in a way that its head was not told of. */
+ * (tide/signal/changes.h) in a way that its head was not notified of. */
 bool tide_pinned_changed(const struct tide_pinned *pinned, size_t i, uint64_t since);
 /* Delays the removal of blocks that compactions replace, until the shards are released. */
 void tide_pinned_hold_blocks(struct tide_pinned *pinned);

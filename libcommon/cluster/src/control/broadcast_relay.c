@@ -15,7 +15,7 @@
 struct recipient {
     uint64_t process;
     const char *address;
-    bool is_waiting; /* Its answer may still come. */
+    bool is_waiting; /* Its response may still come. */
     bool has_responded;
     struct tide_slice text;
 };
@@ -51,7 +51,7 @@ static bool add(struct tide__relay *relay, const Cluster__Process *process, bool
     return true;
 }
 
-/* Answers the process that has asked, and frees the request. Call it without locks. */
+/* Responds to the requesting process, and frees the request. Call it without locks. */
 static void finish(struct tide__relay *relay)
 {
     struct tide_buf response = {0};
@@ -147,7 +147,7 @@ static void forward_locked(struct tide_control *control, struct tide__relay *rel
         if (w->ready && add(relay, &w->process.message, true))
             tide__watcher_send_locked(w, &update);
     for (const struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
-        (void)add(relay, &w->process.message, false); /* Not ready: it cannot answer. */
+        (void)add(relay, &w->process.message, false); /* Not ready: it cannot respond. */
 }
 
 static void begin(struct tide_control *control, struct tide__relay *relay)
@@ -183,7 +183,7 @@ static void begin(struct tide_control *control, struct tide__relay *relay)
     tide_buf_deinit(&text);
 }
 
-/* Returns how many processes may have to be asked. */
+/* Returns how many processes may have to get the request. */
 static size_t count_watchers(struct tide_control *control)
 {
     size_t count = 1; /* This one. */

@@ -23,7 +23,7 @@
 struct tide__identity {
     uint8_t cluster_id[16];
     uint32_t node;
-    uint64_t token; /* 0: the node is there from the beginning. */
+    uint64_t token; /* 0: the node is one of the initial nodes. */
 };
 /* Reads the identity of a directory. Errors with diag: TIDE_ERR_NOT_FOUND: it has none;
  * TIDE_ERR_CORRUPT; TIDE_ERR_INVALID; TIDE_ERR_IO. */
@@ -72,8 +72,8 @@ TIDE_CHECK_RESULT enum tide_err tide__settings_apply(const struct tide_cluster_m
                                                      void *context, struct tide_cluster_map **out,
                                                      struct tide_diag *diag);
 /* Does the same for a node that joins. Sets *node to the id that it has or gets. Further errors:
- * TIDE_ERR_UNAVAILABLE: the node should ask again later; TIDE_ERR_BUSY: a node that is alive has
- * its address. */
+ * TIDE_ERR_UNAVAILABLE: the node should retry later; TIDE_ERR_BUSY: a node that is alive has its
+ * address. */
 TIDE_CHECK_RESULT enum tide_err
 tide__join_apply(const struct tide_cluster_map *map, const Cluster__JoinRequest *join,
                  bool dead_is_replaced, tide__node_liveness_fn ask, void *context, uint32_t *node,
@@ -85,14 +85,14 @@ tide__join_apply(const struct tide_cluster_map *map, const Cluster__JoinRequest 
 struct tide__job {
     struct tide__job *next;
     struct tide_arena *arena;   /* Holds the job and all that it points to. */
-    struct tide_rpc_call *call; /* NULL: nobody waits for a response. */
+    struct tide_rpc_call *call; /* NULL: no caller waits for a response. */
     /* If both are NULL, the job is a command. */
     const Cluster__JoinRequest *join;
     const Cluster__RecoverRequest *recover;
     struct tide_cluster_command command;
 };
 
-/* A report. It stays while somebody reads it, even if a newer one has come. */
+/* A report. It stays while it is being read, even if a newer one has come. */
 struct tide__shared_report {
     uint32_t refs; /* Guarded by the lock of control. */
     struct tide_arena *arena;
@@ -122,7 +122,7 @@ struct tide__relay;
 /* The state of the reporting worker. Times are those of tide_clock_mono_ms(). */
 struct tide__reporter {
     struct tide_control *control;
-    uint32_t turn; /* How often group 0 was asked without knowing its leader. */
+    uint32_t turn; /* How often group 0 was called without knowing its leader. */
     int64_t log_at_ms, alive_at_ms;
     uint64_t number; /* The number of the last report. */
     /* The report from which the control leader knows the shards of this node, and that leader.
@@ -158,9 +158,9 @@ struct tide_control {
     struct tide_worker *relay_worker;
     /* Used by the reconciler worker only. Times are those of tide_clock_mono_ms(). */
     int64_t reconciled_ms;   /* When its last turn was; 0: there was none. */
-    int64_t step_at_ms;      /* When it next looks whether replicas should move. */
+    int64_t step_at_ms;      /* When it next checks whether replicas should move. */
     uint64_t stable_hash;    /* Hash of what it saw when nothing was to be done. */
-    int64_t stable_until_ms; /* Until then it does not look again while it sees the same. */
+    int64_t stable_until_ms; /* Until then it does not check again unless that hash changes. */
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. It is not held in calls of the
                              Raft library. */
@@ -171,8 +171,8 @@ struct tide_control {
     Cluster__Hello__State state;
     struct tide__identity identity;         /* When state is MEMBER. */
     struct tide_cluster_map *bootstrap_map; /* When state is PREPARED. */
-    struct tide_rpc_call
-        *bootstrap_call; /* A seed asks this one to keep proposed_map as the first map. */
+    struct tide_rpc_call *
+        bootstrap_call; /* The first map that a seed has sent for this one to keep: proposed_map. */
     struct tide_cluster_map *proposed_map;
     struct tide__job *first_job, *last_job;
     uint32_t job_count;
@@ -180,7 +180,8 @@ struct tide_control {
     /* When this node began to lead group 0, or went on after the process was halted: only reports
      * since then count. 0: it does not lead. */
     int64_t leading_since_ms;
-    int64_t format_ms; /* When the map last heard how long the next format level has waited. */
+    int64_t format_ms; /* When the map was last updated with how long the next format level has
+                          waited. */
     int64_t led_ms;    /* When group 0 was last known to have a leader. */
 
     pthread_mutex_t watch_lock; /* Guards the rest. Of other locks only that of the view is taken
@@ -197,7 +198,7 @@ static inline bool tide__control_leads_locked(const struct tide_control *control
     return control->leading_since_ms != 0;
 }
 /* Returns whether group 0 has had no leader for a while, since most of its replicas are down or out
- * of reach. Nodes then keep the reports that still reach them, so that people can see the state.
+ * of reach. Nodes then keep the reports that still reach them, so that operators can see the state.
  * Call it without locks. */
 bool tide__control_lost_quorum(struct tide_control *control);
 /* Returns whether this node has only just begun to lead group 0, and does not know yet which nodes
@@ -205,8 +206,8 @@ bool tide__control_lost_quorum(struct tide_control *control);
 bool tide__control_is_new_leader(struct tide_control *control);
 /* Returns what is known about a node. Call it without locks. */
 struct tide__node_liveness tide__control_node_liveness(void *context, uint32_t node);
-/* Fills the request with which this node joins or tells its new address. It borrows from control.
- */
+/* Fills the request with which this node joins or reports its new address. It borrows from
+ * control. */
 void tide__control_join_request(struct tide_control *control, Cluster__JoinRequest *out);
 
 /* ---- watch.c ---- */
@@ -244,15 +245,16 @@ void tide__join_end(struct tide_control *control);
 TIDE_CHECK_RESULT enum tide_err tide__services_register(struct tide_control *control,
                                                         struct tide_rpc_server *server);
 void tide__job_reply(struct tide__job *job, enum tide_err err, const char *detail,
-                     struct tide_buf *response); /* Answers the caller and frees the job. */
-/* Answers a RecoverRequest, on the reconciler thread. */
+                     struct tide_buf *response); /* Responds to the caller and frees the job. */
+/* Handles a RecoverRequest, on the reconciler thread. */
 void tide__recover_handle(struct tide_control *control, struct tide__job *job);
 /* Gives an encoded JoinRequest to the reconciler thread, or passes it on to the control leader.
- * call gets the response; NULL: nobody waits for one. */
+ * call gets the response; NULL: no caller waits for one. */
 void tide__join_submit(struct tide_control *control, struct tide_rpc_call *call,
                        struct tide_slice request);
 /* Keeps a report as the last one of its node. Takes over the arena that holds it. Returns the
- * number of the report from which the shards of this node are known; 0: a report must tell them. */
+ * number of the report from which the shards of this node are known; 0: a report must include
+ * them. */
 uint64_t tide__reports_store(struct tide_control *control, Cluster__Report *report,
                              struct tide_arena *arena);
 void tide__reports_unref_locked(struct tide__shared_report *kept);
@@ -277,7 +279,7 @@ bool tide__has_role(const char *roles, const char *role);
 void tide__process_register_locked(struct tide__watcher *watcher, const Cluster__Process *process);
 /* Frees the watchers that have been gone for silent_ms, and those that never registered. */
 void tide__processes_forget_locked(struct tide_control *control, int64_t silent_ms);
-/* Lists all processes, this one and the silent ingesters of the map too; *out is the caller's.
+/* Lists all processes, this one and the unreachable ingesters of the map too; *out is the caller's.
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__processes(struct tide_control *control,
                                                 const struct tide_cluster_map *map,
@@ -323,12 +325,13 @@ int64_t tide__report(void *reporter);
 TIDE_CHECK_RESULT enum tide_err tide__group0_new(struct tide_control *control,
                                                  struct tide__group0 **out);
 void tide__group0_free(struct tide__group0 *group);
-/* Opens or destroys the replica of group 0 here, as the map asks, and cuts its log. Where it leads,
- * it also changes the members of the group. Returns whether nothing is going on: the replica is
- * quiescent, or there is none and none is wanted. The reconciler thread is woken when quiescence
+/* Opens or destroys the replica of group 0 here, as the map requires, and cuts its log. Where it
+ * leads, it also changes the members of the group. Returns whether nothing is going on: the replica
+ * is quiescent, or there is none and none is wanted. The reconciler thread is woken when quiescence
  * ends. */
 bool tide__group0_maintain(struct tide__group0 *group, const struct tide_cluster_map *map);
-/* Asks another node to lead group 0, since this one stops. Does not wait for it. */
+/* Transfers the leadership of group 0 to another node, since this one stops. Does not wait for
+ * it. */
 void tide__group0_transfer_leadership(struct tide__group0 *group);
 /* Returns the newest map if this node leads group 0, else NULL. The caller releases it with
  * tide_cluster_map_free(). */

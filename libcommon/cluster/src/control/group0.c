@@ -43,7 +43,7 @@ struct tide__group0 {
     const struct tide_cluster_map *map; /* NULL: none yet. */
     uint64_t term;                      /* In which this replica leads; 0: it does not. */
     bool fetching;
-    uint64_t ticket; /* Ticket of the fetch that must be answered. */
+    uint64_t ticket; /* Ticket of the fetch that must be completed. */
     /* Contents of the next report. */
     bool reports;
     bool reports_members; /* This replica leads, so that members is known. */
@@ -153,7 +153,7 @@ static void failed(void *context, void *token, enum tide_err err)
 }
 
 /* Takes note of a checkpoint to fetch. Its manifest is the map, so there are no files to bring. The
- * reconciler thread answers, since it has the handle of the group. */
+ * reconciler thread completes the fetch, since it has the handle of the group. */
 static void fetch(void *context, uint64_t ticket, uint64_t from, uint64_t index,
                   struct tide_slice manifest)
 {

@@ -1,12 +1,12 @@
 /* How a node gets its identity.
  *
  * If there is no cluster yet, the first of the sorted seeds begins one. It waits until all other
- * seeds have answered that they are empty and have the same list of seeds. Then it makes the first
+ * seeds have responded that they are empty and have the same list of seeds. Then it makes the first
  * map and
  *
  *   1. saves it as "cluster.founding",
  *   2. has every other seed save it, too (Found),
- *   3. saves its own identity. From this moment on the cluster exists.
+ *   3. saves its own identity. From then on the cluster exists.
  *
  * The other seeds learn of step 3 from any node that has an identity of this cluster (Hello), and
  * save theirs. A seed that is stopped in between goes on from its file. Before step 3 no seed takes
@@ -14,8 +14,8 @@
  * later is a new node. Only the first seed decides, and by one file: one list of seeds makes one
  * cluster.
  *
- * If there is a cluster, the node draws a token, saves it, and asks to join. The cluster answers
- * the same token with the same id. */
+ * If there is a cluster, the node draws a token, saves it, and requests to join. The cluster
+ * returns the same id for the same token. */
 #include "control_private.h"
 
 #include "tide/base/clock.h"
@@ -37,14 +37,14 @@
  * stopped. */
 #define BUSY_MS 10000
 /* For this long a node that has lost its map waits for another seed to send one. Then it fails, so
- * that whoever has started it sees the reason. */
+ * that the operator sees the reason. */
 #define LOST_MAP_MS 10000
 
 struct joiner {
     struct tide_control *control;
     const _Atomic bool *stop;
     struct tide_rpc_channel **channels; /* One for each seed. NULL: the seed is this node. */
-    const Cluster__Hello **hellos;      /* One for each seed. NULL: it has not answered. */
+    const Cluster__Hello **hellos;      /* One for each seed. NULL: it has not responded. */
     struct tide_arena *arena;           /* Holds hellos. */
     uint32_t self; /* The index of this node among the seeds. UINT32_MAX: it is no seed. */
     int64_t log_at_ms;
@@ -159,7 +159,7 @@ static enum tide_err become(struct tide_control *control, const struct tide_clus
     return TIDE_OK;
 }
 
-/* ---- Answering other seeds ---- */
+/* ---- Responses to other seeds ---- */
 
 static void handle_hello(void *context, struct tide_rpc_call *call, struct tide_buf *request)
 {
@@ -261,7 +261,7 @@ void tide__join_end(struct tide_control *control)
         tide_rpc_reply(call, TIDE_ERR_UNAVAILABLE, "this node is stopping", NULL);
 }
 
-/* Saves the first map that another seed has sent, if there is one, and answers. */
+/* Saves the first map that another seed has sent, if there is one, and responds. */
 static void accept_bootstrap(struct tide_control *control)
 {
     struct tide_cluster_map *map;
@@ -287,7 +287,7 @@ static void accept_bootstrap(struct tide_control *control)
     tide_rpc_reply(call, err, diag.text, NULL);
 }
 
-/* ---- Asking others ---- */
+/* ---- Requests to other seeds ---- */
 
 static void log_waiting(struct joiner *joiner, const char *what)
 {
@@ -398,8 +398,8 @@ static enum tide_err prepare_all(struct joiner *joiner)
     return stopped(joiner) ? TIDE_ERR_CANCELED : TIDE_OK;
 }
 
-/* Takes the identity that a member has answered with. An error sets why if the response cannot be
- * used, and diag if this node cannot go on. */
+/* Takes the identity that a member has returned. An error sets why if the response cannot be used,
+ * and diag if this node cannot go on. */
 static enum tide_err take_joined(struct tide_control *control, struct tide_slice bytes,
                                  uint64_t token, struct tide_diag *why, struct tide_diag *diag)
 {
@@ -420,7 +420,7 @@ static enum tide_err take_joined(struct tide_control *control, struct tide_slice
     return err;
 }
 
-/* Asks a member to let this node in. */
+/* Sends a join request to a member. */
 static enum tide_err join_through(struct joiner *joiner, uint32_t i, struct tide_diag *diag)
 {
     struct tide_control *control = joiner->control;
@@ -455,8 +455,8 @@ static enum tide_err join_through(struct joiner *joiner, uint32_t i, struct tide
     return diag != NULL && diag->text[0] != 0 ? err : TIDE_ERR_UNAVAILABLE;
 }
 
-/* Asks all seeds once and does what follows from their responses. Returns TIDE_OK if this node now
- * has an identity, and TIDE_ERR_UNAVAILABLE if it should ask again. */
+/* Contacts all seeds once and acts on their responses. Returns TIDE_OK if this node now has an
+ * identity, and TIDE_ERR_UNAVAILABLE if it should retry. */
 static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
 {
     struct tide_control *control = joiner->control;
@@ -481,7 +481,7 @@ static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
             tide_diag_set(&missing, "seed %s has a different list of seeds", control->seeds[i]);
     }
     accept_bootstrap(control);
-    if (stopped(joiner)) /* Not all seeds were asked. */
+    if (stopped(joiner)) /* Not all seeds were contacted. */
         return TIDE_ERR_UNAVAILABLE;
     if (member != UINT32_MAX) {
         /* Only this thread changes the bootstrap map. */

@@ -79,8 +79,8 @@ struct list {
     size_t count;
 };
 
-/* Lists a process once: it may have had several streams, and its last sign counts. One without an
- * id is a node that the map tells of. */
+/* Lists a process once: it may have had several streams, and its latest activity counts. One
+ * without an id is a node from the map. */
 static void add(struct list *list, const Cluster__Process *process, int64_t silent_ms)
 {
     for (size_t i = 0; i < list->count; i++) {

@@ -161,7 +161,7 @@ static void count(const struct tide_cluster_map *map, const struct tide_placemen
     tide_metric_set(&moving_shards, moving);
 }
 
-/* Does the same on a node that does not lead group 0. It counts only if nobody leads it. */
+/* Does the same on a node that does not lead group 0. It counts only if the group has no leader. */
 static void count_lost(struct tide_control *control)
 {
     struct tide_placement_node known[TIDE_CLUSTER_NODES_MAX];
@@ -183,7 +183,7 @@ static void count_lost(struct tide_control *control)
 }
 
 /* Returns a hash of what a step decides by, without the sizes of disks; 0: a report of an old
- * version does not tell whether its shards have changed. */
+ * version does not show whether its shards have changed. */
 static uint64_t hash_seen(const struct tide_cluster_map *map, uint64_t term,
                           const struct tide_placement_node *known)
 {

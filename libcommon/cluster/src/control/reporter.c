@@ -1,7 +1,7 @@
-/* The reporting thread. Once or twice a second it reports to the control leader, and once a
- * second it gives all watchers a keepalive. While no shard changes, reports leave out the
- * shards, which the leader knows from an earlier one. If the map has another address for this node,
- * it tells the cluster the right one, unless a process there has the same identity. */
+/* The reporting thread. Once or twice a second it reports to the control leader, and once a second
+ * it gives all watchers a keepalive. While no shard changes, reports leave out the shards, which
+ * the leader knows from an earlier one. If the map has another address for this node, it reports
+ * the right one to the cluster, unless a process there has the same identity. */
 #include "control_private.h"
 
 #include "tide/base/clock.h"
@@ -34,8 +34,8 @@ static void log_failure(struct tide__reporter *reporter, const char *what, enum 
              reason[0] != '\0' ? reason : tide_err_text(err));
 }
 
-/* Returns the connection to the control leader, or to a node that might lead it. NULL: it is
- * this node, or there is nobody to ask. */
+/* Returns the connection to the control leader, or to a node that might lead it. NULL: it is this
+ * node, or there is no such node. */
 static struct tide_rpc_channel *leader_channel(struct tide__reporter *reporter,
                                                const struct tide_cluster_map *map)
 {
@@ -182,7 +182,7 @@ static int64_t report(struct tide__reporter *reporter)
     return wait_ms;
 }
 
-/* Tells the cluster the address of this node and what has changed with its program. */
+/* Reports to the cluster the address of this node and what has changed with its program. */
 static void announce_address(struct tide__reporter *reporter, const struct tide_cluster_map *map)
 {
     struct tide_control *control = reporter->control;
@@ -208,7 +208,7 @@ static void announce_address(struct tide__reporter *reporter, const struct tide_
 }
 
 /* Returns whether another process that runs at this address has the identity of this one. An older
- * version does not tell. */
+ * version does not report it. */
 static bool has_duplicate(struct tide__reporter *reporter, const char *address)
 {
     const struct tide_control *control = reporter->control;

@@ -1,5 +1,5 @@
-/* Answers the calls that send reports, joins and commands and that ask for the status. An ingester
- * that does not lead group 0 passes joins, commands and requests on to the one that does, once. */
+/* Handles the RPCs for reports, joins, commands and the status. An ingester that does not lead
+ * group 0 passes joins, commands and requests on to the one that does, once. */
 #include "control_private.h"
 
 #include "tide/base/mem.h"

@@ -1,5 +1,5 @@
 /* Recovers shards that have lost most of their replicas permanently. This file has both sides: the
- * ingester that answers a RecoverRequest, and the command that finds the best replica of each
+ * ingester that handles a RecoverRequest, and the command that finds the best replica of each
  * shard.
  *
  * Of the replicas that are left, the one with the most advanced log is chosen (tide/raft/node.h).
@@ -10,13 +10,13 @@
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
-/* Time limit for a response. Nodes that are alive answer much sooner. */
+/* Time limit for a response. Nodes that are alive respond much sooner. */
 #define REQUEST_TIMEOUT_MS 3000
 #define POLL_MS 50
 /* How long all nodes together may take to open their replicas. */
 #define OPEN_MS 10000
 
-/* ---- Answering ---- */
+/* ---- Handling requests ---- */
 
 /* Gets the end of a log. Errors: TIDE_ERR_BUSY, the replica is not open yet; TIDE_ERR_NOT_FOUND and
  * TIDE_ERR_CORRUPT, there is none, or none that can be used. */
@@ -81,7 +81,7 @@ void tide__recover_handle(struct tide_control *control, struct tide__job *job)
     tide_buf_deinit(&response);
 }
 
-/* ---- Asking ---- */
+/* ---- Sending requests ---- */
 
 static enum tide_err ask(struct tide_cluster_view *view, const Cluster__RecoverRequest *request,
                          struct tide_raft_log_end *out, struct tide_diag *diag)
@@ -126,7 +126,7 @@ static enum tide_err ask_end(struct tide_cluster_view *view, uint32_t node, uint
     return ask(view, &request, out, diag);
 }
 
-/* Returns whether the node itself has answered, also with a refusal. INVALID comes from another
+/* Returns whether the node itself has responded, also with a refusal. INVALID comes from another
  * node that has got its address. */
 static bool has_responded(enum tide_err err)
 {
@@ -141,7 +141,7 @@ struct planner {
     const struct tide_cluster_map *map;
     const uint32_t *lost;
     uint32_t lost_count;
-    uint32_t silent[TIDE_CLUSTER_NODES_MAX]; /* They do not answer, but may come back. */
+    uint32_t silent[TIDE_CLUSTER_NODES_MAX]; /* They do not respond, but may come back. */
     uint32_t silent_count;
     int64_t until_ms; /* tide_clock_mono_ms() until which replicas may be opened. */
     struct tide_recovery *out;
@@ -172,8 +172,8 @@ static const char *address_of(const struct planner *planner, uint32_t node)
     return known == NULL ? "" : known->address;
 }
 
-/* Returns whether most voters answer: they have a leader, or will have one in a moment. The nodes
- * in `without` answer, but have lost their logs. */
+/* Returns whether most voters respond: they have a leader, or will have one soon. The nodes in
+ * `without` respond, but have lost their logs. */
 static bool has_majority(const struct planner *planner, const struct tide_raft_members *voters,
                          const uint32_t *without, uint32_t without_count)
 {
@@ -194,7 +194,7 @@ static bool is_better(const struct tide_raft_log_end *a, const struct tide_raft_
                                         : a->last_index > b->last_index;
 }
 
-/* Asks a node for the end of its log, until it has opened the replica. */
+/* Polls a node for the end of its log, until it has opened the replica. */
 static enum tide_err await_end(const struct planner *planner, uint32_t node, uint32_t shard,
                                struct tide_raft_log_end *out, struct tide_diag *diag)
 {
@@ -225,7 +225,7 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
 
         if (is_lost(planner, node))
             continue;
-        /* Asking a silent node takes long, so once is enough. */
+        /* Calling an unreachable node takes long, so once is enough. */
         err = is_silent(planner, node) ? TIDE_ERR_UNAVAILABLE
                                        : await_end(planner, node, shard, &end, &cause);
         if (!has_responded(err))
@@ -260,7 +260,7 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
     return TIDE_OK;
 }
 
-/* Checks that the nodes are known, and that none of them answers. */
+/* Checks that the nodes are known, and that none of them responds. */
 static enum tide_err check_lost(const struct planner *planner, struct tide_diag *diag)
 {
     for (uint32_t i = 0; i < planner->lost_count; i++) {

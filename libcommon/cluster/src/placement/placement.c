@@ -6,7 +6,7 @@
  *   3. When a leader that knows this map reports that the old one is no member any more, it is
  *      dropped.
  *
- * Each step is one change of the map. Whoever leads group 0 can take it, since the map has all that
+ * Each step is one change of the map. Any leader of group 0 can take it, since the map has all that
  * is needed. */
 #include "tide/cluster/placement.h"
 

@@ -17,7 +17,7 @@ struct tide__placement_node {
     bool usable;       /* It is active and not gone: it gets its share of replicas. */
     bool full;         /* It is alive, and its disk takes no writes. */
     bool target;       /* It is usable and alive and not full: it may get replicas and leads. */
-    bool needed;       /* Other nodes may need blocks on its disk, or it has not told yet. */
+    bool needed;       /* Other nodes may need blocks on its disk, or it has not reported yet. */
     uint32_t zone;     /* Nodes of one zone have the same number. */
     uint32_t load;     /* Replicas of shards it will have when all moves have ended. */
     uint32_t joins;    /* Replicas that are joining here. */
@@ -55,7 +55,8 @@ static inline bool tide__placement_is_voter(const struct tide_cluster_replica *r
 {
     return replica->state == TIDE_REPLICA_INITIAL || replica->state == TIDE_REPLICA_VOTER;
 }
-/* Returns what the leader reports about a member of its group, NULL if the replica is none. */
+/* Returns what the leader reports about a member of its group, NULL if the replica is not a
+ * member. */
 const Cluster__Member *tide__placement_member(const Cluster__ShardReport *leader, uint64_t replica);
 /* Returns whether the replica is a voter that its leader hears from, on a node that is alive. */
 bool tide__placement_healthy(const struct tide__placement *p, uint32_t shard, uint64_t replica);

@@ -1,8 +1,9 @@
-/* Keepalives between two nodes whose groups are quiescent. A group is quiescent when nobody writes
- * to it: its replicas exchange no heartbeats and need no ticks (quiescence.c). Instead, their nodes
- * send each other a digest of the groups that are quiescent. While a node receives the same digest
- * as its own, none of these groups has changed on the other node. If the digests differ, or if none
- * arrives, the groups wake as if their heartbeats had been missing since the last equal digest.
+/* Keepalives between two nodes whose groups are quiescent. A group is quiescent when it has no
+ * writes: its replicas exchange no heartbeats and need no ticks (quiescence.c). Instead, their
+ * nodes send each other a digest of the groups that are quiescent. While a node receives the same
+ * digest as its own, none of these groups has changed on the other node. If the digests differ, or
+ * if none arrives, the groups wake as if their heartbeats had been missing since the last equal
+ * digest.
  *
  * A group counts only in the digests between its leader's node and the nodes of its followers, and
  * not in those between followers. Pure, like group_private.h. */
@@ -22,7 +23,7 @@ struct tide__heartbeat {
     uint64_t heard_ms;
     uint64_t complete_ms; /* When a message that was certainly new had the same digest; 0: never. */
     /* Groups enter and leave quiescence on both nodes within some milliseconds of each other, so
-     * digests may also be equal for a moment only. */
+     * digests may also be equal only briefly. */
     uint64_t before, changed_ms;    /* The digest before the last changes, and when these began. */
     uint64_t received, received_ms; /* The last digest received, and when. */
 };
@@ -35,7 +36,7 @@ struct tide__heartbeats {
     unsigned replica_bits;
 };
 
-/* How a quiescent group is counted in the coalesced heartbeat state. All 0: it does not quiesce. */
+/* How a quiescent group is counted in the coalesced heartbeat state. All 0: it is not quiescent. */
 struct tide__quiescence {
     uint64_t key; /* Hash of the group's id, its term and its last index. */
     bool leads;

@@ -143,7 +143,7 @@ enum tide__message_type {
     TIDE__VOTE_RESULT,
     TIDE__INSTALL_SNAPSHOT,
     TIDE__TIMEOUT_NOW,
-    TIDE__READ_REQUEST, /* Added by Tidemark: asks for the current term. */
+    TIDE__READ_REQUEST, /* Added by Tidemark: requests the current term. */
     TIDE__READ_RESPONSE,
     TIDE__COALESCED_HEARTBEAT, /* Added by Tidemark, between nodes: coalesced_heartbeat_private.h.
                                 */

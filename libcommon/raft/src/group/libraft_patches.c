@@ -1,8 +1,8 @@
 #include "libraft_patches_private.h"
 
 #define SHORT_MS_MAX 5000
-/* After so many answers in a row with a lower index than the member has acknowledged before, these
- * are not just late. Heartbeats reach this number in five election timeouts. */
+/* After so many responses in a row with a lower index than the member has acknowledged before,
+ * these are not just late. Heartbeats reach this number in five election timeouts. */
 #define LOW_ANSWERS_MAX 50
 
 static const struct raft_server *own_server(const struct tide__group *group)
@@ -115,7 +115,7 @@ bool tide__patch_is_stuck(struct tide__group *group, const struct tide__message 
         group->raft.state != RAFT_LEADER || message->term != group->raft.current_term)
         return false;
     peer = tide__group_peer(group, message->from);
-    /* While a member fetches a snapshot, it answers with index 0. */
+    /* While a member fetches a snapshot, it responds with index 0. */
     if (message->log_index == 0 || message->log_index >= tide__group_match(group, message->from))
         peer->low_answers = 0;
     else

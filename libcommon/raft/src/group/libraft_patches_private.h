@@ -33,8 +33,8 @@
  * the request, and then three nodes with different terms and logs may never elect a leader. */
 #define TIDE__PATCH_PRE_VOTE 512u
 /* Votes are granted whatever the replica's own role is, because that may be outdated. A replica
- * that has not heard from its leader for an election timeout forgets it when it is asked for a
- * vote. In libraft, a non-voter never does that, and a voter only when it starts an election
+ * that has not heard from its leader for an election timeout forgets it when it gets a vote
+ * request. In libraft, a non-voter never does that, and a voter only when it starts an election
  * itself, which takes up to twice as long. */
 #define TIDE__PATCH_ROLE 1024u
 /* Each further round of an election begins with a pre-vote and disrupts no leader. In libraft,
@@ -58,23 +58,23 @@
  * member's refusals for old ones and sends nothing for ten minutes. */
 #define TIDE__PATCH_RESEND_SNAPSHOT 262144u
 
-/* Each time that a leader checks who has answered, it sends a heartbeat to all members. libraft
+/* Each time that a leader checks who has responded, it sends a heartbeat to all members. libraft
  * sends none if it has just sent entries, but still expects a new response by the next check. If
  * writes pause then, it considers the members unreachable, and the next write waits for the next
  * heartbeat. After quiescence this is likely, because a check is overdue. */
 #define TIDE__PATCH_HEARTBEAT 524288u
 
-/* Entries are sent to a member again only after it has answered. libraft repeats a whole window
- * of them with every heartbeat to a member that is down. Reading them from the log can take so long
+/* Entries are sent to a member again only after it has responded. libraft repeats a whole window of
+ * them with every heartbeat to a member that is down. Reading them from the log can take so long
  * that the loop thread misses the heartbeats of all its groups. */
 #define TIDE__PATCH_PROBE 1048576u
 
-/* Reads: a leader asks a majority for its term before it answers. */
+/* Reads: a leader asks a majority for its term before it serves the read. */
 #define TIDE__PATCH_READ_ROUND 4096u
-/* Reads: a leader answers only after an entry of its own term is committed. Before that, its commit
- * index may be lower than what an earlier leader acknowledged. */
+/* Reads: a leader serves them only after an entry of its own term is committed. Before that, its
+ * commit index may be lower than what an earlier leader acknowledged. */
 #define TIDE__PATCH_READ_TERM 8192u
-/* Reads: a replica that does not lead answers only if the members are still those that it has
+/* Reads: a replica that does not lead serves them only if the members are still those that it has
  * asked. */
 #define TIDE__PATCH_READ_MEMBERS 16384u
 
@@ -88,7 +88,7 @@ static inline bool tide__patch_enabled(const struct tide__group *group, unsigned
 
 /* Patches for a received message, which is a copy whose first entries may be removed. */
 bool tide__patch_drops_append(const struct tide__group *group, const struct tide__message *message);
-/* Answers a message of a leader whose term is over. Returns false if it is another message. */
+/* Responds to a message of a leader whose term is over. Returns false if it is another message. */
 bool tide__patch_refuses_leader(const struct tide__group *group,
                                 const struct tide__message *message);
 /* Returns whether the sender of a response will get no entries from this leader any more. */
@@ -113,7 +113,7 @@ bool tide__patch_votes_without_role(const struct tide__group *group,
 /* Corrects a message before it is sent. */
 void tide__patch_correct_vote_result(const struct tide__group *group,
                                      struct tide__message *message);
-/* Call this for each message that is sent. Turns an unanswered repetition into a heartbeat. */
+/* Call this for each message that is sent. Turns an pending repetition into a heartbeat. */
 void tide__patch_limit_probe(struct tide__group *group, struct tide__message *message);
 /* Call this before checking the election timeout. libraft waits one to two election timeouts,
  * and again after a split vote; while it follows, it keeps the number that it has drawn. Here it

@@ -2,9 +2,9 @@
  * something happens. Safety never depends on heartbeats, so all that matters is that a group wakes
  * in time.
  *
- * When nothing was written for a moment and all members have the whole log, the leader offers in
- * its heartbeats to quiesce. A follower that has applied the whole log accepts in its response, and
- * quiesces. When all have accepted, the leader quiesces, too. Old versions ignore the offer, so
+ * When nothing was written for a short time and all members have the whole log, the leader offers
+ * in its heartbeats to quiesce. A follower that has applied the whole log accepts in its response,
+ * and quiesces. When all have accepted, the leader quiesces, too. Old versions ignore the offer, so
  * groups with them do not quiesce.
  *
  * Any message except those for reads wakes a replica, and so does any event that libraft must
@@ -72,7 +72,7 @@ void tide__quiesce_offer(struct tide__group *group)
         return;
     group->quiesce.offer_ms = may_offer(group) ? group->now_ms : 0;
     if (group->quiesce.offer_ms != 0)
-        begin_if_all_quiesce(group); /* A single member asks nobody. */
+        begin_if_all_quiesce(group); /* A single member sends no requests. */
 }
 
 void tide__quiesce_mark(struct tide__group *group, struct tide__message *message)

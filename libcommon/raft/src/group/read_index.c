@@ -1,15 +1,14 @@
 /* Linearizable reads without writing to the log (ReadIndex: Ongaro 2014, section 6.4). A leader
  * notes its commit index and asks the voters for their terms. If a majority still has the leader's
  * term, no other leader was elected before the reads arrived, so everything committed by then is
- * known here. The reads are answered when that is applied.
- * Answers count only for their round. Round numbers are never reused, not even after a restart, so
- * a late response proves nothing. A round asks the members that were current when it began: every
- * leader elected before that had a majority which overlaps theirs. Reads that arrive during a round
- * wait for the next one.
+ * known here. The reads are served when that is applied. Responses count only for their round.
+ * Round numbers are never reused, not even after a restart, so a late response proves nothing. A
+ * round asks the members that were current when it began: every leader elected before that had a
+ * majority which overlaps theirs. Reads that arrive during a round wait for the next one.
  *
  * Another replica asks the voters for their last index, too (quorum reads: Charapko, Ailijiang and
  * Demirbas 2019). What was committed before is in the logs of a majority, which overlaps the one
- * that answers, so it comes no later than the highest of these indexes. The reads are answered when
+ * that responds, so it comes no later than the highest of these indexes. The reads are served when
  * that is applied here. This needs no response of the leader. The majorities overlap if the members
  * are the same or differ by one. If there was a second change, a voter of the first one has the
  * entry of that change in its log. This replica then applies the entry, notices that its members
@@ -144,7 +143,7 @@ static void answer_applied(struct tide__group *group)
     struct tide__read **list = &reads->confirmed;
     uint64_t applied =
         group->applied > group->applied_at_open ? group->applied : group->applied_at_open;
-    /* If the application cannot continue, answer with what it has. A leader acknowledges only what
+    /* If the application cannot continue, respond with what it has. A leader acknowledges only what
      * it has applied, and entries acknowledged by earlier leaders come before its first own
      * entry. */
     const bool all = reads->leads && group->stalled &&

@@ -27,7 +27,7 @@ struct tide__reads {
     struct tide__read *waiting, *confirming, *confirmed;
     uint64_t round; /* Number of the last round. */
     uint64_t rounds;
-    uint64_t term; /* Term of the round. A leader counts only answers with this term. */
+    uint64_t term; /* Term of the round. A leader counts only responses with this term. */
     bool leads;    /* Whether this replica led when the round began. */
     uint64_t sent_ms;
     struct tide__members members; /* The members when the round began. */
@@ -40,12 +40,12 @@ struct tide__peer {
     uint64_t contact_ms;
     uint64_t sent_snapshot_ms; /* 0 if none was sent. */
     uint64_t sent_snapshot_index;
-    uint64_t unanswered_index; /* First of the entries sent last; 0 if it has answered since. */
+    uint64_t unanswered_index; /* First of the entries sent last; 0 if it has responded since. */
     uint64_t goal; /* Last index of this log at goal_ms. A new goal is set when the member has
                       reached it. */
     uint64_t goal_ms;
     uint64_t quiesce_ms;  /* When it last accepted to quiesce. */
-    uint32_t low_answers; /* Last answers with a lower index than it had acknowledged. */
+    uint32_t low_answers; /* Last responses with a lower index than it had acknowledged. */
 };
 
 struct tide__quiesce {
@@ -90,7 +90,7 @@ struct tide__group {
     struct tide__conf_at *confs;
     size_t conf_count;
     size_t conf_capacity;
-    size_t conf_passed; /* How many of confs libraft has been told about. */
+    size_t conf_passed; /* How many of confs libraft has been notified of. */
 
     struct tide__snapshot *snapshot; /* The last durable snapshot, or NULL. */
     bool installing;

@@ -620,7 +620,7 @@ enum tide_err tide__db_clean(struct tide__db *db, struct tide_diag *diag)
         return TIDE_OK;
     if (segments->list[0].used > 0)
         err = move_first(db, diag);
-    /* The file stays if an entry in it is damaged. Whoever reads that entry reports it. */
+    /* The file stays if an entry in it is damaged. The code that reads that entry reports it. */
     if (err == TIDE_ERR_CORRUPT)
         return TIDE_OK;
     db->cleans = true; /* The next file may be removed, too. */

@@ -39,7 +39,7 @@ TIDE_CHECK_RESULT enum tide_err tide__db_reader_next(struct tide__db_reader *rea
 
 /* Removes the oldest file if nothing in it is needed, or if more than half of all files is deleted
  * entries: then what is needed of it is written again. Called by the writer after each batch, so
- * that nobody waits for it. Errors: like tide__db_write(). */
+ * that no request waits for it. Errors: like tide__db_write(). */
 TIDE_CHECK_RESULT enum tide_err tide__db_clean(struct tide__db *db, struct tide_diag *diag);
 /* Returns the size of all files, including deleted entries. Called by the writer. */
 uint64_t tide__db_bytes(const struct tide__db *db);

@@ -1,5 +1,5 @@
-/* Entries of a group are numbered without gaps, so an array of places is enough. While the log is
- * replayed, there may be gaps: entries that were copied from a removed segment stand behind later
+/* Entries of a group are numbered without gaps, so an array of locations is enough. While the log
+ * is replayed, there may be gaps: entries that were copied from a removed segment come after later
  * ones. */
 #include "log_index_private.h"
 
@@ -71,8 +71,8 @@ static enum tide_err extend(struct tide__group_index *content, uint64_t index)
 
     if (more > GAP_MAX)
         return TIDE_ERR_CORRUPT;
-    /* Moves the places to the beginning when half of the array is free, so that this takes linear
-     * time overall. */
+    /* Moves the locations to the beginning when half of the array is free, so that this takes
+     * linear time overall. */
     if (before || (content->front > 0 && content->count <= content->front)) {
         err = tide_mem_grow((void **)&content->locations, &content->capacity,
                             content->count + front, sizeof(*content->locations));

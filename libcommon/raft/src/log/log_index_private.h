@@ -27,7 +27,7 @@ struct tide__group_index {
     struct tide_buf meta, snapshot; /* Values of these records; empty if there are none. */
     struct tide__marked *marks;     /* Sorted. */
     size_t mark_count, mark_capacity;
-    uint64_t first; /* Index of the first entry, whose place is places[front]. */
+    uint64_t first; /* Index of the first entry, whose location is places[front]. */
     struct tide__entry_location *locations;
     size_t front, count, capacity;
 };
@@ -38,10 +38,10 @@ struct tide__log_index {
 };
 
 void tide__log_index_deinit(struct tide__log_index *contents);
-/* Returns what there is of a group, or NULL. */
+/* Returns the index of a group, or NULL. */
 struct tide__group_index *tide__log_index_find(const struct tide__log_index *contents,
                                                uint32_t group);
-/* Returns the place of an entry, or NULL. */
+/* Returns the location of an entry, or NULL. */
 const struct tide__entry_location *tide__group_index_find(const struct tide__group_index *content,
                                                           uint64_t index);
 /* Applies the records of a batch, and counts the used bytes of all segments. After an error only a

@@ -7,7 +7,7 @@
 /* First byte of a key. */
 enum tide__key_kind {
     TIDE__KEY_CUT = 'C',    /* Deletes entries and marks. */
-    TIDE__KEY_REMOVE = 'D', /* Deletes all that there is of a group. */
+    TIDE__KEY_REMOVE = 'D', /* Deletes all data of a group. */
     TIDE__KEY_ENTRY = 'L',  /* A log entry. */
     TIDE__KEY_META = 'M',   /* Term and vote of a group. */
     TIDE__KEY_SNAPSHOT = 'S',

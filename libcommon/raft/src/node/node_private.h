@@ -344,7 +344,7 @@ void tide__quiesce_update(struct tide_raft_group *group, const struct tide__grou
 /* Returns a time for stats.complete_ms if this replica is quiescent and does not lead; otherwise 0.
  */
 uint64_t tide__quiesce_complete_ms(const struct tide_raft_group *group);
-/* Gets the members of a group that is quiescent. Returns false if it does not. */
+/* Gets the members of a group that is quiescent. Returns false if it is not. */
 bool tide__quiesce_members(const struct tide_raft_group *group, struct tide_raft_members *out);
 /* Sends the digests of the groups that are quiescent here to the other nodes. */
 void tide__quiesce_send_heartbeats(struct tide__loop *loop);

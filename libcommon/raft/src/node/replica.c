@@ -232,7 +232,7 @@ static void reading_done(struct tide_raft_group *group, struct tide__read *read,
     tide_mem_free(reading);
 }
 
-/* Returns the result of reads that find the group closed. A single voter can still answer them:
+/* Returns the result of reads that find the group closed. A single voter can still serve them:
  * nothing is acknowledged while the log is broken, so what it has applied is up to date. */
 static enum tide_err closed_read_err(const struct tide_raft_group *group)
 {
@@ -353,8 +353,8 @@ void tide__replica_restart(struct tide_raft_group *group)
     group->retry_ms = tide__now_ms() + REOPEN_MS;
 }
 
-/* Excludes the replica from the group, because its log does not match what it told others. It must
- * be replaced. */
+/* Excludes the replica from the group, because its log does not match what it acknowledged to
+ * others. It must be replaced. */
 static void abandon_log(struct tide_raft_group *group)
 {
     atomic_store_explicit(&group->lost, true, memory_order_relaxed);

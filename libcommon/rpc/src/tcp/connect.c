@@ -1,4 +1,4 @@
-/* Opens TCP streams. The client first asks for a port and a ticket over gRPC. So a client gets a
+/* Opens TCP streams. The client first requests a port and a ticket over gRPC. So a client gets a
  * TCP stream only if it may call the method over gRPC. Servers without TCP streams do not
  * know this call, and then the stream goes over gRPC. */
 #define _GNU_SOURCE /* accept4() */
@@ -149,7 +149,7 @@ static void greet_first(struct tide__tcp_stream *stream, const uint8_t ticket[TI
     stream->first_end += TIDE__GREETING_BYTES;
 }
 
-/* Takes the answer with the port and the ticket. */
+/* Takes the response with the port and the ticket. */
 static void responded(void *context, enum tide_err err, const char *detail, struct tide_buf *answer)
 {
     struct tide__tcp_stream *stream = context;

@@ -225,7 +225,7 @@ void tide__tcp_fail_locked(struct tide__tcp_stream *stream, enum tide_err err, c
 {
     if (stream->state == TIDE__TCP_FAILED)
         return;
-    /* The server has never answered. Perhaps a firewall or proxy accepts connections but forwards
+    /* The server has never responded. Perhaps a firewall or proxy accepts connections but forwards
      * no data, or the server has too many connections. So the next stream goes over gRPC. */
     if (stream->state == TIDE__TCP_OPEN && stream->channel != NULL && !stream->responded &&
         err != TIDE_ERR_CANCELED)

@@ -22,7 +22,7 @@
 /* If a server cannot be reached on its TCP port, new streams to it go over gRPC for this long. */
 #define BLOCKED_MS 600000
 /* The same if the failure came at once and so delayed nothing. The server may be of an old version,
- * and come back as a new one after a moment. */
+ * and come back as a new one shortly afterwards. */
 #define REFUSED_MS 10000
 
 /* ---- Receiving; on the loop's thread ---- */
@@ -293,7 +293,7 @@ struct tide__tcp_stream *tide__tcp_new(struct tide_rpc_env *env)
     return stream;
 }
 
-/* Tells the user that the stream has ended. From then on, only the loop's thread uses it. */
+/* Notifies the user that the stream has ended. From then on, only the loop's thread uses it. */
 static void notify_closed(struct tide__tcp_stream *stream)
 {
     if (stream->closed)

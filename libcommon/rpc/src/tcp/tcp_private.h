@@ -37,7 +37,7 @@ struct tide__tcp_loop {
 
 TIDE_CHECK_RESULT enum tide_err tide__tcp_loop_new(struct tide__tcp_loop **out);
 void tide__tcp_loop_free(struct tide__tcp_loop *loop);
-/* Waits until the thread has handled all events that it may have got before this call. */
+/* Waits until the thread has handled all events that it may have received before this call. */
 void tide__tcp_loop_wait(struct tide__tcp_loop *loop);
 /* Lets the thread look at a stream soon. */
 void tide__tcp_schedule(struct tide__tcp_stream *stream);
@@ -88,7 +88,7 @@ struct tide__tcp_stream {
     enum tide__tcp_state state;
     bool refused;       /* A message was refused; drained() must be called when there is room. */
     bool waits_out;     /* Waits until the socket takes more bytes. */
-    bool awaits_ticket; /* The client has asked for a ticket, and has no response yet. */
+    bool awaits_ticket; /* The client has requested a ticket, and has no response yet. */
     bool responded;     /* The other side has sent a frame. */
     bool paused;
     bool resumed;

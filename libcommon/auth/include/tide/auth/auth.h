@@ -23,11 +23,12 @@ struct tide_slice tide_identity_name(const struct tide_identity *identity);
 bool tide_identity_has_right(const struct tide_identity *identity, enum tide_right right);
 bool tide_identity_has_all_tenants(const struct tide_identity *identity);
 
-/* Resolves the tenant of a request. named is its X-Scope-OrgID, such as "a" or "a|b", or empty.
- * An identity with a single tenant need not name it. identity is NULL if there are no users.
+/* Resolves the tenant of a request. named is its X-Scope-OrgID, such as "a" or "a|b", or empty. An
+ * identity with a single tenant need not name it. identity is NULL if there are no users.
  * must_name: there is no default tenant. *out borrows from named or identity. Returns
  * TIDE_ERR_FORBIDDEN with diag if the tenant must be named or belongs to others. It is not
- * TIDE_ERR_DENIED, because browsers forget the password after status 401, and ask for it again. */
+ * TIDE_ERR_DENIED, because browsers forget the password after status 401, and prompt for it
+ * again. */
 TIDE_CHECK_RESULT enum tide_err tide_auth_tenant(const struct tide_identity *identity,
                                                  struct tide_slice named, bool must_name,
                                                  struct tide_slice *out, struct tide_diag *diag);
@@ -72,7 +73,7 @@ TIDE_CHECK_RESULT enum tide_err tide_auth_identify(struct tide_auth *auth,
 TIDE_CHECK_RESULT enum tide_err tide_auth_login(struct tide_auth *auth,
                                                 const struct tide_credentials *credentials,
                                                 struct tide_identity **out, struct tide_diag *diag);
-/* Returns the value of the header WWW-Authenticate that asks for credentials. */
+/* Returns the value of the header WWW-Authenticate that requests credentials. */
 const char *tide_auth_challenge(struct tide_auth *auth);
 /* Returns whether rate_limit of the file allows another request now. */
 bool tide_auth_rate_limit_allows(struct tide_auth *auth);

@@ -19,7 +19,7 @@ struct tide_backup_listing {
     bool flushes;             /* Flushes the heads into blocks first, which may take minutes. */
 };
 
-/* What a restored block's file does not say about itself. */
+/* The properties of a restored block that are not stored in its file. */
 struct tide_backup_upload {
     enum tide_signal_id signal;
     /* The time range of a downsampled block. min_ms > max_ms if it is unknown. */

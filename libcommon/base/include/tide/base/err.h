@@ -58,8 +58,8 @@ const char *tide_err_name(enum tide_err err);
 /* Returns the HTTP status for a reply with this error; 200 for TIDE_OK. */
 int tide_err_http_status(enum tide_err err);
 
-/* A message that tells the sender of invalid input what is wrong and where. The caller owns it.
- * Every function that takes a diag also accepts NULL. */
+/* A message that explains to the sender of invalid input what is wrong and where. The caller owns
+ * it. Every function that takes a diag also accepts NULL. */
 struct tide_diag {
     char text[512]; /* Valid UTF-8, NUL-terminated; "" if nothing was reported. */
 };

@@ -4,8 +4,8 @@
  * in Protocol Buffers need no new level, because older programs ignore them.
  *
  * Level 1 has all formats of the first programs. Level 2 adds pushes with results of rules, pushes
- * that name their senders, and rules with limits of series for each tenant. Level 3 adds pushes
- * that replace results in blocks, and tombstones for these results.
+ * that name their HA replicas, and shard settings with per-tenant series limits. Level 3 adds
+ * pushes that replace results in blocks, and tombstones for these results.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -17,11 +17,11 @@
 #define TIDE_FORMAT_LAST 3u
 /* The level from which there are pushes with results of rules (tide/model/push.h). */
 #define TIDE_FORMAT_RESULTS 2u
-/* The level from which pushes may name their senders. */
+/* The level from which pushes may name their HA replicas. */
 #define TIDE_FORMAT_SENDERS 2u
-/* The level from which the rules of shards have limits of series for each tenant. */
+/* The level from which shard settings have per-tenant series limits. */
 #define TIDE_FORMAT_SERIES_LIMITS 2u
-/* The level from which pushes may have a span. */
+/* The level from which pushes may replace the results of a rule in a time range. */
 #define TIDE_FORMAT_SPANS 3u
 
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that

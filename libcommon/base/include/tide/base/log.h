@@ -12,8 +12,8 @@ enum tide_log_format { TIDE_LOG_LOGFMT, TIDE_LOG_JSON };
 /* Sets the lowest level that is logged, and the format. Without a call: info and logfmt. Threads:
  * any. */
 void tide_log_setup(enum tide_log_level level, enum tide_log_format format);
-/* Starts a thread that writes the log from now on. After that logging never blocks: if nobody reads
- * standard error, lines are dropped and counted. Call it once, in long-running processes.
+/* Starts a thread that writes the log from now on. After that logging never blocks: if standard
+ * error is not read, lines are dropped and counted. Call it once, in long-running processes.
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_log_start(void);
 /* Waits until all lines are written, but at most wait_ms. Call it before the process ends. Threads:

@@ -8,22 +8,22 @@
 #include "tide/cluster/view.h"
 
 struct tide_cluster_request {
-    /* The role of the processes that are asked, such as "querier". Not set in a received request.
-     */
+    /* The role of the processes that receive the request, such as "querier". Not set in a received
+     * request. */
     const char *role;
     const char *about; /* The name of a list or an action, such as "top_queries". */
     struct tide_slice tenant;
     struct tide_slice item; /* The id of one item; empty: all items. */
 };
 
-/* Answers a request: appends at most TIDE_CLUSTER_RESPONSE_BYTES_MAX, since longer responses are
+/* Handles a request: appends at most TIDE_CLUSTER_RESPONSE_BYTES_MAX, since longer responses are
  * dropped. Runs on a thread of the RPC library, so it must not block. */
 typedef void (*tide_cluster_request_handler)(void *context,
                                              const struct tide_cluster_request *question,
                                              struct tide_buf *out);
 #define TIDE_CLUSTER_RESPONSE_BYTES_MAX (1u << 20)
 
-/* Sets the function that answers requests from now on. NULL: they get empty responses, and this
+/* Sets the function that handles requests from now on. NULL: they get empty responses, and this
  * function waits until a running call has ended. Threads: any. */
 void tide_cluster_set_request_handler(struct tide_cluster_view *view,
                                       tide_cluster_request_handler answer, void *context);
@@ -35,8 +35,9 @@ struct tide_cluster_responses {
     size_t silent_count;
 };
 
-/* Asks all other processes with the role. done is called once, from any thread, and within two
- * seconds. It borrows the responses; after an error, which diag explains, there are none. */
+/* Sends a request to all other processes with the role. done is called once, from any thread, and
+ * within two seconds. It borrows the responses; after an error, which diag explains, there are
+ * none. */
 void tide_cluster_broadcast(struct tide_cluster_view *view,
                             const struct tide_cluster_request *question,
                             void (*done)(void *context, enum tide_err err,

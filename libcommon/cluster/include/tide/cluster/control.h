@@ -34,7 +34,7 @@ enum tide_cluster_command_type {
     TIDE_CLUSTER_MOVE,         /* Moves the replica of shard from node to to_node. */
     TIDE_CLUSTER_LEAD,         /* Makes node the preferred leader of shard. */
     TIDE_CLUSTER_SET, /* Changes settings and replication. With force it also forgets which object
-                         store is in use, and the former one, and gives up the blocks in them. */
+                         store is in use, and the previous one, and abandons the blocks in them. */
     TIDE_CLUSTER_MARK /* Records the identity of the object store, unless the map has one.
                        */
 };
@@ -61,10 +61,10 @@ struct tide_control_options {
     uint32_t shard_count;
     uint32_t replication;
     struct tide_slice settings; /* The text that settings.h describes. It is copied. */
-    /* Checks the settings of next, the map that a command makes of map, and normalizes them. If the
-     * command changes the object store, this also sets previous_store and previous_store_mark.
-     * NULL: all settings are accepted as they are. Errors with diag: the command is refused.
-     * Threads: one at a time. It may block for some seconds. */
+    /* Checks the settings of next, the map that results from applying a command to map, and
+     * normalizes them. If the command changes the object store, this also sets previous_store and
+     * previous_store_mark. NULL: all settings are accepted as they are. Errors with diag: the
+     * command is refused. Threads: one at a time. It may block for some seconds. */
     enum tide_err (*validate_settings)(void *context, const struct tide_cluster_map *map,
                                        const struct tide_cluster_command *command,
                                        struct tide_cluster_map *next, struct tide_diag *diag);
@@ -120,13 +120,13 @@ struct tide_cluster_status {
 };
 void tide_cluster_status_deinit(struct tide_cluster_status *status);
 /* Returns the state of the cluster as this node knows it. Only the control leader knows it. If
- * nobody has led group 0 for some seconds, each node answers from the reports that still reach it,
- * with control_leader 0. Call it between start and stop. Errors with diag: TIDE_ERR_NOT_LEADER:
+ * group 0 has had no leader for some seconds, each node responds from the reports that still reach
+ * it, with control_leader 0. Call it between start and stop. Errors with diag: TIDE_ERR_NOT_LEADER:
  * another node knows the state; TIDE_ERR_UNAVAILABLE: it is not known yet. */
 TIDE_CHECK_RESULT enum tide_err tide_control_status(struct tide_control *control,
                                                     struct tide_cluster_status *out,
                                                     struct tide_diag *diag);
-/* Asks any ingester for the state of the cluster, and waits for it. Errors with diag. */
+/* Requests the state of the cluster from any ingester, and waits for it. Errors with diag. */
 TIDE_CHECK_RESULT enum tide_err tide_cluster_status(struct tide_cluster_view *view,
                                                     int64_t timeout_ms,
                                                     struct tide_cluster_status *out,
@@ -154,8 +154,8 @@ struct tide_recovery {
 };
 /* Finds the shards that have no quorum without the nodes in `lost`, and the most recent surviving
  * replica of each. Nothing is changed. The caller calls tide_recovery_deinit(). Errors with diag:
- * TIDE_ERR_INVALID, one of these nodes answers, or is not in the map; TIDE_ERR_UNAVAILABLE, another
- * node does not answer, and may have newer data. */
+ * TIDE_ERR_INVALID, one of these nodes responds, or is not in the map; TIDE_ERR_UNAVAILABLE,
+ * another node does not respond, and may have newer data. */
 TIDE_CHECK_RESULT enum tide_err tide_recovery_plan(struct tide_cluster_view *view,
                                                    const uint32_t *lost, uint32_t lost_count,
                                                    struct tide_recovery *out,

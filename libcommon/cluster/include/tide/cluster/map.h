@@ -2,7 +2,7 @@
  * shard. It is the state of Raft group 0, and each change makes a new version of the whole map.
  *
  * The map says what is wanted. The leaders of shards change their groups to match it, and their
- * reports say how far they are. A leader with an old map must not undo what a newer one asks for.
+ * reports say how far they are. A leader with an old map must not undo what a newer one requires.
  * So it removes a member that is not in its map only if the number of the member is below
  * next_replica.
  *
@@ -44,8 +44,8 @@ struct tide_cluster_node {
     char address[TIDE_CLUSTER_ADDRESS_BYTES]; /* HOST:PORT of its RPC server, as others reach it. */
     char zone[TIDE_CLUSTER_ZONE_BYTES];       /* "" when there are no zones. */
     uint32_t level;                           /* The highest format level that it reads. */
-    uint64_t token; /* A random number that the node has joined with. A node that asks again with
-                       the same token gets the same id. 0: the node is there from the beginning. */
+    uint64_t token; /* A random number that the node has joined with. A node that retries with the
+                       same token gets the same id. 0: the node is one of the initial nodes. */
     const void *unknown_fields; /* Fields that only a newer version knows; NULL: none. Copies of the
                           node keep the pointer. */
 };
@@ -99,7 +99,7 @@ struct tide_cluster_map {
     struct tide_cluster_shard *shards;
     struct tide_cluster_shard control; /* Group 0 itself. */
     const void *unknown_fields;
-    struct tide__map_memory *memory; /* Holds all that newer points to in the map. */
+    struct tide__map_memory *memory; /* Holds the memory of the unknown fields in the map. */
 };
 
 /* Copies a map to the heap. Errors: TIDE_ERR_NO_MEMORY. */

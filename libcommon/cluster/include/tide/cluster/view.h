@@ -13,14 +13,14 @@ struct tide_cluster_view;
 
 struct tide_cluster_view_options {
     struct tide_rpc_env *env; /* Borrowed until free. */
-    const char *const *seeds; /* HOST:PORT of some ingesters, asked until one answers. */
+    const char *const *seeds; /* HOST:PORT of some ingesters, tried in turn until one responds. */
     uint32_t seed_count;
     /* The roles of this process, such as "distributor", and its address, as people see them in the
      * status of the cluster. roles is NULL for a process that only observes, such as the CLI: it is
      * not listed, and format levels do not wait for it. */
     const char *roles;
     const char *address; /* HOST:PORT. Both are copied. */
-    const char *dir; /* Keeps the last map for the next start, in case no seed answers by then but
+    const char *dir; /* Keeps the last map for the next start, in case no seed responds by then but
                         another ingester does. NULL: no map is kept. */
     /* Called on the thread of the view when the map or the leader of a shard has changed. Several
      * changes may come as one call. It must not block. May be NULL. */
@@ -58,7 +58,7 @@ void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t s
                                       uint64_t term, bool leads);
 
 /* Returns whether the shard has no known leader and this process has not heard from most of its
- * voters for ten seconds. Nobody can lead it until one of them is back. */
+ * voters for ten seconds. It cannot have a leader until one of them is back. */
 bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shard);
 
 /* Gets the last time of about two seconds or more in which no ingester had a distributor, by

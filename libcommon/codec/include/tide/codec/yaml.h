@@ -1,6 +1,7 @@
-/* Reads YAML documents whose keys are known, and says where a mistake is. Nodes are borrowed until
- * tide_yaml_next() or tide_yaml_close(). Callers see neither aliases nor merge keys (`<<`), only
- * the nodes and pairs that they stand for. Nodes form no cycles. Source: libyaml 0.2.5. */
+/* Reads YAML documents whose keys are known, and reports errors with their positions. Nodes are
+ * borrowed until tide_yaml_next() or tide_yaml_close(). Callers see neither aliases nor merge keys
+ * (`<<`), only the nodes and pairs that they stand for. Nodes form no cycles. Source: libyaml
+ * 0.2.5. */
 #ifndef TIDE_CODEC_YAML_H
 #define TIDE_CODEC_YAML_H
 
@@ -14,7 +15,7 @@ struct yaml_node_s; /* A node of libyaml. */
 #define TIDE_YAML_BASE_BYTES (1u << 20)
 /* A node counts as this many bytes, besides its text. */
 #define TIDE_YAML_NODE_BYTES 16u
-/* Most lists and mappings in each other, also by way of aliases. */
+/* Deepest nesting of lists and mappings, including through aliases. */
 #define TIDE_YAML_DEPTH_MAX 32u
 /* Most names of anchors in a document. */
 #define TIDE_YAML_ANCHORS_MAX 10000u
@@ -94,7 +95,7 @@ const struct yaml_node_s *tide_yaml_pair(struct tide_yaml *yaml, const struct ya
                                          size_t i, const struct yaml_node_s **name);
 
 /* Reads a number as YAML 1.1 writes it, such as 1_000, 0x1f, 1e3 or -.inf. Returns false if it is
- * none. */
+ * not a number. */
 bool tide_yaml_parse_number(struct tide_slice text, double *out);
 
 /* ---- For tide_yaml_key.read. `out` points to the member, whose type is named. ---- */

@@ -15,7 +15,7 @@ void tide_http_api_respond_error(struct tide_http_exchange *x, enum tide_err err
 void tide_http_api_error_body(int status, const char *message, struct tide_buf *out,
                               const char **content_type);
 
-/* Parses a boolean as Go's strconv.ParseBool does. Returns false if the text is none. */
+/* Parses a boolean as Go's strconv.ParseBool does. Returns false if the text is not a boolean. */
 bool tide_http_api_parse_bool(struct tide_slice text, bool *out);
 /* Reads such a parameter. Leaves *out unchanged if it is absent or empty. Errors with diag:
  * TIDE_ERR_INVALID. */

@@ -25,9 +25,9 @@ enum tide_http_pool {
 
 /* Which clients are allowed to make admin calls. */
 enum tide_http_admin {
-    TIDE_HTTP_ADMIN_OFF,   /* Nobody. */
+    TIDE_HTTP_ADMIN_OFF,   /* No client. */
     TIDE_HTTP_ADMIN_LOCAL, /* Clients on this machine whose requests did not pass a proxy. */
-    TIDE_HTTP_ADMIN_ON     /* Anybody who can reach the port. */
+    TIDE_HTTP_ADMIN_ON     /* Any client that can reach the port. */
 };
 
 /* The right that a client needs to make a call. Each route declares it; a server with a route
@@ -94,8 +94,8 @@ struct tide_http_options {
     int64_t (*queue_timeout_ms)(void *context, const struct tide_http_exchange *waiting);
     void *queue_timeout_context;
     /* Returns how many threads of the query pool may work for this tenant at a time, if that is
-     * fewer than for others; 0: it is not. NULL: all tenants have the same limit. Called under a
-     * lock of the server, so it must be quick and must not call the server. */
+     * fewer than for others; 0: it has no lower limit. NULL: all tenants have the same limit.
+     * Called under a lock of the server, so it must be quick and must not call the server. */
     uint32_t (*concurrent_max)(void *context, struct tide_slice tenant);
     void *concurrent_context;
     const struct tide_http_route *routes; /* Copied. */
@@ -138,7 +138,8 @@ struct tide_slice tide_http_method(const struct tide_http_exchange *x);
 /* Returns the path without prefix and query string. */
 struct tide_slice tide_http_path(const struct tide_http_exchange *x);
 /* Appends text with %XX decoded, and with '+' as a blank if plus_is_blank is set. Returns false if
- * it is malformed. With it a handler can tell a slash in a name (%2F) from one between names. */
+ * it is malformed. With it a handler can distinguish a slash in a name (%2F) from one between
+ * names. */
 bool tide_http_decode(struct tide_slice text, bool plus_is_blank, struct tide_buf *out);
 struct tide_slice tide_http_query_string(const struct tide_http_exchange *x); /* Not decoded. */
 /* Returns what `*` stands for, percent-decoded. */
@@ -172,7 +173,7 @@ bool tide_http_param_next(const struct tide_http_exchange *x, const char *name, 
  * before changing anything by a parameter that may be any text. */
 TIDE_CHECK_RESULT enum tide_err tide_http_params_check(const struct tide_http_exchange *x,
                                                        struct tide_diag *diag);
-/* Returns whether the client has disconnected, so that nobody will receive the response. */
+/* Returns whether the client has disconnected, so that the response will be discarded. */
 bool tide_http_disconnected(const struct tide_http_exchange *x);
 /* Sets a function to call if the client disconnects before the response is complete, which is
  * noticed after about 200 ms. Use it to cancel queries. It is called at most once, from another

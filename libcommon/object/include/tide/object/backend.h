@@ -6,7 +6,7 @@
 
 #include "tide/object/object.h"
 
-/* The functions of a kind. Each does what the function of the same name in object.h describes.
+/* The functions of a backend. Each does what the function of the same name in object.h describes.
  * Names have already been checked; a prefix is the beginning of some valid name. */
 struct tide_objects_backend {
     enum tide_err (*put)(struct tide_objects *objects, const char *name, const char *path,
@@ -31,7 +31,7 @@ enum tide_err tide_objects_backend_get(struct tide_objects *objects, const char 
                                        uint64_t size, struct tide_blob *out,
                                        struct tide_diag *diag);
 
-/* First member of each kind's own structure. */
+/* First member of each backend's own structure. */
 struct tide_objects {
     const struct tide_objects_backend *kind;
 };

@@ -1,15 +1,16 @@
 /* A store whose address changes while it is in use. New objects go into the current store. Objects
- * that it lacks are read from the previous one, until somebody has copied them and the previous
- * store is no longer set. */
+ * that it lacks are read from the previous one, until they have been copied and the previous store
+ * is no longer set. */
 #ifndef TIDE_OBJECT_MIGRATION_H
 #define TIDE_OBJECT_MIGRATION_H
 
 #include "tide/object/object.h"
 
-/* Creates a migrating store without any store. tide_objects_is_configured() tells whether it has a
- * current one. Both are opened by the first call that needs them, as those of tide_objects_lazy().
+/* Creates a migrating store without any store. tide_objects_is_configured() returns whether it has
+ * a current one. Both are opened by the first call that needs them, as those of
+ * tide_objects_lazy().
  *
- * get asks the previous store if the current one lacks the object or fails. It returns
+ * get reads from the previous store if the current one lacks the object or fails. It returns
  * TIDE_ERR_NOT_FOUND only if both lack it. All other functions use the current store alone: nothing
  * in the previous store is ever changed. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_migration(struct tide_objects **out);

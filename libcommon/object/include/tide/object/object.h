@@ -77,8 +77,8 @@ TIDE_CHECK_RESULT enum tide_err tide_objects_lazy_set(struct tide_objects *objec
 void tide_objects_lazy_set_peerstore(struct tide_objects *objects, struct tide_objects *cluster);
 /* Returns whether the store has an address. */
 bool tide_objects_is_configured(struct tide_objects *objects);
-/* Returns whether the store is the one on the disks of the cluster's ingesters, which nobody else
- * can use. */
+/* Returns whether the store is the one on the disks of the cluster's ingesters, which no other
+ * cluster can use. */
 bool tide_objects_is_peerstore(struct tide_objects *objects);
 /* Returns whether calls may wait for a network, so that several should be made at once. */
 bool tide_objects_is_remote(struct tide_objects *objects);

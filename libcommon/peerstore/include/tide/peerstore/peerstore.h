@@ -1,4 +1,4 @@
-/* The store of blocks "cluster": the ingesters of a cluster keep its blocks on their own disks. A
+/* The block store "cluster": the ingesters of a cluster keep its blocks on their own disks. A
  * block is on the nodes that have a replica of its shard. Each of them has it in a folder, which is
  * an ordinary object store with the same names (tide/signal/block_name.h).
  *
@@ -16,7 +16,7 @@ struct tide_peerstore;
 struct tide_peerstore_options {
     struct tide_cluster_view *view; /* Borrowed until free. */
     /* The folder for the blocks of this node, created when the first one comes. NULL: this process
-     * is no ingester. Copied. */
+     * is not an ingester. Copied. */
     const char *folder;
     /* Blocks of other nodes are refused if they would leave less on the disk; 0: never. */
     uint64_t disk_free_bytes_min;
@@ -32,12 +32,12 @@ void tide_peerstore_free(struct tide_peerstore *blocks);
  * - put sends the file to all replicas of the block's shard, and succeeds once a quorum of the
  * voters have it on disk;
  * - get reads from this node if it has the block, else from another one, and continues with the
- * next node if that one fails or has a damaged copy. TIDE_ERR_NOT_FOUND: every ingester has said
- * that it lacks the block;
- * - list and remove ask all ingesters, and succeed if one of them answers. A node that was away may
- *   still have a removed block. */
+ *   next node if that one fails or has a damaged copy. TIDE_ERR_NOT_FOUND: every ingester has
+ *   reported that it does not have the block;
+ * - list and remove go to all ingesters, and succeed if one of them responds. A node that was away
+ *   may still have a removed block. */
 struct tide_objects *tide_peerstore_objects(struct tide_peerstore *blocks);
-/* Returns the store of this node's own blocks; NULL: this process is no ingester. */
+/* Returns the store of this node's own blocks; NULL: this process is not an ingester. */
 struct tide_objects *tide_peerstore_local(struct tide_peerstore *blocks);
 
 /* ---- On an ingester ---- */

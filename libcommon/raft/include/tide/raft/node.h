@@ -165,7 +165,7 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_checkpoint(struct tide_raft_group *gro
 
 /* Makes sure that a read will see everything that was acknowledged before it. Calls done once, on
  * the loop thread. TIDE_OK means that everything committed before the call is applied here, which a
- * majority has confirmed. `anywhere`: this replica need not lead, and the leader need not answer.
+ * majority has confirmed. `anywhere`: this replica need not lead, and the leader need not respond.
  * Errors: TIDE_ERR_NOT_LEADER, the replica does not lead; with `anywhere`, it does not know the
  * members yet. TIDE_ERR_UNAVAILABLE, there was an election, there was no majority within
  * timeout_ms, the entries have not come here by then, or the group is closing. One round of

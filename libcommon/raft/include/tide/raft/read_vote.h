@@ -31,7 +31,7 @@ struct tide_raft_read_vote_sink {
 bool tide_raft_group_read_vote(struct tide_raft_group *group, struct tide_raft_read_vote *out);
 
 /* Returns whether the votes, which belong to any groups, prove that `leader` still led its group
- * when the request was asked. leader is one of them. */
+ * when the request was sent. leader is one of them. */
 bool tide_raft_read_votes_confirm_leader(const struct tide_raft_read_vote *votes, size_t count,
                                          const struct tide_raft_read_vote *leader);
 

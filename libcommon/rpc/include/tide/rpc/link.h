@@ -1,5 +1,5 @@
 /* A link keeps one stream to another node open: it opens a new one when the last has ended. It
- * sends one message at a time. The owner keeps the data that waits, and is asked for the next
+ * sends one message at a time. The owner keeps the data that waits, and a callback fetches the next
  * message when the last one was sent. So data that gathers in the meantime is sent as one message.
  *
  * Threads: a lock of the owner guards the link. Hold it when you call the functions below. It is
@@ -37,7 +37,7 @@ struct tide_rpc_link {
     struct tide_rpc_stream *stream;   /* NULL: none is open. */
     struct tide_rpc_channel *channel; /* The connection of the last stream. */
     bool tcp;                         /* The stream has a connection of its own. */
-    struct tide_rpc_stream *probe;    /* Tries whether it could have one. NULL: not at present. */
+    struct tide_rpc_stream *probe;    /* Probes the TCP transport. NULL: no probe runs. */
     int64_t probe_ms;                 /* No probe begins before this monotonic time. */
     bool busy;                        /* A message is being sent. */
     int64_t retry_ms;                 /* No stream is opened before this monotonic time. */

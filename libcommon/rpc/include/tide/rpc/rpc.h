@@ -115,9 +115,9 @@ struct tide_rpc_unary {
 };
 TIDE_CHECK_RESULT enum tide_err tide_rpc_server_unary(struct tide_rpc_server *server,
                                                       const struct tide_rpc_unary *unary);
-/* Answers and ends the call. The caller gets err and detail. response is sent only with TIDE_OK; it
- * is taken over, and may be NULL or empty. detail is a text for people of at most 400 bytes, or
- * NULL. */
+/* Responds to the call and ends it. The caller gets err and detail. response is sent only with
+ * TIDE_OK; it is taken over, and may be NULL or empty. detail is a text for people of at most 400
+ * bytes, or NULL. */
 void tide_rpc_reply(struct tide_rpc_call *call, enum tide_err err, const char *detail,
                     struct tide_buf *response);
 /* Returns how many milliseconds are left until the caller gives up; INT64_MAX: it does not. */

@@ -63,11 +63,12 @@ struct tide_replica_digest {
     uint64_t index;    /* Index in the shard's log. */
     struct tide_hash128 value;
 };
-/* Puts a mark into the log of a shard, and asks every replica for its digest at that mark.
+/* Appends a digest request to the Raft log of a shard, and gets the digest of every replica at that
+ * index.
  *
  * digests  Has room for TIDE_CLUSTER_REPLICAS_MAX; *count are filled.
- * same     Set to whether all replicas have answered with the same digest.
- * Errors:  TIDE_ERR_UNAVAILABLE, TIDE_ERR_NOT_LEADER, TIDE_ERR_TIMEOUT: the mark could not be
+ * same     Set to whether all replicas have responded with the same digest.
+ * Errors:  TIDE_ERR_UNAVAILABLE, TIDE_ERR_NOT_LEADER, TIDE_ERR_TIMEOUT: the request could not be
  *          written; TIDE_ERR_NOT_FOUND, no such shard. diag says more. */
 TIDE_CHECK_RESULT enum tide_err tide_shard_digests(struct tide_cluster_view *view, uint32_t shard,
                                                    int64_t timeout_ms,
@@ -82,8 +83,8 @@ struct tide_cluster_catalog {
     uint64_t compactor; /* Shard__Request.compactor: 0 if the caller is no compactor and wants all
                            blocks. */
 };
-/* Returns the blocks of all shards of a cluster. The catalog borrows from, which must outlive it.
- */
+/* Returns the blocks of all shards of a cluster. The catalog borrows `from`, which must outlive
+ * it. */
 struct tide_catalog tide_cluster_catalog(struct tide_cluster_catalog *from);
 
 #endif

@@ -19,7 +19,7 @@ struct tide_push_client_options {
     uint32_t local_node;
     int64_t timeout_ms; /* A push that no leader has taken by then fails with TIDE_ERR_UNAVAILABLE;
                            0: 10 s. */
-    uint64_t in_flight_bytes_max; /* When this many bytes are unanswered, further pushes fail with
+    uint64_t in_flight_bytes_max; /* When this many bytes are in flight, further pushes fail with
                                      TIDE_ERR_UNAVAILABLE at once; 0: 256 MiB. */
 };
 
@@ -27,10 +27,10 @@ struct tide_push_client_options {
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_push_client_new(const struct tide_push_client_options *options,
                                                      struct tide_push_client **out);
-/* Has no push wait for a leader longer than wait_ms from now, also if it comes later. Call it when
+/* Makes all pushes, including later ones, stop waiting for a leader wait_ms from now. Call it when
  * the process stops. */
 void tide_push_client_shutdown(struct tide_push_client *sink, int64_t wait_ms);
-/* Fails all unanswered pushes with TIDE_ERR_UNAVAILABLE, then frees sink, which may be NULL. */
+/* Fails all pending pushes with TIDE_ERR_UNAVAILABLE, then frees sink, which may be NULL. */
 void tide_push_client_free(struct tide_push_client *sink);
 /* Returns the push interface, which lives as long as sink. A push is sent to its shard's leader,
  * and sent again when the leader has changed, the connection has broken or no response has come.
@@ -40,16 +40,16 @@ const struct tide_push_sink *tide_push_client_sink(const struct tide_push_client
 /* ---- Server ---- */
 
 struct tide_push_server;
-/* Serves "/tide.Push/Stream": hands pushes to sink, which answers TIDE_ERR_NOT_LEADER for shards it
+/* Serves "/tide.Push/Stream": hands pushes to sink, which returns TIDE_ERR_NOT_LEADER for shards it
  * does not lead. Borrows view and sink until free. Peers of another cluster are refused with
  * TIDE_ERR_INVALID, and all peers with TIDE_ERR_UNAVAILABLE while view has no map. A peer may have
- * 64 MiB of unanswered pushes; then its stream is not read until there is room. The stream of a
- * peer that does not read 16 MiB of responses is ended. */
+ * 64 MiB of pending pushes; then its stream is not read until there is room. The stream of a peer
+ * that does not read 16 MiB of responses is ended. */
 TIDE_CHECK_RESULT enum tide_err tide_push_serve(struct tide_rpc_server *server,
                                                 struct tide_cluster_view *view,
                                                 const struct tide_push_sink *sink,
                                                 struct tide_push_server **out);
-/* Sends the responses that have gathered. Call it after the sink has answered pushes, unless that
+/* Sends the responses that have gathered. Call it after the sink has completed pushes, unless that
  * was during a call of the sink. It never waits. Threads: any. */
 void tide_push_server_flush(struct tide_push_server *server);
 void tide_push_server_free(struct tide_push_server *server); /* The RPC server must have stopped. */

@@ -17,7 +17,7 @@
 struct tide_read_call;    /* The stream to one node. */
 struct tide_read_session; /* The lock and the condition variable that all calls of a read share. */
 
-/* The part of a read that this process answers itself. It has its own limits, so that a shard that
+/* The part of a read that this process serves itself. It has its own limits, so that a shard that
  * is missing here is retried elsewhere before the caller gets an error. */
 struct tide_read_local {
     struct tide_query_limits limits;
@@ -88,7 +88,7 @@ void tide_read_fanout_deinit(struct tide_read_fanout *fanout);
 /* ---- Pages. Threads: any. ---- */
 
 void *tide_read_call_state(struct tide_read_call *call);
-/* Returns the shards that the node was asked for, in ascending order. */
+/* Returns the shards that were requested from the node, in ascending order. */
 const uint32_t *tide_read_call_shards(const struct tide_read_call *call, size_t *count);
 /* Sends a request for a page, and takes over its bytes. The session must be locked. Errors:
  * TIDE_ERR_LIMIT if too many requests are queued; the error that has ended the stream. */

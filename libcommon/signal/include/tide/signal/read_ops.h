@@ -1,4 +1,4 @@
-/* How a signal answers reads by other processes: request bytes in, response bytes out. The read
+/* How a signal serves reads by other processes: request bytes in, response bytes out. The read
  * server (tide/shardrpc/read_server.h) handles streams, tenants, limits and leadership, and does
  * not look into the signal's part of a message. Protocol: docs/format/read-rpc.md.
  *
@@ -52,8 +52,8 @@ struct tide_read_ops {
     /* Appends the next part of the index: about TIDE_READ_CHUNK_BYTES, or everything if `whole` is
      * set. Returns TIDE_END if that was the last part, which may be empty. */
     enum tide_err (*index)(void *state, bool whole, struct tide_buf *out);
-    /* Appends the page that a request asks for. arena is scratch memory, which it may reset.
-     * Errors, with a message in diag: TIDE_ERR_CORRUPT; those of the source. */
+    /* Appends the page that a request names. arena is scratch memory, which it may reset. Errors,
+     * with a message in diag: TIDE_ERR_CORRUPT; those of the source. */
     enum tide_err (*page)(void *state, struct tide_slice request, struct tide_arena *arena,
                           struct tide_buf *out, struct tide_diag *diag);
     void (*close)(void *state);

@@ -1,5 +1,6 @@
 /* Operations on all shards at once, for operators, and the compactor of a process. Without a
- * cluster the ingester of this process is asked, in a cluster the leader of each shard. */
+ * cluster the requests go to the ingester of this process, in a cluster to the leader of each
+ * shard. */
 #ifndef TIDE_ADMIN_ADMIN_H
 #define TIDE_ADMIN_ADMIN_H
 
@@ -23,9 +24,7 @@ struct tide_admin_options {
 /* Everything in options is borrowed until free. Errors with diag: those of tide_compactor_new(). */
 TIDE_CHECK_RESULT enum tide_err tide_admin_new(const struct tide_admin_options *options,
                                                struct tide_admin **out, struct tide_diag *diag);
-/* Ends all merges and starts no more, so that calls that wait for one are answered. NULL is
- * allowed.
- */
+/* Ends all merges and starts no more, so that calls that wait for one return. NULL is allowed. */
 void tide_admin_stop(struct tide_admin *admin);
 /* Call it after the querier is gone. NULL is allowed. */
 void tide_admin_free(struct tide_admin *admin);
@@ -38,11 +37,11 @@ struct tide_compactor *tide_admin_compactor(const struct tide_admin *admin);
 /* Returns the interface through which the shard service uses a compactor, which it borrows. */
 struct tide_shard_compactor tide_admin_shard_compactor(struct tide_compactor *compactor);
 
-/* Appends what /api/v1/status/blocks and /api/v1/admin/blocks answer: docs/api.md, "Storage".
+/* Appends the response of /api/v1/status/blocks and /api/v1/admin/blocks: docs/api.md, "Storage".
  *
- * catalog    Of all shards. Those that do not answer are counted.
- * tenant     Whose blocks are counted. Empty: those of all tenants, and what merges them.
- * view       Whose ingesters are asked what they merge. NULL: there is no cluster.
+ * catalog    Of all shards. Those that do not respond are counted.
+ * tenant     Whose blocks are counted. Empty: those of all tenants, and the compactors.
+ * view       Its ingesters report their compactions. NULL: there is no cluster.
  * compactor  Of this process, or NULL.
  * Errors:    TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_block_status(const struct tide_catalog *catalog,

@@ -1,4 +1,4 @@
-/* Shows people the state of a cluster, as JSON and as tables, and warns them of what is wrong. */
+/* Formats the state of a cluster as JSON and as tables, and raises alarms. */
 #ifndef TIDE_ADMIN_CLUSTER_STATUS_H
 #define TIDE_ADMIN_CLUSTER_STATUS_H
 
@@ -14,7 +14,7 @@ struct tide_shard_state {
     uint64_t commit_index;
     uint32_t voters;      /* Replicas that the map wants: neither joining nor leaving. */
     uint32_t voters_live; /* Voters on nodes that report, without those that fetch a checkpoint. */
-    uint32_t late;        /* Live members that have lacked an entry for seconds. */
+    uint32_t late;        /* Live members that have been missing an entry for seconds. */
     uint32_t stopped;     /* Replicas that wait for a newer version of Tidemark. */
     uint32_t lacking;     /* Live replicas whose node does not have all blocks of the shard yet. */
     bool moving;          /* A replica joins or leaves. */
