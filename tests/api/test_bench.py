@@ -217,7 +217,7 @@ class Bench(unittest.TestCase):
     def test_wrong_calls_say_what_is_wrong(self):
         with open(self.path("x.json"), "w", encoding="utf-8") as file:
             file.write("{}")
-        for arguments, status, text in ((("http://x", "--series", "many"), 2, "--series"), (("http://x", "--no"), 2, "--no"), ((), 2, "store"),
+        for arguments, status, text in ((("http://x", "--series", "many"), 2, "--series"), (("http://x", "--no"), 2, "--no"), ((), 2, "one URL"),
                                         (("http://127.0.0.1:1",), 1, "127.0.0.1"), (("report",), 2, "files"),
                                         (("report", self.path("x.json")), 1, "profile"), (("load",), 2, "--url"),
                                         (("http://x", "--history", "1m"), 2, "intervals"), (("http://x", "--lifetime", "1s"), 2, "live")):
