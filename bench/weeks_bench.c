@@ -23,7 +23,7 @@
 #define INTERVAL_MS 60000
 #define SCRAPES ((uint32_t)(DAYS * 86400000LL / INTERVAL_MS))
 #define HOUR_MS INT64_C(3600000)
-#define FORTNIGHT_MS (INT64_C(14) * 24 * HOUR_MS)
+#define BLOCK_RANGE_MS (INT64_C(14) * 24 * HOUR_MS)
 #define SLICE_MS (INT64_C(8) * HOUR_MS)
 #define BLOCKS_MAX 4u
 #define COUNTER "http_request_duration_seconds_bucket"
@@ -125,8 +125,8 @@ static void make_blocks(struct blocks *b, const struct tide_fleet *fleet)
     check(tide_block_cache_new((uint64_t)1 << 30, &b->cache), &none);
     for (uint32_t first = 0, end; first < SCRAPES; first = end) {
         const int64_t border =
-            (fleet->start_ms + first * (int64_t)INTERVAL_MS) / FORTNIGHT_MS * FORTNIGHT_MS +
-            FORTNIGHT_MS;
+            (fleet->start_ms + first * (int64_t)INTERVAL_MS) / BLOCK_RANGE_MS * BLOCK_RANGE_MS +
+            BLOCK_RANGE_MS;
 
         /* Instances are scraped at different times within a minute. */
         for (end = first; end < SCRAPES && fleet->start_ms + end * (int64_t)INTERVAL_MS < border;)

@@ -4,7 +4,7 @@
 #include <string.h>
 
 /* The levels of time ranges: everything, block ranges and days. */
-enum { EVERYTHING, FORTNIGHTS, DAYS, LEVELS };
+enum { EVERYTHING, BLOCK_RANGES, DAYS, LEVELS };
 static const int64_t range_ms[LEVELS] = {0, TIDE_BLOCK_RANGE_MS, TIDE__DAY_MS};
 /* Marks a block that no single range of a level contains. */
 #define NONE INT64_MAX
@@ -243,7 +243,7 @@ static bool fits(const struct planner *p, const struct run *run)
  * No day is divided, because only one block of a day can be downsampled. */
 static void plan_large(struct planner *p, size_t first, size_t end)
 {
-    const int64_t fortnight = p->blocks[first].ranges[FORTNIGHTS - 1];
+    const int64_t block_range = p->blocks[first].ranges[BLOCK_RANGES - 1];
 
     qsort(p->blocks + first, end - first, sizeof(*p->blocks), by_time);
     while (first < end) {
@@ -256,7 +256,7 @@ static void plan_large(struct planner *p, size_t first, size_t end)
                 break;
             run = longer;
         }
-        if (fits(p, &run) && is_due(p, &run, FORTNIGHTS, fortnight))
+        if (fits(p, &run) && is_due(p, &run, BLOCK_RANGES, block_range))
             merge_add(p, first, run.end, false);
         else
             plan_rest(p, part(p, first, run.end, is_in_one_day), run.end);
@@ -294,7 +294,7 @@ static void plan_range(struct planner *p, size_t first, size_t end, unsigned lev
         /* The range is too large for one merge, and its parts need no merges. */
         if (p->out->merges == merges)
             merge_smallest(p, first, end, 2, 1);
-    } else if (level == FORTNIGHTS && run.bytes > p->options->bytes_max) {
+    } else if (level == BLOCK_RANGES && run.bytes > p->options->bytes_max) {
         if (p->out->merges == merges)
             plan_large(p, first, end);
     } else {

@@ -54,7 +54,7 @@ static enum tide_err throttled_read(void *context, uint64_t offset, size_t len,
     return err;
 }
 
-static bool throttled_doubt(void *context, uint64_t *size)
+static bool throttled_try_other_copy(void *context, uint64_t *size)
 {
     struct throttled *t = context;
 
@@ -83,7 +83,7 @@ enum tide_err tide__throttle_wrap(struct tide__throttle *throttle,
     *blob = (struct tide_blob){.context = t,
                                .size = t->inner.size,
                                .read = throttled_read,
-                               .try_other_copy = throttled_doubt,
+                               .try_other_copy = throttled_try_other_copy,
                                .close = throttled_close,
                                .name = t->inner.name,
                                .remote = t->inner.remote};

@@ -56,7 +56,7 @@ static void bring(struct store *s, int64_t min_ms, int64_t max_ms, uint64_t byte
     s->brought += bytes;
 }
 
-static int64_t fortnight(int64_t ts_ms)
+static int64_t block_range(int64_t ts_ms)
 {
     return tide__range_of(ts_ms, WEEKS_MS);
 }
@@ -65,7 +65,7 @@ static int64_t fortnight(int64_t ts_ms)
  * last. */
 static void add_result(struct store *s, const struct tide__plan_block *result)
 {
-    const int64_t first = fortnight(result->min_ms), last = fortnight(result->max_ms);
+    const int64_t first = block_range(result->min_ms), last = block_range(result->max_ms);
     const uint64_t old_bytes = result->bytes / (32 * (uint64_t)(last - first + 1));
 
     for (int64_t range = first; range <= last; range++) {
@@ -116,7 +116,7 @@ static bool step(struct store *s)
     /* A merge of a single block splits it, or erases deleted samples. */
     assert_true(!plan.next_erases || merged == 1);
     assert_true(plan.next_erases || merged > 1 ||
-                fortnight(result.min_ms) != fortnight(result.max_ms));
+                block_range(result.min_ms) != block_range(result.max_ms));
     s->written += result.bytes;
     s->merges++;
     s->count = kept;
@@ -137,9 +137,10 @@ static void run(struct store *s)
 static void assert_one_each(const struct store *s)
 {
     for (size_t i = 0; i < s->count; i++) {
-        assert_int_equal(fortnight(s->blocks[i].min_ms), fortnight(s->blocks[i].max_ms));
+        assert_int_equal(block_range(s->blocks[i].min_ms), block_range(s->blocks[i].max_ms));
         for (size_t j = 0; j < i; j++)
-            assert_int_not_equal(fortnight(s->blocks[i].min_ms), fortnight(s->blocks[j].min_ms));
+            assert_int_not_equal(block_range(s->blocks[i].min_ms),
+                                 block_range(s->blocks[j].min_ms));
     }
 }
 

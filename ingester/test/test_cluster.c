@@ -208,8 +208,8 @@ static void test_cluster__shards_led_elsewhere_are_told_as_missing(void **state)
     struct cluster *c = *state;
     uint32_t missing[CLUSTER_SHARDS] = {0};
     struct tide_query_limits limits = {.missing = note_missing, .missing_context = missing};
-    const struct tide_source_request question = {.kind = TIDE_REQUEST_STATS,
-                                                 .select.tenant = TIDE_SLICE("a")};
+    const struct tide_source_request source_request = {.kind = TIDE_REQUEST_STATS,
+                                                       .select.tenant = TIDE_SLICE("a")};
     const struct tide_source *source;
     struct tide_diag diag = {{0}};
 
@@ -218,7 +218,7 @@ static void test_cluster__shards_led_elsewhere_are_told_as_missing(void **state)
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
         (void)cluster_leader(c, shard);
     source = tide_ingest_source(c->members[0].ingester);
-    assert_int_equal(source->request(source->context, &question, &limits,
+    assert_int_equal(source->request(source->context, &source_request, &limits,
                                      (struct tide_response_sink){NULL, ignore_answer}, &diag),
                      TIDE_OK);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
@@ -230,7 +230,7 @@ static enum tide_err ask_fresh(const struct tide_ingester *ingester,
                                bool canceled)
 {
     const struct tide_source *source = tide_ingest_source(ingester);
-    const struct tide_source_request question = {
+    const struct tide_source_request source_request = {
         .kind = TIDE_REQUEST_STATS,
         .select = {.tenant = TIDE_SLICE("a"), .shards = &shard, .shard_count = 1}};
     struct tide_query_limits limits = {.read_consistency = read_consistency,
@@ -238,7 +238,7 @@ static enum tide_err ask_fresh(const struct tide_ingester *ingester,
                                        .canceled = canceled};
     struct tide_diag diag = {{0}};
 
-    return source->request(source->context, &question, &limits,
+    return source->request(source->context, &source_request, &limits,
                            (struct tide_response_sink){NULL, ignore_answer}, &diag);
 }
 
@@ -269,8 +269,8 @@ static void test_cluster__a_leader_proves_that_it_is_not_behind(void **state)
 static void test_cluster__before_the_first_map_nothing_is_answered(void **state)
 {
     struct cluster *c = *state;
-    const struct tide_source_request question = {.kind = TIDE_REQUEST_STATS,
-                                                 .select.tenant = TIDE_SLICE("a")};
+    const struct tide_source_request source_request = {.kind = TIDE_REQUEST_STATS,
+                                                       .select.tenant = TIDE_SLICE("a")};
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
     const struct tide_source *source;
     struct tide_ingester *ingester;
@@ -278,7 +278,7 @@ static void test_cluster__before_the_first_map_nothing_is_answered(void **state)
 
     assert_int_equal(tide_ingester_open(&c->members[0].options, &ingester, &diag), TIDE_OK);
     source = tide_ingest_source(ingester);
-    assert_int_equal(source->request(source->context, &question, &limits,
+    assert_int_equal(source->request(source->context, &source_request, &limits,
                                      (struct tide_response_sink){NULL, ignore_answer}, &diag),
                      TIDE_ERR_UNAVAILABLE);
     tide_ingester_close(ingester);

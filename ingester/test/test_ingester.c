@@ -743,17 +743,17 @@ static bool print_text(void *context, const union tide_source_response *answer)
 static void check_names(struct store *store, int64_t mint_ms, int64_t maxt_ms, const char *expected)
 {
     const struct tide_source *source = tide_ingest_source(store->ingester);
-    const struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS,
-                                                 .select = {.tenant = TIDE_SLICE("a"),
-                                                            .mint_ms = mint_ms,
-                                                            .maxt_ms = maxt_ms,
-                                                            .present = true},
-                                                 .name = TIDE_SLICE("__name__")};
+    const struct tide_source_request source_request = {.kind = TIDE_REQUEST_LABELS,
+                                                       .select = {.tenant = TIDE_SLICE("a"),
+                                                                  .mint_ms = mint_ms,
+                                                                  .maxt_ms = maxt_ms,
+                                                                  .present = true},
+                                                       .name = TIDE_SLICE("__name__")};
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
     struct tide_diag diag = {{0}};
     struct tide_buf text = {0};
 
-    assert_int_equal(source->request(source->context, &question, &limits,
+    assert_int_equal(source->request(source->context, &source_request, &limits,
                                      (struct tide_response_sink){&text, print_text}, &diag),
                      TIDE_OK);
     tide_buf_byte(&text, 0);
@@ -761,7 +761,7 @@ static void check_names(struct store *store, int64_t mint_ms, int64_t maxt_ms, c
     assert_string_equal((const char *)text.ptr, expected);
     assert_int_equal(limits.memory_bytes, 0);
     limits.memory_bytes_max = 1;
-    assert_int_equal(source->request(source->context, &question, &limits,
+    assert_int_equal(source->request(source->context, &source_request, &limits,
                                      (struct tide_response_sink){&text, print_text}, &diag),
                      TIDE_ERR_LIMIT);
     assert_int_equal(limits.memory_bytes, 0);
@@ -811,17 +811,17 @@ static struct tide_buf read_side(struct store *store, int64_t mint_ms)
 {
     const struct tide_source *source = tide_ingest_source(store->ingester);
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
-    struct tide_source_request question = {
+    struct tide_source_request source_request = {
         .kind = TIDE_REQUEST_EXEMPLARS,
         .select = {.tenant = TIDE_SLICE("a"), .mint_ms = mint_ms, .maxt_ms = INT64_MAX / 4}};
     struct tide_diag diag = {{0}};
     struct tide_buf text = {0};
 
-    assert_int_equal(source->request(source->context, &question, &limits,
+    assert_int_equal(source->request(source->context, &source_request, &limits,
                                      (struct tide_response_sink){&text, print_exemplar}, &diag),
                      TIDE_OK);
-    question.kind = TIDE_REQUEST_METADATA;
-    assert_int_equal(source->request(source->context, &question, &limits,
+    source_request.kind = TIDE_REQUEST_METADATA;
+    assert_int_equal(source->request(source->context, &source_request, &limits,
                                      (struct tide_response_sink){&text, print_metadata}, &diag),
                      TIDE_OK);
     tide_buf_byte(&text, 0);

@@ -33,14 +33,14 @@ static int visible_of(struct flush_store *a, const char *tenant)
                                                      tide_ingester_identity_seed(a->store.ingester),
                                                  .cache_bytes_max = 1u << 20};
     struct tide_source source;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
     int count = 0;
 
-    assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
-    source = tide_storage_source(tier);
+    assert_int_equal(tide_storage_new(&options, &storage), TIDE_OK);
+    source = tide_storage_source(storage);
     for (const char *at = read_source(&source, tenant, "x"); (at = strchr(at, ':')) != NULL; at++)
         count++;
-    tide_storage_free(tier);
+    tide_storage_free(storage);
     return count;
 }
 

@@ -21,7 +21,7 @@
 #define T 1000
 
 static struct store store;
-static struct tide_ingester_readiness gate;
+static struct tide_ingester_readiness readiness;
 static struct tide_cluster_view *view;
 static struct tide_rpc_server *server;
 static struct tide_shard_service *service;
@@ -34,10 +34,10 @@ static int start(void **state)
     write_one(&store, "team-a", "up", 1, T, 5);
     view = fake_view_new(STORE_SHARDS);
     fake_view_lead_all(view, NODE);
-    tide_ingester_readiness_init(&gate, NULL);
-    tide_ingester_readiness_set(&gate, store.ingester);
+    tide_ingester_readiness_init(&readiness, NULL);
+    tide_ingester_readiness_set(&readiness, store.ingester);
     assert_int_equal(tide_rpc_server_new(view->env, &server), TIDE_OK);
-    assert_int_equal(tide_shard_service_new(server, &gate, &service), TIDE_OK);
+    assert_int_equal(tide_shard_service_new(server, &readiness, &service), TIDE_OK);
     assert_int_equal(tide_rpc_server_start(server, "127.0.0.1:0", NULL), TIDE_OK);
     fake_view_address(view, NODE, tide_rpc_server_port(server));
     return 0;
@@ -174,9 +174,9 @@ static void test_shard_service__refuse_what_they_cannot_answer(void **state)
     assert_int_equal(ask(SHARD__REQUEST__METHOD__FLUSH, NULL),
                      TIDE_ERR_UNSUPPORTED); /* No store. */
 
-    tide_ingester_readiness_set(&gate, NULL);
+    tide_ingester_readiness_set(&readiness, NULL);
     assert_int_equal(ask(SHARD__REQUEST__METHOD__DIGEST, NULL), TIDE_ERR_UNAVAILABLE);
-    tide_ingester_readiness_set(&gate, store.ingester);
+    tide_ingester_readiness_set(&readiness, store.ingester);
 }
 
 static void test_shard_service__without_a_leader_are_not_waited_for_until_the_deadline(void **state)

@@ -318,13 +318,14 @@ static bool is_taken(const struct look *look, struct tide_http_server *server)
 }
 
 bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
-                         const struct tide_querier_list_request *question)
+                         const struct tide_querier_list_request *list_request)
 {
-    struct look look = {.querier = querier, .tenant = question->tenant, .id = question->item};
+    struct look look = {
+        .querier = querier, .tenant = list_request->tenant, .id = list_request->item};
     bool found;
 
     while (!(found = cancel_waiting(&look, server) || cancel_running(&look)) &&
-           question->may_wait && !look.is_foreign && is_taken(&look, server))
+           list_request->may_wait && !look.is_foreign && is_taken(&look, server))
         tide_clock_sleep_ms(1);
     tide_metric_add(&canceled, found);
     return found;

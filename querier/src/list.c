@@ -49,11 +49,11 @@ bool tide__list_add(struct list *list, const void *item)
     return true;
 }
 
-enum tide_err tide__list_fetch(struct list *list, const struct tide_source_request *question,
+enum tide_err tide__list_fetch(struct list *list, const struct tide_source_request *source_request,
                                bool (*take)(void *list, const union tide_source_response *response))
 {
     const struct tide_source *source = list->call->querier->options.source;
-    enum tide_err err = source->request(source->context, question, &list->call->limits,
+    enum tide_err err = source->request(source->context, source_request, &list->call->limits,
                                         (struct tide_response_sink){list, take}, &list->call->diag);
 
     return err == TIDE_OK ? list->err : err;

@@ -34,7 +34,7 @@ struct use {
 };
 
 struct tide_metric_usage {
-    struct tide_kv documents;
+    struct tide_kv kv;
     struct tide_worker *worker;
     bool has_begun; /* The worker has had a turn. */
 
@@ -190,13 +190,13 @@ struct found {
     bool failed;
 };
 
-static void take_document(void *context, const struct tide_kv_entry *document)
+static void take_kv_entry(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct found *found = context;
 
-    found->value = tide_arena_copy(found->arena, document->value);
+    found->value = tide_arena_copy(found->arena, kv_entry->value);
     found->failed = found->value.ptr == NULL;
-    found->version = document->version;
+    found->version = kv_entry->version;
 }
 
 static struct tide_slice key_of(struct tide_slice tenant, char key[TIDE_TENANT_BYTES_MAX + 16])
@@ -208,15 +208,14 @@ static struct tide_slice key_of(struct tide_slice tenant, char key[TIDE_TENANT_B
 }
 
 /* Reads the KV entry of a tenant, and sets *version. */
-static Usage__Metrics *read_document(struct tide_metric_usage *usage, struct tide_slice tenant,
+static Usage__Metrics *read_kv_entry(struct tide_metric_usage *usage, struct tide_slice tenant,
                                      struct tide_arena *arena, uint64_t *version,
                                      enum tide_err *err, struct tide_diag *diag)
 {
     struct found found = {.arena = arena};
     char key[TIDE_TENANT_BYTES_MAX + 16];
 
-    *err = usage->documents.get(usage->documents.context, key_of(tenant, key), take_document,
-                                &found, diag);
+    *err = usage->kv.get(usage->kv.context, key_of(tenant, key), take_kv_entry, &found, diag);
     if (*err == TIDE_OK && found.failed)
         *err = TIDE_ERR_NO_MEMORY;
     *version = found.version;
@@ -231,7 +230,7 @@ Usage__Metrics *tide__metric_usage_read(struct tide_metric_usage *usage, struct 
 {
     uint64_t version;
 
-    return read_document(usage, tenant, arena, &version, err, diag);
+    return read_kv_entry(usage, tenant, arena, &version, err, diag);
 }
 
 /* Removes the uses of the oldest days until the others fit into a KV entry. */
@@ -342,7 +341,7 @@ static enum tide_err write_tenant(struct tide_metric_usage *usage, const struct 
 
         if (arena == NULL)
             return TIDE_ERR_NO_MEMORY;
-        metrics = read_document(usage, tenant, arena, &version, &err, diag);
+        metrics = read_kv_entry(usage, tenant, arena, &version, &err, diag);
         if (err == TIDE_OK && metrics == NULL && !any_data(changes, count)) {
             tide_arena_free(arena);
             return TIDE_OK;
@@ -354,8 +353,8 @@ static enum tide_err write_tenant(struct tide_metric_usage *usage, const struct 
             err = metrics == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&bytes);
         }
         if (err == TIDE_OK)
-            err = usage->documents.put(usage->documents.context, key_of(tenant, key),
-                                       tide_buf_view(&bytes), version, &version, diag);
+            err = usage->kv.put(usage->kv.context, key_of(tenant, key), tide_buf_view(&bytes),
+                                version, &version, diag);
         tide_buf_deinit(&bytes);
         tide_arena_free(arena);
     }
@@ -453,13 +452,13 @@ static int64_t write_turn(void *context)
     return WRITE_MS;
 }
 
-enum tide_err tide_metric_usage_new(const struct tide_kv *documents, struct tide_metric_usage **out)
+enum tide_err tide_metric_usage_new(const struct tide_kv *kv, struct tide_metric_usage **out)
 {
     struct tide_metric_usage *usage = tide_mem_new(sizeof(*usage));
 
     if (usage == NULL)
         return TIDE_ERR_NO_MEMORY;
-    usage->documents = *documents;
+    usage->kv = *kv;
     pthread_mutex_init(&usage->lock, NULL);
     if (tide_worker_new(write_turn, usage, 1, &usage->worker) != TIDE_OK) {
         tide_metric_usage_free(usage);

@@ -181,7 +181,7 @@ void tide__active_write(struct tide_querier *querier, struct tide_http_server *s
                         struct tide_slice tenant, struct tide_json *json);
 /* Cancels the query that the request names. Returns false if its tenant has none with this id. */
 bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
-                         const struct tide_querier_list_request *question);
+                         const struct tide_querier_list_request *source_request);
 
 /* ---- tenant_share.c ---- */
 
@@ -279,7 +279,7 @@ struct tide_labels tide__list_labels(struct list *list, struct tide_labels label
 bool tide__list_add(struct list *list, const void *item);
 /* Sends a request to the source. take adds each response to the list. */
 TIDE_CHECK_RESULT enum tide_err
-tide__list_fetch(struct list *list, const struct tide_source_request *question,
+tide__list_fetch(struct list *list, const struct tide_source_request *source_request,
                  bool (*take)(void *list, const union tide_source_response *response));
 /* Sorts the items. distinct: keeps only one of equal items. */
 void tide__list_sort(struct list *list, int (*compare)(const void *a, const void *b),

@@ -19,18 +19,18 @@ void tide__process_write(const struct tide_querier *querier, struct tide_json *j
 }
 
 void tide_querier_list(struct tide_querier *querier, struct tide_http_server *server,
-                       const struct tide_querier_list_request *question, struct tide_buf *out)
+                       const struct tide_querier_list_request *list_request, struct tide_buf *out)
 {
     struct tide_json json = tide_json(out);
 
     tide_json_array_begin(&json);
-    if (strcmp(question->about, "active_queries") == 0)
-        tide__active_write(querier, server, question->tenant, &json);
-    else if (strcmp(question->about, "top_queries") == 0)
-        tide__top_queries_write(querier, question->tenant, &json);
-    else if (strcmp(question->about, "cancel") == 0 &&
-             tide__active_cancel(querier, server, question))
-        tide_json_string(&json, question->item);
+    if (strcmp(list_request->about, "active_queries") == 0)
+        tide__active_write(querier, server, list_request->tenant, &json);
+    else if (strcmp(list_request->about, "top_queries") == 0)
+        tide__top_queries_write(querier, list_request->tenant, &json);
+    else if (strcmp(list_request->about, "cancel") == 0 &&
+             tide__active_cancel(querier, server, list_request))
+        tide_json_string(&json, list_request->item);
     tide_json_array_end(&json);
 }
 
@@ -114,14 +114,15 @@ static void response(struct tide_querier *querier, struct tide_http_exchange *x,
                      struct tide_slice item)
 {
     const struct tide_querier_peers *others = querier->options.others;
-    struct tide_querier_list_request question = {.about = about, .item = item, .may_wait = true};
+    struct tide_querier_list_request list_request = {
+        .about = about, .item = item, .may_wait = true};
     struct tide_buf own = {0};
     struct tide_diag diag = {{0}};
     struct tide_slice array;
-    enum tide_err err = querier->options.tenant(x, &question.tenant, &diag);
+    enum tide_err err = querier->options.tenant(x, &list_request.tenant, &diag);
 
     if (err == TIDE_OK) {
-        tide_querier_list(querier, tide_http_server_of(x), &question, &own);
+        tide_querier_list(querier, tide_http_server_of(x), &list_request, &own);
         err = tide_buf_ok(&own);
     }
     array = tide_buf_view(&own);
@@ -129,7 +130,7 @@ static void response(struct tide_querier *querier, struct tide_http_exchange *x,
         tide__respond_error(x, err, diag.text);
     /* If the query was canceled here, no request to the other queriers is needed. */
     else if (others != NULL && (item.len == 0 || array.len == 2))
-        others->response(others->context, x, &question, &own);
+        others->response(others->context, x, &list_request, &own);
     else
         tide_querier_lists_respond(
             x, &(struct tide_querier_lists){

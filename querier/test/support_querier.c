@@ -163,47 +163,51 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
 
 /* From the last series to the first, each with all its labels: the caller sorts and merges. */
 static void answer_for(const struct memory_source *memory,
-                       const struct tide_source_request *question, size_t i,
+                       const struct tide_source_request *source_request, size_t i,
                        struct tide_response_sink sink)
 {
     const struct tide_labels labels = labels_of(&memory->series[i]);
 
-    if (question->kind == TIDE_REQUEST_LABELS && !selected(&question->select, &memory->series[i]))
+    if (source_request->kind == TIDE_REQUEST_LABELS &&
+        !selected(&source_request->select, &memory->series[i]))
         return;
     for (size_t k = 0; k < labels.count; k++) {
         const struct tide_label *pair = &labels.pairs[k];
-        const bool named = tide_slice_eq(pair->name, question->name);
+        const bool named = tide_slice_eq(pair->name, source_request->name);
 
-        if (question->kind == TIDE_REQUEST_PAIRS && (named || question->name.len == 0))
+        if (source_request->kind == TIDE_REQUEST_PAIRS && (named || source_request->name.len == 0))
             sink.take(sink.context, &(union tide_source_response){.pair = {*pair, 1}});
-        if (question->kind == TIDE_REQUEST_LABELS && (named || question->name.len == 0))
+        if (source_request->kind == TIDE_REQUEST_LABELS && (named || source_request->name.len == 0))
             tide_response_text(&sink, named ? pair->value : pair->name);
     }
 }
 
-static enum tide_err source_ask(void *context, const struct tide_source_request *question,
+static enum tide_err source_ask(void *context, const struct tide_source_request *source_request,
                                 struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
     struct memory_source *memory = context;
     const struct tide_source_stats stats = {
         .series = memory->series_count, .min_ms = 1, .max_ms = 2};
-    enum tide_err err = enter(memory, &question->select, question->name, limits, diag);
+    enum tide_err err = enter(memory, &source_request->select, source_request->name, limits, diag);
 
     if (err != TIDE_OK)
         return err;
     for (size_t i = memory->series_count; i-- > 0;)
-        answer_for(memory, question, i, sink);
-    if (question->kind == TIDE_REQUEST_STATS)
+        answer_for(memory, source_request, i, sink);
+    if (source_request->kind == TIDE_REQUEST_STATS)
         sink.take(sink.context, &(union tide_source_response){.stats = stats});
-    for (size_t i = memory->metadata_count; i-- > 0 && question->kind == TIDE_REQUEST_METADATA;)
-        if (question->name.len == 0 || tide_slice_eq(question->name, memory->metadata[i].metric))
+    for (size_t i = memory->metadata_count;
+         i-- > 0 && source_request->kind == TIDE_REQUEST_METADATA;)
+        if (source_request->name.len == 0 ||
+            tide_slice_eq(source_request->name, memory->metadata[i].metric))
             sink.take(sink.context, &(union tide_source_response){.metadata = memory->metadata[i]});
-    for (size_t i = 0; i < memory->exemplar_count && question->kind == TIDE_REQUEST_EXEMPLARS;
+    for (size_t i = 0; i < memory->exemplar_count && source_request->kind == TIDE_REQUEST_EXEMPLARS;
          i++) {
         const struct tide_labels series = labels_of(&memory->series[0]);
 
-        if (tide_matchers_match(question->select.matchers, question->select.matcher_count, series))
+        if (tide_matchers_match(source_request->select.matchers,
+                                source_request->select.matcher_count, series))
             sink.take(sink.context,
                       &(union tide_source_response){.exemplar = {series, memory->exemplars[i]}});
     }

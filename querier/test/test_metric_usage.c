@@ -45,20 +45,20 @@ static enum tide_err get(void *context, struct tide_slice key, tide_kv_sink sink
                          void *sink_context, struct tide_diag *diag)
 {
     struct world *w = context;
-    const struct tide_kv_entry document = {key, tide_buf_view(&w->value), w->version};
+    const struct tide_kv_entry kv_entry = {key, tide_buf_view(&w->value), w->version};
 
     (void)diag;
     if (w->version > 0)
-        sink(sink_context, &document);
+        sink(sink_context, &kv_entry);
     return TIDE_OK;
 }
 
 static struct tide_metric_usage *begin(struct world *w)
 {
-    const struct tide_kv documents = {.context = w, .put = put, .get = get};
+    const struct tide_kv kv = {.context = w, .put = put, .get = get};
     struct tide_metric_usage *usage;
 
-    assert_int_equal(tide_metric_usage_new(&documents, &usage), TIDE_OK);
+    assert_int_equal(tide_metric_usage_new(&kv, &usage), TIDE_OK);
     return usage;
 }
 

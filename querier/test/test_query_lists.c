@@ -19,7 +19,7 @@ static struct service service;
 static struct tide_querier_lists peer_responses;
 
 static void response(void *context, struct tide_http_exchange *x,
-                     const struct tide_querier_list_request *question, struct tide_buf *own)
+                     const struct tide_querier_list_request *list_request, struct tide_buf *own)
 {
     struct tide_slice arrays[4] = {tide_buf_view(own)};
     struct tide_querier_lists lists = peer_responses;
@@ -27,8 +27,8 @@ static void response(void *context, struct tide_http_exchange *x,
     (void)context;
     for (size_t i = 0; i < peer_responses.array_count; i++)
         arrays[i + 1] = peer_responses.arrays[i];
-    lists.about = question->about;
-    lists.item = question->item;
+    lists.about = list_request->about;
+    lists.item = list_request->item;
     lists.arrays = arrays;
     lists.array_count++;
     tide_querier_lists_respond(x, &lists);

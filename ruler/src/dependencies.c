@@ -384,12 +384,12 @@ static enum tide_err masked_select(void *context, const struct tide_select *sele
 
 /* The engine then evaluates everything itself. TIDE_ERR_UNSUPPORTED would disable pushdown for all
  * other queries, too. */
-static enum tide_err masked_request(void *context, const struct tide_source_request *question,
+static enum tide_err masked_request(void *context, const struct tide_source_request *source_request,
                                     struct tide_query_limits *limits,
                                     struct tide_response_sink sink, struct tide_diag *diag)
 {
     (void)context;
-    (void)question;
+    (void)source_request;
     (void)limits;
     (void)sink;
     (void)diag;

@@ -78,12 +78,12 @@ static bool is_orphan(const struct tide__rule_set *set, const Ruler__Group *grou
     return true;
 }
 
-static bool has_orphans(const struct tide__rule_set *set, struct tide_slice document)
+static bool has_orphans(const struct tide__rule_set *set, struct tide_slice kv_entry)
 {
     struct tide_arena *arena;
     enum tide_err err;
     const Ruler__Group *group =
-        tide_proto_read_new(&ruler__group__descriptor, document, &arena, &err);
+        tide_proto_read_new(&ruler__group__descriptor, kv_entry, &arena, &err);
     bool has = false;
 
     if (group != NULL && !group->is_managed && is_recent(group))
@@ -93,7 +93,7 @@ static bool has_orphans(const struct tide__rule_set *set, struct tide_slice docu
     return has;
 }
 
-static void take_kv_entry(void *context, const struct tide_kv_entry *document)
+static void take_kv_entry(void *context, const struct tide_kv_entry *kv_entry)
 {
     const struct tide_ruler *ruler = context;
     struct tide__orphans *orphans = ruler->orphans;
@@ -101,9 +101,9 @@ static void take_kv_entry(void *context, const struct tide_kv_entry *document)
     struct tide_slice copy;
     enum tide_err err;
 
-    if (!has_orphans(&ruler->set, document->value))
+    if (!has_orphans(&ruler->set, kv_entry->value))
         return;
-    copy = tide_arena_copy(orphans->arena, document->value);
+    copy = tide_arena_copy(orphans->arena, kv_entry->value);
     if (copy.ptr != NULL)
         group = tide_proto_read(&ruler__group__descriptor, copy, orphans->arena, &err);
     if (group == NULL ||
@@ -127,7 +127,7 @@ static int compare_orphans(const void *a, const void *b)
 
 static void list_locked(struct tide_ruler *ruler, struct tide_diag *diag)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     struct tide__orphans *orphans = ruler->orphans;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
@@ -137,8 +137,7 @@ static void list_locked(struct tide_ruler *ruler, struct tide_diag *diag)
     orphans->err = TIDE_OK;
     tide__ruler_read_begin(ruler);
     if (orphans->arena != NULL)
-        err = documents->list(documents->context, TIDE_SLICE(TIDE__STATES_PREFIX), take_kv_entry,
-                              ruler, diag);
+        err = kv->list(kv->context, TIDE_SLICE(TIDE__STATES_PREFIX), take_kv_entry, ruler, diag);
     tide__ruler_read_end(ruler);
     if (err != TIDE_OK)
         orphans->err = err;

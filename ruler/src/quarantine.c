@@ -45,15 +45,15 @@ struct record {
     uint32_t count;   /* Unfinished evaluations of the group as it is now. */
 };
 
-static void take_record(void *context, const struct tide_kv_entry *document)
+static void take_record(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct record *record = context;
     struct tide_arena *arena;
     enum tide_err err;
     const Ruler__Unfinished *message =
-        tide_proto_read_new(&ruler__unfinished__descriptor, document->value, &arena, &err);
+        tide_proto_read_new(&ruler__unfinished__descriptor, kv_entry->value, &arena, &err);
 
-    record->version = document->version;
+    record->version = kv_entry->version;
     if (message != NULL && message->text_hash == record->text_hash)
         record->count = message->count;
     tide_arena_free(arena);
@@ -63,18 +63,18 @@ static void take_record(void *context, const struct tide_kv_entry *document)
 static enum tide_err read_record(const struct tide_ruler *ruler, const char *note,
                                  struct record *out)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
 
     *out = (struct record){.text_hash = strtoull(note + KEY_DIGITS, NULL, 16)};
     (void)snprintf(out->key, KEY_BYTES, KEY_PREFIX "%.*s", KEY_DIGITS, note);
-    return documents->get(documents->context, tide_slice_str(out->key), take_record, out, NULL);
+    return kv->get(kv->context, tide_slice_str(out->key), take_record, out, NULL);
 }
 
 /* Stores the record with another count. Errors: those of the KV store. */
 static enum tide_err write_record(const struct tide_ruler *ruler, const struct record *record,
                                   uint32_t count)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     Ruler__Unfinished message = RULER__UNFINISHED__INIT;
     struct tide_buf value = {0};
     uint64_t version;
@@ -85,8 +85,8 @@ static enum tide_err write_record(const struct tide_ruler *ruler, const struct r
     tide_proto_write(&message, &value);
     err = tide_buf_ok(&value);
     if (err == TIDE_OK)
-        err = documents->put(documents->context, tide_slice_str(record->key), tide_buf_view(&value),
-                             record->version, &version, NULL);
+        err = kv->put(kv->context, tide_slice_str(record->key), tide_buf_view(&value),
+                      record->version, &version, NULL);
     tide_buf_deinit(&value);
     return err;
 }
@@ -197,7 +197,7 @@ enum tide__admission tide__quarantine_begin(struct tide_ruler *ruler, struct tid
 enum tide_err tide__quarantine_forget(const struct tide_ruler *ruler,
                                       const struct tide__group *group)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     char note[TIDE__CRASH_NOTE_BYTES + 1];
     struct record record;
     enum tide_err err;
@@ -206,7 +206,7 @@ enum tide_err tide__quarantine_forget(const struct tide_ruler *ruler,
     err = read_record(ruler, note, &record);
     if (err != TIDE_OK || record.version == 0)
         return err;
-    return documents->remove(documents->context, tide_slice_str(record.key), record.version, NULL);
+    return kv->remove(kv->context, tide_slice_str(record.key), record.version, NULL);
 }
 
 void tide__quarantine_end(struct tide_ruler *ruler, struct tide__run *run)

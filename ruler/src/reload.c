@@ -152,7 +152,7 @@ static bool has_rule(const struct tide__rule_set *set, const struct tide__group 
 static void retire_state(struct tide_ruler *ruler, struct tide__run *run)
 {
     const struct tide__group *group = run->state.group;
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     struct tide_diag diag = {{0}};
     char key[TIDE__STATE_KEY_BYTES];
 
@@ -165,7 +165,7 @@ static void retire_state(struct tide_ruler *ruler, struct tide__run *run)
     tide__state_key(group, key);
     run->state.is_retired = true;
     if (group->is_managed)
-        (void)!documents->remove(documents->context, tide_slice_str(key), run->state.version, NULL);
+        (void)!kv->remove(kv->context, tide_slice_str(key), run->state.version, NULL);
     else
         (void)!tide__run_save(ruler, run, &diag);
 }
@@ -215,38 +215,38 @@ struct forgetting {
 };
 
 /* Records a KV entry whose group no file has had for a day. */
-static void note_forgotten(void *context, const struct tide_kv_entry *document)
+static void note_forgotten(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct forgetting *f = context;
     const int64_t since_ns = tide_clock_wall_ms() * NS_MS - FORGET_NS;
     struct tide_arena *arena;
     enum tide_err err;
     const Ruler__Group *group =
-        tide_proto_read_new(&ruler__group__descriptor, document->value, &arena, &err);
+        tide_proto_read_new(&ruler__group__descriptor, kv_entry->value, &arena, &err);
 
     if (group != NULL && group->evaluated_ns < since_ns &&
         tide__rule_set_find(&f->ruler->set, tide_proto_slice(group->tenant),
                             tide_proto_slice(group->file),
                             tide_proto_slice(group->name)) == SIZE_MAX) {
-        tide_buf_bytes(&f->keys, document->key);
-        tide_buf_u64(&f->keys, document->version);
+        tide_buf_bytes(&f->keys, kv_entry->key);
+        tide_buf_u64(&f->keys, kv_entry->version);
     }
     tide_arena_free(arena);
 }
 
 static void forget_states(struct tide_ruler *ruler)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     struct forgetting f = {.ruler = ruler};
     struct tide_reader r;
-    enum tide_err err = documents->list(documents->context, TIDE_SLICE(TIDE__STATES_PREFIX),
-                                        note_forgotten, &f, NULL);
+    enum tide_err err =
+        kv->list(kv->context, TIDE_SLICE(TIDE__STATES_PREFIX), note_forgotten, &f, NULL);
 
     r = tide_reader(tide_buf_view(&f.keys));
     while (err == TIDE_OK && !f.keys.failed && r.rest.len > 0 && !atomic_load(&ruler->stop)) {
         const struct tide_slice key = tide_get_bytes(&r);
 
-        err = documents->remove(documents->context, key, tide_get_u64(&r), NULL);
+        err = kv->remove(kv->context, key, tide_get_u64(&r), NULL);
         if (err == TIDE_ERR_BUSY) /* Another ruler was quicker. */
             err = TIDE_OK;
     }

@@ -63,22 +63,21 @@ static void write_key(struct tide_slice tenant, struct tide_slice file, struct t
                     (unsigned long long)hash.lo);
 }
 
-static void take_version(void *context, const struct tide_kv_entry *document)
+static void take_version(void *context, const struct tide_kv_entry *kv_entry)
 {
-    *(uint64_t *)context = document->version;
+    *(uint64_t *)context = kv_entry->version;
 }
 
 /* Notifies all processes that groups have changed. */
 static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *diag)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     const struct tide_slice key = TIDE_SLICE(CHANGES_KEY);
     uint64_t version = 0;
-    enum tide_err err = documents->get(documents->context, key, take_version, &version, diag);
+    enum tide_err err = kv->get(kv->context, key, take_version, &version, diag);
 
     if (err == TIDE_OK)
-        err = documents->put(documents->context, key, (struct tide_slice){0}, version, &version,
-                             diag);
+        err = kv->put(kv->context, key, (struct tide_slice){0}, version, &version, diag);
     tide_worker_wake(ruler->managed->worker);
     return err == TIDE_ERR_BUSY ? TIDE_OK : err; /* Another change was recorded since. */
 }
@@ -87,18 +86,17 @@ static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *dia
 static enum tide_err replace(const struct tide_ruler *ruler, struct tide_slice key,
                              const struct tide_slice *value, struct tide_diag *diag)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     enum tide_err err = TIDE_ERR_BUSY;
 
     for (int i = 0; i < TRIES && err == TIDE_ERR_BUSY; i++) {
         uint64_t version = 0;
 
-        err = documents->get(documents->context, key, take_version, &version, diag);
+        err = kv->get(kv->context, key, take_version, &version, diag);
         if (err == TIDE_OK && value != NULL)
-            err = documents->put(documents->context, key, *value, version, &version, diag);
+            err = kv->put(kv->context, key, *value, version, &version, diag);
         else if (err == TIDE_OK)
-            err = version == 0 ? TIDE_ERR_NOT_FOUND
-                               : documents->remove(documents->context, key, version, diag);
+            err = version == 0 ? TIDE_ERR_NOT_FOUND : kv->remove(kv->context, key, version, diag);
     }
     return err;
 }
@@ -113,16 +111,16 @@ struct listing {
     enum tide_err err;
 };
 
-static void take_group(void *context, const struct tide_kv_entry *document)
+static void take_group(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct listing *listing = context;
-    const struct tide_slice value = tide_arena_copy(listing->arena, document->value);
+    const struct tide_slice value = tide_arena_copy(listing->arena, kv_entry->value);
     Ruler__Managed *group;
     enum tide_err err;
 
     if (listing->err != TIDE_OK)
         return;
-    if (value.len != document->value.len) {
+    if (value.len != kv_entry->value.len) {
         listing->err = TIDE_ERR_NO_MEMORY;
         return;
     }
@@ -131,7 +129,7 @@ static void take_group(void *context, const struct tide_kv_entry *document)
         listing->err = err;
     else if (group == NULL) /* It must not keep all others from being read. */
         tide_log(TIDE_LOG_ERROR, "ruler", "a stored rule group is unreadable; skipping it",
-                 "key=%.*s error=%s", TIDE_SLICE_ARGS(document->key), tide_err_text(err));
+                 "key=%.*s error=%s", TIDE_SLICE_ARGS(kv_entry->key), tide_err_text(err));
     if (group == NULL ||
         (listing->file.len > 0 && !tide_slice_eq(tide_proto_slice(group->file), listing->file)) ||
         (listing->name.len > 0 && !tide_slice_eq(tide_proto_slice(group->name), listing->name)))
@@ -155,8 +153,8 @@ static int compare_groups(const void *a, const void *b)
 static enum tide_err list_groups(const struct tide_ruler *ruler, struct tide_slice prefix,
                                  struct listing *listing, struct tide_diag *diag)
 {
-    const struct tide_kv *documents = ruler->options.documents;
-    enum tide_err err = documents->list(documents->context, prefix, take_group, listing, diag);
+    const struct tide_kv *kv = ruler->options.kv;
+    enum tide_err err = kv->list(kv->context, prefix, take_group, listing, diag);
 
     if (err == TIDE_OK)
         err = listing->err;
@@ -351,7 +349,7 @@ static enum tide_err apply(struct tide__managed *managed)
 static int64_t turn(void *context)
 {
     struct tide__managed *managed = context;
-    const struct tide_kv *documents = managed->ruler->options.documents;
+    const struct tide_kv *kv = managed->ruler->options.kv;
     const int64_t wait_ms = managed->ruler->options.is_shared ? PERIOD_MS : TIDE_WORKER_IDLE;
     const int64_t passed_ms = tide_clock_mono_ms() - managed->applied_ms;
     bool read_again = passed_ms >= RESYNC_MS;
@@ -363,7 +361,7 @@ static int64_t turn(void *context)
     if (passed_ms < REST_MS)
         return REST_MS - passed_ms;
     read_again = atomic_exchange(&managed->read_again, false) || read_again;
-    err = documents->get(documents->context, TIDE_SLICE(CHANGES_KEY), take_version, &version, NULL);
+    err = kv->get(kv->context, TIDE_SLICE(CHANGES_KEY), take_version, &version, NULL);
     if (err == TIDE_OK && version == managed->version && !read_again)
         return wait_ms;
     if (err == TIDE_OK)

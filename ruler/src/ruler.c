@@ -68,13 +68,13 @@ struct loading {
     enum tide_err err;
 };
 
-static void take_kv_entry(void *context, const struct tide_kv_entry *document)
+static void take_kv_entry(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct loading *loading = context;
 
-    loading->run->state.version = document->version;
-    atomic_store_explicit(&loading->run->stored_bytes, document->value.len, memory_order_relaxed);
-    loading->err = tide__rule_group_read(&loading->run->state, document->value);
+    loading->run->state.version = kv_entry->version;
+    atomic_store_explicit(&loading->run->stored_bytes, kv_entry->value.len, memory_order_relaxed);
+    loading->err = tide__rule_group_read(&loading->run->state, kv_entry->value);
 }
 
 /* Begins again in place of a state that cannot be read, or the group would never be evaluated. */
@@ -110,8 +110,8 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
     if (err != TIDE_OK)
         return err;
     tide__state_key(group, key);
-    err = ruler->options.documents->get(ruler->options.documents->context, tide_slice_str(key),
-                                        take_kv_entry, &loading, diag);
+    err = ruler->options.kv->get(ruler->options.kv->context, tide_slice_str(key), take_kv_entry,
+                                 &loading, diag);
     if (err == TIDE_OK)
         err = loading.err;
     if (err == TIDE_OK && !group->is_managed)
@@ -182,7 +182,7 @@ bool tide__state_fits(struct tide_ruler *ruler, const struct tide__run *run, siz
 enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
                              struct tide_diag *diag)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     struct tide_buf bytes = {0};
     char key[TIDE__STATE_KEY_BYTES];
     enum tide_err err = tide__rule_group_write(&run->state, ruler->id, true, &bytes);
@@ -195,8 +195,8 @@ enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
     }
     tide__state_key(run->state.group, key);
     if (err == TIDE_OK)
-        err = documents->put(documents->context, tide_slice_str(key), tide_buf_view(&bytes),
-                             run->state.version, &run->state.version, diag);
+        err = kv->put(kv->context, tide_slice_str(key), tide_buf_view(&bytes), run->state.version,
+                      &run->state.version, diag);
     if (err == TIDE_OK)
         atomic_store_explicit(&run->stored_bytes, bytes.len, memory_order_relaxed);
     tide_buf_deinit(&bytes);

@@ -134,14 +134,14 @@ static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sh
 
 /* ---- Members ---- */
 
-static void see_member(void *context, const struct tide_kv_entry *document)
+static void see_member(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct tide__sharding *sharding = context;
-    const uint8_t *digits = document->key.ptr + strlen(MEMBERS_PREFIX);
+    const uint8_t *digits = kv_entry->key.ptr + strlen(MEMBERS_PREFIX);
     struct member *member = NULL;
     uint64_t id = 0;
 
-    if (document->key.len != strlen(MEMBERS_PREFIX) + 16 ||
+    if (kv_entry->key.len != strlen(MEMBERS_PREFIX) + 16 ||
         !tide_hex_parse_u64((struct tide_slice){digits, 16}, &id))
         return;
     for (size_t i = 0; i < sharding->member_count && member == NULL; i++)
@@ -153,9 +153,9 @@ static void see_member(void *context, const struct tide_kv_entry *document)
         member = &sharding->members[sharding->member_count++];
         *member = (struct member){.id = id};
     }
-    if (member->version != document->version)
+    if (member->version != kv_entry->version)
         member->renewed_ms = tide_clock_mono_ms();
-    member->version = document->version;
+    member->version = kv_entry->version;
     member->listed = true;
 }
 
@@ -163,7 +163,7 @@ static void see_member(void *context, const struct tide_kv_entry *document)
  * long. */
 static void clean_members(struct tide__sharding *sharding)
 {
-    const struct tide_kv *documents = sharding->ruler->options.documents;
+    const struct tide_kv *kv = sharding->ruler->options.kv;
     const int64_t since_ms = tide_clock_mono_ms() - FORGET_MS;
     size_t kept = 0;
 
@@ -176,8 +176,7 @@ static void clean_members(struct tide__sharding *sharding)
         if (member->renewed_ms < since_ms) {
             (void)snprintf(key, sizeof(key), MEMBERS_PREFIX "%016llx",
                            (unsigned long long)member->id);
-            (void)!documents->remove(documents->context, tide_slice_str(key), member->version,
-                                     NULL);
+            (void)!kv->remove(kv->context, tide_slice_str(key), member->version, NULL);
         }
         sharding->members[kept++] = *member;
     }
@@ -186,15 +185,15 @@ static void clean_members(struct tide__sharding *sharding)
 
 static enum tide_err renew(struct tide__sharding *sharding)
 {
-    const struct tide_kv *documents = sharding->ruler->options.documents;
+    const struct tide_kv *kv = sharding->ruler->options.kv;
     char key[64];
     enum tide_err err;
 
     if (!sharding->ruler->options.evaluates)
         return TIDE_OK;
     own_key(sharding->ruler, key);
-    err = documents->put(documents->context, tide_slice_str(key), (struct tide_slice){0},
-                         sharding->own_version, &sharding->own_version, NULL);
+    err = kv->put(kv->context, tide_slice_str(key), (struct tide_slice){0}, sharding->own_version,
+                  &sharding->own_version, NULL);
     if (err != TIDE_ERR_BUSY)
         return err;
     /* An earlier attempt succeeded without a response, or the KV entry was removed. */
@@ -207,14 +206,13 @@ static enum tide_err renew(struct tide__sharding *sharding)
 
 static enum tide_err sync_members(struct tide__sharding *sharding)
 {
-    const struct tide_kv *documents = sharding->ruler->options.documents;
+    const struct tide_kv *kv = sharding->ruler->options.kv;
     enum tide_err err = renew(sharding);
 
     for (size_t i = 0; i < sharding->member_count; i++)
         sharding->members[i].listed = false;
     if (err == TIDE_OK)
-        err = documents->list(documents->context, TIDE_SLICE(MEMBERS_PREFIX), see_member, sharding,
-                              NULL);
+        err = kv->list(kv->context, TIDE_SLICE(MEMBERS_PREFIX), see_member, sharding, NULL);
     if (err != TIDE_OK)
         return err; /* No ruler counts as gone just because this process receives nothing. */
     clean_members(sharding);
@@ -229,19 +227,19 @@ struct current {
     uint64_t version;
 };
 
-static void take_files(void *context, const struct tide_kv_entry *document)
+static void take_files(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct current *current = context;
 
     tide_buf_reset(&current->bytes);
-    tide_buf_slice(&current->bytes, document->value);
-    current->version = document->version;
+    tide_buf_slice(&current->bytes, kv_entry->value);
+    current->version = kv_entry->version;
 }
 
 /* Writes the files that this process wants, unless the cluster has them already. */
 static enum tide_err publish(struct tide__sharding *sharding, struct current *current)
 {
-    const struct tide_kv *documents = sharding->ruler->options.documents;
+    const struct tide_kv *kv = sharding->ruler->options.kv;
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&sharding->lock);
@@ -254,8 +252,8 @@ static enum tide_err publish(struct tide__sharding *sharding, struct current *cu
         pthread_mutex_unlock(&sharding->lock);
         err = tide_buf_ok(&copy);
         if (err == TIDE_OK)
-            err = documents->put(documents->context, TIDE_SLICE(FILES_KEY), tide_buf_view(&copy),
-                                 current->version, &current->version, NULL);
+            err = kv->put(kv->context, TIDE_SLICE(FILES_KEY), tide_buf_view(&copy),
+                          current->version, &current->version, NULL);
         tide_buf_deinit(&current->bytes);
         current->bytes = copy;
         pthread_mutex_lock(&sharding->lock);
@@ -289,10 +287,9 @@ static void apply_files(struct tide__sharding *sharding, const struct current *c
 
 static void sync_files(struct tide__sharding *sharding)
 {
-    const struct tide_kv *documents = sharding->ruler->options.documents;
+    const struct tide_kv *kv = sharding->ruler->options.kv;
     struct current current = {.version = 0};
-    enum tide_err err =
-        documents->get(documents->context, TIDE_SLICE(FILES_KEY), take_files, &current, NULL);
+    enum tide_err err = kv->get(kv->context, TIDE_SLICE(FILES_KEY), take_files, &current, NULL);
 
     if (err == TIDE_OK)
         err = publish(sharding, &current);
@@ -359,18 +356,17 @@ void tide__sharding_publish(struct tide__sharding *sharding, const Ruler__Files 
 
 void tide__sharding_stop(struct tide__sharding *sharding)
 {
-    const struct tide_kv *documents;
+    const struct tide_kv *kv;
     char key[64];
 
     if (sharding == NULL || sharding->worker == NULL)
         return;
-    documents = sharding->ruler->options.documents;
+    kv = sharding->ruler->options.kv;
     tide_worker_free(sharding->worker);
     sharding->worker = NULL;
     own_key(sharding->ruler, key);
     if (sharding->own_version != 0)
-        (void)!documents->remove(documents->context, tide_slice_str(key), sharding->own_version,
-                                 NULL);
+        (void)!kv->remove(kv->context, tide_slice_str(key), sharding->own_version, NULL);
 }
 
 void tide__sharding_free(struct tide__sharding *sharding)

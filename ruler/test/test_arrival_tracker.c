@@ -10,11 +10,11 @@
 
 #include "tide/base/clock.h"
 
-static enum tide_err ask(void *context, const struct tide_source_request *question,
+static enum tide_err ask(void *context, const struct tide_source_request *source_request,
                          struct tide_query_limits *limits, struct tide_response_sink sink,
                          struct tide_diag *diag)
 {
-    (void)question;
+    (void)source_request;
     (void)limits;
     (void)sink;
     (void)diag;

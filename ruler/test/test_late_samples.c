@@ -38,7 +38,7 @@ struct world {
     bool is_away;    /* Requests get no response. */
 };
 
-static enum tide_err ask(void *context, const struct tide_source_request *question,
+static enum tide_err ask(void *context, const struct tide_source_request *source_request,
                          struct tide_query_limits *limits, struct tide_response_sink sink,
                          struct tide_diag *diag)
 {
@@ -53,7 +53,7 @@ static enum tide_err ask(void *context, const struct tide_source_request *questi
 
     (void)limits;
     (void)diag;
-    assert_int_equal(question->kind, TIDE_REQUEST_ARRIVALS);
+    assert_int_equal(source_request->kind, TIDE_REQUEST_ARRIVALS);
     if (w->is_away)
         return TIDE_ERR_UNAVAILABLE;
     if (w->coming_ms != 0)
@@ -267,15 +267,15 @@ static void test_late_samples__only_a_new_objective_gets_a_past(void **state)
 /* Stores the state, and loads it as a reload does, with this expression for `r`. */
 static void reload(struct world *w, const char *expr)
 {
-    struct tide_buf document = {0};
+    struct tide_buf kv_entry = {0};
 
-    assert_int_equal(tide__rule_group_write(&w->run.state, w->ruler.id, true, &document), TIDE_OK);
+    assert_int_equal(tide__rule_group_write(&w->run.state, w->ruler.id, true, &kv_entry), TIDE_OK);
     tide__rule_group_state_deinit(&w->run.state);
     w->file.groups[0].rules[2].expr = tide_slice_str(expr);
     assert_int_equal(tide__rule_group_state_init(&w->run.state, w->file.groups), TIDE_OK);
-    assert_int_equal(tide__rule_group_read(&w->run.state, tide_buf_view(&document)), TIDE_OK);
+    assert_int_equal(tide__rule_group_read(&w->run.state, tide_buf_view(&kv_entry)), TIDE_OK);
     assert_int_equal(tide__run_track_arrivals(&w->ruler, &w->run), TIDE_OK);
-    tide_buf_deinit(&document);
+    tide_buf_deinit(&kv_entry);
 }
 
 static void test_late_samples__an_edit_ends_the_corrections_of_old_results(void **state)

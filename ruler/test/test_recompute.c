@@ -98,14 +98,14 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
     return err == TIDE_OK ? data->select(data->context, select, limits, out, diag) : err;
 }
 
-static enum tide_err ask(void *context, const struct tide_source_request *question,
+static enum tide_err ask(void *context, const struct tide_source_request *source_request,
                          struct tide_query_limits *limits, struct tide_response_sink sink,
                          struct tide_diag *diag)
 {
     (void)limits;
     (void)sink;
     (void)diag;
-    ((struct world *)context)->parts_asked += question->kind == TIDE_REQUEST_PUSHDOWN;
+    ((struct world *)context)->parts_asked += source_request->kind == TIDE_REQUEST_PUSHDOWN;
     return TIDE_ERR_TOO_LARGE; /* The engine evaluates the query itself. */
 }
 
@@ -204,13 +204,13 @@ static int recompute_all(struct world *w, int64_t pause_ms)
 /* Ends the process that evaluates the group, and begins another one. */
 static void restart(struct world *w)
 {
-    struct tide_buf document = {0};
+    struct tide_buf kv_entry = {0};
 
-    assert_int_equal(tide__rule_group_write(&w->state, 1, true, &document), TIDE_OK);
+    assert_int_equal(tide__rule_group_write(&w->state, 1, true, &kv_entry), TIDE_OK);
     tide__rule_group_state_deinit(&w->state);
     assert_int_equal(tide__rule_group_state_init(&w->state, w->file.groups), TIDE_OK);
-    assert_int_equal(tide__rule_group_read(&w->state, tide_buf_view(&document)), TIDE_OK);
-    tide_buf_deinit(&document);
+    assert_int_equal(tide__rule_group_read(&w->state, tide_buf_view(&kv_entry)), TIDE_OK);
+    tide_buf_deinit(&kv_entry);
 }
 
 static void test_recompute__corrects_results(void **state)

@@ -21,7 +21,7 @@
 /* Only a test that fails waits so long. */
 #define WAIT_S 60
 
-struct document {
+struct kv_entry {
     struct tide_buf key, value;
     uint64_t version; /* 0: removed. */
 };
@@ -30,7 +30,7 @@ struct world {
     struct support_source *data;
     pthread_mutex_t lock; /* Guards what follows. */
     pthread_cond_t changed;
-    struct document documents[DOCUMENTS_MAX];
+    struct kv_entry kv[DOCUMENTS_MAX];
     size_t document_count;
     uint64_t versions;
     int slow, quick; /* Queries of each tenant that have begun. */
@@ -41,33 +41,33 @@ struct world {
 
 /* ---- A KV store in memory ---- */
 
-static struct document *find_locked(struct world *w, struct tide_slice key)
+static struct kv_entry *find_locked(struct world *w, struct tide_slice key)
 {
     for (size_t i = 0; i < w->document_count; i++)
-        if (tide_slice_eq(tide_buf_view(&w->documents[i].key), key))
-            return &w->documents[i];
+        if (tide_slice_eq(tide_buf_view(&w->kv[i].key), key))
+            return &w->kv[i];
     assert_in_range(w->document_count, 0, DOCUMENTS_MAX - 1);
-    tide_buf_slice(&w->documents[w->document_count].key, key);
-    return &w->documents[w->document_count++];
+    tide_buf_slice(&w->kv[w->document_count].key, key);
+    return &w->kv[w->document_count++];
 }
 
 static enum tide_err put(void *context, struct tide_slice key, struct tide_slice value,
                          uint64_t seen, uint64_t *version, struct tide_diag *diag)
 {
     struct world *w = context;
-    struct document *document;
+    struct kv_entry *kv_entry;
     enum tide_err err = TIDE_ERR_BUSY;
 
     (void)diag;
     pthread_mutex_lock(&w->lock);
-    document = find_locked(w, key);
+    kv_entry = find_locked(w, key);
     if (w->failures > 0 && tide_slice_starts(key, TIDE_SLICE(TIDE__STATES_PREFIX))) {
         w->failures--;
         err = TIDE_ERR_UNAVAILABLE;
-    } else if (document->version == seen) {
-        tide_buf_reset(&document->value);
-        tide_buf_slice(&document->value, value);
-        *version = document->version = ++w->versions;
+    } else if (kv_entry->version == seen) {
+        tide_buf_reset(&kv_entry->value);
+        tide_buf_slice(&kv_entry->value, value);
+        *version = kv_entry->version = ++w->versions;
         err = TIDE_OK;
     }
     pthread_mutex_unlock(&w->lock);
@@ -78,15 +78,15 @@ static enum tide_err remove_document(void *context, struct tide_slice key, uint6
                                      struct tide_diag *diag)
 {
     struct world *w = context;
-    struct document *document;
+    struct kv_entry *kv_entry;
     bool is_current;
 
     (void)diag;
     pthread_mutex_lock(&w->lock);
-    document = find_locked(w, key);
-    is_current = document->version == seen;
+    kv_entry = find_locked(w, key);
+    is_current = kv_entry->version == seen;
     if (is_current)
-        document->version = 0;
+        kv_entry->version = 0;
     pthread_mutex_unlock(&w->lock);
     return is_current ? TIDE_OK : TIDE_ERR_BUSY;
 }
@@ -99,12 +99,12 @@ static enum tide_err list(void *context, struct tide_slice prefix, tide_kv_sink 
     (void)diag;
     pthread_mutex_lock(&w->lock);
     for (size_t i = 0; i < w->document_count; i++) {
-        const struct document *d = &w->documents[i];
-        const struct tide_kv_entry document = {tide_buf_view(&d->key), tide_buf_view(&d->value),
+        const struct kv_entry *d = &w->kv[i];
+        const struct tide_kv_entry kv_entry = {tide_buf_view(&d->key), tide_buf_view(&d->value),
                                                d->version};
 
-        if (d->version != 0 && tide_slice_starts(document.key, prefix))
-            sink(sink_context, &document);
+        if (d->version != 0 && tide_slice_starts(kv_entry.key, prefix))
+            sink(sink_context, &kv_entry);
     }
     pthread_mutex_unlock(&w->lock);
     return TIDE_OK;
@@ -120,8 +120,8 @@ static enum tide_err get(void *context, struct tide_slice key, tide_kv_sink sink
 static void free_documents(struct world *w)
 {
     for (size_t i = 0; i < w->document_count; i++) {
-        tide_buf_deinit(&w->documents[i].key);
-        tide_buf_deinit(&w->documents[i].value);
+        tide_buf_deinit(&w->kv[i].key);
+        tide_buf_deinit(&w->kv[i].value);
     }
 }
 
@@ -143,12 +143,12 @@ static enum tide_err query(void *context, const struct tide_select *select,
     return w->data->source.select(w->data->source.context, select, limits, out, diag);
 }
 
-static enum tide_err ask(void *context, const struct tide_source_request *question,
+static enum tide_err ask(void *context, const struct tide_source_request *source_request,
                          struct tide_query_limits *limits, struct tide_response_sink sink,
                          struct tide_diag *diag)
 {
     (void)context;
-    (void)question;
+    (void)source_request;
     (void)limits;
     (void)sink;
     (void)diag;
@@ -201,11 +201,11 @@ static void run(struct world *w, const char *text,
 {
     const struct tide_source source = {.context = w, .select = query, .request = ask};
     const struct tide_push_sink sink = {.shard_count = 1, .push = push};
-    const struct tide_kv documents = {
+    const struct tide_kv kv = {
         .context = w, .put = put, .remove = remove_document, .get = get, .list = list};
     struct tide_ruler_options options = {.source = &source,
                                          .sink = &sink,
-                                         .documents = &documents,
+                                         .kv = &kv,
                                          .evaluates = true,
                                          .threads = 2,
                                          .query_timeout_ms = 60000};
@@ -229,9 +229,8 @@ static int count_unfinished_locked(const struct world *w)
     int count = 0;
 
     for (size_t i = 0; i < w->document_count; i++)
-        count +=
-            w->documents[i].version != 0 &&
-            tide_slice_starts(tide_buf_view(&w->documents[i].key), TIDE_SLICE("ruler/unfinished/"));
+        count += w->kv[i].version != 0 &&
+                 tide_slice_starts(tide_buf_view(&w->kv[i].key), TIDE_SLICE("ruler/unfinished/"));
     return count;
 }
 
@@ -361,9 +360,8 @@ static void test_ruler__tells_of_alerts_when_a_shard_is_back(void **state)
 static enum tide__admission start(struct world *w, const struct tide__group *group,
                                   int64_t waited_ms, bool ends)
 {
-    const struct tide_kv documents = {
-        .context = w, .put = put, .remove = remove_document, .get = get};
-    struct tide_ruler ruler = {.options = {.documents = &documents}};
+    const struct tide_kv kv = {.context = w, .put = put, .remove = remove_document, .get = get};
+    struct tide_ruler ruler = {.options = {.kv = &kv}};
     struct tide__rule_state rule = {.error = ""};
     struct tide__run run = {.state = {.group = group, .rules = &rule}};
     enum tide__admission admission = tide__quarantine_begin(&ruler, &run);
@@ -404,9 +402,8 @@ static void test_ruler__a_group_that_ends_rulers_is_quarantined(void **state)
 static void test_ruler__a_group_that_has_crashed_is_quarantined_at_once(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
-    const struct tide_kv documents = {
-        .context = &w, .put = put, .remove = remove_document, .get = get};
-    struct tide_ruler ruler = {.options = {.documents = &documents}};
+    const struct tide_kv kv = {.context = &w, .put = put, .remove = remove_document, .get = get};
+    struct tide_ruler ruler = {.options = {.kv = &kv}};
     struct tide__group group = {.name = TIDE_SLICE("g"), .rule_count = 1, .text_hash = UINT64_MAX};
     const struct tide__group other = {.name = TIDE_SLICE("h"), .text_hash = UINT64_MAX};
     struct tide__run run = {.state = {.group = &group}};
@@ -462,13 +459,13 @@ static void test_ruler__states_of_a_tenant_leave_room_for_others(void **state)
 static void test_ruler__shows_alerts_without_the_states_of_others(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
-    const struct tide_kv documents = {.context = &w, .put = put, .list = list};
+    const struct tide_kv kv = {.context = &w, .put = put, .list = list};
     struct tide__group group = {.tenant = TIDE_SLICE("a"), .name = TIDE_SLICE("g")};
     struct tide__group other = {.tenant = TIDE_SLICE("b"), .name = TIDE_SLICE("g")};
     struct tide__group *groups[] = {&group, &other};
     struct tide_ruler ruler = {.lock = PTHREAD_MUTEX_INITIALIZER,
                                .idle = PTHREAD_COND_INITIALIZER,
-                               .options = {.documents = &documents},
+                               .options = {.kv = &kv},
                                .set = {.groups = groups, .group_count = 2}};
     char key[TIDE__STATE_KEY_BYTES];
     struct tide_buf text = {0};
@@ -502,14 +499,14 @@ static bool shows(struct tide_ruler *ruler, const char *text)
 static void test_ruler__shows_that_no_ruler_is_running(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
-    const struct tide_kv documents = {.context = &w, .put = put, .list = list};
+    const struct tide_kv kv = {.context = &w, .put = put, .list = list};
     struct tide__rule rule = {.name = TIDE_SLICE("r"), .expr = TIDE_SLICE("m")};
     struct tide__group group = {
         .tenant = TIDE_SLICE("a"), .name = TIDE_SLICE("g"), .rules = &rule, .rule_count = 1};
     struct tide__group *groups[] = {&group};
     struct tide_ruler ruler = {.lock = PTHREAD_MUTEX_INITIALIZER,
                                .idle = PTHREAD_COND_INITIALIZER,
-                               .options = {.documents = &documents},
+                               .options = {.kv = &kv},
                                .set = {.groups = groups, .group_count = 1}};
 
     (void)state;
@@ -616,7 +613,7 @@ static void test_api__large_responses_count_against_the_tenant(void **state)
 {
     static struct world w = {.lock = PTHREAD_MUTEX_INITIALIZER};
     static uint8_t expr[300000];
-    const struct tide_kv documents = {.context = &w, .list = list};
+    const struct tide_kv kv = {.context = &w, .list = list};
     struct tide__rule rule = {.name = TIDE_SLICE("r"), .expr = {expr, sizeof(expr)}};
     struct tide__group group = {
         .tenant = TIDE_SLICE("a"), .name = TIDE_SLICE("g"), .rules = &rule, .rule_count = 1};
@@ -628,7 +625,7 @@ static void test_api__large_responses_count_against_the_tenant(void **state)
         /* A tenant may use three quarters of the budget. */
         struct tide_ruler ruler = {.lock = PTHREAD_MUTEX_INITIALIZER,
                                    .idle = PTHREAD_COND_INITIALIZER,
-                                   .options = {.documents = &documents, .query_timeout_ms = 600000},
+                                   .options = {.kv = &kv, .query_timeout_ms = 600000},
                                    .api_budget = {.memory_bytes_max = fits ? 450000 : 350000},
                                    .set = {.groups = groups, .group_count = 1}};
         struct tide_http_route routes[TIDE_RULER_ROUTES_MAX];

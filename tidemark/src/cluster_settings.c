@@ -57,17 +57,17 @@ static enum tide_err store_set(struct cluster_settings *cluster_settings, const 
                                uint64_t previous_store_mark, struct tide_diag *diag)
 {
     const struct tide_objects_options newest = config_store(c);
-    struct tide_objects_options former = {.url = NULL};
+    struct tide_objects_options previous = {.url = NULL};
     struct config before;
     enum tide_err err;
 
     if (previous_store_mark == 0)
-        return tide_objects_migration_set(cluster_settings->objects, &newest, &former, 0);
+        return tide_objects_migration_set(cluster_settings->objects, &newest, &previous, 0);
     err = config_with_settings(own, previous_store, &before, diag);
     if (err != TIDE_OK)
         return err;
-    former = config_store(&before);
-    err = tide_objects_migration_set(cluster_settings->objects, &newest, &former,
+    previous = config_store(&before);
+    err = tide_objects_migration_set(cluster_settings->objects, &newest, &previous,
                                      previous_store_mark);
     config_deinit(&before);
     return err;
@@ -80,7 +80,7 @@ static enum tide_err store_set(struct cluster_settings *cluster_settings, const 
 static enum tide_err locations_open_locked(struct cluster_settings *cluster_settings,
                                            const struct config *config, struct tide_diag *diag)
 {
-    const struct tide_slice former = tide_buf_view(&cluster_settings->locations.former);
+    const struct tide_slice previous = tide_buf_view(&cluster_settings->locations.previous);
     const struct tide_objects_options none = {.url = NULL};
     struct config there;
     enum tide_err err;
@@ -91,9 +91,9 @@ static enum tide_err locations_open_locked(struct cluster_settings *cluster_sett
                                diag);
     if (err != TIDE_OK)
         return err;
-    cluster_settings->changes += former.len > 0;
-    err = store_set(cluster_settings, config, &there, former,
-                    former.len > 0 ? cluster_settings->changes : 0, diag);
+    cluster_settings->changes += previous.len > 0;
+    err = store_set(cluster_settings, config, &there, previous,
+                    previous.len > 0 ? cluster_settings->changes : 0, diag);
     config_deinit(&there);
     return err;
 }
@@ -101,7 +101,7 @@ static enum tide_err locations_open_locked(struct cluster_settings *cluster_sett
 static bool same_locations(const struct store_locations *a, const struct store_locations *b)
 {
     return tide_slice_eq(tide_buf_view(&a->store), tide_buf_view(&b->store)) &&
-           tide_slice_eq(tide_buf_view(&a->former), tide_buf_view(&b->former));
+           tide_slice_eq(tide_buf_view(&a->previous), tide_buf_view(&b->previous));
 }
 
 /* Follows the store in config. If it cannot be used, the last one stays in use. reopen: the stores
@@ -140,7 +140,7 @@ void cluster_settings_store_migrated(void *context, uint64_t mark)
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&cluster_settings->locations_lock);
-    if (mark == cluster_settings->changes && cluster_settings->locations.former.len > 0) {
+    if (mark == cluster_settings->changes && cluster_settings->locations.previous.len > 0) {
         err = store_standalone_migrated(cluster_settings->own->data_dir,
                                         &cluster_settings->locations, &diag);
         if (err == TIDE_OK)

@@ -47,7 +47,7 @@ struct node {
     struct tide_push_server *push;
     struct tide_read_server *read;
     struct tide_shard_service *shard_service;
-    struct tide_ingester_readiness gate;
+    struct tide_ingester_readiness readiness;
     struct tide_source heads; /* Reads through the readiness check. */
     struct pushdown *pushdown;
     bool control_started;
@@ -62,7 +62,7 @@ struct node {
 static enum tide_err report(void *context, struct tide_arena *arena, Cluster__Report *out)
 {
     struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->readiness);
     const enum tide_err err =
         ingester == NULL ? TIDE_ERR_UNAVAILABLE : tide_ingester_report(ingester, arena, out);
 
@@ -133,10 +133,10 @@ static enum tide_err quotas(void *context, uint32_t node, bool more,
     return tide_shard_quotas(self->view, node, more, request, arena, answer, diag);
 }
 
-static void block_doubt(void *context, const char *name)
+static void block_suspect(void *context, const char *name)
 {
     struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->readiness);
 
     if (ingester != NULL)
         tide_ingester_block_suspect(ingester, name);
@@ -147,7 +147,7 @@ static enum tide_err open_file(void *context, uint32_t shard, const char *name, 
                                uint64_t *size)
 {
     struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->readiness);
 
     if (is_block(name))
         return tide_peerstore_open(self->blocks, name, fd, size);
@@ -158,7 +158,7 @@ static enum tide_err open_file(void *context, uint32_t shard, const char *name, 
 static void receive(void *context, uint32_t from, struct tide_buf *frame)
 {
     struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->readiness);
 
     if (ingester == NULL)
         tide_buf_deinit(frame); /* Raft sends again what matters. */
@@ -244,7 +244,7 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
 static void tell_votes(void *context, struct tide_raft_read_vote_sink sink)
 {
     const struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->readiness);
 
     if (ingester != NULL)
         tide_ingester_votes(ingester, sink);
@@ -276,11 +276,11 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
     if (err == TIDE_OK)
         err = tide_peerstore_serve(self->blocks, server);
     if (err == TIDE_OK)
-        err = tide_push_serve(server, self->view, &self->gate.sink, &self->push);
+        err = tide_push_serve(server, self->view, &self->readiness.sink, &self->push);
     if (err == TIDE_OK)
         err = tide_read_serve(server, &read, &self->read);
     if (err == TIDE_OK)
-        err = tide_shard_service_new(server, &self->gate, &self->shard_service);
+        err = tide_shard_service_new(server, &self->readiness, &self->shard_service);
     if (err == TIDE_OK)
         err = tide_rpc_server_start(server, self->config->rpc_listen, diag);
     return err;
@@ -308,7 +308,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
     enum tide_err err;
 
     tide_peerstore_node_set(self->blocks, self->identity.node);
-    tide_peerstore_suspect_handler_set(self->blocks, block_doubt, self);
+    tide_peerstore_suspect_handler_set(self->blocks, block_suspect, self);
     cluster_settings_apply_map(self->cluster_settings, map);
     err = cluster_settings_config(self->cluster_settings, &config, diag);
     if (err == TIDE_OK) {
@@ -323,7 +323,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
     if (err != TIDE_OK)
         return err;
     cluster_settings_ingester_set(self->cluster_settings, self->ingester);
-    tide_ingester_readiness_set(&self->gate, self->ingester);
+    tide_ingester_readiness_set(&self->readiness, self->ingester);
     node_map_changed(self);
     err = tide_control_start(self->control, tide_ingester_raft(self->ingester), diag);
     self->control_started = err == TIDE_OK;
@@ -376,8 +376,8 @@ enum tide_err node_open(const struct config *config, struct cluster_settings *cl
     self->env = env;
     self->view = view;
     self->blocks = blocks;
-    tide_ingester_readiness_init(&self->gate, memory_admit);
-    self->heads = tide_ingest_source_when_ready(&self->gate);
+    tide_ingester_readiness_init(&self->readiness, memory_admit);
+    self->heads = tide_ingest_source_when_ready(&self->readiness);
     err = make_control(self, diag);
     if (err == TIDE_OK)
         err = pushdown_open(config, cluster_settings, &self->heads, &self->pushdown);
@@ -418,7 +418,7 @@ void node_close(struct node *self)
     tide_read_server_free(self->read);
     pushdown_close(self->pushdown);
     tide_fetch_server_free(self->fetch);
-    tide_ingester_readiness_set(&self->gate, NULL);
+    tide_ingester_readiness_set(&self->readiness, NULL);
     cluster_settings_ingester_set(self->cluster_settings, NULL);
     tide_peerstore_suspect_handler_set(self->blocks, NULL, NULL);
     tide_ingester_close(self->ingester);
@@ -430,9 +430,9 @@ void node_close(struct node *self)
 
 /* ---- Afterwards ---- */
 
-const struct tide_ingester_readiness *node_gate(const struct node *self)
+const struct tide_ingester_readiness *node_readiness(const struct node *self)
 {
-    return &self->gate;
+    return &self->readiness;
 }
 
 const struct tide_source *node_source(const struct node *self)

@@ -25,7 +25,7 @@ void node_close(struct node *self);
 
 /* Return the readiness check of its shards, and the source that also evaluates pushed-down
  * subexpressions. A distributor or querier of the same process uses them without RPC. */
-const struct tide_ingester_readiness *node_gate(const struct node *self);
+const struct tide_ingester_readiness *node_readiness(const struct node *self);
 const struct tide_source *node_source(const struct node *self);
 const struct tide_identity *node_identity(const struct node *self);
 /* Applies the new map of the view. Threads: any. */

@@ -199,10 +199,12 @@ static enum tide_err await_map(struct member *member, const _Atomic bool *stop,
 static enum tide_err open_remote(struct member *member)
 {
     const struct node *node = member->node;
-    const struct tide_ingester_readiness *gate = node != NULL ? node_gate(node) : NULL;
+    const struct tide_ingester_readiness *readiness = node != NULL ? node_readiness(node) : NULL;
     const uint32_t number = node != NULL ? node_identity(node)->node : 0;
-    const struct tide_push_client_options sink = {
-        .view = member->view, .local = gate != NULL ? &gate->sink : NULL, .local_node = number};
+    const struct tide_push_client_options sink = {.view = member->view,
+                                                  .local =
+                                                      readiness != NULL ? &readiness->sink : NULL,
+                                                  .local_node = number};
     const struct tide_cluster_source_options source = {.view = member->view,
                                                        .local =
                                                            node != NULL ? node_source(node) : NULL,

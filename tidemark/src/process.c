@@ -203,7 +203,7 @@ static enum tide_err make_distributor(struct process *process)
 
 /* Makes the source that reads heads and blocks. If this process has no store, queries that need a
  * block fail. */
-static enum tide_err make_tier(struct process *process)
+static enum tide_err make_storage(struct process *process)
 {
     struct tide_storage_options options =
         process_source_options(process->config, process->cluster_settings);
@@ -211,11 +211,11 @@ static enum tide_err make_tier(struct process *process)
 
     options.recent = process->source;
     options.identity_seed = process->identity_seed;
-    err = tide_storage_new(&options, &process->tier);
+    err = tide_storage_new(&options, &process->storage);
     if (err != TIDE_OK)
         return err;
-    process->tier_source = tide_storage_source(process->tier);
-    process->source = &process->tier_source;
+    process->storage_source = tide_storage_source(process->storage);
+    process->source = &process->storage_source;
     return TIDE_OK;
 }
 
@@ -256,8 +256,8 @@ static enum tide_err make_kv(struct process *process)
     process->kv_client = process->member == NULL
                              ? tide_ingester_shard_client(process->ingester)
                              : (struct tide_shard_client){.view = member_view(process->member)};
-    process->documents = tide_shard_client_kv(&process->kv_client);
-    return tide_metric_usage_new(&process->documents, &process->usage);
+    process->kv = tide_shard_client_kv(&process->kv_client);
+    return tide_metric_usage_new(&process->kv, &process->usage);
 }
 
 static enum tide_err make_engine(struct process *process)
@@ -308,7 +308,7 @@ static enum tide_err make_backup(struct process *process)
                   .signals = *process_signals(),
                   .sharding = {process->identity_seed, process->shard_count},
                   .temp_dir = process->config->data_dir},
-        .kv = &process->documents,
+        .kv = &process->kv,
         .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),
         .rule_states = TIDE_SLICE(TIDE_RULER_STATE_KEYS),
         .source = process->source,
@@ -320,7 +320,7 @@ static enum tide_err make_backup(struct process *process)
 /* Creates the query engine, and the ruler, which also serves the rules API on queriers. */
 static enum tide_err make_reader(struct process *process, struct tide_diag *diag)
 {
-    enum tide_err err = make_tier(process);
+    enum tide_err err = make_storage(process);
 
     if (err == TIDE_OK)
         err = make_kv(process);

@@ -33,8 +33,8 @@ struct process {
     /* The distributor writes to sink, and the querier reads from source. */
     const struct tide_push_sink *sink;
     const struct tide_source *source; /* Heads; heads and blocks once `tier` is set. */
-    struct tide_storage *tier;        /* NULL without the role of a querier. */
-    struct tide_source tier_source;
+    struct tide_storage *storage;     /* NULL without the role of a querier. */
+    struct tide_source storage_source;
     struct tide_admin *admin; /* NULL without a role that needs it. */
     uint64_t identity_seed;
     uint32_t shard_count;
@@ -46,7 +46,7 @@ struct process {
     struct tide_querier_peers others; /* Its context is the process. */
     struct tide_querier *querier;
     struct tide_shard_client kv_client; /* These three for queriers and rulers. */
-    struct tide_kv documents;
+    struct tide_kv kv;
     struct tide_metric_usage *usage;
     struct tide_ruler *ruler;       /* NULL: this process has no rules. */
     struct tide_backup_api *backup; /* NULL without the role of a querier. */

@@ -29,7 +29,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
         .source = process->source,
         .sink = process->sink,
         .identity_seed = process->identity_seed,
-        .documents = &process->documents,
+        .kv = &process->kv,
         .is_shared = is_shared,
         .evaluates = (c->roles & CONFIG_ROLE_RULER) != 0,
         /* In a cluster, evaluations mostly wait for others. One more is kept for other tenants. */

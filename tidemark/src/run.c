@@ -214,7 +214,7 @@ static void stop_all(struct process *process)
     tide_engine_free(process->engine);
     tide_metric_usage_free(process->usage);
     tide_admin_free(process->admin);
-    tide_storage_free(process->tier);
+    tide_storage_free(process->storage);
     tide_distributor_free(process->distributor);
     process_usage_stop(process);
     member_close(process->member);

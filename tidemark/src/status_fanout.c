@@ -47,32 +47,33 @@ static void answer(void *context, enum tide_err err, const struct tide_diag *dia
 
 /* Implements tide_querier_peers.answer. Without a cluster there are no others. */
 static void request_from_peers(void *context, struct tide_http_exchange *x,
-                               const struct tide_querier_list_request *question,
+                               const struct tide_querier_list_request *broadcast_request,
                                struct tide_buf *own)
 {
     const struct process *process = context;
-    const bool about_senders = strcmp(question->about, SENDERS) == 0;
+    const bool about_senders = strcmp(broadcast_request->about, SENDERS) == 0;
     const struct tide_cluster_request asked = {.role = about_senders ? "distributor" : "querier",
-                                               .about = question->about,
-                                               .tenant = question->tenant,
-                                               .item = question->item};
+                                               .about = broadcast_request->about,
+                                               .tenant = broadcast_request->tenant,
+                                               .item = broadcast_request->item};
     struct request *request = process->member == NULL ? NULL : tide_mem_new(sizeof(*request));
 
     if (request == NULL) {
         const struct tide_slice array = tide_buf_view(own);
         const char *failure = process->member == NULL ? NULL : tide_err_text(TIDE_ERR_NO_MEMORY);
 
-        tide_querier_lists_respond(x, &(struct tide_querier_lists){.about = question->about,
-                                                                   .item = question->item,
-                                                                   .arrays = &array,
-                                                                   .array_count = 1,
-                                                                   .failure = failure});
+        tide_querier_lists_respond(x,
+                                   &(struct tide_querier_lists){.about = broadcast_request->about,
+                                                                .item = broadcast_request->item,
+                                                                .arrays = &array,
+                                                                .array_count = 1,
+                                                                .failure = failure});
         tide_buf_deinit(own);
         return;
     }
-    *request = (struct request){.x = x, .about = question->about, .own = *own};
+    *request = (struct request){.x = x, .about = broadcast_request->about, .own = *own};
     *own = (struct tide_buf){0};
-    tide_buf_slice(&request->item, question->item);
+    tide_buf_slice(&request->item, broadcast_request->item);
     tide_cluster_broadcast(member_view(process->member), &asked, answer, request);
 }
 
@@ -88,14 +89,14 @@ static void write_senders(const struct process *process, struct tide_slice tenan
 void process_handle_ha_status(void *context, struct tide_http_exchange *x)
 {
     struct process *process = context;
-    struct tide_querier_list_request question = {.about = SENDERS};
+    struct tide_querier_list_request broadcast_request = {.about = SENDERS};
     struct tide_buf own = {0};
     struct tide_diag diag = {{0}};
     const char *content_type;
-    enum tide_err err = tide_tenant_of(x, &question.tenant, &diag);
+    enum tide_err err = tide_tenant_of(x, &broadcast_request.tenant, &diag);
 
     if (err == TIDE_OK) {
-        write_senders(process, question.tenant, &own);
+        write_senders(process, broadcast_request.tenant, &own);
         err = tide_buf_ok(&own);
     }
     if (err != TIDE_OK) {
@@ -105,7 +106,7 @@ void process_handle_ha_status(void *context, struct tide_http_exchange *x)
                                  &content_type);
         tide_http_respond(x, tide_err_http_status(err), content_type, &own);
     } else {
-        request_from_peers(process, x, &question, &own);
+        request_from_peers(process, x, &broadcast_request, &own);
     }
 }
 
@@ -113,13 +114,13 @@ void process_handle_ha_status(void *context, struct tide_http_exchange *x)
 static void tell(void *context, const struct tide_cluster_request *asked, struct tide_buf *out)
 {
     const struct process *process = context;
-    const struct tide_querier_list_request question = {
+    const struct tide_querier_list_request broadcast_request = {
         .about = asked->about, .tenant = asked->tenant, .item = asked->item};
 
     if (strcmp(asked->about, SENDERS) == 0)
         write_senders(process, asked->tenant, out);
     else if (process->querier != NULL)
-        tide_querier_list(process->querier, process->server, &question, out);
+        tide_querier_list(process->querier, process->server, &broadcast_request, out);
 }
 
 const struct tide_querier_peers *process_peers(struct process *process)

@@ -97,14 +97,14 @@ static enum tide_err leave(const struct tide_cluster_map *map, struct tide_slice
                            struct tide_slice wanted, struct tide_cluster_map *next,
                            struct tide_diag *diag)
 {
-    const struct tide_slice former = tide_buf_view(&map->previous_store);
+    const struct tide_slice previous = tide_buf_view(&map->previous_store);
 
     /* Going back is possible at any time, since all blocks are in one of the two. */
-    if (map->previous_store_mark != 0 && !tide_slice_eq(wanted, former))
+    if (map->previous_store_mark != 0 && !tide_slice_eq(wanted, previous))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "blocks.store: blocks are still being copied from %.*s: wait for that "
                              "migration to complete, or switch back to that store first",
-                             TIDE_SLICE_ARGS(store_of(former)));
+                             TIDE_SLICE_ARGS(store_of(previous)));
     next->previous_store.len = 0;
     tide_buf_slice(&next->previous_store, now);
     next->previous_store_mark = map->store_mark;

@@ -6,13 +6,13 @@
 #include <stdio.h>
 
 #define HEADER "tidemark-blocks-store 1\n"
-#define FORMER "former."
+#define PREVIOUS_PREFIX "former."
 #define FILE_BYTES_MAX 65536u
 
 void store_locations_deinit(struct store_locations *locations)
 {
     tide_buf_deinit(&locations->store);
-    tide_buf_deinit(&locations->former);
+    tide_buf_deinit(&locations->previous);
 }
 
 /* ---- The file ---- */
@@ -25,7 +25,7 @@ static void path_of(const char *data_dir, char path[4200])
 static enum tide_err save(const char *data_dir, const struct store_locations *locations,
                           struct tide_diag *diag)
 {
-    struct tide_slice former = tide_buf_view(&locations->former);
+    struct tide_slice previous = tide_buf_view(&locations->previous);
     struct tide_setting setting;
     struct tide_buf text = {0};
     char path[4200];
@@ -34,8 +34,8 @@ static enum tide_err save(const char *data_dir, const struct store_locations *lo
     path_of(data_dir, path);
     tide_buf_str(&text, HEADER);
     tide_buf_slice(&text, tide_buf_view(&locations->store));
-    while (tide_settings_next(&former, &setting))
-        tide_buf_printf(&text, FORMER "%.*s=%.*s\n", TIDE_SLICE_ARGS(setting.key),
+    while (tide_settings_next(&previous, &setting))
+        tide_buf_printf(&text, PREVIOUS_PREFIX "%.*s=%.*s\n", TIDE_SLICE_ARGS(setting.key),
                         TIDE_SLICE_ARGS(setting.value));
     err = tide_file_save_checksummed(path, &text, diag);
     tide_buf_deinit(&text);
@@ -55,7 +55,7 @@ static struct tide_slice after_header(struct tide_slice text)
 /* Reads the file. *out stays empty if there is none. */
 static enum tide_err load(const char *data_dir, struct store_locations *out, struct tide_diag *diag)
 {
-    const struct tide_slice prefix = TIDE_SLICE(FORMER);
+    const struct tide_slice prefix = TIDE_SLICE(PREVIOUS_PREFIX);
     struct tide_buf text = {0};
     struct tide_diag cause = {{0}};
     struct tide_setting setting;
@@ -73,14 +73,14 @@ static enum tide_err load(const char *data_dir, struct store_locations *out, str
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s is damaged: remove it", path);
     }
     while (err == TIDE_OK && tide_settings_next(&rest, &setting)) {
-        const bool former = tide_slice_starts(setting.key, prefix);
-        const size_t skipped = former ? prefix.len : 0;
+        const bool previous = tide_slice_starts(setting.key, prefix);
+        const size_t skipped = previous ? prefix.len : 0;
 
-        tide_buf_printf(former ? &out->former : &out->store, "%.*s=%.*s\n",
+        tide_buf_printf(previous ? &out->previous : &out->store, "%.*s=%.*s\n",
                         (int)(setting.key.len - skipped), setting.key.ptr + skipped,
                         TIDE_SLICE_ARGS(setting.value));
     }
-    if (err == TIDE_OK && (out->store.failed || out->former.failed))
+    if (err == TIDE_OK && (out->store.failed || out->previous.failed))
         err = TIDE_ERR_NO_MEMORY;
     tide_buf_deinit(&text);
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
@@ -127,14 +127,14 @@ enum tide_err store_standalone_select(const struct config *config, uint64_t iden
         store_locations_deinit(out);
     changes = err == TIDE_OK && wanted.len > 0 && !same(&wanted, &out->store);
     if (changes && out->store.len > 0) {
-        if (out->former.len > 0 && !same(&wanted, &out->former))
+        if (out->previous.len > 0 && !same(&wanted, &out->previous))
             err = tide_diag_err(diag, TIDE_ERR_INVALID,
                                 "the previous block store migration is not complete");
         if (err == TIDE_OK)
             err = store_prepare(config, tide_buf_view(&wanted), &owner, diag);
         if (err == TIDE_OK) {
-            unused = out->former;
-            out->former = out->store;
+            unused = out->previous;
+            out->previous = out->store;
             out->store = (struct tide_buf){0};
         }
     }
@@ -154,6 +154,6 @@ enum tide_err store_standalone_select(const struct config *config, uint64_t iden
 enum tide_err store_standalone_migrated(const char *data_dir, struct store_locations *locations,
                                         struct tide_diag *diag)
 {
-    tide_buf_deinit(&locations->former);
+    tide_buf_deinit(&locations->previous);
     return save(data_dir, locations, diag);
 }

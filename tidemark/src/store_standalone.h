@@ -9,8 +9,8 @@
 
 /* Both are settings for config_with_settings(). */
 struct store_locations {
-    struct tide_buf store;  /* Empty: there is no store. */
-    struct tide_buf former; /* The source of a migration. Empty: there is none. */
+    struct tide_buf store;    /* Empty: there is no store. */
+    struct tide_buf previous; /* The source of a migration. Empty: there is none. */
 };
 void store_locations_deinit(struct store_locations *locations);
 

@@ -138,8 +138,8 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
         return tide_ingester_kv_put(ingester, request->shard, request->put, &response->index, diag);
     case SHARD__REQUEST__METHOD__KV_LIST:
         return tide_ingester_kv_list(ingester, request->shard, tide_proto_slice(request->prefix),
-                                     tide_proto_slice(request->after), arena, &response->documents,
-                                     &response->n_documents);
+                                     tide_proto_slice(request->after), arena, &response->kv_entries,
+                                     &response->n_kv_entries);
     case SHARD__REQUEST__METHOD__QUOTAS:
     case SHARD__REQUEST__METHOD__QUOTA_DEMAND:
         return handle_quotas(ingester, request, arena, response, diag);
@@ -189,7 +189,7 @@ struct compactor {
 };
 
 struct tide_shard_service {
-    const struct tide_ingester_readiness *gate;
+    const struct tide_ingester_readiness *readiness;
     int64_t began_ms;
     struct tide_worker *worker;
     const struct tide_shard_compactor *_Atomic compactor; /* NULL: none yet. */
@@ -274,7 +274,7 @@ static enum tide_err handle_compact(struct tide_shard_service *service,
 static enum tide_err serve(struct tide_shard_service *service, struct tide_slice bytes,
                            struct tide_buf *response, struct tide_diag *diag)
 {
-    struct tide_ingester *ingester = tide_ingester_readiness_get(service->gate);
+    struct tide_ingester *ingester = tide_ingester_readiness_get(service->readiness);
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = TIDE_ERR_NO_MEMORY;
     const Shard__Request *request =
@@ -346,7 +346,7 @@ static void handle(void *context, struct tide_rpc_call *call, struct tide_buf *r
 }
 
 enum tide_err tide_shard_service_new(struct tide_rpc_server *server,
-                                     const struct tide_ingester_readiness *gate,
+                                     const struct tide_ingester_readiness *readiness,
                                      struct tide_shard_service **out)
 {
     struct tide_shard_service *service = tide_mem_new(sizeof(*service));
@@ -356,7 +356,7 @@ enum tide_err tide_shard_service_new(struct tide_rpc_server *server,
 
     if (service == NULL)
         return TIDE_ERR_NO_MEMORY;
-    service->gate = gate;
+    service->readiness = readiness;
     service->began_ms = tide_clock_mono_ms();
     pthread_mutex_init(&service->lock, NULL);
     err = tide__usage_totals_new(&service->usages);

@@ -66,7 +66,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     Store__State message = STORE__STATE__INIT;
     int64_t published_ms[TIDE_SIGNALS];
     bool told = arena != NULL &&
-                tide__kv_to_messages(&state->kv, arena, &message.documents, &message.n_documents);
+                tide__kv_to_messages(&state->kv, arena, &message.kv_entries, &message.n_kv_entries);
     TIDE_ASSERT((state->seal.index == 0) == (state->blocks.reserved_index == 0));
     message.shard = shard;
     message.index = index;

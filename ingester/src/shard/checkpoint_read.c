@@ -64,7 +64,7 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
                                 .deferred_samples = message->seal_deferred};
     state->blocks.reserved_index = message->seal_blocks;
     state->blocks.last = message->blocks_last;
-    err = tide__kv_restore(&state->kv, message->documents, message->n_documents);
+    err = tide__kv_restore(&state->kv, message->kv_entries, message->n_kv_entries);
     if (err == TIDE_OK && message->quotas != NULL)
         err = tide__quotas_restore(&state->quotas, message->quotas);
     return err == TIDE_OK ? tide__catalog_restore(&state->blocks, catalog, message->shard) : err;

@@ -308,11 +308,11 @@ static enum tide_err object_read(void *context, uint64_t offset, size_t len, str
 static void report_suspect(struct tide_peerstore *blocks, uint32_t id, const char *name)
 {
     const struct node node = {.id = id};
-    Blocks__Suspect doubt = BLOCKS__SUSPECT__INIT;
+    Blocks__Suspect suspect = BLOCKS__SUSPECT__INIT;
     struct tide_buf request = {0}, response = {0};
 
-    doubt.name = tide_proto_bytes(tide_slice_str(name));
-    tide_proto_write(&doubt, &request);
+    suspect.name = tide_proto_bytes(tide_slice_str(name));
+    tide_proto_write(&suspect, &request);
     (void)!ask(blocks, &node, TIDE__PEERSTORE_SUSPECT, &request, READ_TIMEOUT_MS, &response, NULL);
     tide_buf_deinit(&response);
 }

@@ -57,11 +57,11 @@ void tide_peerstore_free(struct tide_peerstore *blocks)
 }
 
 void tide_peerstore_suspect_handler_set(struct tide_peerstore *blocks,
-                                        void (*doubt)(void *context, const char *name),
+                                        void (*suspect)(void *context, const char *name),
                                         void *context)
 {
     pthread_mutex_lock(&blocks->suspect_lock);
-    blocks->doubt = doubt;
+    blocks->suspect = suspect;
     blocks->suspect_context = context;
     pthread_mutex_unlock(&blocks->suspect_lock);
 }
@@ -69,8 +69,8 @@ void tide_peerstore_suspect_handler_set(struct tide_peerstore *blocks,
 void tide__peerstore_report_suspect(struct tide_peerstore *blocks, const char *name)
 {
     pthread_mutex_lock(&blocks->suspect_lock);
-    if (blocks->doubt != NULL)
-        blocks->doubt(blocks->suspect_context, name);
+    if (blocks->suspect != NULL)
+        blocks->suspect(blocks->suspect_context, name);
     pthread_mutex_unlock(&blocks->suspect_lock);
 }
 

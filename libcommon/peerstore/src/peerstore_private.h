@@ -32,7 +32,7 @@ struct tide_peerstore {
     atomic_uint node; /* The number of this node; 0: none yet. */
     pthread_mutex_t
         suspect_lock; /* Guards the next two, and is held while the handler is called. */
-    void (*doubt)(void *context, const char *name);
+    void (*suspect)(void *context, const char *name);
     void *suspect_context;
     atomic_bool canceled;        /* Calls of the store end now. */
     struct tide_objects *folder; /* NULL: this process is not an ingester. */

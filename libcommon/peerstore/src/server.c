@@ -104,11 +104,11 @@ static enum tide_err read_range(struct tide_peerstore *blocks, const void *reque
 static enum tide_err handle_suspect(struct tide_peerstore *blocks, const void *request,
                                     struct tide_buf *out, struct tide_diag *diag)
 {
-    const Blocks__Suspect *doubt = request;
+    const Blocks__Suspect *suspect = request;
     char name[TIDE_OBJECT_NAME_BYTES_MAX + 1];
 
     (void)out;
-    if (!tide_object_name_copy(tide_proto_slice(doubt->name), name))
+    if (!tide_object_name_copy(tide_proto_slice(suspect->name), name))
         return bad_name(diag);
     tide__peerstore_report_suspect(blocks, name);
     return TIDE_OK;

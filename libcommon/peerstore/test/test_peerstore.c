@@ -339,7 +339,7 @@ static void damage(uint32_t node)
 static void test_peerstore__a_damaged_copy_is_passed_over_and_told(void **state)
 {
     static atomic_uint heard[NODES_MAX + 1]; /* Written by the nodes' threads. */
-    uint32_t doubts = 0;
+    uint32_t suspects = 0;
     struct tide_blob blob;
     uint64_t size = 0;
 
@@ -350,23 +350,23 @@ static void test_peerstore__a_damaged_copy_is_passed_over_and_told(void **state)
     damage(1);
     damage(3);
     assert_int_equal(tide_objects_get(store, BLOCK, &blob, NULL), TIDE_OK);
-    for (; !is_sound(&blob); doubts++)
+    for (; !is_sound(&blob); suspects++)
         assert_true(blob.try_other_copy(blob.context, &size));
-    assert_int_equal(heard[1] + heard[3], doubts);
+    assert_int_equal(heard[1] + heard[3], suspects);
     assert_int_equal(heard[2], 0);
     tide_blob_close(&blob);
     /* A node's own copy is damaged. */
     assert_int_equal(tide_objects_get(tide_peerstore_objects(nodes[1].blocks), BLOCK, &blob, NULL),
                      TIDE_OK);
     heard[1] = heard[3] = 0;
-    for (doubts = 0; !is_sound(&blob); doubts++)
+    for (suspects = 0; !is_sound(&blob); suspects++)
         assert_true(blob.try_other_copy(blob.context, &size));
     assert_int_equal(size, BLOCK_BYTES);
     assert_int_equal(heard[1], 1);
-    assert_int_equal(heard[3], doubts - 1);
+    assert_int_equal(heard[3], suspects - 1);
     /* When all copies are suspect, there is no other one. */
     while (blob.try_other_copy(blob.context, &size))
-        assert_true(++doubts <= REPLICAS);
+        assert_true(++suspects <= REPLICAS);
     tide_blob_close(&blob);
 }
 

@@ -80,15 +80,15 @@ static enum tide_err list_shard(struct tide_shard_client *client, Shard__Request
 
         request->after = tide_proto_bytes(tide_buf_view(&after));
         err = arena == NULL ? TIDE_ERR_NO_MEMORY : ask(client, request, arena, &response, diag);
-        count = response != NULL ? response->n_documents : 0;
+        count = response != NULL ? response->n_kv_entries : 0;
         for (size_t i = 0; i < count; i++) {
-            const Store__KvEntry *message = response->documents[i];
-            const struct tide_kv_entry document = {
+            const Store__KvEntry *message = response->kv_entries[i];
+            const struct tide_kv_entry kv_entry = {
                 tide_proto_slice(message->key), tide_proto_slice(message->value), message->version};
 
-            sink(sink_context, &document);
+            sink(sink_context, &kv_entry);
             tide_buf_reset(&after);
-            tide_buf_slice(&after, document.key);
+            tide_buf_slice(&after, kv_entry.key);
         }
         tide_arena_free(arena);
         if (err == TIDE_OK)
@@ -104,12 +104,12 @@ struct wanted {
     void *context;
 };
 
-static void pick(void *context, const struct tide_kv_entry *document)
+static void pick(void *context, const struct tide_kv_entry *kv_entry)
 {
     const struct wanted *wanted = context;
 
-    if (tide_slice_eq(document->key, wanted->key))
-        wanted->sink(wanted->context, document);
+    if (tide_slice_eq(kv_entry->key, wanted->key))
+        wanted->sink(wanted->context, kv_entry);
 }
 
 static enum tide_err get(void *context, struct tide_slice key, tide_kv_sink sink,

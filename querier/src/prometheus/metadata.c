@@ -61,22 +61,22 @@ void tide__handle_metadata(void *context, struct tide_http_exchange *x)
 {
     struct call call;
     struct list list = {.call = &call, .item_bytes = sizeof(struct tide_metadata)};
-    struct tide_source_request question = {.kind = TIDE_REQUEST_METADATA};
+    struct tide_source_request source_request = {.kind = TIDE_REQUEST_METADATA};
     uint64_t limit, per_metric;
     enum tide_err err;
 
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
-    question.select.tenant = call.tenant;
+    source_request.select.tenant = call.tenant;
     err = tide_http_api_param_limit(x, "limit", &limit, &call.diag);
     if (err == TIDE_OK)
         err = tide_http_api_param_limit(x, "limit_per_metric", &per_metric, &call.diag);
-    if (err == TIDE_OK && !tide_http_param(x, "metric", &question.name))
-        question.name = (struct tide_slice){NULL, 0};
+    if (err == TIDE_OK && !tide_http_param(x, "metric", &source_request.name))
+        source_request.name = (struct tide_slice){NULL, 0};
     if (err == TIDE_OK) {
         do {
             tide__list_empty(&list);
-            err = tide__list_fetch(&list, &question, take_metadata);
+            err = tide__list_fetch(&list, &source_request, take_metadata);
         } while (tide__call_retry(&call, &err));
     }
     if (err == TIDE_OK)
@@ -165,7 +165,7 @@ static enum tide_err gather_exemplars(const struct tide_promql *query, int64_t s
 
     tide__list_empty(list);
     for (size_t i = 0; err == TIDE_OK && i < query->selector_count; i++) {
-        const struct tide_source_request question = {
+        const struct tide_source_request source_request = {
             .kind = TIDE_REQUEST_EXEMPLARS,
             .select = {.tenant = list->call->tenant,
                        .matchers = query->selectors[i]->u.selector.matchers,
@@ -173,7 +173,7 @@ static enum tide_err gather_exemplars(const struct tide_promql *query, int64_t s
                        .mint_ms = start_ms,
                        .maxt_ms = end_ms}};
 
-        err = tide__list_fetch(list, &question, take_exemplar);
+        err = tide__list_fetch(list, &source_request, take_exemplar);
     }
     return err;
 }

@@ -95,13 +95,13 @@ static enum tide_err write_pairs(struct response *response, const char *key, boo
 {
     struct call *call = response->call;
     struct list list = {.call = call, .item_bytes = sizeof(struct tide_pair_count)};
-    struct tide_source_request question = {.kind = TIDE_REQUEST_PAIRS,
-                                           .select.tenant = call->tenant};
+    struct tide_source_request source_request = {.kind = TIDE_REQUEST_PAIRS,
+                                                 .select.tenant = call->tenant};
     enum tide_err err;
 
     if (metrics)
-        question.name = TIDE_SLICE(TIDE_LABEL_METRIC);
-    err = tide__list_fetch(&list, &question, metrics ? take_metric : take_pair);
+        source_request.name = TIDE_SLICE(TIDE_LABEL_METRIC);
+    err = tide__list_fetch(&list, &source_request, metrics ? take_metric : take_pair);
     if (err == TIDE_OK)
         write_counted(response, key, &list, limit);
     tide__list_deinit(&list);
@@ -112,12 +112,12 @@ static enum tide_err write_pairs(struct response *response, const char *key, boo
  * values, so the values are gathered, not their numbers added. */
 static enum tide_err count_values(struct call *call, struct list *counts, struct list *bytes)
 {
-    struct tide_source_request question = {
+    struct tide_source_request source_request = {
         .kind = TIDE_REQUEST_LABELS,
         .select = {
             .tenant = call->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX, .present = true}};
     struct list names = {.call = call, .item_bytes = sizeof(struct tide_slice)};
-    enum tide_err err = tide__list_fetch(&names, &question, tide__take_text);
+    enum tide_err err = tide__list_fetch(&names, &source_request, tide__take_text);
     const struct tide_slice *name = tide__list_sort_texts(&names);
 
     for (size_t i = 0; err == TIDE_OK && i < names.count; i++) {
@@ -125,8 +125,8 @@ static enum tide_err count_values(struct call *call, struct list *counts, struct
         const struct tide_slice *value;
         struct tide_pair_count sum = {.pair.name = name[i]};
 
-        question.name = name[i];
-        err = tide__list_fetch(&values, &question, tide__take_text);
+        source_request.name = name[i];
+        err = tide__list_fetch(&values, &source_request, tide__take_text);
         value = tide__list_sort_texts(&values);
         for (size_t v = 0; v < values.count; v++)
             sum.series += value[v].len;
@@ -169,10 +169,10 @@ struct tsdb {
 static enum tide_err gather_tsdb(struct call *call, struct tsdb *tsdb)
 {
     const struct tide_source *source = call->querier->options.source;
-    const struct tide_source_request question = {.kind = TIDE_REQUEST_STATS,
-                                                 .select.tenant = call->tenant};
+    const struct tide_source_request source_request = {.kind = TIDE_REQUEST_STATS,
+                                                       .select.tenant = call->tenant};
     enum tide_err err =
-        source->request(source->context, &question, &call->limits,
+        source->request(source->context, &source_request, &call->limits,
                         (struct tide_response_sink){&tsdb->stats, take_stats}, &call->diag);
 
     return err == TIDE_OK ? count_values(call, &tsdb->values, &tsdb->bytes) : err;

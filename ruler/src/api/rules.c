@@ -110,7 +110,7 @@ static int compare_wanted(const void *a, const void *b)
     return strcmp(((const struct wanted *)a)->key, ((const struct wanted *)b)->key);
 }
 
-static void take_state(void *context, const struct tide_kv_entry *document)
+static void take_state(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct states *states = context;
     const Ruler__Group *state = NULL;
@@ -118,14 +118,14 @@ static void take_state(void *context, const struct tide_kv_entry *document)
     struct tide_slice value;
     struct wanted key;
 
-    if (document->key.len != sizeof(key.key) - 1 || states->wanted_count == 0)
+    if (kv_entry->key.len != sizeof(key.key) - 1 || states->wanted_count == 0)
         return;
-    memcpy(key.key, document->key.ptr, document->key.len);
-    key.key[document->key.len] = '\0';
+    memcpy(key.key, kv_entry->key.ptr, kv_entry->key.len);
+    key.key[kv_entry->key.len] = '\0';
     wanted = bsearch(&key, states->wanted, states->wanted_count, sizeof(key), compare_wanted);
     if (wanted == NULL)
         return;
-    value = tide_arena_copy(states->arena, document->value);
+    value = tide_arena_copy(states->arena, kv_entry->value);
     if (value.ptr != NULL)
         state = tide_proto_read(&ruler__group__descriptor, value, states->arena, &states->err);
     if (state != NULL && state->n_rules == wanted->entry->group->rule_count)
@@ -138,7 +138,7 @@ static enum tide_err get_states(struct tide_ruler *ruler, struct tide_slice tena
                                 struct tide_arena *arena, struct states *out,
                                 struct tide_diag *diag)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     enum tide_err err;
 
     *out = (struct states){.arena = arena,
@@ -159,8 +159,7 @@ static enum tide_err get_states(struct tide_ruler *ruler, struct tide_slice tena
             out->wanted[out->wanted_count++].entry = &out->entries[i];
         }
     qsort(out->wanted, out->wanted_count, sizeof(*out->wanted), compare_wanted);
-    err =
-        documents->list(documents->context, TIDE_SLICE(TIDE__STATES_PREFIX), take_state, out, diag);
+    err = kv->list(kv->context, TIDE_SLICE(TIDE__STATES_PREFIX), take_state, out, diag);
     return err == TIDE_OK ? out->err : err;
 }
 

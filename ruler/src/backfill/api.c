@@ -155,13 +155,13 @@ static enum tide_err read_time(const struct tide_http_exchange *x, const char *n
 
 /* Leaves the evaluation times to the ruler that it is about to evaluate. It waits for their
  * samples. */
-static void take_state(void *context, const struct tide_kv_entry *document)
+static void take_state(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct tide__group_state *state = context;
     struct tide_arena *arena;
     enum tide_err err;
     const Ruler__Group *stored =
-        tide_proto_read_new(&ruler__group__descriptor, document->value, &arena, &err);
+        tide_proto_read_new(&ruler__group__descriptor, kv_entry->value, &arena, &err);
 
     if (stored != NULL && !stored->is_retired && stored->eval_time_ns < state->eval_time_ns &&
         stored->eval_time_ns > state->eval_time_ns - TIDE__CATCH_UP_NS)
@@ -174,7 +174,7 @@ static enum tide_err fill(struct tide_ruler *ruler, struct request *request,
                           struct tide__quota *quota, struct tide__group_state *state,
                           struct tide__time_range *times)
 {
-    const struct tide_kv *documents = ruler->options.documents;
+    const struct tide_kv *kv = ruler->options.kv;
     const struct tide__group *group = state->group;
     const int64_t until_ms = tide_clock_mono_ms() + STEP_MS;
     struct tide__eval_context env = tide__quota_eval_context(ruler, quota);
@@ -186,8 +186,7 @@ static enum tide_err fill(struct tide_ruler *ruler, struct request *request,
     env.waits_for_memory = true;
     state->eval_time_ns = tide__rule_group_eval_time(group, tide_clock_wall_ms() * NS_MS);
     tide__state_key(group, key);
-    err =
-        documents->get(documents->context, tide_slice_str(key), take_state, state, &request->diag);
+    err = kv->get(kv->context, tide_slice_str(key), take_state, state, &request->diag);
     last_ms = state->eval_time_ns / NS_MS - group->offset_ms;
     for (size_t i = 0; i < group->rule_count; i++)
         if (selects_rule(request, &group->rules[i])) {

@@ -179,7 +179,7 @@ static void note_recent(struct tide__arrival_tracker *tracker, int64_t now_ms)
 static enum tide_err ask(struct tide__arrival_tracker *tracker, const struct tide_source *source,
                          int64_t until_ms, int64_t timeout_ms, struct tide_diag *diag)
 {
-    const struct tide_source_request question = {
+    const struct tide_source_request source_request = {
         .kind = TIDE_REQUEST_ARRIVALS,
         .select = {.tenant = tide_buf_view(&tracker->tenant), .maxt_ms = until_ms},
         .name = tide_buf_view(&tracker->places)};
@@ -190,7 +190,7 @@ static enum tide_err ask(struct tide__arrival_tracker *tracker, const struct tid
     enum tide_err err;
 
     note_recent(tracker, start_ms);
-    err = source->request(source->context, &question, &limits, sink, diag);
+    err = source->request(source->context, &source_request, &limits, sink, diag);
     if (err == TIDE_OK)
         err = tide_buf_ok(&asking.places);
     if (err != TIDE_OK) {

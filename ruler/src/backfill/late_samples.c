@@ -177,12 +177,12 @@ static enum tide_err trim(const struct tide_ruler *ruler, struct tide__run *run,
                           struct tide_diag *diag)
 {
     const struct tide_source *source = ruler->environment.source;
-    const struct tide_source_request question = {
+    const struct tide_source_request source_request = {
         .kind = TIDE_REQUEST_STATS,
         .select = {.tenant = run->state.group->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX}};
     struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + ASK_TIMEOUT_MS};
     struct tide_source_stats stats = TIDE_SOURCE_STATS_NONE;
-    enum tide_err err = source->request(source->context, &question, &limits,
+    enum tide_err err = source->request(source->context, &source_request, &limits,
                                         (struct tide_response_sink){&stats, take_stats}, diag);
 
     for (size_t i = 0; i < run->state.group->rule_count && err == TIDE_OK; i++)

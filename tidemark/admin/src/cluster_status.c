@@ -77,7 +77,7 @@ struct tide_shard_state tide_shard_state(const struct tide_cluster_status *statu
         if (live && !report->fetching && !report->lost)
             out.voters_live++;
         out.stopped += live && report->stopped;
-        out.lacking += live && report->blocks_under_replicated > 0;
+        out.under_replicated += live && report->blocks_under_replicated > 0;
     }
     out.late = late_members(status, out.leader, shard);
     return out;
@@ -97,7 +97,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
 {
     const struct tide_cluster_map *map = status->map;
     uint32_t leaderless = 0, few = 0, moving = 0, misled = 0, draining = 0, late = 0, stopped = 0;
-    uint32_t lacking = 0;
+    uint32_t under_replicated = 0;
     struct tide_diag problems = {{0}};
 
     for (uint32_t shard = 0; shard < map->shard_count; shard++) {
@@ -110,7 +110,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
         moving += state.moving;
         stopped += state.stopped;
         late += state.late;
-        lacking += state.lacking;
+        under_replicated += state.under_replicated;
     }
     for (uint32_t i = 0; i < map->node_count; i++)
         draining += map->nodes[i].state == TIDE_NODE_DRAINING;
@@ -118,7 +118,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     problem_add(&problems, few, "under-replicated shards");
     problem_add(&problems, stopped, "replicas that need a newer version of Tidemark");
     problem_add(&problems, late, "lagging replicas");
-    problem_add(&problems, lacking, "replicas with missing blocks");
+    problem_add(&problems, under_replicated, "replicas with missing blocks");
     problem_add(&problems, moving, "shards being moved");
     problem_add(&problems, misled, "shards not led by their preferred leader");
     problem_add(&problems, draining, "draining nodes");

@@ -76,17 +76,17 @@ static void full_disk(const Cluster__Report *report, FILE *out)
 {
     const uint64_t keep = report->disk_reserve_bytes, free_bytes = report->disk_free_bytes;
     const double room = free_bytes > keep ? (double)(free_bytes - keep) : 0;
-    double lacking = 0;
+    double under_replicated = 0;
 
     for (size_t i = 0; i < report->n_shards; i++)
-        lacking += (double)report->shards[i]->blocks_under_replicated_bytes;
+        under_replicated += (double)report->shards[i]->blocks_under_replicated_bytes;
     if (report->write_failure[0] != '\0')
         fprintf(out, "node %u is read-only: %s\n", report->node, report->write_failure);
-    else if (lacking > room)
+    else if (under_replicated > room)
         fprintf(out,
                 "node %u has too little disk space for its missing blocks: %.1f GiB needed, %.1f "
                 "GiB available\n",
-                report->node, lacking / GIB, room / GIB);
+                report->node, under_replicated / GIB, room / GIB);
 }
 
 static void table_nodes(const struct tide_cluster_status *status, FILE *out)

@@ -11,7 +11,7 @@
 /* The head is flushed into blocks of two hours. Compaction merges them into days, and days into
  * block ranges, each a quarter of its length after its end. */
 #define FLUSH_S (2 * HOUR_S)
-#define FORTNIGHT_S (14 * DAY_S)
+#define BLOCK_RANGE_S (14 * DAY_S)
 /* So on average, the newest three quarters of such a length are not merged yet. */
 #define UNMERGED 0.75
 /* Samples leave memory an hour after the end of their two-hour partition (blocks.flush_delay). */
@@ -86,30 +86,31 @@ static double row_bytes_per_s(const struct capacity_load *load, const struct cap
                               double row_s)
 {
     return entries_per_s(load, row_s) * costs->row_bytes +
-           entries_per_s(load, FORTNIGHT_S) * costs->index_bytes;
+           entries_per_s(load, BLOCK_RANGE_S) * costs->index_bytes;
 }
 
 /* Returns how long data is stored. A block is only deleted as a whole, so that is up to a block
  * range longer than the retention. */
 static double stored_s(double retention_s)
 {
-    return retention_s + fmin(fmax(retention_s - FORTNIGHT_S / 4, DAY_S), FORTNIGHT_S);
+    return retention_s + fmin(fmax(retention_s - BLOCK_RANGE_S / 4, DAY_S), BLOCK_RANGE_S);
 }
 
 struct capacity_blocks capacity_blocks(const struct capacity_load *load,
                                        const struct capacity_costs *costs)
 {
-    const double merged = bytes_per_s(load, costs, FORTNIGHT_S);
+    const double merged = bytes_per_s(load, costs, BLOCK_RANGE_S);
     const double days = bytes_per_s(load, costs, DAY_S);
     const double flushed = bytes_per_s(load, costs, FLUSH_S);
     const double kept_s = stored_s(load->retention_s);
     struct capacity_blocks blocks = {
-        .samples_bytes = kept_s * merged + fmin(kept_s, UNMERGED * FORTNIGHT_S) * (days - merged) +
+        .samples_bytes = kept_s * merged +
+                         fmin(kept_s, UNMERGED * BLOCK_RANGE_S) * (days - merged) +
                          UNMERGED * DAY_S * (flushed - days),
         .samples_bytes_per_day = DAY_S * merged,
         .import_cpu_per_day = DAY_S * (samples_per_s(load) * costs->import_cpu +
                                        created_per_s(load) * costs->create_cpu +
-                                       entries_per_s(load, FORTNIGHT_S) * costs->index_cpu)};
+                                       entries_per_s(load, BLOCK_RANGE_S) * costs->index_cpu)};
 
     for (int i = 0; load->downsample && i < CAPACITY_RESOLUTIONS; i++) {
         const double rows = row_bytes_per_s(load, costs, row_lengths_s[i]);
@@ -142,7 +143,7 @@ static double slices_of(const struct capacity_load *load, uint32_t nodes, double
 {
     const double shards = shards_of(nodes);
     const double slices =
-        fmax(load->long_range_s / FORTNIGHT_S, samples / load->long_series / SLICE_SAMPLES);
+        fmax(load->long_range_s / BLOCK_RANGE_S, samples / load->long_series / SLICE_SAMPLES);
     const double series =
         load->long_series * (1 + load->long_range_s / slices * created_per_s(load) / load->series);
 
@@ -156,9 +157,9 @@ static struct capacity_query query_of(const struct capacity_load *load,
     const double range_s = load->long_range_s, row_s = row_length_of(load);
     const double share = load->long_series / load->series;
     /* Only merged block ranges are downsampled. */
-    const double rows_s = row_s > 0 ? fmax(0, range_s - UNMERGED * FORTNIGHT_S) : 0;
-    const double blocks = shards_of(nodes) * (1 + range_s / FORTNIGHT_S);
-    const double entries = load->long_series + share * range_s * entries_per_s(load, FORTNIGHT_S);
+    const double rows_s = row_s > 0 ? fmax(0, range_s - UNMERGED * BLOCK_RANGE_S) : 0;
+    const double blocks = shards_of(nodes) * (1 + range_s / BLOCK_RANGE_S);
+    const double entries = load->long_series + share * range_s * entries_per_s(load, BLOCK_RANGE_S);
     const double steps = load->long_series * fmin(GRAPH_STEPS, range_s / load->interval_s);
     struct capacity_query q = {
         .series = load->long_series + share * range_s * created_per_s(load),
@@ -198,8 +199,9 @@ static struct capacity_s3 s3_of(const struct capacity_load *load,
     const struct capacity_costs *costs = costs_of(model, nodes);
     const struct capacity_blocks blocks = capacity_blocks(load, costs);
     const double rows = load->downsample ? CAPACITY_RESOLUTIONS : 0;
-    const double objects = shards_of(nodes) * (1 / FLUSH_S + 1 / DAY_S + (1 + rows) / FORTNIGHT_S);
-    const double merged = bytes_per_s(load, costs, FORTNIGHT_S);
+    const double objects =
+        shards_of(nodes) * (1 / FLUSH_S + 1 / DAY_S + (1 + rows) / BLOCK_RANGE_S);
+    const double merged = bytes_per_s(load, costs, BLOCK_RANGE_S);
     const double unmerged = bytes_per_s(load, costs, FLUSH_S) + bytes_per_s(load, costs, DAY_S);
     const double written = unmerged + merged + blocks.rows_bytes_per_day / DAY_S;
     const double read = unmerged + rows * merged;
@@ -221,7 +223,7 @@ static double write_cores(const struct capacity_load *load, const struct capacit
 {
     const double entries =
         entries_per_s(load, FLUSH_S) + entries_per_s(load, DAY_S) +
-        entries_per_s(load, FORTNIGHT_S) * (1 + (load->downsample ? CAPACITY_RESOLUTIONS : 0));
+        entries_per_s(load, BLOCK_RANGE_S) * (1 + (load->downsample ? CAPACITY_RESOLUTIONS : 0));
 
     return samples_per_s(load) * (costs->write_cpu + copies * costs->copy_cpu + costs->block_cpu +
                                   (load->downsample ? costs->row_cpu : 0)) +
@@ -247,7 +249,7 @@ static struct capacity_use use_of(const struct capacity_load *load,
     const double rate = samples_per_s(load);
     const double copies = load->replicas < nodes ? load->replicas : nodes;
     const double share = copies / nodes, blocks_bytes = blocks.samples_bytes + blocks.rows_bytes;
-    const double compaction_bytes = fmin(FORTNIGHT_S / DAY_S * blocks.samples_bytes_per_day,
+    const double compaction_bytes = fmin(BLOCK_RANGE_S / DAY_S * blocks.samples_bytes_per_day,
                                          COMPACTION_SHARE_MAX * blocks_bytes);
     /* To the leader, unless that is the node that got the request, and from there to the others. */
     const double crossing = rate * costs->copied_bytes * (copies - 1.0 / nodes);

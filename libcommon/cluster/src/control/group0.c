@@ -222,13 +222,13 @@ static bool is_dropped(const struct tide_cluster_map *map, uint64_t replica)
 }
 
 static void open_replica(struct tide__group0 *group, const struct tide_cluster_map *map,
-                         uint64_t replica, bool anew, bool initial)
+                         uint64_t replica, bool recreate, bool initial)
 {
     struct tide_raft_group_options options = {.id = GROUP_ID, .replica = replica};
     struct tide_diag diag = {""};
     enum tide_err err;
 
-    if (anew && initial) {
+    if (recreate && initial) {
         options.voters = map->control.initial;
         options.voter_count = map->control.initial_count;
     }

@@ -12,7 +12,7 @@ struct tide_metric_usage;
 /* Creates a recorder of metric usage. The struct tide_kv is copied; what it points to must stay
  * valid until free.
  * Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_metric_usage_new(const struct tide_kv *documents,
+TIDE_CHECK_RESULT enum tide_err tide_metric_usage_new(const struct tide_kv *kv,
                                                       struct tide_metric_usage **out);
 /* Discards what was recorded since the last write, a minute at most. NULL is allowed. */
 void tide_metric_usage_free(struct tide_metric_usage *usage);

@@ -50,7 +50,7 @@ struct tide_querier_peers {
      * or later. The request is borrowed. own is the response of this process, and the function
      * takes ownership of it. */
     void (*response)(void *context, struct tide_http_exchange *x,
-                     const struct tide_querier_list_request *question, struct tide_buf *own);
+                     const struct tide_querier_list_request *list_request, struct tide_buf *own);
 };
 
 /* Limits of each call. They may change while the querier runs. */
@@ -111,7 +111,7 @@ uint32_t tide_querier_concurrent_max(void *context, struct tide_slice tenant);
  * them, or the id of the canceled query. server has the waiting requests. Fast, unless may_wait is
  * set in the request. Threads: any. */
 void tide_querier_list(struct tide_querier *querier, struct tide_http_server *server,
-                       const struct tide_querier_list_request *question, struct tide_buf *out);
+                       const struct tide_querier_list_request *list_request, struct tide_buf *out);
 #define TIDE_QUERIER_LIST_BYTES_MAX (1u << 20)
 
 /* The responses of all processes to the same request. */

@@ -72,9 +72,9 @@ struct tide_ruler_options {
     const struct tide_source *source; /* Heads and blocks. */
     const struct tide_push_sink *sink;
     uint64_t identity_seed;
-    const struct tide_kv *documents; /* Stores the state of the groups. */
-    bool is_shared;                  /* Other processes have rulers, too: they share the groups. */
-    bool evaluates;                  /* If not, the ruler only serves the API. */
+    const struct tide_kv *kv; /* Stores the state of the groups. */
+    bool is_shared;           /* Other processes have rulers, too: they share the groups. */
+    bool evaluates;           /* If not, the ruler only serves the API. */
     uint32_t
         threads; /* At least 2. One tenant never has all of them. Spare threads are additional. */
     int64_t query_timeout_ms;

@@ -539,7 +539,7 @@ static enum tide_err copies_read(void *context, uint64_t offset, size_t len, str
     return tide_buf_ok(out);
 }
 
-static bool copies_doubt(void *context, uint64_t *size)
+static bool copies_try_other_copy(void *context, uint64_t *size)
 {
     struct copies *copies = context;
 
@@ -562,8 +562,10 @@ static void test_block__another_copy_is_read_in_place_of_a_damaged_one(void **un
         assert_int_equal(tide_file_read(path, (size_t)1 << 30, &copies.list[i], NULL), TIDE_OK);
     for (size_t at = 8; at <= copies.list[0].len; at += copies.list[0].len / 50) {
         const size_t whole = copies.list[0].len;
-        struct tide_blob file = {
-            .context = &copies, .read = copies_read, .try_other_copy = copies_doubt, .size = whole};
+        struct tide_blob file = {.context = &copies,
+                                 .read = copies_read,
+                                 .try_other_copy = copies_try_other_copy,
+                                 .size = whole};
         struct tide_block *block;
         struct tide_diag diag = {""};
 

@@ -19,11 +19,11 @@ static enum tide_err query(const struct tide_metadata_store *store, struct tide_
                            enum tide_request_kind what, struct tide_response_sink sink,
                            struct tide_diag *diag)
 {
-    const struct tide_source_request question = {
+    const struct tide_source_request source_request = {
         .kind = what, .select = {.tenant = tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX}};
     struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + REQUEST_MS};
 
-    return store->source->request(store->source->context, &question, &limits, sink, diag);
+    return store->source->request(store->source->context, &source_request, &limits, sink, diag);
 }
 
 /* A push that is being filled. */

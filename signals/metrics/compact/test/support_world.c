@@ -616,7 +616,7 @@ void world_check(struct world *w)
             check_tenant(w, tenant, shard);
 }
 
-static unsigned fortnight(int64_t ts_ms)
+static unsigned block_range(int64_t ts_ms)
 {
     return (unsigned)((ts_ms - START_MS) / TICK_MS) / WEEKS_TICKS;
 }
@@ -624,9 +624,9 @@ static unsigned fortnight(int64_t ts_ms)
 /* A key for where it belongs. */
 static unsigned place_of(const struct fake_entry *e)
 {
-    const unsigned at = fortnight(e->entry.min_ms);
+    const unsigned at = block_range(e->entry.min_ms);
 
-    assert_int_equal(at, fortnight(e->entry.max_ms));
+    assert_int_equal(at, block_range(e->entry.max_ms));
     return (at * SHARDS + e->entry.shard) * TENANTS + (strcmp(e->tenant, tenants[0]) == 0);
 }
 

@@ -19,13 +19,13 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
 
     return s == NULL ? closed(diag) : s->select(s->context, select, limits, out, diag);
 }
-static enum tide_err source_ask(void *context, const struct tide_source_request *question,
+static enum tide_err source_ask(void *context, const struct tide_source_request *source_request,
                                 struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
     const struct tide_source *s = inside(context);
 
-    return s == NULL ? closed(diag) : s->request(s->context, question, limits, sink, diag);
+    return s == NULL ? closed(diag) : s->request(s->context, source_request, limits, sink, diag);
 }
 static enum tide_err source_changes(void *context, const struct tide_select *select, uint64_t since,
                                     const struct tide_query_limits *limits,

@@ -97,26 +97,27 @@ static enum tide_err source_select(void *context, const struct tide_select *sele
 
 /* Lists names or values of labels of one tenant in one shard. */
 static enum tide_err give_strings(struct tide_head *head,
-                                  const struct tide_source_request *question,
+                                  const struct tide_source_request *source_request,
                                   const struct filter *filter, struct tide_query_limits *limits,
                                   struct tide_label_collector *listing)
 {
-    const struct tide_select own = tide__filter_select(filter, &question->select);
-    struct tide_select present = question->select;
+    const struct tide_select own = tide__filter_select(filter, &source_request->select);
+    struct tide_select present = source_request->select;
     struct tide_series_set *set, *visible;
     enum tide_err err;
 
     if (listing->stopped)
         return TIDE_OK;
     if (!filter->in_heads)
-        return tide_head_list(head, &question->select, question->name, limits, listing);
+        return tide_head_list(head, &source_request->select, source_request->name, limits, listing);
     present.present = true;
     err = tide_head_select(head, &own, limits, &set);
     if (err == TIDE_OK)
         err = tide__filter_apply(filter, &present, limits, set, &visible);
     if (err != TIDE_OK)
         return err;
-    err = tide_series_strings(visible, question->name, limits, tide_label_collector_emit, listing);
+    err = tide_series_strings(visible, source_request->name, limits, tide_label_collector_emit,
+                              listing);
     visible->ops->free(visible);
     return err == TIDE_OK ? listing->err : err;
 }
@@ -163,14 +164,15 @@ static void give_stats(struct tide_head *head, struct tide_response_sink sink)
 }
 
 static enum tide_err give_arrivals(struct tide_head *head,
-                                   const struct tide_source_request *question,
+                                   const struct tide_source_request *source_request,
                                    struct tide_response_sink sink)
 {
     struct tide_arena *arena = tide_arena_new(0);
     union tide_source_response answer;
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
-                                      : tide_head_arrivals(head, question->select.maxt_ms,
-                                                           question->name, arena, &answer.arrivals);
+    enum tide_err err = arena == NULL
+                            ? TIDE_ERR_NO_MEMORY
+                            : tide_head_arrivals(head, source_request->select.maxt_ms,
+                                                 source_request->name, arena, &answer.arrivals);
 
     if (err == TIDE_OK)
         sink.take(sink.context, &answer);
@@ -180,33 +182,34 @@ static enum tide_err give_arrivals(struct tide_head *head,
 
 /* Serves a request for one tenant in one shard. Names and values of labels go to the listing that
  * all shards share, everything else to the sink. */
-static enum tide_err tenant_ask(struct tenant *tenant, const struct tide_source_request *question,
+static enum tide_err tenant_ask(struct tenant *tenant,
+                                const struct tide_source_request *source_request,
                                 const struct filter *filter, struct tide_query_limits *limits,
                                 struct tide_label_collector *listing,
                                 struct tide_response_sink sink)
 {
-    switch (question->kind) {
+    switch (source_request->kind) {
     case TIDE_REQUEST_LABELS:
-        return give_strings(tenant->head, question, filter, limits, listing);
+        return give_strings(tenant->head, source_request, filter, limits, listing);
     case TIDE_REQUEST_EXEMPLARS:
-        return give_exemplars(atomic_load(&tenant->exemplars), &question->select, filter, limits,
-                              sink);
+        return give_exemplars(atomic_load(&tenant->exemplars), &source_request->select, filter,
+                              limits, sink);
     case TIDE_REQUEST_METADATA:
-        return tide_metadata_table_each(atomic_load(&tenant->metadata), question->name, sink);
+        return tide_metadata_table_each(atomic_load(&tenant->metadata), source_request->name, sink);
     case TIDE_REQUEST_STATS:
         give_stats(tenant->head, sink);
         return TIDE_OK;
     case TIDE_REQUEST_PAIRS:
-        return tide_head_count_pairs(tenant->head, question->name, sink);
+        return tide_head_count_pairs(tenant->head, source_request->name, sink);
     case TIDE_REQUEST_ARRIVALS:
-        return give_arrivals(tenant->head, question, sink);
+        return give_arrivals(tenant->head, source_request, sink);
     default:
         return TIDE_ERR_UNSUPPORTED;
     }
 }
 
 /* Implements tide_source.request. */
-static enum tide_err source_ask(void *context, const struct tide_source_request *question,
+static enum tide_err source_ask(void *context, const struct tide_source_request *source_request,
                                 struct tide_query_limits *limits, struct tide_response_sink sink,
                                 struct tide_diag *diag)
 {
@@ -215,21 +218,23 @@ static enum tide_err source_ask(void *context, const struct tide_source_request 
 
     struct filter filter;
     struct tide_pinned pinned;
-    enum tide_err err = pin(context, &question->select, limits, &pinned, diag);
+    enum tide_err err = pin(context, &source_request->select, limits, &pinned, diag);
 
     if (err != TIDE_OK)
         return err;
-    if (question->kind == TIDE_REQUEST_ARRIVALS) /* For shards that do not have the tenant yet. */
-        atomic_store(tide__watched_ms(context, question->select.tenant), question->select.maxt_ms);
-    err = tide__filter_begin(context, &question->select, &pinned, &filter);
+    if (source_request->kind ==
+        TIDE_REQUEST_ARRIVALS) /* For shards that do not have the tenant yet. */
+        atomic_store(tide__watched_ms(context, source_request->select.tenant),
+                     source_request->select.maxt_ms);
+    err = tide__filter_begin(context, &source_request->select, &pinned, &filter);
     if (err == TIDE_OK)
-        blocks_begin(&pinned, &question->select);
+        blocks_begin(&pinned, &source_request->select);
     for (size_t i = 0; err == TIDE_OK && i < pinned.count; i++)
         if (tide_pinned_head(&pinned, i) != NULL)
-            err =
-                tenant_ask(tide_pinned_head(&pinned, i), question, &filter, limits, &listing, sink);
+            err = tenant_ask(tide_pinned_head(&pinned, i), source_request, &filter, limits,
+                             &listing, sink);
     if (err == TIDE_OK)
-        err = blocks_end(&filter, &pinned, &question->select);
+        err = blocks_end(&filter, &pinned, &source_request->select);
 
     tide_label_collector_deinit(&listing);
     tide_selector_tombstones_release(&filter.tombstones);

@@ -149,7 +149,7 @@ static bool count_answer(void *count, const union tide_source_response *answer)
 static void test_idle__heads_list_no_labels_of_idle_series(void **state)
 {
     struct flush_store *a = *state;
-    const struct tide_source_request question = {
+    const struct tide_source_request source_request = {
         .kind = TIDE_REQUEST_LABELS,
         .name = TIDE_SLICE("n"),
         .select = {.tenant = TIDE_SLICE("t"), .maxt_ms = INT64_MAX, .present = true}};
@@ -160,7 +160,7 @@ static void test_idle__heads_list_no_labels_of_idle_series(void **state)
     fill_and_flush(a, (struct tide_tenant_limits){.series_max = 3});
     assert_int_equal(write_limited(&a->store, 1, flush_now_ms), TIDE_OK);
     source = tide_ingest_source(a->store.ingester);
-    assert_int_equal(source->request(source->context, &question, &limits,
+    assert_int_equal(source->request(source->context, &source_request, &limits,
                                      (struct tide_response_sink){&count, count_answer}, NULL),
                      TIDE_OK);
     assert_int_equal(count, 1);
@@ -337,20 +337,20 @@ static void test_idle__short_memory_evicts_series_that_are_no_longer_written(voi
     assert_int_equal(series_in_heads(store, "t"), 0);
 }
 
-#define ARCHIVED(test) cmocka_unit_test_setup_teardown(test, flush_setup, flush_teardown)
+#define FLUSHED(test) cmocka_unit_test_setup_teardown(test, flush_setup, flush_teardown)
 
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        ARCHIVED(test_idle__series_keep_their_places_in_a_limit),
-        ARCHIVED(test_idle__series_keep_their_places_in_the_limit_of_a_metric),
-        ARCHIVED(test_idle__series_expire_unless_they_are_written),
-        ARCHIVED(test_idle__deleted_series_free_their_places),
-        ARCHIVED(test_idle__heads_list_no_labels_of_idle_series),
-        ARCHIVED(test_idle__sums_of_deltas_go_on),
-        ARCHIVED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
-        ARCHIVED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
-        ARCHIVED(test_idle__a_replica_fills_what_was_deleted),
+        FLUSHED(test_idle__series_keep_their_places_in_a_limit),
+        FLUSHED(test_idle__series_keep_their_places_in_the_limit_of_a_metric),
+        FLUSHED(test_idle__series_expire_unless_they_are_written),
+        FLUSHED(test_idle__deleted_series_free_their_places),
+        FLUSHED(test_idle__heads_list_no_labels_of_idle_series),
+        FLUSHED(test_idle__sums_of_deltas_go_on),
+        FLUSHED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
+        FLUSHED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
+        FLUSHED(test_idle__a_replica_fills_what_was_deleted),
         cmocka_unit_test_setup_teardown(test_idle__a_flush_of_an_older_program_keeps_no_series,
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(

@@ -143,10 +143,10 @@ struct results {
     int values[RESULTS][MOMENTS];
     int64_t first_ms;
     struct flush_store *a;
-    struct tide_storage *tier;
+    struct tide_storage *storage;
 };
 
-static void open_tier(struct results *r)
+static void open_storage(struct results *r)
 {
     const struct tide_storage_options options = {
         .recent = tide_ingest_source(r->a->store.ingester),
@@ -154,7 +154,7 @@ static void open_tier(struct results *r)
         .identity_seed = tide_ingester_identity_seed(r->a->store.ingester),
         .cache_bytes_max = 1 << 20};
 
-    assert_int_equal(tide_storage_new(&options, &r->tier), TIDE_OK);
+    assert_int_equal(tide_storage_new(&options, &r->storage), TIDE_OK);
 }
 
 static void write_between(const struct results *r)
@@ -203,7 +203,7 @@ static enum tide_err write_span(struct results *r, int first, int last)
 
 static void compare_results(const struct results *r)
 {
-    const struct tide_source source = tide_storage_source(r->tier);
+    const struct tide_source source = tide_storage_source(r->storage);
     struct tide_buf expected = {0};
 
     for (int n = 0; n < RESULTS; n++) {
@@ -227,7 +227,7 @@ static void test_overwrite__a_span_replaces_those_in_blocks(void **state)
     struct results r = {.a = *state, .first_ms = flush_now_ms - 4 * HOUR_MS};
 
     srand(1);
-    open_tier(&r);
+    open_storage(&r);
     write_between(&r);
     for (int step = 0; step < 60; step++) {
         const int first = rand() % MOMENTS;
@@ -236,14 +236,14 @@ static void test_overwrite__a_span_replaces_those_in_blocks(void **state)
         if (rand() % 4 == 0)
             assert_int_equal(flush_all(r.a), TIDE_OK);
         if (step % 20 == 19) { /* From a checkpoint. */
-            tide_storage_free(r.tier);
+            tide_storage_free(r.storage);
             store_close(&r.a->store);
             store_open(&r.a->store);
-            open_tier(&r);
+            open_storage(&r);
         }
         compare_results(&r);
     }
-    tide_storage_free(r.tier);
+    tide_storage_free(r.storage);
 }
 
 /* A reader who looks at all results again and again. */
@@ -318,9 +318,9 @@ static void test_overwrite__readers_always_find_one(void **state)
     static struct watcher watcher;
     pthread_t thread;
 
-    open_tier(&r);
+    open_storage(&r);
     write_all(&r, 1);
-    watcher = (struct watcher){.source = tide_storage_source(r.tier)};
+    watcher = (struct watcher){.source = tide_storage_source(r.storage)};
     assert_int_equal(pthread_create(&thread, NULL, watch, &watcher), 0);
     for (int round = 0; round < 40; round++) {
         const int before = atomic_load(&watcher.reads);
@@ -334,7 +334,7 @@ static void test_overwrite__readers_always_find_one(void **state)
     atomic_store(&watcher.stop, true);
     assert_int_equal(pthread_join(thread, NULL), 0);
     assert_int_equal(atomic_load(&watcher.missing), 0);
-    tide_storage_free(r.tier);
+    tide_storage_free(r.storage);
 }
 
 /* Blocks are being built, and may get old results or new ones. */
@@ -342,7 +342,7 @@ static void test_overwrite__a_span_waits_until_blocks_are_there(void **state)
 {
     struct results r = {.a = *state, .first_ms = flush_now_ms - 4 * HOUR_MS};
 
-    open_tier(&r);
+    open_storage(&r);
     write_between(&r);
     assert_int_equal(write_span(&r, 0, MOMENTS - 1), TIDE_OK);
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
@@ -354,7 +354,7 @@ static void test_overwrite__a_span_waits_until_blocks_are_there(void **state)
         store_seal(&r.a->store, shard, INT64_MIN);
     assert_int_equal(write_span(&r, 9, 20), TIDE_OK);
     compare_results(&r);
-    tide_storage_free(r.tier);
+    tide_storage_free(r.storage);
 }
 
 int main(void)

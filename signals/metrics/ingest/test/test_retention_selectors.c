@@ -221,15 +221,15 @@ static void check_lists(const struct model *m, const struct tide_source *source,
 {
     static struct texts found, expected, names;
     struct tide_query_limits limits = {.deadline_mono_ms = 0};
-    struct tide_source_request question = {
+    struct tide_source_request source_request = {
         .kind = TIDE_REQUEST_LABELS, .select = *select, .name = TIDE_SLICE("__name__")};
     struct tide_series_set *set;
     char name[NAME_BYTES];
     enum tide_err err;
 
     found.count = expected.count = names.count = 0;
-    question.select.present = true;
-    set = select_all(source, &question.select, &limits);
+    source_request.select.present = true;
+    set = select_all(source, &source_request.select, &limits);
     for (size_t i = 0; i < set->count; i++) {
         add_name(set, i, name);
         texts_add(&found, name);
@@ -247,7 +247,7 @@ static void check_lists(const struct model *m, const struct tide_source *source,
     texts_check(&found, &expected);
     do {
         found.count = 0;
-        err = source->request(source->context, &question, &limits,
+        err = source->request(source->context, &source_request, &limits,
                               (struct tide_response_sink){&found, take_text}, NULL);
     } while (err == TIDE_ERR_UNAVAILABLE);
     assert_int_equal(err, TIDE_OK);
@@ -309,14 +309,14 @@ static void test_retention_selectors__no_answer_has_samples_past_their_retention
             .objects = a->objects,
             .identity_seed = tide_ingester_identity_seed(a->store.ingester),
             .cache_bytes_max = 16u << 20};
-        struct tide_storage *tier;
+        struct tide_storage *storage;
         struct tide_source source;
 
         write_some(a, &m, 10);
-        assert_int_equal(tide_storage_new(&options, &tier), TIDE_OK);
-        source = tide_storage_source(tier);
+        assert_int_equal(tide_storage_new(&options, &storage), TIDE_OK);
+        source = tide_storage_source(storage);
         check(&m, &source);
-        tide_storage_free(tier);
+        tide_storage_free(storage);
         switch (rand() % 5) {
         case 0:
             assert_int_equal(flush_all(a), TIDE_OK);

@@ -14,22 +14,22 @@ static void check_err(enum tide_err err)
 
 static void check_request(struct tide_slice bytes, struct tide_arena *arena)
 {
-    struct tide_source_request question, same;
+    struct tide_source_request source_request, same;
     struct tide_buf again = {0};
-    enum tide_err err = tide__query_read(bytes, arena, &question, NULL);
+    enum tide_err err = tide__query_read(bytes, arena, &source_request, NULL);
 
     TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_CORRUPT || err == TIDE_ERR_INVALID ||
                 err == TIDE_ERR_UNSUPPORTED);
     if (err != TIDE_OK)
         return;
-    TIDE_ASSERT(tide__query_write(&question, &again) == TIDE_OK);
+    TIDE_ASSERT(tide__query_write(&source_request, &again) == TIDE_OK);
     TIDE_ASSERT(tide__query_read(tide_buf_view(&again), arena, &same, NULL) == TIDE_OK);
-    TIDE_ASSERT(same.kind == question.kind);
-    TIDE_ASSERT(same.select.matcher_count == question.select.matcher_count);
-    for (size_t i = 0; i < question.select.matcher_count; i++)
+    TIDE_ASSERT(same.kind == source_request.kind);
+    TIDE_ASSERT(same.select.matcher_count == source_request.select.matcher_count);
+    for (size_t i = 0; i < source_request.select.matcher_count; i++)
         TIDE_ASSERT(
-            tide_slice_eq(question.select.matchers[i].value, same.select.matchers[i].value));
-    tide_matchers_release(question.select.matchers, question.select.matcher_count);
+            tide_slice_eq(source_request.select.matchers[i].value, same.select.matchers[i].value));
+    tide_matchers_release(source_request.select.matchers, source_request.select.matcher_count);
     tide_matchers_release(same.select.matchers, same.select.matcher_count);
     tide_buf_deinit(&again);
 }

@@ -313,8 +313,9 @@ static enum tide_err fake_select(void *context, const struct tide_select *select
 }
 
 /* Responds with the data of a series. Returns whether more is wanted. */
-static bool response_for(const struct fake_source *fake, const struct tide_source_request *question,
-                         size_t i, struct tide_response_sink sink)
+static bool response_for(const struct fake_source *fake,
+                         const struct tide_source_request *source_request, size_t i,
+                         struct tide_response_sink sink)
 {
     static const struct tide_label trace = {{(const uint8_t *)"trace", 5},
                                             {(const uint8_t *)"t1", 2}};
@@ -328,25 +329,26 @@ static bool response_for(const struct fake_source *fake, const struct tide_sourc
     for (size_t k = 0; more && k < labels.count; k++) {
         const struct tide_label *pair = &labels.pairs[k];
 
-        if (question->name.len > 0 && !tide_slice_eq(pair->name, question->name))
+        if (source_request->name.len > 0 && !tide_slice_eq(pair->name, source_request->name))
             continue;
-        if (question->kind == TIDE_REQUEST_LABELS)
-            more = tide_response_text(&sink, question->name.len > 0 ? pair->value : pair->name);
-        if (question->kind == TIDE_REQUEST_PAIRS)
+        if (source_request->kind == TIDE_REQUEST_LABELS)
+            more =
+                tide_response_text(&sink, source_request->name.len > 0 ? pair->value : pair->name);
+        if (source_request->kind == TIDE_REQUEST_PAIRS)
             more = sink.take(sink.context, &(union tide_source_response){.pair = {*pair, i}});
     }
-    for (size_t k = 0; more && question->kind == TIDE_REQUEST_EXEMPLARS && i % 10 == 0 && k < 2;
-         k++)
+    for (size_t k = 0;
+         more && source_request->kind == TIDE_REQUEST_EXEMPLARS && i % 10 == 0 && k < 2; k++)
         more = sink.take(sink.context,
                          &(union tide_source_response){.exemplar = {labels, exemplars[k]}});
-    if (question->kind == TIDE_REQUEST_STATS)
+    if (source_request->kind == TIDE_REQUEST_STATS)
         more = sink.take(sink.context, &(union tide_source_response){.stats = stats});
     return more;
 }
 
 /* Each shard has one metric. */
 static void response_metadata(const struct fake_source *fake,
-                              const struct tide_source_request *question,
+                              const struct tide_source_request *source_request,
                               struct tide_response_sink sink)
 {
     bool more = true;
@@ -357,26 +359,26 @@ static void response_metadata(const struct fake_source *fake,
 
         snprintf(name, sizeof(name), "metric_%u", shard);
         m.metric = tide_slice_str(name);
-        if (wants(&question->select, shard) && atomic_load(&fake->leads[shard]) &&
-            (question->name.len == 0 || tide_slice_eq(question->name, m.metric)))
+        if (wants(&source_request->select, shard) && atomic_load(&fake->leads[shard]) &&
+            (source_request->name.len == 0 || tide_slice_eq(source_request->name, m.metric)))
             more = sink.take(sink.context, &(union tide_source_response){.metadata = m});
     }
 }
 
-static enum tide_err fake_ask(void *context, const struct tide_source_request *question,
+static enum tide_err fake_ask(void *context, const struct tide_source_request *source_request,
                               struct tide_query_limits *limits, struct tide_response_sink sink,
                               struct tide_diag *diag)
 {
     struct fake_source *fake = context;
-    enum tide_err err = check_shards(fake, &question->select, limits, diag);
+    enum tide_err err = check_shards(fake, &source_request->select, limits, diag);
     bool more = true;
 
     atomic_fetch_add(&fake->asks, 1);
-    if (err == TIDE_OK && question->kind == TIDE_REQUEST_METADATA)
-        response_metadata(fake, question, sink);
+    if (err == TIDE_OK && source_request->kind == TIDE_REQUEST_METADATA)
+        response_metadata(fake, source_request, sink);
     for (size_t i = 0; err == TIDE_OK && more && i < fake->series_count; i++)
-        if (matches(fake, &question->select, i))
-            more = response_for(fake, question, i, sink);
+        if (matches(fake, &source_request->select, i))
+            more = response_for(fake, source_request, i, sink);
     return err;
 }
 

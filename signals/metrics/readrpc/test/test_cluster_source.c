@@ -817,13 +817,13 @@ static void test_cluster_source__votes_prove_who_leads(void **state)
 /* Requests all labels, and returns the number of requests that the nodes received. */
 static uint64_t ask_labels(struct cluster *c, struct tide_query_limits *limits, enum tide_err err)
 {
-    const struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS,
-                                                 .select = select_all()};
+    const struct tide_source_request source_request = {.kind = TIDE_REQUEST_LABELS,
+                                                       .select = select_all()};
     const uint64_t before =
         atomic_load(&c->nodes[0].fake.asks) + atomic_load(&c->nodes[1].fake.asks);
     struct tide_diag diag = {{0}};
 
-    assert_int_equal(c->source->request(c->source->context, &question, limits,
+    assert_int_equal(c->source->request(c->source->context, &source_request, limits,
                                         (struct tide_response_sink){NULL, ignore_response}, &diag),
                      err);
     return atomic_load(&c->nodes[0].fake.asks) + atomic_load(&c->nodes[1].fake.asks) - before;
@@ -980,12 +980,13 @@ static const struct {
 static void ask(const struct tide_source *source, size_t i, struct found *found)
 {
     struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 10000};
-    const struct tide_source_request question = {.kind = questions[i].kind,
-                                                 .select = select_all(),
-                                                 .name = tide_slice_str(questions[i].name)};
+    const struct tide_source_request source_request = {.kind = questions[i].kind,
+                                                       .select = select_all(),
+                                                       .name = tide_slice_str(questions[i].name)};
     const struct tide_response_sink sink = {found, questions[i].take};
 
-    assert_int_equal(source->request(source->context, &question, &limits, sink, NULL), TIDE_OK);
+    assert_int_equal(source->request(source->context, &source_request, &limits, sink, NULL),
+                     TIDE_OK);
     assert_int_equal(atomic_load(&limits.memory_bytes), 0);
 }
 

@@ -18,7 +18,8 @@
 static void test_wire__requests_come_back(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_source_request question = {.kind = TIDE_REQUEST_LABELS, .name = TIDE_SLICE("job")},
+    struct tide_source_request source_request = {.kind = TIDE_REQUEST_LABELS,
+                                                 .name = TIDE_SLICE("job")},
                                same;
     struct tide_matcher matcher;
     struct tide_buf bytes = {0};
@@ -27,12 +28,12 @@ static void test_wire__requests_come_back(void **state)
     assert_int_equal(tide_matcher_init(&matcher, TIDE_MATCH_NRE, TIDE_SLICE("a"),
                                        TIDE_SLICE("x.*y"), arena, NULL),
                      TIDE_OK);
-    question.select = (struct tide_select){.mint_ms = INT64_MIN,
-                                           .maxt_ms = INT64_MAX,
-                                           .limit = 9,
-                                           .matchers = &matcher,
-                                           .matcher_count = 1};
-    assert_int_equal(tide__query_write(&question, &bytes), TIDE_OK);
+    source_request.select = (struct tide_select){.mint_ms = INT64_MIN,
+                                                 .maxt_ms = INT64_MAX,
+                                                 .limit = 9,
+                                                 .matchers = &matcher,
+                                                 .matcher_count = 1};
+    assert_int_equal(tide__query_write(&source_request, &bytes), TIDE_OK);
     assert_int_equal(tide__query_read(tide_buf_view(&bytes), arena, &same, NULL), TIDE_OK);
     assert_int_equal(same.kind, TIDE_REQUEST_LABELS);
     assert_true(tide_slice_eq(same.name, TIDE_SLICE("job")));
@@ -65,7 +66,7 @@ static void test_wire__impossible_requests_are_refused(void **state)
         Store__Matcher good = STORE__MATCHER__INIT, matcher = good, *matchers[] = {&good, &matcher};
         struct tide_arena *arena = tide_arena_new(0);
         struct tide_buf bytes = {0};
-        struct tide_source_request question;
+        struct tide_source_request source_request;
         enum tide_err err;
 
         request.n_matchers = 2;
@@ -76,10 +77,11 @@ static void test_wire__impossible_requests_are_refused(void **state)
         matcher.op = (Store__Matcher__Op)cases[i].op;
         matcher.value = tide_proto_bytes(tide_slice_str(cases[i].pattern));
         tide_proto_write(&request, &bytes);
-        err = tide__query_read(tide_buf_view(&bytes), arena, &question, NULL);
+        err = tide__query_read(tide_buf_view(&bytes), arena, &source_request, NULL);
         assert_int_equal(err, cases[i].err);
         for (size_t k = 0; err == TIDE_OK && k < 2; k++)
-            tide_matcher_release((struct tide_matcher *)(uintptr_t)&question.select.matchers[k]);
+            tide_matcher_release(
+                (struct tide_matcher *)(uintptr_t)&source_request.select.matchers[k]);
         tide_buf_deinit(&bytes);
         tide_arena_free(arena);
     }

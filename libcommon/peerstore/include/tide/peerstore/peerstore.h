@@ -52,7 +52,7 @@ void tide_peerstore_node_set(struct tide_peerstore *blocks, uint32_t node);
 /* Sets a function that is called when a reader, here or in another process, has found a block of
  * this node damaged. It must not block. NULL: none, and no call is under way any more. */
 void tide_peerstore_suspect_handler_set(struct tide_peerstore *blocks,
-                                        void (*doubt)(void *context, const char *name),
+                                        void (*suspect)(void *context, const char *name),
                                         void *context);
 /* Opens a block of this node for tide_fetch_serve(). The caller owns *fd. Errors:
  * TIDE_ERR_NOT_FOUND, TIDE_ERR_INVALID, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. */

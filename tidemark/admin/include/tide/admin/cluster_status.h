@@ -16,7 +16,8 @@ struct tide_shard_state {
     uint32_t voters_live; /* Voters on nodes that report, without those that fetch a checkpoint. */
     uint32_t late;        /* Live members that have been missing an entry for seconds. */
     uint32_t stopped;     /* Replicas that wait for a newer version of Tidemark. */
-    uint32_t lacking;     /* Live replicas whose node does not have all blocks of the shard yet. */
+    uint32_t
+        under_replicated; /* Live replicas whose node does not have all blocks of the shard yet. */
     bool moving;          /* A replica joins or leaves. */
 };
 struct tide_shard_state tide_shard_state(const struct tide_cluster_status *status, uint32_t shard);
