@@ -1,7 +1,7 @@
 /* Finds rules that cannot do what they are meant to do, by querying the stored data. A rule that
  * has a result now is right. For others, lint looks for the smallest part of the expression that
  * has none. */
-#include "settings_private.h"
+#include "config_snapshot_private.h"
 
 #include "tide/base/number.h"
 #include "tide/promql/parse.h"

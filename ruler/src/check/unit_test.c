@@ -1,7 +1,7 @@
 /* Runs unit tests of rules: their samples are written to the store step by step, and the rules are
  * evaluated as the ruler does it. */
+#include "config_snapshot_private.h"
 #include "group_private.h"
-#include "settings_private.h"
 #include "test_file_private.h"
 
 #include "tide/base/clock.h"

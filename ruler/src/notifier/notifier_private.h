@@ -4,7 +4,7 @@
 #ifndef TIDE_RULER_NOTIFIER_NOTIFIER_PRIVATE_H
 #define TIDE_RULER_NOTIFIER_NOTIFIER_PRIVATE_H
 
-#include "settings_private.h"
+#include "config_snapshot_private.h"
 
 #include "tide/base/hash.h"
 #include "tide/codec/json.h"

@@ -1,6 +1,6 @@
 /* Settings and rule files that belong together. They never change. */
-#ifndef TIDE_RULER_SETTINGS_PRIVATE_H
-#define TIDE_RULER_SETTINGS_PRIVATE_H
+#ifndef TIDE_RULER_CONFIG_SNAPSHOT_PRIVATE_H
+#define TIDE_RULER_CONFIG_SNAPSHOT_PRIVATE_H
 
 #include "files/rule_set_private.h"
 #include "notifier/config_private.h"

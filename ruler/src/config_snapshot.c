@@ -1,4 +1,4 @@
-#include "settings_private.h"
+#include "config_snapshot_private.h"
 
 #include "backfill/arrival_tracker_private.h"
 #include "slo/slo_private.h"
