@@ -1,7 +1,7 @@
 #ifndef TIDE_COMPACTOR_DOWNSAMPLE_PRIVATE_H
 #define TIDE_COMPACTOR_DOWNSAMPLE_PRIVATE_H
 
-#include "policy_private.h"
+#include "compaction_policy_private.h"
 
 /* Returns true if blocks[at], which is not downsampled yet, should be downsampled. It must be the
  * only large block of its time range, and no merge may be planned for it. `blocks` are all raw

@@ -2,12 +2,12 @@
 #ifndef TIDE_COMPACTOR_JOB_PRIVATE_H
 #define TIDE_COMPACTOR_JOB_PRIVATE_H
 
-#include "policy_private.h"
+#include "compaction_policy_private.h"
 
 #include "tide/compactor/compactor.h"
 #include "tide/signal/block_name.h"
 
-/* ---- throttle.c: limits the read rate ---- */
+/* ---- read_throttle.c: limits the read rate ---- */
 
 struct tide__throttle {
     uint64_t bytes_per_s;    /* 0 means no limit. */

@@ -1,5 +1,5 @@
 /* The planner alone: its merges are carried out on a list of blocks that have only sizes. */
-#include "policy_private.h"
+#include "compaction_policy_private.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

@@ -1,9 +1,9 @@
-/* The parts of the distributor: set-up (distributor.c), one request (write.c), staging
- * (series/stager.c). */
+/* The parts of the distributor: set-up (distributor.c), one request (write_request.c), staging
+ * (series/push_builder.c). */
 #ifndef TIDE_DISTRIBUTOR_PRIVATE_H
 #define TIDE_DISTRIBUTOR_PRIVATE_H
 
-#include "inflight_private.h"
+#include "inflight_limits_private.h"
 #include "sender_stats_private.h"
 #include "series/stage_private.h"
 #include "tide/base/worker.h"

@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "inflight_private.h"
+#include "inflight_limits_private.h"
 
 #define A TIDE_SLICE("team-a")
 #define B TIDE_SLICE("team-b")

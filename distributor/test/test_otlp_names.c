@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "otlp/names_private.h"
+#include "otlp/name_translation_private.h"
 
 /* The name in each strategy, in the order of the enumeration. NULL: it is refused. */
 struct metric_case {

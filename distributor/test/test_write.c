@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "distributor_private.h"
-#include "write_private.h"
+#include "write_request_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/formats/write_encode.h"

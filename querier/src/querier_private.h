@@ -1,10 +1,11 @@
-/* The parts of the querier: parameters (params.c), responses (response.c), and the calls: queries
- * (query.c, query_stats.c), objectives (slos.c), series and labels (series.c), metadata, exemplars
- * and text (metadata.c), syntax trees (parse_query.c), remote read (remote_read.c), federation
- * (federate.c), status (status.c), calls about scraping and rules (features.c), the list of running
- * and waiting queries (active_queries.c, query_lists.c), the share of each tenant (tenant_share.c),
- * several tenants together (tenants.c), shards that do not respond (retry.c), and calls for
- * operators (admin.c). */
+/* The parts of the querier: parameters (params.c), responses (request_lifecycle.c), and the calls:
+ * queries (query.c, query_stats.c), objectives (slos.c), series and labels (series_and_labels.c),
+ * metadata, exemplars and text (metadata.c), syntax trees (parse_query.c), remote read
+ * (remote_read.c), federation (federate.c), status (status.c), calls about scraping and rules
+ * (features_and_stubs.c), the list of running and waiting queries (active_queries.c,
+ * query_list_api.c), the share of each tenant (tenant_fair_share.c), several tenants together
+ * (tenants.c), shards that do not respond (shard_retry.c), and calls for operators (tsdb_admin.c).
+ */
 #ifndef TIDE_QUERIER_PRIVATE_H
 #define TIDE_QUERIER_PRIVATE_H
 
@@ -133,13 +134,13 @@ TIDE_CHECK_RESULT enum tide_err tide__range_check(struct call *call, int64_t ran
 TIDE_CHECK_RESULT enum tide_err tide__query_admit(struct call *call,
                                                   const struct tide_engine_params *params);
 
-/* ---- consistency.c ---- */
+/* ---- read_consistency.c ---- */
 
 /* Reads the parameters consistency and token, or their headers, into the call, and points the
  * limits to it. Errors: TIDE_ERR_INVALID, explained in call->diag; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__call_consistency(struct call *call);
 
-/* ---- retry.c ---- */
+/* ---- shard_retry.c ---- */
 
 /* Reads the parameter partial_response. If it is set, the source reports missing shards and does
  * not fail. Errors: TIDE_ERR_INVALID, explained in call->diag. */
@@ -164,7 +165,7 @@ void tide__top_queries_add(const struct call *call);
 void tide__top_queries_write(struct tide_querier *querier, struct tide_slice tenant,
                              struct tide_json *json);
 
-/* ---- query_lists.c ---- */
+/* ---- query_list_api.c ---- */
 
 /* Returns whether another item fits into a list. */
 bool tide__list_has_room(const struct tide_json *json);
@@ -183,7 +184,7 @@ void tide__active_write(struct tide_querier *querier, struct tide_http_server *s
 bool tide__active_cancel(struct tide_querier *querier, struct tide_http_server *server,
                          const struct tide_querier_list_request *source_request);
 
-/* ---- tenant_share.c ---- */
+/* ---- tenant_fair_share.c ---- */
 
 /* Enter and leave surround each call of a tenant. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__share_enter(struct tide_querier *querier,
@@ -213,7 +214,7 @@ TIDE_CHECK_RESULT enum tide_err tide__param_query(struct call *call, struct tide
 TIDE_CHECK_RESULT enum tide_err tide__param_range(struct call *call, bool ordered,
                                                   int64_t *start_ms, int64_t *end_ms);
 
-/* ---- response.c ---- */
+/* ---- request_lifecycle.c ---- */
 
 /* A successful response, {"status":"success","data": … }. It is streamed once it is large. */
 struct response {
@@ -261,7 +262,7 @@ void tide__write_tree(struct response *response, const struct tide_expr *root,
 /* Writes [1435781451.781,{"count":"3","sum":"1.5","buckets":[[0,"0.5","1","3"]]}]. */
 void tide__json_histogram(struct tide_json *json, int64_t ts_ms, const struct tide_histogram *h);
 
-/* ---- list.c ---- */
+/* ---- result_merge.c ---- */
 
 /* A list of items of one size, gathered before a response begins. What items point to is in the
  * call's arena. Set call and item_bytes; the rest starts as zeros. */
@@ -292,7 +293,7 @@ bool tide__take_text(void *list, const union tide_source_response *response);
 /* Sorts a list of struct tide_slice, keeps each text once, and returns the items. */
 const struct tide_slice *tide__list_sort_texts(struct list *list);
 
-/* ---- series.c ---- */
+/* ---- series_and_labels.c ---- */
 
 /* One selection of a call: that of a match[], or everything if there is none. */
 struct selection {

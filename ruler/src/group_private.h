@@ -5,8 +5,8 @@
 #include "alerts_private.h"
 #include "backfill/time_ranges_private.h"
 #include "dependencies_private.h"
-#include "outputs_private.h"
-#include "quota_private.h"
+#include "output_series_private.h"
+#include "tenant_memory_quota_private.h"
 
 #include "tide/promql/engine.h"
 

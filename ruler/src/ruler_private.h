@@ -1,5 +1,5 @@
 /* The ruler: its groups and their evaluations (ruler.c), how they change (reload.c), and how they
- * are shown (rules.c). */
+ * are shown (rule_generation.c). */
 #ifndef TIDE_RULER_PRIVATE_H
 #define TIDE_RULER_PRIVATE_H
 
@@ -23,7 +23,7 @@
 /* Writes the key of a group's KV entry, NUL-terminated. */
 void tide__state_key(const struct tide__group *group, char key[TIDE__STATE_KEY_BYTES]);
 
-/* What a run knows of unfinished evaluations of its group: see quarantine.c. */
+/* What a run knows of unfinished evaluations of its group: see crash_quarantine.c. */
 struct tide__quarantine {
     bool has_passed;  /* An evaluation has ended in this process. */
     bool is_recorded; /* The KV entry may still record that evaluation. */
@@ -35,7 +35,7 @@ struct tide__quarantine {
 /* The size of a crash note: the key of a group's record without its prefix, and its text_hash. */
 #define TIDE__CRASH_NOTE_BYTES (32 + 16)
 
-/* The group that has crashed the previous process: see quarantine.c. */
+/* The group that has crashed the previous process: see crash_quarantine.c. */
 struct tide__crash {
     char note[TIDE__CRASH_NOTE_BYTES + 1];
     _Atomic bool is_pending; /* The crash is not yet in the group's record. */
@@ -219,7 +219,7 @@ TIDE_CHECK_RESULT enum tide_err tide__orphans_adopt(struct tide_ruler *ruler,
                                                     struct tide__group_state *state, bool *adopted,
                                                     struct tide_diag *diag);
 
-/* ---- outage.c: alerts wait for senders ---- */
+/* ---- outage_grace_period.c: alerts wait for senders ---- */
 
 /* Records that senders may not have reached the store until now: since the group's last evaluation
  * time, or since start_ms if that is earlier. */
@@ -231,7 +231,7 @@ TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
                                                    const struct tide__eval_context *env, size_t i,
                                                    int64_t data_ms, bool *holds);
 
-/* ---- quarantine.c: groups whose evaluation has crashed or stalled a ruler ---- */
+/* ---- crash_quarantine.c: groups whose evaluation has crashed or stalled a ruler ---- */
 
 /* Reads which group has crashed the previous process, if any. */
 void tide__quarantine_open(struct tide_ruler *ruler);

@@ -1,6 +1,6 @@
 #include "tide/ruler/self_scrape.h"
 
-#include "outputs_private.h"
+#include "output_series_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"

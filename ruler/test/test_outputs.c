@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "outputs_private.h"
+#include "output_series_private.h"
 
 #include "tide/base/clock.h"
 

@@ -21,7 +21,7 @@ def page(name):
 def route_paths():
     """Returns the paths in the route tables of the sources, and those of the web application."""
     paths = {"/", "/icon.svg"}
-    for source in ("querier/src/querier.c", "tidemark/admin/src/backup_api.c", "tidemark/src/routes.c"):
+    for source in ("querier/src/querier.c", "tidemark/admin/src/backup_api.c", "tidemark/src/http_routes.c"):
         paths.update(re.findall(r'\{"[A-Z,]+",\s*"(/[^"]*)"', (ROOT / source).read_text(encoding="utf-8")))
     return paths
 
@@ -135,7 +135,7 @@ class Docs(unittest.TestCase):
             self.assertEqual(path.read_text(encoding="utf-8"), text, "run scripts/config_reference.py")
 
     def test_the_reference_has_the_keys_that_the_ruler_reads(self):
-        source = next((ROOT / "ruler/src").rglob("settings.c")).read_text(encoding="utf-8")
+        source = next((ROOT / "ruler/src").rglob("config_snapshot.c")).read_text(encoding="utf-8")
         keys = re.findall(r'\{"(\w+)"', re.search(r"static enum tide_err read_section.*?keys\[\] = \{(.*?)\};", source, re.S).group(1))
         self.assertEqual(set(keys), set(re.findall(r"(?m)^\| `ruler\.(\w+)` ", page("configuration-reference.md"))))
 

@@ -160,8 +160,8 @@ const struct tide__entry *sim_store_entry(const struct sim_store *store, uint64_
     return &store->entries[index - store->first];
 }
 
-/* Reads the log like db.c: the range, and a mark for each entry that starts a term or changes the
- * members. */
+/* Reads the log like log_store.c: the range, and a mark for each entry that starts a term or
+ * changes the members. */
 void sim_store_load(const struct sim_store *store, struct tide__stored *out)
 {
     uint64_t covered = store->snapshot == NULL ? 0 : store->snapshot->index;

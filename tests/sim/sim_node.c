@@ -275,8 +275,8 @@ void sim_crash(struct sim *sim, uint32_t number)
     close_all(sim, number);
 }
 
-/* Does the same as wal.c and loop.c: closes all groups, keeps the application, and opens the log
- * again. */
+/* Does the same as wal.c and group_event_loop.c: closes all groups, keeps the application, and
+ * opens the log again. */
 void sim_log_fails(struct sim *sim, uint32_t number)
 {
     struct sim_node *node = &sim->nodes[number];

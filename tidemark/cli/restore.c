@@ -2,7 +2,7 @@
 
 #include "backup_client.h"
 #include "options.h"
-#include "signals.h"
+#include "supported_signals.h"
 #include "tide/backup/backup.h"
 #include "tide/base/clock.h"
 #include "tide/model/push.h"

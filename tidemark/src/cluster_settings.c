@@ -1,7 +1,7 @@
 #include "cluster_settings.h"
 
 #include "process.h"
-#include "store_standalone.h"
+#include "standalone_object_store.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"

@@ -1,10 +1,10 @@
 #include "ingester_node.h"
 
-#include "memory.h"
+#include "memory_management.h"
 #include "process.h"
-#include "pushdown.h"
-#include "signals.h"
+#include "pushdown_setup.h"
 #include "store_migration.h"
+#include "supported_signals.h"
 #include "tide/admin/cluster_status.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"

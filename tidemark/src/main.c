@@ -2,7 +2,7 @@
 #include "build_info.h"
 #include "cli.h"
 #include "config.h"
-#include "memory.h"
+#include "memory_management.h"
 #include "options.h"
 #include "run.h"
 

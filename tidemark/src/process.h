@@ -3,9 +3,9 @@
 #ifndef TIDEMARK_PROCESS_H
 #define TIDEMARK_PROCESS_H
 
+#include "cluster_member.h"
 #include "cluster_settings.h"
 #include "config.h"
-#include "member.h"
 
 #include "tide/admin/admin.h"
 #include "tide/admin/backup_api.h"
@@ -83,13 +83,13 @@ enum tide_err process_ready(const struct process *process, struct tide_diag *dia
 TIDE_CHECK_RESULT enum tide_err process_open_access(struct process *process,
                                                     struct tide_diag *diag);
 
-/* ---- telemetry.c ---- */
+/* ---- self_monitoring.c ---- */
 
 /* Begins to store the metrics of the process and to send its spans, as configured. The HTTP server
  * must run. */
 TIDE_CHECK_RESULT enum tide_err process_start_telemetry(struct process *process);
 
-/* ---- rules.c ---- */
+/* ---- ruler_setup.c ---- */
 
 /* Starts the ruler with the rules of the configuration file. */
 TIDE_CHECK_RESULT enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag);
@@ -121,7 +121,7 @@ void process_handle_ha_status(void *context, struct tide_http_exchange *x);
 void process_status_fanout_start(struct process *process);
 void process_status_fanout_stop(struct process *process);
 
-/* ---- routes.c ---- */
+/* ---- http_routes.c ---- */
 
 /* Starts the HTTP server with the routes of the process' roles. */
 TIDE_CHECK_RESULT enum tide_err process_start_server(struct process *process,

@@ -1,8 +1,8 @@
 #include "run.h"
 
-#include "memory.h"
+#include "config_reload.h"
+#include "memory_management.h"
 #include "process.h"
-#include "reload.h"
 #include "systemd.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"

@@ -1,6 +1,6 @@
 /* Plans the migration when a command changes the block store. Ingesters then copy the blocks from
- * the previous store into the new one (ingester/src/blocks/migration.c), while all processes read
- * from both (tide/object/migration.h). */
+ * the previous store into the new one (ingester/src/blocks/object_store_migration.c), while all
+ * processes read from both (tide/object/migration.h). */
 #ifndef TIDE_TIDEMARK_STORE_MIGRATION_H
 #define TIDE_TIDEMARK_STORE_MIGRATION_H
 

@@ -1,8 +1,8 @@
 /* OpenTelemetry metrics: reads the bodies, and responds as OTLP specifies. Source:
  * opentelemetry.io, "OTLP Specification 1.x". */
-#include "prometheus/negotiate_private.h"
-#include "series/stager_private.h"
-#include "write_private.h"
+#include "prometheus/content_negotiation_private.h"
+#include "series/push_builder_private.h"
+#include "write_request_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/codec/json.h"

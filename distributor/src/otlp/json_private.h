@@ -1,4 +1,4 @@
-/* What json.c, json_repair.c and the reader of data points share. */
+/* What json_to_protobuf.c, json_repair.c and the reader of data points share. */
 #ifndef TIDE_DISTRIBUTOR_OTLP_JSON_PRIVATE_H
 #define TIDE_DISTRIBUTOR_OTLP_JSON_PRIVATE_H
 

@@ -1,8 +1,8 @@
 /* Makes the labels of a series: from the attributes of its data point, its resource and its scope.
  */
-#include "names_private.h"
+#include "attribute_values_private.h"
+#include "name_translation_private.h"
 #include "reader_private.h"
-#include "values_private.h"
 
 #include "tide/base/hex.h"
 #include "tide/base/mem.h"

@@ -1,4 +1,4 @@
-/* The state of a reader. read.c walks through the body, points.c reads data points,
+/* The state of a reader. request_reader.c walks through the body, data_points.c reads data points,
  * native_histogram.c makes native histograms, labels.c makes labels on request. */
 #ifndef TIDE_DISTRIBUTOR_OTLP_READER_PRIVATE_H
 #define TIDE_DISTRIBUTOR_OTLP_READER_PRIVATE_H
@@ -91,7 +91,7 @@ struct tide_otlp_reader {
     struct tide_arena *exemplar_arena;
 };
 
-/* The data of a metric that points.c needs. */
+/* The data of a metric that data_points.c needs. */
 struct metric_data {
     struct tide_otlp_metric metric;
     bool is_delta; /* Its data points are to be added up. */

@@ -1,7 +1,7 @@
 /* remote_write: reads the bodies, and responds as Prometheus expects. */
-#include "negotiate_private.h"
-#include "series/stager_private.h"
-#include "write_private.h"
+#include "content_negotiation_private.h"
+#include "series/push_builder_private.h"
+#include "write_request_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/hash_local.h"

@@ -1,5 +1,5 @@
 /* Requests with metrics as programs expose them, also those that are made for a Pushgateway. */
-#include "lines_private.h"
+#include "line_ingestion_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/utf8.h"

@@ -1,5 +1,5 @@
 /* Requests in InfluxDB's line protocol, as Telegraf, Proxmox and Home Assistant send them. */
-#include "lines_private.h"
+#include "line_ingestion_private.h"
 
 #include "tide/codec/json.h"
 #include "tide/formats/influx.h"

@@ -17,7 +17,7 @@ void tide__flusher_stop(struct tide_ingester *ingester);
 
 /* Returns the time before which samples should go into blocks now; INT64_MIN: none should. Sets
  * *soon to whether samples are due, or may become due before the shard changes, and *evicts to
- * whether this flush has to evict idle series (idle.c). The caller holds flusher.lock. */
+ * whether this flush has to evict idle series (idle_series.c). The caller holds flusher.lock. */
 int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *signal, bool *soon,
                         bool *evicts);
 /* Returns whether the shard has a seal of a leader that has died, or that no longer leads it. Until
@@ -57,7 +57,7 @@ struct flush_job {
  * tide_objects_put() and tide_signal.flush. */
 TIDE_CHECK_RESULT enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag);
 
-/* ---- compaction.c ---- */
+/* ---- compactor_catalog.c ---- */
 
 struct tide_catalog tide__compaction_catalog(struct tide_ingester *ingester);
 
@@ -90,7 +90,7 @@ uint64_t tide__gc_shard(struct tide_ingester *ingester, uint32_t shard, const st
  * leads. The store must be ours. */
 void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop);
 
-/* ---- gc_replaced.c ---- */
+/* ---- gc_compacted_blocks.c ---- */
 
 TIDE_CHECK_RESULT enum tide_err tide__replaced_new(struct replaced **out);
 void tide__replaced_free(struct replaced *replaced); /* NULL is allowed. */
@@ -102,7 +102,7 @@ void tide__replaced_add(struct tide_ingester *ingester, struct candidates *found
 /* Removes those that no query reads any more, or that have waited for long. */
 void tide__replaced_gc(struct tide_ingester *ingester);
 
-/* ---- ownership.c ---- */
+/* ---- object_store_ownership.c ---- */
 
 /* Checks that the object store is ours and the one that was used before. A store that was never
  * used becomes ours. Errors with diag: TIDE_ERR_EXISTS: it belongs to another Tidemark;
@@ -110,7 +110,7 @@ void tide__replaced_gc(struct tide_ingester *ingester);
 TIDE_CHECK_RESULT enum tide_err tide__ownership_check(const struct tide_ingester *ingester,
                                                       struct tide_diag *diag);
 
-/* ---- migration.c ---- */
+/* ---- object_store_migration.c ---- */
 
 /* Starts copying blocks from the previous store, whenever there is one. The shards must be open. */
 TIDE_CHECK_RESULT enum tide_err tide__migration_start(struct tide_ingester *ingester);

@@ -29,8 +29,8 @@
 /* From this percentage of memory in use on, samples of any age go into blocks. The limits below say
  * how many samples a shard and a series must have, so that this is worth it: series that are still
  * written come back with their next sample. As soon as new series are rejected, it is done in any
- * case, and evicts series (idle.c), but only once in EVICT_MS, which is longer than the usual
- * scrape interval.
+ * case, and evicts series (idle_series.c), but only once in EVICT_MS, which is longer than the
+ * usual scrape interval.
  */
 #define SHORT_PERCENT 75u
 #define SAMPLES_SHORT 200000u

@@ -15,14 +15,14 @@
  * lowered the quotas of all shards before. If nothing is left, the shards are notified, and reject
  * new series as over the limit.
  *
- * shard/quota.c has the replicated quotas of a shard. demand.c knows what the shards of this node
- * need, rebalance.c runs the rounds, and rpc.c connects them. */
+ * shard/series_quota.c has the replicated quotas of a shard. increase_requests.c knows what the
+ * shards of this node need, rebalance.c runs the rounds, and rpc.c connects them. */
 #ifndef TIDE_INGESTER_QUOTA_QUOTA_PRIVATE_H
 #define TIDE_INGESTER_QUOTA_QUOTA_PRIVATE_H
 
 #include "replica/replica_private.h"
 
-/* ---- demand.c ---- */
+/* ---- increase_requests.c ---- */
 
 struct quota_demand;
 TIDE_CHECK_RESULT enum tide_err tide__quota_demand_new(struct quota_demand **out);

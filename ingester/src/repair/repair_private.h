@@ -1,6 +1,7 @@
 /* Repair of the blocks on this node's disk. One worker compares each shard's catalog with the
- * folder (repair.c), copies missing blocks from other nodes (copy.c), verifies those that are there
- * (scrub.c), and keeps the blocks of moved shards until their new replicas have them (handoff.c).
+ * folder (find_missing_blocks.c), copies missing blocks from other nodes (fetch_missing_blocks.c),
+ * verifies those that are there (scrub.c), and keeps the blocks of moved shards until their new
+ * replicas have them (handoff.c).
  */
 #ifndef TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
 #define TIDE_INGESTER_REPAIR_REPAIR_PRIVATE_H
@@ -85,7 +86,7 @@ bool tide__repair_has_blocks(const struct tide_ingester *ingester);
 /* Adds what other nodes need of this one to the report. */
 void tide__repair_report(const struct tide_ingester *ingester, struct Cluster__Report *out);
 
-/* ---- repair.c ---- */
+/* ---- find_missing_blocks.c ---- */
 
 void tide__repair_list_clear(struct repair_list *repairs);
 
@@ -117,7 +118,7 @@ bool tide__repair_stays(const struct repair *repair, uint32_t shard);
 /* Makes the worker sleep for as long as this many bytes take at the rate of the node. */
 void tide__repair_throttle(struct repair *repair, int64_t began_ms, uint64_t bytes);
 
-/* ---- copy.c ---- */
+/* ---- fetch_missing_blocks.c ---- */
 
 /* Copies the next block that needs repair: corrupted ones first, then by their newest sample.
  * Returns whether there was one. */
@@ -139,7 +140,7 @@ bool tide__scrub_next(struct repair *repair);
  * Returns whether other nodes still need some. */
 bool tide__handoff(struct repair *repair, struct files *files);
 
-/* ---- cleanup.c ---- */
+/* ---- migration_cleanup.c ---- */
 
 /* Removes blocks that the store in use has, too, and those that no catalog lists, if they are an
  * hour old. For a cluster that no longer keeps its blocks on the disks of its ingesters. */

@@ -76,7 +76,7 @@ struct replicas {
     struct tide_worker *fetchers;   /* Fetch checkpoints of other replicas. */
 };
 
-/* ---- standalone.c ---- */
+/* ---- standalone_open.c ---- */
 
 #define TIDE__SHARDS_MAX_STANDALONE 1024u
 /* Opens all shards of a process without a cluster in parallel, and waits until they can be used. */
@@ -126,7 +126,7 @@ int64_t tide__reconcile_turn(void *context);
 /* Implements tide_raft_app.leadership; context is the shard. */
 void tide__shard_leadership(void *context, bool leads, uint64_t term, uint64_t leader);
 
-/* ---- clocks.c ---- */
+/* ---- clock_skew.c ---- */
 
 /* Learns the time from the clocks of the members, for a shard that this node leads in a cluster. */
 void tide__clock_learn(struct tide_shard *shard, const struct tide_raft_members *members);

@@ -27,7 +27,7 @@ TIDE_CHECK_RESULT enum tide_err tide__write_check(const struct tide_ingester *in
 /* Proposes or rejects a push, and takes over its bytes. Threads: any. */
 void tide__write_submit(struct tide_ingester *ingester, struct write *write);
 
-/* ---- admission.c ---- */
+/* ---- memory_admission.c ---- */
 
 /* Returns TIDE_OK if a push may be proposed. While memory is short, it may mark the push so that it
  * brings no new series. Errors: TIDE_ERR_UNAVAILABLE: try later; TIDE_ERR_NO_MEMORY. Threads: any.
@@ -35,7 +35,7 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write);
 TIDE_CHECK_RESULT enum tide_err
 tide__admit(struct tide_shard *shard, const struct tide_signal *signal, struct tide_buf *push);
 
-/* ---- throttle.c ---- */
+/* ---- backfill_throttle.c ---- */
 
 /* Starts the thread that releases pushes. Comes before the shards are opened. */
 TIDE_CHECK_RESULT enum tide_err tide__throttle_start(struct tide_ingester *ingester);

@@ -1,4 +1,5 @@
-/* The Raft state machine of a shard. It passes pushes to their signals, and commands to commands.c.
+/* The Raft state machine of a shard. It passes pushes to their signals, and commands to
+ * apply_commands.c.
  */
 #include "shard_private.h"
 

@@ -28,7 +28,7 @@ struct quota_key tide__quota_key(const Store__Quota *message);
 /* Fills a message, which borrows from the key. */
 void tide__quota_message(const struct quota_key *key, Store__Quota *out);
 
-/* ---- quota.c ---- */
+/* ---- series_quota.c ---- */
 
 struct quota; /* Its texts follow it in memory. */
 struct quotas {

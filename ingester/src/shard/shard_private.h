@@ -36,7 +36,7 @@ struct head {
     bool has_blocks;   /* For tide__state_prune(). */
 };
 
-/* A flush that has begun; see seal.c. */
+/* A flush that has begun; see flush_seal.c. */
 struct seal {
     uint64_t index;             /* Log index of the seal; 0: there is none. */
     enum tide_signal_id signal; /* One signal is flushed at a time. */
@@ -220,7 +220,7 @@ struct dirty_tracker {
     uint32_t seen[TIDE_CLUSTER_SHARDS_MAX];
 };
 
-/* Counts the selections that may read blocks; see readers.c. */
+/* Counts the selections that may read blocks; see block_reader_epochs.c. */
 struct readers {
     _Atomic uint64_t epoch;
     _Atomic uint64_t counts[2]; /* For the epochs with even and odd numbers. */
@@ -255,7 +255,7 @@ struct tide_ingester {
     _Atomic int64_t backfill_ms;
     struct migration *migration;
     /* Level 0. Held by readers from putting blocks into the store until they are published.
-     * migration.c takes it briefly, to wait for them. */
+     * object_store_migration.c takes it briefly, to wait for them. */
     pthread_rwlock_t publish_lock;
     struct repair *repair; /* NULL: this node keeps no blocks on its disk. */
 
@@ -310,7 +310,7 @@ static inline void tide__catalog_note_change(struct tide_shard *shard)
     atomic_store_explicit(&shard->blocks_changed, true, memory_order_relaxed);
 }
 
-/* ---- data_dir.c ---- */
+/* ---- data_dir_metadata.c ---- */
 
 /* Sets identity_seed from the file DATA/store, which says what may never change about the
  * directory. Makes the file in a new directory. */
@@ -396,7 +396,7 @@ TIDE_CHECK_RESULT enum tide_err tide__state_new(const struct tide_ingester *inge
                                                 struct shard_state **out);
 struct shard_state *tide__state_ref(struct shard_state *state);
 void tide__state_unref(struct shard_state *state); /* NULL is allowed. */
-/* ---- heads.c ---- */
+/* ---- head_table.c ---- */
 
 /* Removes the heads that have nothing left, so that they no longer count towards the limit on
  * tenants. For the applier, after it may have removed the last items of a head. */
@@ -430,7 +430,7 @@ void tide__state_head_invalidate(const struct head *head, int64_t min_ms, int64_
 uint32_t tide__state_series(const struct shard_state *state, struct tide_slice tenant,
                             struct tide_label label);
 
-/* ---- signals.c ---- */
+/* ---- signal_registry.c ---- */
 
 /* Opens the signals of the options. Close them also after an error, when all shards are freed. */
 TIDE_CHECK_RESULT enum tide_err tide__signals_open(struct tide_ingester *ingester);
@@ -486,7 +486,7 @@ void tide__shard_propose(struct tide_shard *shard, struct tide_buf *item, tide_p
 TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shard,
                                                          struct tide_buf *item, uint64_t *index);
 
-/* ---- commands.c ---- */
+/* ---- apply_commands.c ---- */
 
 /* The first bytes of items that are not pushes: those begin with their version. A message of
  * proto/store.proto follows. */
@@ -522,7 +522,7 @@ void tide__shard_settings_propose(struct tide_shard *shard);
 /* Sets published_ms for signals that have heads but no flush yet, once the time is known. */
 void tide__published_begin(struct shard_state *state);
 
-/* ---- clock.c ---- */
+/* ---- log_time_proposal.c ---- */
 
 /* Returns the time by this machine's clock, or in a cluster by those of most replicas; INT64_MIN:
  * too few clocks are known. Threads: any. */
@@ -611,7 +611,7 @@ tide__desired_settings_set(struct tide_ingester *ingester,
 /* Appends the settings of the options in the form that they have in the log. */
 void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_buf *out);
 
-/* ---- seal.c ---- */
+/* ---- flush_seal.c ---- */
 
 /* Returns the time before which items of the signal are being flushed; INT64_MIN: none are. */
 int64_t tide__sealed_before(const struct shard_state *state, enum tide_signal_id signal);
@@ -652,7 +652,7 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_deletion(struct tide_shard *shard, u
 void tide__deletion_write(uint8_t kind, const struct tide_tombstone *t, uint32_t first_key,
                           uint32_t last_key, struct tide_buf *item);
 
-/* ---- readers.c ---- */
+/* ---- block_reader_epochs.c ---- */
 
 /* Counts a selection that may read blocks. Returns its epoch, for tide__readers_end(). */
 uint64_t tide__readers_begin(struct readers *readers);
@@ -662,7 +662,7 @@ bool tide__readers_any(struct readers *readers);
 /* Returns whether all selections have ended that began in this epoch or before. */
 bool tide__readers_gone(struct readers *readers, uint64_t epoch);
 
-/* ---- checkpoint.c ---- */
+/* ---- checkpoint_write.c ---- */
 
 #define TIDE__CHECKPOINT_MAGIC "TIDECKPT"
 #define TIDE__CHECKPOINT_VERSION 2u
@@ -705,7 +705,7 @@ TIDE_CHECK_RESULT enum tide_err tide__checkpoint_read(const struct tide_shard *s
  * shard can be used. */
 void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched);
 
-/* ---- pin.c ---- */
+/* ---- query_pinning.c ---- */
 
 /* One shard of a struct tide_pinned. */
 struct tide_pin {
@@ -714,7 +714,7 @@ struct tide_pin {
     struct catalog_read read;
 };
 
-/* ---- digest.c ---- */
+/* ---- state_hash.c ---- */
 
 /* Computes the digest of the whole state. For the applier, so that nothing changes in the meantime.
  */

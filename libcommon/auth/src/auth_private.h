@@ -3,8 +3,8 @@
  *   struct tide_auth         one per process; counts failed logins (login_throttle.c)
  *     struct state           one version of the file; immutable, replaced as a whole
  *       users.c              passwords, tokens and certificates of users
- *       jwt.c, keys.c        signed tokens and the keys that check them
- *       tls.c                certificates of the server
+ *       jwt.c, jwt_keys.c        signed tokens and the keys that check them
+ *       tls_config.c                certificates of the server
  *       login_cache.c        verified credentials, so that each password is hashed once
  */
 #ifndef TIDE_AUTH_AUTH_PRIVATE_H
@@ -102,7 +102,7 @@ TIDE_CHECK_RESULT enum tide_err tide__files_read(struct tide__files *files, stru
                                                  struct tide_buf *out, struct tide_diag *diag);
 bool tide__files_changed(const struct tide__files *files);
 
-/* ---- tls.c ---- */
+/* ---- tls_config.c ---- */
 
 struct tide__tls {
     SSL_CTX *ctx;                  /* NULL: connections are plain. */
@@ -121,7 +121,7 @@ SSL *tide__tls_session(const struct tide__tls *tls, bool is_http2);
  * others. Appends the names in its certificate if that is verified, each followed by a NUL. */
 bool tide__tls_admits(const struct tide__tls *tls, SSL *connection, struct tide_buf *names);
 
-/* ---- keys.c: keys that check signatures ---- */
+/* ---- jwt_keys.c: keys that check signatures ---- */
 
 struct tide__key {
     struct tide_slice id; /* "kid" of a JWK; empty if it has none. */
@@ -224,7 +224,7 @@ bool tide__login_throttle_is_pending(struct tide__login_throttle *throttle,
 void tide__login_throttle_record(struct tide__login_throttle *throttle, struct tide_slice address,
                                  struct tide_slice user, bool right, int64_t now_ms);
 
-/* ---- hash.c ---- */
+/* ---- sha256.c ---- */
 
 /* Computes SHA-256 of a followed by b. */
 void tide__sha256(struct tide_slice a, struct tide_slice b, uint8_t out[TIDE__DIGEST_BYTES]);

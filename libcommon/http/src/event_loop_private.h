@@ -116,7 +116,7 @@ void tide__http_conn_check(struct tide__http_conn *conn, int64_t now_ms);
 /* Closes the socket, and notifies the handler if there is one. May free conn. */
 void tide__http_conn_close(struct tide__http_conn *conn);
 
-/* ---- request.c: the same for HTTP/1.1 and gRPC ---- */
+/* ---- request_admission.c: the same for HTTP/1.1 and gRPC ---- */
 
 /* Passes a request to a thread that checks its password. Returns false if it was refused instead.
  */
@@ -154,7 +154,7 @@ void tide__http2_woken(struct tide_http_exchange *x);
 /* Ends all calls, if there are any. conn->h2 becomes NULL when their handlers have responded. */
 void tide__http2_close(struct tide__http_conn *conn);
 
-/* ---- send.c ---- */
+/* ---- response_writer.c ---- */
 
 enum tide__http_sent {
     /* More will follow, or the client must receive some bytes first. */
@@ -169,7 +169,7 @@ enum tide__http_sent tide__http_send(struct tide__http_conn *conn);
 /* Sends "100 Continue", which requests the body from the client. */
 bool tide__http_send_continue(struct tide__http_conn *conn);
 
-/* ---- io.c ---- */
+/* ---- socket_io.c ---- */
 
 /* Reads from the socket. Returns the number of bytes, 0 if the client will send nothing more, or -1
  * if there is nothing to read now. */

@@ -234,13 +234,13 @@ struct tide_http_server {
                               0 sees all their effects. */
 };
 
-/* ---- address.c ---- */
+/* ---- client_address.c ---- */
 
 /* Writes the IP address as text, without port. IPv4 addresses mapped to IPv6 are written as IPv4.
  * Empty for other kinds of addresses. */
 void tide__http_address_text(const struct sockaddr *address, char out[INET6_ADDRSTRLEN]);
 
-/* ---- route.c ---- */
+/* ---- router.c ---- */
 
 /* Copies the routes of the options and parses their patterns. */
 TIDE_CHECK_RESULT enum tide_err tide__http_routes_init(struct tide_http_server *server,
@@ -270,7 +270,7 @@ TIDE_CHECK_RESULT bool tide__http_identify(struct tide_http_exchange *x);
  * the event loop is woken. Returns false if too many are waiting. */
 TIDE_CHECK_RESULT bool tide__http_log_in(struct tide_http_exchange *x);
 
-/* ---- audit.c ---- */
+/* ---- audit_log.c ---- */
 
 /* Logs a request that was to change something, also if its sender has not waited for the response.
  */
@@ -285,7 +285,7 @@ void tide__http_cors(struct tide_http_exchange *x);
 /* Adds headers for the response to a preflight request (OPTIONS). x->allow has the methods. */
 void tide__http_cors_preflight(struct tide_http_exchange *x);
 
-/* ---- compress.c ---- */
+/* ---- response_compression.c ---- */
 
 /* Compresses the body of a response, if that is worth it and the client accepts it. */
 void tide__http_compress_whole(struct tide_http_exchange *x, const char *content_type,
@@ -293,7 +293,7 @@ void tide__http_compress_whole(struct tide_http_exchange *x, const char *content
 /* Prepares the compression of a stream: sets x->encoder, or leaves it NULL. */
 void tide__http_compress_stream(struct tide_http_exchange *x, const char *content_type);
 
-/* ---- form.c ---- */
+/* ---- form_params.c ---- */
 
 /* Returns the byte that the %XX at the beginning of text stands for, or -1 if it is malformed. */
 int tide__http_percent(struct tide_slice text);
@@ -332,7 +332,7 @@ void tide__http_pool_expire(struct tide_http_server *server);
 /* Waits for the threads to end. The queue must be empty. */
 void tide__http_pool_stop(struct tide__http_pool *pool);
 
-/* ---- exchange.c ---- */
+/* ---- handler_api.c ---- */
 
 /* Creates an exchange for a request with this head, which is copied. text is empty if the head is
  * unreadable. */

@@ -1,4 +1,4 @@
-/* TLS below the reads and writes of io.c. */
+/* TLS below the reads and writes of socket_io.c. */
 #include "event_loop_private.h"
 
 #include <errno.h>

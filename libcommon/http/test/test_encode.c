@@ -8,7 +8,7 @@
 #include <stdlib.h>
 #include <zstd.h>
 
-#include "encode_private.h"
+#include "content_encoding_private.h"
 #include "tide/base/mem.h"
 
 static void test_coding__is_what_the_client_prefers(void **state)

@@ -1,5 +1,5 @@
 /* Lists names and values, and computes statistics. */
-#include "set_private.h"
+#include "series_ref_set_private.h"
 
 #include <roaring/roaring.h>
 

@@ -4,7 +4,7 @@
 #ifndef TIDE_INDEX_POSTINGS_PRIVATE_H
 #define TIDE_INDEX_POSTINGS_PRIVATE_H
 
-#include "vec_private.h"
+#include "growable_array_private.h"
 
 struct roaring_bitmap_s;
 

@@ -4,8 +4,8 @@
  * handled correctly without further work. Sets that can be looked up are applied first, smallest
  * first. For the others, either the dictionary of the label or the remaining candidates are
  * scanned, whichever is less work. */
-#include "deferred_match_private.h"
-#include "set_private.h"
+#include "deferred_regex_match_private.h"
+#include "series_ref_set_private.h"
 
 #include <stdlib.h>
 

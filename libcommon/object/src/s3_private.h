@@ -67,7 +67,7 @@ struct tide__s3 {
     struct tide_diag keys_why;
 };
 
-/* ---- s3.c, s3_open.c ---- */
+/* ---- s3.c, s3_config.c ---- */
 
 extern const struct tide_objects_backend tide__s3_backend;
 
@@ -94,7 +94,7 @@ void tide__s3_credentials_release(struct tide__s3 *s3, struct tide__s3_credentia
  * tide__s3_credentials_get() may get others. */
 bool tide__s3_credentials_refused(struct tide__s3 *s3, struct tide__s3_credentials *keys);
 
-/* ---- s3_role.c ---- */
+/* ---- s3_iam_role.c ---- */
 
 /* Determines from the environment the provider of keys. TIDE__S3_ROLE_NONE: there is none. */
 enum tide__s3_role tide__s3_find_role(const struct tide__s3 *s3);

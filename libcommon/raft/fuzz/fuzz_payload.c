@@ -1,6 +1,6 @@
 /* Property: taking an entry's payload apart reads nothing past its end; what comes out, packed
  * again, comes out the same. */
-#include "group/payload_private.h"
+#include "group/entry_payload_private.h"
 
 #include "tide/base/assert.h"
 

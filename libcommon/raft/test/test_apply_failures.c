@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "log/db_private.h"
+#include "log/log_store_private.h"
 #include "node/node_private.h"
 #include "support_cluster.h"
 

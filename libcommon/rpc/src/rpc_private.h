@@ -31,7 +31,7 @@
 /* Longest text that is sent with an error. */
 #define TIDE__RPC_DETAIL_BYTES_MAX 400
 
-/* ---- Tags and pollers: env.c ---- */
+/* ---- Tags and pollers: grpc_runtime.c ---- */
 
 struct tide__rpc_tag {
     void (*fn)(void *owner, bool ok);
@@ -93,7 +93,7 @@ void tide__rpc_start(grpc_call *call, const grpc_op *ops, size_t count, struct t
  * takes 4% of the time of a message. */
 void tide__rpc_locks_plain(void);
 
-/* ---- Messages and status: message.c ---- */
+/* ---- Messages and status: grpc_conversion.c ---- */
 
 /* Returns message as gRPC wants it. gRPC frees the bytes after sending them. */
 grpc_byte_buffer *tide__rpc_wrap(struct tide_buf *message);
@@ -158,7 +158,7 @@ void tide__rpc_token_deinit(struct tide_rpc_env *env);
 /* Returns whether the caller may use a method. Logs refused calls now and then. */
 bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method);
 
-/* ---- Connections of a server: listener.c, acceptor.cc ---- */
+/* ---- Connections of a server: grpc_listener.c, acceptor.cc ---- */
 
 struct tide__rpc_listener;
 
@@ -198,7 +198,7 @@ grpc_channel_credentials *tide__rpc_tls_client(struct tide__rpc_tls *tls, uint64
 grpc_ssl_server_certificate_config *tide__rpc_tls_server(struct tide__rpc_tls *tls,
                                                          uint64_t *generation);
 
-/* ---- TCP streams: connect.c ---- */
+/* ---- TCP streams: connect_and_accept.c ---- */
 
 struct tide__tcp_stream;
 
@@ -238,7 +238,7 @@ TIDE_CHECK_RESULT enum tide_err tide__tcp_open(struct tide_rpc_channel *channel,
                                                void *context, struct tide_buf *first,
                                                struct tide_rpc_stream **out);
 
-/* ---- Client: channel.c ---- */
+/* ---- Client: client_channel.c ---- */
 
 #define TIDE__HOST_BYTES 256
 /* The part of a channel that TCP streams use. */
@@ -281,10 +281,10 @@ grpc_op tide__rpc_first_op(const struct tide__rpc_outgoing *outgoing);
 /* Releases the call. After the last call of a channel, the channel may be freed at any time. */
 void tide__rpc_outgoing_end(struct tide__rpc_outgoing *outgoing);
 
-/* ---- Streams: streams.c ---- */
+/* ---- Streams: stream_api.c ---- */
 
-/* A stream is a call of gRPC (grpc_stream.c) or has a connection of its own (stream.c). Both begin
- * with this. */
+/* A stream is a call of gRPC (grpc_stream.c) or has a connection of its own (stream_receive.c).
+ * Both begin with this. */
 struct tide_rpc_stream {
     const struct tide__rpc_stream_kind *kind;
 };

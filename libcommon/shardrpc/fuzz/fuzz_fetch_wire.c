@@ -1,6 +1,6 @@
 /* Property: any bytes are a request, a size, a piece, or none; a request that is read names no
  * other directory and comes back when written; a piece that is read lies in the bytes. */
-#include "fetch_wire_private.h"
+#include "file_transfer_wire_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/object/backend.h"

@@ -10,7 +10,7 @@
  * ignored. */
 #include "tide/shardrpc/push.h"
 
-#include "hello_private.h"
+#include "handshake_private.h"
 #include "push_wire_private.h"
 
 #include "tide/base/assert.h"

@@ -3,7 +3,7 @@
  * gets few messages, although its pushes went to many shards. */
 #include "tide/shardrpc/push.h"
 
-#include "hello_private.h"
+#include "handshake_private.h"
 #include "push_wire_private.h"
 
 #include "tide/base/assert.h"

@@ -1,7 +1,7 @@
 #include "push_wire_private.h"
 
-#include "compress_private.h"
 #include "error_codes_private.h"
+#include "lz4_compression_private.h"
 
 #include "tide/base/assert.h"
 

@@ -8,7 +8,7 @@
  * matter. */
 #include "tide/shardrpc/raft_transport.h"
 
-#include "hello_private.h"
+#include "handshake_private.h"
 #include "raft_wire_private.h"
 
 #include "tide/base/assert.h"

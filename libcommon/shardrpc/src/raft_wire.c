@@ -1,6 +1,6 @@
 #include "raft_wire_private.h"
 
-#include "compress_private.h"
+#include "lz4_compression_private.h"
 
 /* First byte of a compressed message. Other messages begin with the length of a frame, which is
  * never 0. */

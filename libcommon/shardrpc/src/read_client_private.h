@@ -1,4 +1,5 @@
-/* The client of "/tide.Read/Stream": calls to single nodes (read_call.c), and their votes. */
+/* The client of "/tide.Read/Stream": calls to single nodes (read_node_request.c), and their votes.
+ */
 #ifndef TIDE_SHARDRPC_READ_CLIENT_PRIVATE_H
 #define TIDE_SHARDRPC_READ_CLIENT_PRIVATE_H
 
@@ -63,7 +64,7 @@ void tide__read_call_probe_locked(struct tide_read_call *call);
 void tide__read_call_release(struct tide_read_call *call);
 void tide__read_messages_free(struct tide__read_message *first);
 
-/* ---- Votes (read_votes.c) ---- */
+/* ---- Votes (read_quorum_check.c) ---- */
 
 struct tide__read_votes {
     struct tide_raft_read_vote *list;

@@ -2,8 +2,8 @@
  * are retried while there is time. */
 #include "read_round_private.h"
 
-#include "compress_private.h"
 #include "error_codes_private.h"
+#include "lz4_compression_private.h"
 #include "push_wire_private.h"
 
 #include "tide/base/assert.h"

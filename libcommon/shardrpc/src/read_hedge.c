@@ -3,7 +3,7 @@
  * first call continues, and the side that responds first wins. */
 #include "read_round_private.h"
 
-#include "compress_private.h"
+#include "lz4_compression_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

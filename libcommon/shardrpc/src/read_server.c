@@ -2,7 +2,7 @@
  * operations may block. */
 #include "tide/shardrpc/read_server.h"
 
-#include "compress_private.h"
+#include "lz4_compression_private.h"
 #include "read_queue_private.h"
 #include "read_wire_private.h"
 

@@ -6,7 +6,7 @@
 #include <cmocka.h>
 
 #include "fetch_private.h"
-#include "fetch_wire_private.h"
+#include "file_transfer_wire_private.h"
 #include "support_view.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"

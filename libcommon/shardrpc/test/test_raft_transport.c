@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "hello_private.h"
+#include "handshake_private.h"
 #include "support_view.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"

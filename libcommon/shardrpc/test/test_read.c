@@ -7,7 +7,7 @@
 
 #include <cmocka.h>
 
-#include "compress_private.h"
+#include "lz4_compression_private.h"
 #include "read_wire_private.h"
 #include "support_view.h"
 

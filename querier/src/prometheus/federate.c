@@ -1,7 +1,7 @@
 /* /federate: the newest samples of the selected series, for a Prometheus that scrapes them. It gets
  * the text format, or protobuf messages if it requests them. Only protobuf carries native
  * histograms. */
-#include "metric_family_private.h"
+#include "federate_protobuf_private.h"
 #include "querier_private.h"
 
 #include "tide/base/clock.h"

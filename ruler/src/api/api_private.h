@@ -13,7 +13,7 @@ void tide__handle_rules(void *context, struct tide_http_exchange *x);
 void tide__handle_alerts(void *context, struct tide_http_exchange *x);
 void tide__handle_alertmanagers(void *context, struct tide_http_exchange *x);
 
-/* ---- rules.c: the data of those responses ---- */
+/* ---- rule_generation.c: the data of those responses ---- */
 
 /* The groups and rules that a client selects. Empty lists select everything. */
 struct tide__rules_filter {
@@ -43,7 +43,7 @@ TIDE_CHECK_RESULT enum tide_err tide__alerts_write_json(struct tide_ruler *ruler
                                                         struct tide_json *json,
                                                         struct tide_diag *diag);
 
-/* ---- config.c: Mimir's API for managing rule groups ---- */
+/* ---- rule_group_config.c: Mimir's API for managing rule groups ---- */
 
 void tide__handle_groups_get(void *context, struct tide_http_exchange *x);
 void tide__handle_group_post(void *context, struct tide_http_exchange *x);

@@ -136,7 +136,8 @@ static enum tide_err see_sample(const struct tide__recompute *r, struct tide__co
             column->flags[m] |= TIDE__IS_LOWER;
         return TIDE_OK;
     }
-    /* The sample stays. It has to be written again if a tombstone hides its block (rewrite.c). */
+    /* The sample stays. It has to be written again if a tombstone hides its block
+     * (overwrite_results.c). */
     column->bits[m] = tide_value_bits(s->values[i]);
     column->histograms[m] = NULL;
     if (h == NULL)

@@ -1,4 +1,4 @@
-#include "files/fields_private.h"
+#include "files/yaml_fields_private.h"
 #include "test_file_private.h"
 
 #include "tide/base/number.h"

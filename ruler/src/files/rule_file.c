@@ -1,6 +1,6 @@
 /* Parses and validates rule files and managed rule groups. */
-#include "fields_private.h"
 #include "group_private.h"
+#include "yaml_fields_private.h"
 
 #include "tide/base/hash.h"
 #include "tide/base/regex.h"

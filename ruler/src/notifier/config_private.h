@@ -3,7 +3,7 @@
 #ifndef TIDE_RULER_NOTIFIER_CONFIG_PRIVATE_H
 #define TIDE_RULER_NOTIFIER_CONFIG_PRIVATE_H
 
-#include "files/fields_private.h"
+#include "files/yaml_fields_private.h"
 
 #include "tide/http/client_config.h"
 #include "tide/relabel/relabel.h"

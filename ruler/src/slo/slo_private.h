@@ -1,9 +1,9 @@
-/* Service level objectives: their queries (query.c, latency.c), the files that describe
- * them (file.c), and the rules that they become (rules.c). */
+/* Service level objectives: their queries (sli_query.c, sli_latency.c), the files that describe
+ * them (slo_file.c), and the rules that they become (rule_generation.c). */
 #ifndef TIDE_RULER_SLO_SLO_PRIVATE_H
 #define TIDE_RULER_SLO_SLO_PRIVATE_H
 
-#include "files/fields_private.h"
+#include "files/yaml_fields_private.h"
 
 /* ---- Queries ---- */
 

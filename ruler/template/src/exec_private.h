@@ -37,13 +37,13 @@ struct tide__builtin {
 enum tide_err tide__builtin_and_or(struct tide__run *run, const struct tide__value *args,
                                    size_t count, struct tide__value *out);
 
-/* builtins.c has the functions of text/template, functions.c those of Prometheus. Both return NULL
- * if there is no such function. */
+/* builtins.c has the functions of text/template, prometheus_functions.c those of Prometheus. Both
+ * return NULL if there is no such function. */
 const struct tide__builtin *tide__template_builtin(struct tide_slice name);
 const struct tide__builtin *tide__template_function(struct tide_slice name);
 
-/* methods.c. Replaces a value by the result of one of its methods. Errors: TIDE_ERR_EXECUTION, it
- * has no such method, or the arguments do not suit. */
+/* time_methods.c. Replaces a value by the result of one of its methods. Errors: TIDE_ERR_EXECUTION,
+ * it has no such method, or the arguments do not suit. */
 enum tide_err tide__method_call(struct tide__run *run, struct tide_slice name,
                                 const struct tide__value *args, size_t count,
                                 struct tide__value *v);

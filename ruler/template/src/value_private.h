@@ -126,7 +126,7 @@ bool tide__value_next(const struct tide__value *v, struct tide__element *element
 /* Appends what the method String of the value returns. Returns false if it has none. */
 bool tide__value_string(const struct tide__value *v, struct tide_buf *out);
 
-/* ---- format.c ---- */
+/* ---- value_format.c ---- */
 
 /* Returns true if a text that is made of values is too long already. It cannot be used then, so
  * nothing more is appended. */

@@ -18,7 +18,7 @@
 /* How many requests may wait for the reconciler thread. */
 #define TIDE__JOBS_MAX 256u
 
-/* ---- identity.c ---- */
+/* ---- node_identity.c ---- */
 
 struct tide__identity {
     uint8_t cluster_id[16];
@@ -210,7 +210,7 @@ struct tide__node_liveness tide__control_node_liveness(void *context, uint32_t n
  * control. */
 void tide__control_join_request(struct tide_control *control, Cluster__JoinRequest *out);
 
-/* ---- watch.c ---- */
+/* ---- map_watch.c ---- */
 
 TIDE_CHECK_RESULT enum tide_err tide__watch_register(struct tide_control *control,
                                                      struct tide_rpc_server *server);
@@ -240,7 +240,7 @@ TIDE_CHECK_RESULT enum tide_err tide__join_load(struct tide_control *control,
 /* Refuses the seed that waits for a response, if there is one. */
 void tide__join_end(struct tide_control *control);
 
-/* ---- services.c ---- */
+/* ---- rpc_handlers.c ---- */
 
 TIDE_CHECK_RESULT enum tide_err tide__services_register(struct tide_control *control,
                                                         struct tide_rpc_server *server);
@@ -268,7 +268,7 @@ bool tide__reports_known(struct tide_control *control, const struct tide_cluster
 void tide__reports_release(struct tide_control *control, struct tide__shared_report **kept,
                            uint32_t count);
 
-/* ---- processes.c ---- */
+/* ---- process_registry.c ---- */
 
 /* A process is forgotten this long after its last message. */
 #define TIDE__FORGET_MS 10000
@@ -317,10 +317,11 @@ void tide__reconcile_metrics_register(void);
 int64_t tide__reconcile(void *control);
 /* Refuses all jobs that still wait. */
 void tide__jobs_refuse(struct tide_control *control);
-/* ---- reporter.c: the reporting worker's turn ---- */
+/* ---- heartbeat_sender.c: the reporting worker's turn ---- */
 int64_t tide__report(void *reporter);
 
-/* ---- group0.c: for the reconciler thread only, if a function does not say otherwise ---- */
+/* ---- map_raft_group.c: for the reconciler thread only, if a function does not say otherwise ----
+ */
 
 TIDE_CHECK_RESULT enum tide_err tide__group0_new(struct tide_control *control,
                                                  struct tide__group0 **out);

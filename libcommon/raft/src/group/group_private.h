@@ -7,7 +7,7 @@
 #ifndef TIDE_RAFT_GROUP_GROUP_PRIVATE_H
 #define TIDE_RAFT_GROUP_GROUP_PRIVATE_H
 
-#include "payload_private.h"
+#include "entry_payload_private.h"
 
 #include "tide/raft/read_vote.h"
 

@@ -1,5 +1,5 @@
-/* The internal state of a group, shared by group.c, open.c, entry_cache.c, objects.c,
- * libraft_patches.c, membership.c, messages.c, read_index.c and quiescence.c. */
+/* The internal state of a group, shared by group.c, open.c, entry_cache.c, shared_types.c,
+ * libraft_patches.c, membership.c, message_conversion.c, read_index.c and quiescence.c. */
 #ifndef TIDE_RAFT_GROUP_STATE_PRIVATE_H
 #define TIDE_RAFT_GROUP_STATE_PRIVATE_H
 

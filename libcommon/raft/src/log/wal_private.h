@@ -8,7 +8,7 @@
 #ifndef TIDE_RAFT_LOG_WAL_PRIVATE_H
 #define TIDE_RAFT_LOG_WAL_PRIVATE_H
 
-#include "db_private.h"
+#include "log_store_private.h"
 
 struct tide__wal;
 

@@ -1,7 +1,7 @@
-/* The parts of a node: node.c (the interface), loop.c (loop threads), replica.c (a group on its
- * loop), apply.c (applying entries), proposals.c, unsafe_recovery.c, and outbox.c (messages to
- * other nodes). Locks: no other lock is taken, and no hook is called, while group->lock or
- * loop->lock is held. Fields without a lock belong to the group's loop thread. */
+/* The parts of a node: node.c (the interface), group_event_loop.c (loop threads), replica.c (a
+ * group on its loop), apply.c (applying entries), proposals.c, unsafe_recovery.c, and outbox.c
+ * (messages to other nodes). Locks: no other lock is taken, and no hook is called, while
+ * group->lock or loop->lock is held. Fields without a lock belong to the group's loop thread. */
 #ifndef TIDE_RAFT_NODE_NODE_PRIVATE_H
 #define TIDE_RAFT_NODE_NODE_PRIVATE_H
 
@@ -246,7 +246,7 @@ static inline uint64_t tide__now_ms(void)
     return (uint64_t)tide_clock_mono_ms();
 }
 
-/* loop.c */
+/* group_event_loop.c */
 TIDE_CHECK_RESULT enum tide_err tide__loop_start(struct tide_raft_node *node, uint32_t number);
 /* Ends the thread, after the log was stopped. All proposals of its groups have then been applied or
  * failed. */
@@ -318,7 +318,7 @@ TIDE_CHECK_RESULT enum tide_err tide__replica_log_end(const struct tide_raft_gro
 TIDE_CHECK_RESULT enum tide_err tide__replica_recover(struct tide_raft_group *group,
                                                       const struct tide_raft_log_end *end);
 
-/* read_votes.c; called on the loop thread */
+/* read_quorum.c; called on the loop thread */
 /* Publishes the vote of this replica if it has changed. */
 void tide__read_vote_publish(struct tide_raft_group *group);
 

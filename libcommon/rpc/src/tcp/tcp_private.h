@@ -42,7 +42,7 @@ void tide__tcp_loop_wait(struct tide__tcp_loop *loop);
 /* Lets the thread look at a stream soon. */
 void tide__tcp_schedule(struct tide__tcp_stream *stream);
 
-/* ---- One stream: stream.c ---- */
+/* ---- One stream: stream_receive.c ---- */
 
 enum tide__tcp_state {
     TIDE__TCP_AWAITING_TICKET, /* Client: waits for a ticket. */
@@ -108,7 +108,7 @@ void tide__tcp_fail_locked(struct tide__tcp_stream *stream, enum tide_err err, c
  * calls this after tide__tcp_schedule(), and regularly for all streams. */
 void tide__tcp_work(struct tide__tcp_stream *stream, int64_t now_ms);
 
-/* ---- Sending: send.c ---- */
+/* ---- Sending: stream_send.c ---- */
 
 extern const struct tide__rpc_stream_kind tide__tcp_kind;
 
@@ -123,7 +123,7 @@ void tide__tcp_flush_locked(struct tide__tcp_stream *stream);
 /* Sends a keepalive if nothing else was sent for a while. */
 void tide__tcp_ping_locked(struct tide__tcp_stream *stream, int64_t now_ms);
 
-/* ---- Opening: connect.c ---- */
+/* ---- Opening: connect_and_accept.c ---- */
 
 /* Opens the stream for which the client has a ticket. Returns false if it has none. */
 TIDE_CHECK_RESULT bool tide__tcp_admit(struct tide__tcp_stream *stream,

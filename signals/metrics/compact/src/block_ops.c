@@ -1,5 +1,5 @@
 /* The table of operations, and those that only read a block. */
-#include "input_private.h"
+#include "input_blocks_private.h"
 
 #include "tide/block/cursor.h"
 #include "tide/block/name.h"

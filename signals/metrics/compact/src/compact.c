@@ -1,5 +1,5 @@
 /* Merges the series of blocks into one block for each block range, or downsamples a block. */
-#include "input_private.h"
+#include "input_blocks_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/search.h"

@@ -1,5 +1,5 @@
 /* Rewrites blocks for another store: merges them, and distributes their series to its shards. */
-#include "input_private.h"
+#include "input_blocks_private.h"
 
 #define CACHE_BYTES ((uint64_t)16 << 20)
 /* Most blocks that are written at once, and the memory for the index of each. With more shards, the

@@ -46,8 +46,8 @@ struct applier {
     struct tide_head_rejects rejects;
 };
 
-/* Copies of the samples before the cut of a flush that have arrived during it; see deferred.c.
- * Reference-counted, since a checkpoint may still read them. */
+/* Copies of the samples before the cut of a flush that have arrived during it; see
+ * flush_deferred_samples.c. Reference-counted, since a checkpoint may still read them. */
 struct deferred {
     atomic_uint_fast32_t refs;
     struct tide_head *head;
@@ -56,8 +56,8 @@ struct deferred {
 /* The state of single series beside their samples. Checkpoints have this order. */
 enum tenant_table {
     TABLE_HA,     /* HA deduplication: ha_tracker.c. */
-    TABLE_DELTAS, /* Sums of deltas: deltas.c. */
-    TABLE_IDLE,   /* Series that stay without samples: idle.c. */
+    TABLE_DELTAS, /* Sums of deltas: delta_to_cumulative.c. */
+    TABLE_IDLE,   /* Series that stay without samples: idle_series.c. */
     TENANT_TABLES
 };
 
@@ -75,7 +75,7 @@ struct tenant {
     struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
 };
 
-/* ---- tenant.c, digest.c, head_metrics.c ---- */
+/* ---- tenant_head.c, head_hash.c, head_metrics.c ---- */
 
 struct tide_head_options tide__ingest_head_options(const struct ingest *ingest);
 /* Returns a tenant whose `head` the caller must set, or NULL if there is no memory. */
@@ -92,7 +92,7 @@ enum tide_err tide__tenant_split(void *head, uint32_t key, bool upper);         
 enum tide_err tide__tenant_digest(void *head, struct tide_hash128 *out);         /* digest */
 void tide__ingest_collect(void *context, struct tide_buf *out);                  /* collect */
 
-/* ---- push_check.c ---- */
+/* ---- push_validation.c ---- */
 
 enum tide_err tide__push_check(void *context, struct tide_slice bytes,
                                struct tide_push_summary *out, struct tide_diag *diag); /* check */
@@ -128,7 +128,7 @@ TIDE_CHECK_RESULT enum tide_err tide__append(struct applier *applier, struct ten
                                              const struct tide__resolved *refs,
                                              const struct tide_head_time_range *range);
 
-/* ---- deltas.c ---- */
+/* ---- delta_to_cumulative.c ---- */
 
 extern const struct series_table_type tide__deltas_type;
 /* Appends the sums that a push of deltas makes. Sets applier->rejects. Errors:
@@ -159,7 +159,7 @@ void tide__watch_new_head(struct applier *applier, struct tenant *tenant);
 /* Returns the element of ingest.watched_ms for a tenant. */
 _Atomic int64_t *tide__watched_ms(struct ingest *ingest, struct tide_slice tenant);
 
-/* ---- idle.c ---- */
+/* ---- idle_series.c ---- */
 
 extern const struct series_table_type tide__idle_type;
 /* Drops the samples before the cut, which are in blocks now. Keeps the series that later writes
@@ -176,7 +176,7 @@ bool tide__idle_ends_within(const struct tenant *tenant, uint32_t ref, int64_t m
                             int64_t max_ms);
 enum tide_err tide__idle_expire(void *head, int64_t now_ms, bool *some); /* expire */
 
-/* ---- flush.c, backfill.c, deferred.c ---- */
+/* ---- flush.c, backfill_progress.c, flush_deferred_samples.c ---- */
 
 enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tide_diag *diag);
 enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *commit);
@@ -230,7 +230,7 @@ enum tide_err tide__delete_step(void *head, const struct tide_deletion *deletion
 enum tide_err tide__delete_plan(void *head, const struct tide_tombstone *t,
                                 const struct tide_deletion_sink *sink);
 
-/* ---- retention_filter.c, series_set.c, source.c ---- */
+/* ---- retention_filter.c, series_set.c, head_source.c ---- */
 
 /* The samples of a tenant that retention by selector hides in the heads of pinned shards. */
 struct filter {

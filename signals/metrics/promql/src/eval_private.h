@@ -143,7 +143,7 @@ struct tide__eval {
     struct tide_query_limits own_limits;
 };
 
-/* ---- engine.c, result.c ---- */
+/* ---- engine.c, eval_query.c ---- */
 
 /* Creates an arena that cannot exceed the memory limit of the query. Use it where memory is charged
  * only after allocation. If an allocation in it fails, return tide__arena_no_memory(), which

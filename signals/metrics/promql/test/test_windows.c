@@ -1,5 +1,5 @@
 /* Windows against their definition, on random timestamps and steps. */
-#include "stream/windows_private.h"
+#include "stream/range_windows_private.h"
 
 #include <setjmp.h>
 #include <stdarg.h>

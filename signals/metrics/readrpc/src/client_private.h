@@ -1,5 +1,5 @@
-/* The parts of the cluster source: source.c starts reads, pages.c requests samples from one node,
- * and series_set.c joins the selections of all nodes. */
+/* The parts of the cluster source: cluster_source.c starts reads, sample_requests.c requests
+ * samples from one node, and cluster_series_set.c joins the selections of all nodes. */
 #ifndef TIDE_READRPC_CLIENT_PRIVATE_H
 #define TIDE_READRPC_CLIENT_PRIVATE_H
 

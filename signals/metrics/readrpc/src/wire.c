@@ -1,4 +1,4 @@
-/* Encodes and decodes queries and results. Samples are in batch.c. */
+/* Encodes and decodes queries and results. Samples are in sample_encoding.c. */
 #include "wire_private.h"
 
 #define MATCHERS_MAX 1024

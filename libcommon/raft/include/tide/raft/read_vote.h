@@ -2,7 +2,7 @@
  * of a group has each of them piggyback a read vote on its response: its term and, from the leader,
  * the voters. If a quorum of the leader's voters has no higher term, no other leader was elected
  * before the request was sent, so the leader's response includes every write that was acknowledged
- * by then. src/node/read_votes.c has the proof. Read votes have nothing to do with elections.
+ * by then. src/node/read_quorum.c has the proof. Read votes have nothing to do with elections.
  *
  * A vote is valid only for requests that were sent before it was taken. A replica takes its vote
  * first, and then reads its state. */

@@ -7,7 +7,7 @@
 
 #include "dictionary_private.h"
 #include "index_private.h"
-#include "spill_private.h"
+#include "spill_file_private.h"
 
 struct tide__index_writer;
 

@@ -1,5 +1,5 @@
-/* State of the remote_write scanner. request.c walks through the body, and fast_path.c skips
- * over series that are known; labels.c, exemplar.c, histogram.c and
+/* State of the remote_write scanner. request_scanner.c walks through the body, and
+ * skip_known_labels.c skips over series that are known; labels.c, exemplar.c, histogram.c and
  * metadata.c read one kind of record each. */
 #ifndef TIDE_FORMATS_REMOTE_WRITE_SCANNER_PRIVATE_H
 #define TIDE_FORMATS_REMOTE_WRITE_SCANNER_PRIVATE_H

@@ -1,4 +1,5 @@
-/* Shared by read.c and read_plan.c: the plan of a read, and what is remembered between reads. */
+/* Shared by read_samples.c and read_plan.c: the plan of a read, and what is remembered between
+ * reads. */
 #ifndef TIDE_HEAD_QUERY_READER_PRIVATE_H
 #define TIDE_HEAD_QUERY_READER_PRIVATE_H
 

@@ -1,8 +1,8 @@
 /* The interface between functions and the evaluator. The evaluator walks the syntax tree, reads the
  * series, computes the windows and arguments, and handles metric names. A function computes plain
  * arrays.
- * table.c has one row for each function. These functions have no row, because the evaluator
- * computes them itself: time, scalar, vector, absent, absent_over_time, sort, sort_desc,
+ * dispatch_table.c has one row for each function. These functions have no row, because the
+ * evaluator computes them itself: time, scalar, vector, absent, absent_over_time, sort, sort_desc,
  * sort_by_label, sort_by_label_desc, timestamp, start_timestamp, info, pi, start, end, step, range,
  * min_of and max_of. A call to any other function without a row fails with TIDE_ERR_UNSUPPORTED. */
 #ifndef TIDE_PROMQL_FUNCTIONS_FUNCTIONS_PRIVATE_H

@@ -32,7 +32,7 @@ void tide__fn_mad_over_time(const struct tide__range_args *args);
 /* integral.c */
 void tide__fn_integral(const struct tide__range_args *args);
 
-/* trend.c */
+/* changes_and_regression.c */
 void tide__fn_resets(const struct tide__range_args *args);
 void tide__fn_changes(const struct tide__range_args *args);
 void tide__fn_deriv(const struct tide__range_args *args);

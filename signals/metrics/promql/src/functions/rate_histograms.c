@@ -188,7 +188,7 @@ static bool extrapolated(const struct tide__range_args *args, size_t s, struct t
     return finish(&d, tide__factor_from_start(args, s, kind.is_rate), s);
 }
 
-/* ---- Anchored and smoothed: see rate_extended.c ---- */
+/* ---- Anchored and smoothed: see rate_anchored_smoothed.c ---- */
 
 bool tide__mixed_between(const struct tide__range_args *args, uint32_t i, int64_t at_ms,
                          bool is_counter, bool *reconciled, const struct tide_histogram **out)

@@ -1,9 +1,9 @@
 /* Computes the rows of a stream in batches of series, on several threads. */
 #include "functions/range_eval_private.h"
+#include "range_windows_private.h"
 #include "stats/node_stats_private.h"
 #include "stats/sample_stats_private.h"
 #include "stream_histograms_private.h"
-#include "windows_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"

@@ -1,8 +1,8 @@
 /* Creates streams from expressions and selects their samples. */
+#include "range_windows_private.h"
 #include "split_by_interval_private.h"
 #include "stats/explain_private.h"
 #include "stats/node_stats_private.h"
-#include "windows_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"

@@ -2,7 +2,7 @@
 #include "tide/source/block_merge.h"
 
 #include "downsample/downsample_private.h"
-#include "fragments_private.h"
+#include "sample_fragments_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/block/cursor.h"

@@ -2,7 +2,7 @@
 #ifndef TIDE_SOURCE_MERGE_MERGE_PRIVATE_H
 #define TIDE_SOURCE_MERGE_MERGE_PRIVATE_H
 
-#include "fragments_private.h"
+#include "sample_fragments_private.h"
 
 #include "tide/source/merge.h"
 

@@ -1,7 +1,7 @@
 /* Merges the timestamps of the fragments of a series, and says where the samples of each fragment
  * go. This depends on timestamps alone, so it is done once for all series that were scraped
  * together. */
-#include "fragments_private.h"
+#include "sample_fragments_private.h"
 
 #include "tide/base/mem.h"
 

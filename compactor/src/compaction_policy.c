@@ -1,0 +1,346 @@
+#include "compaction_policy_private.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+/* The levels of time ranges: everything, block ranges and days. */
+enum { EVERYTHING, BLOCK_RANGES, DAYS, LEVELS };
+static const int64_t range_ms[LEVELS] = {0, TIDE_BLOCK_RANGE_MS, TIDE__DAY_MS};
+/* Marks a block that no single range of a level contains. */
+#define NONE INT64_MAX
+
+/* A range may be merged when 1/DELAY_DIVISOR of its length has passed since its end. Most
+ * out-of-order samples have arrived by then. */
+#define DELAY_DIVISOR 4
+/* New blocks that make up less than 1/REWRITE_DIVISOR of a range are not merged into it at once,
+ * because the whole range must be written again. They wait for 1/WAIT_DIVISOR of the range's age,
+ * within the limits below. However often out-of-order samples arrive, the range is thus rewritten
+ * only each time its age has doubled. */
+#define REWRITE_DIVISOR 4
+#define WAIT_DIVISOR 2
+#define WAIT_MS_MIN TIDE__DAY_MS
+#define WAIT_MS_MAX (28 * TIDE__DAY_MS)
+/* If a range that cannot be merged as a whole has more blocks than this, the small ones are merged
+ * with each other. Heads create twelve blocks a day. */
+#define WAITING_BLOCKS_MAX 16u
+/* If some samples always arrive late, each block of a head spans several block ranges and must be
+ * split. Such blocks are collected for this long. */
+#define SPLIT_WAIT_MS (TIDE__DAY_MS / 2)
+
+struct planner {
+    struct tide__plan_block *blocks;
+    const struct tide__plan_options *options;
+    struct tide__plan *out;
+};
+
+/* ---- Order ---- */
+
+static int by_range(const void *a, const void *b)
+{
+    const struct tide__plan_block *x = a, *y = b;
+
+    for (unsigned level = 1; level < LEVELS; level++) {
+        if (x->ranges[level - 1] != y->ranges[level - 1])
+            return x->ranges[level - 1] < y->ranges[level - 1] ? -1 : 1;
+    }
+    if (x->min_ms != y->min_ms)
+        return x->min_ms < y->min_ms ? -1 : 1;
+    return x->id < y->id ? -1 : x->id > y->id;
+}
+
+static int by_time(const void *a, const void *b)
+{
+    const struct tide__plan_block *x = a, *y = b;
+
+    return x->min_ms != y->min_ms ? (x->min_ms < y->min_ms ? -1 : 1) : by_range(a, b);
+}
+
+static int by_bytes(const void *a, const void *b)
+{
+    const struct tide__plan_block *x = a, *y = b;
+
+    if (x->bytes != y->bytes)
+        return x->bytes < y->bytes ? -1 : 1;
+    return by_range(a, b);
+}
+
+/* ---- Merges ---- */
+
+static void merge_add(struct planner *p, size_t first, size_t end, bool erases)
+{
+    struct tide__plan *out = p->out;
+    uint64_t bytes = 0;
+
+    out->merges++;
+    for (size_t i = first; i < end; i++) {
+        p->blocks[i].merge = out->merges;
+        bytes += p->blocks[i].bytes;
+    }
+    out->bytes += bytes;
+    /* Start with the smallest merge, which removes the most blocks for its cost. */
+    if (out->next == 0 || (!erases && out->next_erases) ||
+        (erases == out->next_erases && bytes < out->next_bytes)) {
+        out->next = out->merges;
+        out->next_bytes = bytes;
+        out->next_erases = erases;
+    }
+}
+
+/* Plans a merge of the smallest of these blocks. Takes as many as one merge may have, while the
+ * result is at least `growth` times as large as its largest block. Plans nothing for fewer than
+ * `min` blocks. */
+static void merge_smallest(struct planner *p, size_t first, size_t end, size_t min, uint64_t growth)
+{
+    const struct tide__plan_options *options = p->options;
+    uint64_t bytes = 0;
+    size_t good = first;
+
+    qsort(p->blocks + first, end - first, sizeof(*p->blocks), by_bytes);
+    for (size_t i = first; i < end && i - first < options->blocks_max; i++) {
+        bytes += p->blocks[i].bytes;
+        if (bytes > options->bytes_max && i > first) /* A single block is always split. */
+            break;
+        if (bytes / growth >= p->blocks[i].bytes)
+            good = i + 1;
+    }
+    if (good - first >= min)
+        merge_add(p, first, good, false);
+}
+
+/* ---- Ranges ---- */
+
+struct run {
+    size_t first, end;
+    uint64_t bytes, bytes_largest;
+    int64_t seen_ms; /* When the oldest block except the largest was first seen. */
+};
+
+static struct run run_of(const struct planner *p, size_t first, size_t end)
+{
+    struct run run = {.first = first, .end = end, .seen_ms = INT64_MAX};
+    size_t largest = first;
+
+    for (size_t i = first; i < end; i++) {
+        run.bytes += p->blocks[i].bytes;
+        if (p->blocks[i].bytes > p->blocks[largest].bytes)
+            largest = i;
+    }
+    run.bytes_largest = p->blocks[largest].bytes;
+    for (size_t i = first; i < end; i++) {
+        if (i != largest && p->blocks[i].seen_ms < run.seen_ms)
+            run.seen_ms = p->blocks[i].seen_ms;
+    }
+    return run;
+}
+
+/* Returns how long new blocks wait before an old range is rewritten for them. */
+static int64_t wait_ms(int64_t range, int64_t length_ms, int64_t now_ms)
+{
+    int64_t wait;
+
+    /* Beyond this, computing the end of the range could overflow. */
+    if (tide__range_of(now_ms, length_ms) - range > WAIT_DIVISOR * WAIT_MS_MAX / length_ms)
+        return WAIT_MS_MAX;
+    wait = (now_ms - (range + 1) * length_ms) / WAIT_DIVISOR;
+    return wait < WAIT_MS_MIN ? WAIT_MS_MIN : wait > WAIT_MS_MAX ? WAIT_MS_MAX : wait;
+}
+
+/* Returns true if the blocks of a range should be merged into one. */
+static bool is_due(const struct planner *p, const struct run *run, unsigned level, int64_t range)
+{
+    const int64_t length_ms = range_ms[level], now_ms = p->options->now_ms;
+
+    if (run->end - run->first < 2 || run->bytes > p->options->bytes_max)
+        return false;
+    if (p->options->all)
+        return true;
+    if (range >= tide__range_of(now_ms - length_ms / DELAY_DIVISOR, length_ms))
+        return false;
+    return run->bytes - run->bytes_largest >= run->bytes / REWRITE_DIVISOR ||
+           p->options->mono_ms - run->seen_ms >= wait_ms(range, length_ms, now_ms);
+}
+
+/* Moves the blocks for which is_so() is true to the front. Returns the index of the first other
+ * block. */
+static size_t part(struct planner *p, size_t first, size_t end,
+                   bool (*is_so)(const struct tide__plan_block *block))
+{
+    for (size_t i = first; i < end; i++) {
+        const struct tide__plan_block block = p->blocks[i];
+
+        if (!is_so(&block))
+            continue;
+        p->blocks[i] = p->blocks[first];
+        p->blocks[first++] = block;
+    }
+    return first;
+}
+
+static bool needs_split(const struct tide__plan_block *block)
+{
+    return !block->merged;
+}
+
+/* Half of the limit for sparse blocks, so that merging several of them reduces their number. */
+static bool is_small(const struct tide__plan_block *block)
+{
+    return block->bytes < TIDE_BLOCK_SPARSE_BYTES / 2;
+}
+
+/* Plans the blocks that span several block ranges. Blocks of heads are split. The sparse blocks
+ * that remain are merged if there are many. */
+static void plan_wide(struct planner *p, size_t first, size_t end)
+{
+    const size_t sparse = part(p, first, end, needs_split);
+    const size_t large = part(p, sparse, end, is_small);
+    int64_t seen_ms = INT64_MAX;
+
+    for (size_t i = first; i < sparse; i++)
+        seen_ms = p->blocks[i].seen_ms < seen_ms ? p->blocks[i].seen_ms : seen_ms;
+    if (sparse > first && (p->options->all || sparse - first > WAITING_BLOCKS_MAX ||
+                           p->options->mono_ms - seen_ms >= SPLIT_WAIT_MS)) {
+        /* Split first. A block range that is merged before would be written again for its new part.
+         */
+        p->out->next = 0;
+        merge_smallest(p, first, sparse, 1, 1);
+    } else if (large - sparse > WAITING_BLOCKS_MAX) {
+        merge_smallest(p, sparse, large, WAITING_BLOCKS_MAX, 1);
+    }
+}
+
+/* Plans blocks that belong to no smaller range, in a range that is not merged as a whole. */
+static void plan_rest(struct planner *p, size_t first, size_t end)
+{
+    if (p->options->all)
+        merge_smallest(p, first, end, 2, 1);
+    else if (end - first > WAITING_BLOCKS_MAX)
+        merge_smallest(p, first, end, WAITING_BLOCKS_MAX / 4, 2);
+}
+
+static bool is_in_one_day(const struct tide__plan_block *block)
+{
+    return block->ranges[DAYS - 1] != NONE;
+}
+
+/* Returns the end of the blocks from `first` on that are connected by common days. The blocks are
+ * sorted by time. */
+static size_t days_end(const struct planner *p, size_t first, size_t end)
+{
+    int64_t max_ms = p->blocks[first].max_ms;
+
+    while (++first < end && tide__range_of(p->blocks[first].min_ms, TIDE__DAY_MS) <=
+                                tide__range_of(max_ms, TIDE__DAY_MS))
+        max_ms = p->blocks[first].max_ms > max_ms ? p->blocks[first].max_ms : max_ms;
+    return first;
+}
+
+static bool fits(const struct planner *p, const struct run *run)
+{
+    return run->bytes <= p->options->bytes_max && run->end - run->first <= p->options->blocks_max;
+}
+
+/* Plans a block range that is too large for one block: as many consecutive days as fit become one.
+ * No day is divided, because only one block of a day can be downsampled. */
+static void plan_large(struct planner *p, size_t first, size_t end)
+{
+    const int64_t block_range = p->blocks[first].ranges[BLOCK_RANGES - 1];
+
+    qsort(p->blocks + first, end - first, sizeof(*p->blocks), by_time);
+    while (first < end) {
+        struct run run = run_of(p, first, days_end(p, first, end));
+
+        while (run.end < end) {
+            const struct run longer = run_of(p, first, days_end(p, run.end, end));
+
+            if (!fits(p, &longer))
+                break;
+            run = longer;
+        }
+        if (fits(p, &run) && is_due(p, &run, BLOCK_RANGES, block_range))
+            merge_add(p, first, run.end, false);
+        else
+            plan_rest(p, part(p, first, run.end, is_in_one_day), run.end);
+        first = run.end;
+    }
+}
+
+/* Plans the blocks of one range, which are adjacent in p->blocks. */
+static void plan_range(struct planner *p, size_t first, size_t end, unsigned level)
+{
+    const struct run run = run_of(p, first, end);
+    const bool is_due_whole =
+        level > 0 && is_due(p, &run, level, p->blocks[first].ranges[level - 1]);
+    const uint32_t merges = p->out->merges;
+    size_t own = first;
+
+    if (is_due_whole && fits(p, &run)) {
+        merge_add(p, first, end, false);
+        return;
+    }
+    /* Plan the smaller ranges within this one first, then the blocks that belong to none of
+     * them. */
+    while (level + 1 < LEVELS && own < end && p->blocks[own].ranges[level] != NONE) {
+        size_t next = own + 1;
+
+        while (next < end && p->blocks[next].ranges[level] == p->blocks[own].ranges[level])
+            next++;
+        plan_range(p, own, next, level + 1);
+        own = next;
+    }
+    if (level == EVERYTHING) {
+        if (own < end)
+            plan_wide(p, own, end);
+    } else if (is_due_whole) {
+        /* The range is too large for one merge, and its parts need no merges. */
+        if (p->out->merges == merges)
+            merge_smallest(p, first, end, 2, 1);
+    } else if (level == BLOCK_RANGES && run.bytes > p->options->bytes_max) {
+        if (p->out->merges == merges)
+            plan_large(p, first, end);
+    } else {
+        plan_rest(p, own, end);
+    }
+}
+
+/* ---- Deleted samples ---- */
+
+bool tide__plan_deleted(const struct tide__plan_block *block,
+                        const struct tide__plan_tombstone *tombstones, size_t count,
+                        const struct tide__plan_options *options)
+{
+    for (size_t i = 0; i < count; i++) {
+        const struct tide__plan_tombstone *t = &tombstones[i];
+
+        if (t->index > block->index && t->min_ms <= block->max_ms && t->max_ms >= block->min_ms &&
+            (options->all || options->mono_ms - t->seen_ms >= TIDE__ERASE_WAIT_MS))
+            return true;
+    }
+    return false;
+}
+
+void tide__plan(struct tide__plan_block *blocks, size_t count,
+                const struct tide__plan_tombstone *tombstones, size_t tombstone_count,
+                const struct tide__plan_options *options, struct tide__plan *out)
+{
+    struct planner p = {blocks, options, out};
+
+    memset(out, 0, sizeof(*out));
+    if (count == 0)
+        return;
+    for (size_t i = 0; i < count; i++) {
+        blocks[i].merge = 0;
+        for (unsigned level = 1; level < LEVELS; level++) {
+            const int64_t range = tide__range_of(blocks[i].min_ms, range_ms[level]);
+
+            blocks[i].ranges[level - 1] =
+                range == tide__range_of(blocks[i].max_ms, range_ms[level]) ? range : NONE;
+        }
+    }
+    qsort(blocks, count, sizeof(*blocks), by_range);
+    plan_range(&p, 0, count, EVERYTHING);
+    for (size_t i = 0; i < count; i++) {
+        if (blocks[i].merge == 0 &&
+            tide__plan_deleted(&blocks[i], tombstones, tombstone_count, options))
+            merge_add(&p, i, i + 1, true);
+    }
+}

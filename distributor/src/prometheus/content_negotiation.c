@@ -1,0 +1,139 @@
+/* Reads Content-Type and Content-Encoding of a remote_write request as RFC 9110 defines them: names
+ * of types, parameters and codings in any case, optional blanks, values with or without quotes. */
+#include "content_negotiation_private.h"
+
+#include "tide/base/slice.h"
+
+#include <strings.h>
+
+#define MEDIA_TYPE "application/x-protobuf"
+#define MESSAGE_V1 "prometheus.WriteRequest"
+#define MESSAGE_V2 "io.prometheus.write.v2.Request"
+
+/* Longest value of a parameter that is compared. The names of the messages are shorter. */
+#define PARAMETER_BYTES_MAX 64
+
+static bool same_word(struct tide_slice word, const char *known)
+{
+    return word.len == strlen(known) && strncasecmp((const char *)word.ptr, known, word.len) == 0;
+}
+
+/* Removes the part before the next separator from the front of *rest, and returns it without blanks
+ * around it. Separators within quotes do not count. */
+static struct tide_slice take(struct tide_slice *rest, uint8_t separator)
+{
+    struct tide_slice part = {rest->ptr, 0};
+    bool quoted = false;
+
+    while (part.len < rest->len && (quoted || rest->ptr[part.len] != separator)) {
+        if (rest->ptr[part.len] == '"')
+            quoted = !quoted;
+        else if (quoted && rest->ptr[part.len] == '\\' && part.len + 1 < rest->len)
+            part.len++;
+        part.len++;
+    }
+    *rest = part.len == rest->len
+                ? (struct tide_slice){rest->ptr + rest->len, 0}
+                : (struct tide_slice){rest->ptr + part.len + 1, rest->len - part.len - 1};
+    return tide_slice_trim(part);
+}
+
+/* Returns the value of a parameter without quotes and escapes. A quoted one is copied to room, and
+ * cut to its size. */
+static struct tide_slice unquote(struct tide_slice value, uint8_t room[PARAMETER_BYTES_MAX])
+{
+    size_t len = 0;
+
+    if (value.len < 2 || value.ptr[0] != '"' || value.ptr[value.len - 1] != '"')
+        return value;
+    for (size_t i = 1; i + 1 < value.len && len < PARAMETER_BYTES_MAX; i++) {
+        if (value.ptr[i] == '\\' && i + 2 < value.len)
+            i++;
+        room[len++] = value.ptr[i];
+    }
+    return (struct tide_slice){room, len};
+}
+
+enum tide_err tide__negotiate_type(struct tide_slice type, enum tide_write_version *out,
+                                   struct tide_diag *diag)
+{
+    struct tide_slice rest = tide_slice_trim(type);
+
+    /* Old senders send version 1.0 without a type. */
+    *out = TIDE_WRITE_V1;
+    if (rest.len == 0)
+        return TIDE_OK;
+    if (!same_word(take(&rest, ';'), MEDIA_TYPE))
+        return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
+                             "Content-Type %.*s is not accepted: send " MEDIA_TYPE,
+                             TIDE_SLICE_ARGS(type));
+    while (rest.len > 0) {
+        uint8_t room[PARAMETER_BYTES_MAX];
+        struct tide_slice value = take(&rest, ';');
+        const struct tide_slice name = take(&value, '=');
+
+        if (!same_word(name, "proto"))
+            continue;
+        value = unquote(tide_slice_trim(value), room);
+        if (tide_slice_eq(value, TIDE_SLICE(MESSAGE_V1)))
+            return TIDE_OK;
+        if (!tide_slice_eq(value, TIDE_SLICE(MESSAGE_V2)))
+            return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
+                                 "protobuf message %.*s is not accepted: send " MESSAGE_V1
+                                 " or " MESSAGE_V2,
+                                 TIDE_SLICE_ARGS(value));
+        *out = TIDE_WRITE_V2;
+        return TIDE_OK;
+    }
+    return TIDE_OK;
+}
+
+static bool find_coding(struct tide_slice name, enum tide_write_encoding *out)
+{
+    static const struct {
+        const char *name;
+        enum tide_write_encoding encoding;
+    } codings[] = {{"snappy", TIDE_ENCODING_SNAPPY},
+                   {"zstd", TIDE_ENCODING_ZSTD},
+                   {"gzip", TIDE_ENCODING_GZIP},
+                   {"x-gzip", TIDE_ENCODING_GZIP},
+                   {"identity", TIDE_ENCODING_IDENTITY}};
+
+    for (size_t i = 0; i < sizeof(codings) / sizeof(codings[0]); i++)
+        if (same_word(name, codings[i].name)) {
+            *out = codings[i].encoding;
+            return true;
+        }
+    return false;
+}
+
+enum tide_err tide__negotiate_encoding(struct tide_slice encoding, enum tide_write_encoding *out,
+                                       struct tide_diag *diag)
+{
+    struct tide_slice rest = encoding;
+    bool named = false;
+
+    /* Old senders send Snappy, as version 1.0 defines it, without this header. */
+    *out = TIDE_ENCODING_SNAPPY;
+    while (rest.len > 0) {
+        const struct tide_slice name = take(&rest, ',');
+        enum tide_write_encoding coding;
+
+        if (name.len == 0) /* Lists may have empty elements. */
+            continue;
+        if (!find_coding(name, &coding))
+            return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
+                                 "Content-Encoding %.*s is not accepted: send snappy, zstd or gzip",
+                                 TIDE_SLICE_ARGS(encoding));
+        if (named && coding == TIDE_ENCODING_IDENTITY)
+            continue;
+        if (named && *out != TIDE_ENCODING_IDENTITY)
+            return tide_diag_err(
+                diag, TIDE_ERR_MEDIA_TYPE,
+                "Content-Encoding %.*s is not accepted: compress the body only once",
+                TIDE_SLICE_ARGS(encoding));
+        *out = coding;
+        named = true;
+    }
+    return TIDE_OK;
+}

@@ -1,0 +1,17 @@
+/* Reads the version and the compression of a remote_write body from the headers. Pure functions. */
+#ifndef TIDE_DISTRIBUTOR_PROMETHEUS_CONTENT_NEGOTIATION_PRIVATE_H
+#define TIDE_DISTRIBUTOR_PROMETHEUS_CONTENT_NEGOTIATION_PRIVATE_H
+
+#include "tide/formats/write_request.h"
+
+/* Gets the version that Content-Type names, or 1.0 if it is empty or names no message. Errors:
+ * TIDE_ERR_MEDIA_TYPE. */
+TIDE_CHECK_RESULT enum tide_err
+tide__negotiate_type(struct tide_slice type, enum tide_write_version *out, struct tide_diag *diag);
+/* Gets the compression that Content-Encoding names, or Snappy if it is empty. Errors:
+ * TIDE_ERR_MEDIA_TYPE, also for a body that is compressed twice. */
+TIDE_CHECK_RESULT enum tide_err tide__negotiate_encoding(struct tide_slice encoding,
+                                                         enum tide_write_encoding *out,
+                                                         struct tide_diag *diag);
+
+#endif

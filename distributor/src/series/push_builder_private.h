@@ -1,0 +1,114 @@
+/* The memory in which one request is staged. Each protocol has a reader of bodies that fills
+ * it: remote_write.c, handler.c. */
+#ifndef TIDE_DISTRIBUTOR_SERIES_PUSH_BUILDER_PRIVATE_H
+#define TIDE_DISTRIBUTOR_SERIES_PUSH_BUILDER_PRIVATE_H
+
+#include "stage_private.h"
+#include "tide/distributor/otlp.h"
+
+/* The staged part of a request for one shard. */
+struct tide__shard_stage {
+    struct tide_push_builder builder;
+    struct tide_buf items; /* uint32_t for each sample: the index of its series in the body. */
+    struct tide_buf histogram_items; /* The same for each histogram. */
+    struct tide_buf keys;   /* struct tide_hash128 for each new series: its key in the cache. */
+    struct tide_buf stored; /* struct tide__stored[] */
+};
+
+/* A series whose cache line has been prefetched. */
+struct tide__lookup {
+    struct tide_hash128 key;
+    struct tide_write_skimmed series; /* Borrows from the body. */
+};
+
+#define TIDE__LOOKUPS_MAX 16u
+
+/* Stages one request at a time. */
+struct tide__stager {
+    struct tide__stager *next; /* In the list of idle ones. */
+    struct tide__stage_options options;
+    uint32_t limits_version;
+    uint64_t label_seed; /* wire_seed is derived from it. */
+    struct tide_write_scanner *scanner;
+    struct tide_buf decoded;          /* The body, decompressed. */
+    struct tide__shard_stage *stages; /* One for each shard; then the same for deltas, if
+                                         OTLP needs them. */
+    uint32_t stage_count;
+    struct tide__lookup lookups[TIDE__LOOKUPS_MAX];
+    unsigned lookup_count;
+    struct tide__otlp_stage *otlp; /* NULL until the first such request. */
+
+    /* For the request that is being staged. */
+    const struct tide__write_body *body;
+    struct tide__write_outcome *outcome;
+    struct tide_write_limits stored_limits; /* The tenant's limits. */
+    /* The limits for readers of bodies. Those of labels are wider if labels may still change. */
+    struct tide_write_limits limits;
+    size_t staged_bytes;  /* Labels, histograms, exemplars and metadata. */
+    uint32_t first_stage; /* Where series are added: 0, or the number of shards for deltas. */
+    /* Seeds the keys that series have in the cache. It differs for each version of the tenant's
+     * relabeling rules, and so does key_salt. */
+    uint64_t wire_seed;
+    uint64_t key_salt;                      /* 0 if the tenant has no rules. */
+    struct tide_tenant_relabel_rules rules; /* Relabeling rules of the tenant. */
+    struct tide_arena *relabelled; /* The labels that rules have made, of one series at a time. */
+    struct tide_slice new_metric;  /* The metric name that rules gave the series added last. */
+    struct tide_ref_cache *added;  /* Series of this request that were new. NULL: none yet. */
+};
+
+/* Returns where samples for a shard are added now. */
+static inline struct tide__shard_stage *tide__stager_stage(struct tide__stager *s, uint32_t shard)
+{
+    return &s->stages[s->first_stage + shard];
+}
+/* Returns the key for the cache of a series that is found by its identity before relabeling. */
+static inline struct tide_hash128 tide__stager_key(const struct tide__stager *s,
+                                                   struct tide_hash128 identity)
+{
+    identity.hi ^= s->key_salt;
+    return identity;
+}
+/* Returns what a reference from the cache means: TIDE_END, relabeling drops the series; else
+ * TIDE_OK. */
+static inline enum tide_err tide__stager_known(uint32_t ref)
+{
+    return ref == TIDE__REF_DROPPED ? TIDE_END : TIDE_OK;
+}
+
+/* Gets the shard and the reference of a series that the cache knows, or that this request has added
+ * before. Returns false if there is none.
+ * ask_cache  Whether to look into the cache. */
+bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
+                       uint32_t *shard, uint32_t *ref);
+/* Adds a series, which tide__stager_find() does not know under this key. Applies the tenant's
+ * relabeling rules first. Sets the shard, and the reference for its samples. labels must have been
+ * checked. Returns TIDE_END if a rule drops the series; the cache will know that. Errors:
+ * TIDE_ERR_INVALID, the rules make labels that cannot be stored, as diag says; TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__stager_add_series(struct tide__stager *s,
+                                                        struct tide_hash128 key,
+                                                        struct tide_hash128 identity,
+                                                        struct tide_labels labels, uint32_t *shard,
+                                                        uint32_t *ref, struct tide_diag *diag);
+/* Adds this key to the cache once the push is stored. */
+void tide__stager_stored(struct tide__shard_stage *stage, struct tide_hash128 key, uint32_t ref);
+/* Rejects the request if it has grown too large. Call it after each addition, so that a request
+ * that does not fit is rejected before much memory is spent on it. Samples of known series need no
+ * call, because they take about as much memory as they had in the body; all pushes are checked at
+ * the end. Errors: TIDE_ERR_TOO_LARGE. */
+TIDE_CHECK_RESULT enum tide_err tide__stager_fits(struct tide__stager *s,
+                                                  const struct tide__shard_stage *stage);
+/* Stages metadata. If key is not NULL, the cache will have it once the metadata is stored. Errors:
+ * TIDE_ERR_TOO_LARGE. */
+TIDE_CHECK_RESULT enum tide_err tide__stager_metadata(struct tide__stager *s,
+                                                      const struct tide_metadata *metadata,
+                                                      const struct tide_hash128 *key);
+/* Returns whether a sample has a start timestamp that can be stored. 0 means that it has none, and
+ * the earliest of all times mean something else in downsampled blocks. index is the place of its
+ * series in the body. */
+bool tide__stager_has_start(struct tide__stager *s, uint32_t index, int64_t ts_ms,
+                            int64_t start_ms);
+
+void tide__otlp_stage_free(struct tide__otlp_stage *otlp); /* NULL is allowed. */
+
+#endif

@@ -1,0 +1,702 @@
+#include "write_request_private.h"
+
+#include "distributor_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/format.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/signal/consistency.h"
+
+#include <stdio.h>
+
+TIDE_COUNTER(samples_ok, "tide_distributor_samples_total", "outcome=\"stored\"",
+             "Samples of write requests by outcome.");
+TIDE_COUNTER(samples_refused, "tide_distributor_samples_total", "outcome=\"refused\"",
+             "Samples of write requests by outcome.");
+TIDE_COUNTER(samples_dropped, "tide_distributor_samples_total", "outcome=\"dropped\"",
+             "Samples of write requests by outcome.");
+TIDE_COUNTER(requests_ok, "tide_distributor_requests_total", "outcome=\"stored\"",
+             "Write requests by outcome.");
+TIDE_COUNTER(requests_bad, "tide_distributor_requests_total", "outcome=\"refused\"",
+             "Write requests by outcome.");
+TIDE_COUNTER(requests_failed, "tide_distributor_requests_total", "outcome=\"failed\"",
+             "Write requests by outcome.");
+TIDE_COUNTER(new_series, "tide_distributor_series_with_labels_total", "",
+             "Series sent to their shard with labels after a miss in the reference cache.");
+TIDE_COUNTER(received_bytes, "tide_distributor_received_bytes_total", "",
+             "Compressed bytes of write requests.");
+TIDE_COUNTER(throttled_share, "tide_distributor_throttled_total", "reason=\"tenant_share\"",
+             "Write requests throttled with a retryable error, by reason.");
+TIDE_COUNTER(throttled_full, "tide_distributor_throttled_total", "reason=\"in_flight_limit\"",
+             "Write requests throttled with a retryable error, by reason.");
+TIDE_COUNTER(throttled_rate, "tide_distributor_throttled_total", "reason=\"rate_limit\"",
+             "Write requests throttled with a retryable error, by reason.");
+TIDE_GAUGE(in_flight_bytes, "tide_distributor_in_flight_bytes", "",
+           "Memory reserved by in-flight write requests.");
+TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
+                       "Duration of write requests, from the last byte received to the response.");
+
+/* A request is retried for this long while its samples have to wait. So senders are slowed down
+ * before they are rejected. */
+#define RETRY_MS 8000
+/* Pauses while a limit of series is divided, which takes some milliseconds. */
+#define SCARCE_PAUSE_MS_MIN 30
+#define SCARCE_PAUSE_MS_MAX 500
+/* Pauses while blocks are written, which takes seconds. */
+#define BLOCKS_PAUSE_MS_MIN 250
+#define BLOCKS_PAUSE_MS_MAX 2000
+
+struct write_request {
+    struct tide_distributor *distributor;
+    struct tide__slow slow;
+    struct tide__write_caller caller;
+    struct tide__write_body body;        /* Borrows from the caller. */
+    struct tide__inflight_tenant *share; /* NULL: the request has not been given room. */
+    uint64_t inflight_bytes;             /* The room that it has been given. */
+    int64_t started_ns;
+    struct tide_trace_span span;
+    struct tide__staged staged; /* The pushes of this pass. */
+    bool sends_rest;            /* Next, only the pushes that came back are sent again. */
+    bool is_counted;            /* The tenant's limit of samples per second knows them. */
+
+    pthread_mutex_t lock; /* Guards the fields below while pushes are out. */
+    uint32_t pushes_out;
+    uint32_t pushes_failed; /* Failed ones, and how many of them came back with their bytes. */
+    uint32_t pushes_left;
+    enum tide_err err;   /* The first push that failed. */
+    bool reference_lost; /* A shard did not know a reference. */
+    bool has_conflict;   /* A shard has another value for the time of a sample. */
+    struct tide__write_outcome outcome;
+    uint32_t first_refused; /* Index in the body of the first series with a sample that a shard
+                               rejected; UINT32_MAX: none. */
+    enum tide_err refused_why;
+    enum tide_err info_why;         /* Why a shard rejected a sample of target_info. */
+    struct tide_buf refused_points; /* If parts may be stored: a bit for each item of the body. */
+};
+
+struct tide__slow *tide__write_slow(struct write_request *request)
+{
+    return &request->slow;
+}
+
+static void request_free(struct write_request *request)
+{
+    tide__staged_free(&request->staged);
+    if (request->share != NULL) {
+        tide__inflight_release(request->distributor->inflight, request->share,
+                               request->inflight_bytes);
+        tide_metric_add(&in_flight_bytes, -(int64_t)request->inflight_bytes);
+    }
+    tide_buf_deinit(&request->refused_points);
+    pthread_mutex_destroy(&request->lock);
+    tide_mem_free(request);
+}
+
+/* Counts what the sender has sent. Logs what was wrong with it, unless it will be sent again. */
+static void report(const struct write_request *request, int status, const char *text)
+{
+    const struct tide__write_outcome *outcome = &request->outcome;
+    const struct tide__sent sent = {.status = status,
+                                    .text = text,
+                                    .samples_stored =
+                                        outcome->samples_written + outcome->histograms_written,
+                                    .samples_refused = outcome->samples_refused,
+                                    .bytes = request->body.bytes.len};
+    const struct tide__sender sender = {.address = request->caller.address,
+                                        .agent = request->caller.agent,
+                                        .tenant = request->body.tenant};
+
+    tide__sender_stats_add(request->distributor->senders, &sender, &sent);
+    if (status < 500)
+        tide__client_errors_report(&request->distributor->error_log, &outcome->client_errors,
+                                   &sender, status, text);
+}
+
+/* Gives the caller the consistency token of its write: the positions of its samples in the Raft
+ * logs of the shards. Older ingesters do not report them. */
+static void send_token(const struct write_request *request)
+{
+    const struct tide_distributor_options *options = &request->distributor->options;
+    const struct tide_token_cluster cluster = {options->identity_seed, options->sink->shard_count};
+    const struct tide__staged *staged = &request->staged;
+    struct tide_log_position places[TIDE_TOKEN_POSITIONS_MAX];
+    struct tide_buf text = {0};
+
+    if (request->caller.token == NULL || staged->count == 0 ||
+        staged->count > TIDE_TOKEN_POSITIONS_MAX)
+        return;
+    for (uint32_t i = 0; i < staged->count; i++) {
+        places[i] = (struct tide_log_position){staged->pushes[i].shard, staged->pushes[i].index};
+        if (places[i].index == 0)
+            return;
+    }
+    tide_token_write(&cluster, places, staged->count, &text);
+    tide_buf_byte(&text, 0);
+    if (tide_buf_ok(&text) == TIDE_OK)
+        request->caller.token(request->caller.context, (const char *)text.ptr);
+    tide_buf_deinit(&text);
+}
+
+/* Ends the span of the request. */
+static void end_span(const struct write_request *request, int status)
+{
+    const uint64_t stored = request->outcome.samples_written + request->outcome.histograms_written;
+    char code[16], samples[32];
+    struct tide_label pairs[3] = {{TIDE_SLICE("tenant"), request->body.tenant}};
+
+    if (!tide_trace_is_recorded(&request->span.trace))
+        return;
+    snprintf(code, sizeof(code), "%d", status);
+    snprintf(samples, sizeof(samples), "%llu", (unsigned long long)stored);
+    pairs[1] = (struct tide_label){TIDE_SLICE("status"), tide_slice_str(code)};
+    pairs[2] = (struct tide_label){TIDE_SLICE("samples"), tide_slice_str(samples)};
+    tide_trace_end(&request->span, "write", TIDE_TRACE_SERVER, status >= 500,
+                   (struct tide_labels){pairs, 3});
+}
+
+/* Responds and ends the request. */
+static void respond(struct write_request *request, int status, const char *text)
+{
+    const struct tide__write_caller caller = request->caller;
+    struct tide_buf body = {0};
+    const char *type =
+        request->body.protocol->respond(caller.context, status, text, &request->outcome, &body);
+
+    tide_metric_add(status < 300   ? &requests_ok
+                    : status < 500 ? &requests_bad
+                                   : &requests_failed,
+                    1);
+    tide_metric_add(&samples_ok, (int64_t)(request->outcome.samples_written +
+                                           request->outcome.histograms_written));
+    tide_metric_add(&samples_refused, (int64_t)request->outcome.samples_refused);
+    tide_metric_add(&samples_dropped, (int64_t)(request->outcome.samples_dropped +
+                                                request->outcome.histograms_dropped));
+    tide_metric_observe(&latency, (double)(tide_clock_mono_ns() - request->started_ns) / 1e9);
+    report(request, status, text);
+    end_span(request, status);
+    if (status < 300)
+        send_token(request);
+    request_free(request);
+    caller.respond(caller.context, status, type, &body);
+}
+
+static void respond_error(struct write_request *request, enum tide_err err)
+{
+    char text[sizeof(request->outcome.diag.text)];
+
+    snprintf(text, sizeof(text), "%s",
+             request->outcome.diag.text[0] != '\0' ? request->outcome.diag.text
+                                                   : tide_err_text(err));
+    respond(request, tide_err_http_status(err), text);
+}
+
+/* Rejects a whole request: nothing of it was stored. */
+static void refuse(struct write_request *request, enum tide_err err)
+{
+    request->outcome = (struct tide__write_outcome){.diag = request->outcome.diag};
+    request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID] = 1;
+    respond_error(request, err);
+}
+
+/* Responds to a request of which only a part was stored. */
+static void respond_partial(struct write_request *request, enum tide_err err)
+{
+    const struct tide__protocol *protocol = request->body.protocol;
+
+    if (protocol->may_store_part && tide_err_http_status(err) < 500)
+        respond(request, protocol->status_ok, request->outcome.diag.text);
+    else
+        respond_error(request, err);
+}
+
+/* Responds to a request of which no sample of the sender was rejected. If the protocol has
+ * warnings, the response says what else was dropped. */
+static void respond_stored(struct write_request *request)
+{
+    const struct tide__write_outcome *outcome = &request->outcome;
+    const uint64_t exemplars = outcome->client_errors.counts[TIDE__CLIENT_ERROR_EXEMPLAR_REFUSED];
+    struct tide_diag warning = {{0}};
+
+    if (request->body.protocol->may_store_part) {
+        /* Only target_info belongs to no data point. */
+        if (outcome->samples_refused > 0)
+            tide_diag_set(&warning, "%llu samples of target_info refused: %s",
+                          (unsigned long long)outcome->samples_refused,
+                          tide_err_text(request->info_why));
+        if (exemplars > 0)
+            tide_diag_set(&warning,
+                          "%llu exemplars dropped: they are out of order, too old or too new",
+                          (unsigned long long)exemplars);
+        tide_diag_set(&warning, "%s", outcome->client_errors.first.text);
+    }
+    respond(request, request->body.protocol->status_ok,
+            warning.text[0] != '\0' ? warning.text : NULL);
+}
+
+/* ---- Room ---- */
+
+/* Explains why there is no room for the request, or no more of it. */
+static enum tide_err reject_inflight(struct write_request *request, enum tide_err err)
+{
+    request->outcome.diag.text[0] = '\0'; /* A bad series is not why. */
+    if (err != TIDE_ERR_LIMIT) {
+        tide_metric_add(&throttled_full, 1);
+        return tide_diag_err(&request->outcome.diag, err,
+                             "too many in-flight write requests: send again");
+    }
+    tide_metric_add(&throttled_share, 1);
+    /* 503, not 429: Prometheus drops samples after a 429, and these will be accepted soon. */
+    return tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
+                         "this tenant has used its share of the in-flight write requests: send "
+                         "again, or send fewer requests at once");
+}
+
+/* Takes room for the body from what all tenants share. */
+static enum tide_err acquire_inflight(struct write_request *request)
+{
+    const size_t bytes = request->body.bytes.len;
+    enum tide_err err = tide__inflight_acquire(request->distributor->inflight, request->body.tenant,
+                                               bytes, &request->share);
+
+    if (err != TIDE_OK)
+        return reject_inflight(request, err);
+    request->inflight_bytes = bytes;
+    tide_metric_add(&in_flight_bytes, (int64_t)bytes);
+    return TIDE_OK;
+}
+
+/* Takes room for the staged pushes, if they need more than the body. */
+static enum tide_err grow_inflight(struct write_request *request)
+{
+    const uint64_t before = request->inflight_bytes;
+    uint64_t bytes = 0;
+    enum tide_err err;
+
+    for (uint32_t i = 0; i < request->staged.count; i++)
+        bytes += request->staged.pushes[i].bytes.len;
+    err = tide__inflight_grow(request->distributor->inflight, request->share, bytes,
+                              &request->inflight_bytes);
+    tide_metric_add(&in_flight_bytes, (int64_t)(request->inflight_bytes - before));
+    return err == TIDE_OK ? TIDE_OK : reject_inflight(request, err);
+}
+
+/* Rejects the request if its tenant has sent too many samples lately. */
+static enum tide_err check_rate(struct write_request *request)
+{
+    const struct tide_distributor_options *options = &request->distributor->options;
+    const struct tide_slice tenant = request->body.tenant;
+    const struct tide_tenant_limits limits = tide_limits_get(options->tenant_limits, tenant);
+    const int64_t now_ms = request->started_ns / 1000000;
+    enum tide_err err;
+
+    if (tide_usage_admit(options->usage, tenant, &limits, request->body.bytes.len, now_ms))
+        return TIDE_OK;
+    tide_metric_add(&throttled_rate, 1);
+    /* 503, not 429: Prometheus would drop the samples. */
+    err = tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
+                        "this tenant sends more than %u samples a second (ingestion_rate): send "
+                        "again later",
+                        limits.samples_per_s_max);
+    tide_usage_reject(options->usage, tenant, "ingestion_rate", 1, request->outcome.diag.text,
+                      now_ms);
+    return err;
+}
+
+/* Counts the samples of a request once, even if it is retried. */
+static void count_samples(struct write_request *request)
+{
+    uint64_t samples = 0;
+
+    for (uint32_t i = 0; i < request->staged.count; i++)
+        samples +=
+            request->staged.pushes[i].sample_count + request->staged.pushes[i].histogram_count;
+    if (!request->is_counted)
+        tide_usage_add(request->distributor->options.usage, request->body.tenant, samples);
+    request->is_counted = true;
+}
+
+static void push_done(void *context, const struct tide_push_result *result);
+static void finish(struct write_request *request);
+
+/* Sends the pushes that have their bytes, which are count: all, or those that came back. */
+static void send_pushes(struct write_request *request, uint32_t count)
+{
+    const struct tide_push_sink *sink = request->distributor->options.sink;
+
+    request->pushes_out = count;
+    request->pushes_failed = request->pushes_left = 0;
+    /* The response to the last push ends the request, perhaps before the push has returned. */
+    for (struct tide__staged_push *push = request->staged.pushes; count > 0; push++) {
+        struct tide_buf bytes = push->bytes;
+
+        if (bytes.len == 0)
+            continue;
+        count--;
+        push->request = request;
+        push->bytes = (struct tide_buf){0};
+        tide_trace_begin(&push->span, &request->span.trace);
+        tide_metric_add(&new_series, push->series_count);
+        sink->push(sink->context, push->shard, &bytes, push_done, push);
+    }
+    if (sink->flush != NULL)
+        sink->flush(sink->context);
+}
+
+/* Stages the body and sends the pushes. Nothing is sent unless all of it could be staged. */
+static void run(struct write_request *request)
+{
+    struct tide__staged *staged = &request->staged;
+    enum tide_err err =
+        tide__stage(request->distributor->stagers, &request->body, &request->outcome, staged);
+
+    if (err == TIDE_ERR_NO_MEMORY)
+        request->outcome.diag.text[0] = '\0'; /* It names a bad series at most. */
+    if (err == TIDE_OK)
+        err = grow_inflight(request);
+    if (err != TIDE_OK) {
+        refuse(request, err);
+        return;
+    }
+    count_samples(request);
+    if (staged->count == 0) {
+        finish(request);
+        return;
+    }
+    send_pushes(request, staged->count);
+}
+
+/* ---- The responses of the shards ---- */
+
+/* Returns whether the response should give this reason rather than the one recorded so far. A
+ * reason that lets the sender try again goes first; else the first series decides. */
+static bool goes_first(const struct write_request *request, uint32_t item, enum tide_err why)
+{
+    const bool again = tide_err_http_status(why) == 503;
+    const bool had_again =
+        request->refused_why != TIDE_OK && tide_err_http_status(request->refused_why) == 503;
+
+    return again == had_again ? item < request->first_refused : again;
+}
+
+/* Counts a data point whose samples were rejected, once for all of them. */
+static void count_refused_point(struct write_request *request, uint32_t point)
+{
+    struct tide_buf *bits = &request->refused_points;
+    const size_t at = point / 8;
+    const uint8_t bit = (uint8_t)(1u << point % 8);
+
+    if (point == UINT32_MAX)
+        return;
+    if (at >= bits->len && tide_buf_reserve(bits, at + 1 - bits->len) != NULL) {
+        memset(bits->ptr + bits->len, 0, at + 1 - bits->len);
+        bits->len = at + 1;
+    }
+    if (at < bits->len && (bits->ptr[at] & bit) != 0)
+        return;
+    request->outcome.points_refused++;
+    if (at < bits->len)
+        bits->ptr[at] |= bit;
+}
+
+static void count_refused(struct write_request *request, const struct tide__staged_push *push,
+                          const struct tide_push_result *result)
+{
+    uint32_t refused = 0, histograms_refused = 0;
+
+    for (uint32_t i = 0; i < result->reject_count; i++) {
+        const struct tide_push_reject *reject = &result->rejects[i];
+
+        if (reject->why == TIDE_ERR_EXISTS && request->body.replaces)
+            continue; /* It is stored, as any write is, beside what blocks have for its time. */
+        refused++;
+        histograms_refused += reject->index >= push->sample_count;
+        request->has_conflict |= reject->why == TIDE_ERR_DUPLICATE_TIMESTAMP;
+        if (reject->why == TIDE_ERR_NOT_FOUND) {
+            request->reference_lost = true;
+            continue;
+        }
+        request->outcome.client_errors.counts[tide__client_error_of(reject->why)]++;
+        if (request->body.protocol->may_store_part)
+            count_refused_point(request, push->items[reject->index]);
+        if (push->items[reject->index] == UINT32_MAX)
+            request->info_why = reject->why;
+        if (goes_first(request, push->items[reject->index], reject->why)) {
+            request->first_refused = push->items[reject->index];
+            request->refused_why = reject->why;
+        }
+    }
+    request->outcome.samples_refused += refused;
+    request->outcome.samples_written += push->sample_count - (refused - histograms_refused);
+    request->outcome.histograms_written += push->histogram_count - histograms_refused;
+    request->outcome.exemplars_written += push->exemplar_count - result->exemplar_reject_count;
+    request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_EXEMPLAR_REFUSED] +=
+        result->exemplar_reject_count;
+}
+
+static void remember_stored(struct tide_ref_cache *cache, const struct tide__staged_push *push,
+                            const struct tide_push_result *result)
+{
+    for (uint32_t i = 0; i < push->stored_count; i++) {
+        const uint32_t ref = push->stored[i].ref;
+        const uint32_t series = ref & ~TIDE_PUSH_NEW;
+
+        if ((ref & TIDE_PUSH_NEW) == 0)
+            tide__ref_cache_put(cache, push->stored[i].key, push->shard, ref);
+        else if (series < result->new_ref_count && result->new_refs[series] != TIDE_PUSH_NEW)
+            tide__ref_cache_put(cache, push->stored[i].key, push->shard, result->new_refs[series]);
+    }
+}
+
+static void end_push_span(const struct tide__staged_push *push, enum tide_err err)
+{
+    char shard[16];
+    struct tide_label pair = {TIDE_SLICE("shard"), {NULL, 0}};
+
+    if (!tide_trace_is_recorded(&push->span.trace))
+        return;
+    snprintf(shard, sizeof(shard), "%u", push->shard);
+    pair.value = tide_slice_str(shard);
+    tide_trace_end(&push->span, "push", TIDE_TRACE_CLIENT, err != TIDE_OK,
+                   (struct tide_labels){&pair, 1});
+}
+
+static void push_done(void *context, const struct tide_push_result *result)
+{
+    struct tide__staged_push *push = context;
+    struct write_request *request = push->request;
+    bool last;
+
+    end_push_span(push, result->err);
+    for (uint32_t i = 0; i < result->new_ref_count; i++) {
+        if (result->new_refs[i] != TIDE_PUSH_NEW)
+            tide__ref_cache_put(request->distributor->cache, push->keys[i], push->shard,
+                                result->new_refs[i]);
+    }
+    if (result->err == TIDE_OK)
+        remember_stored(request->distributor->cache, push, result);
+    push->index = result->index;
+    if (result->rest != NULL) {
+        push->bytes = *result->rest;
+        *result->rest = (struct tide_buf){0};
+    }
+    pthread_mutex_lock(&request->lock);
+    request->pushes_failed += result->err != TIDE_OK;
+    request->pushes_left += push->bytes.len > 0;
+    if (result->err == TIDE_OK)
+        count_refused(request, push, result);
+    else if (request->err == TIDE_OK)
+        request->err = result->err;
+    last = --request->pushes_out == 0;
+    pthread_mutex_unlock(&request->lock);
+    if (last)
+        finish(request);
+}
+
+static int64_t within(int64_t value, int64_t low, int64_t high)
+{
+    return value < low ? low : value > high ? high : value;
+}
+
+/* Returns when to send the request again because it has to wait for its shards: they divide the
+ * last places for new series, or cannot take more old samples until their blocks are written. 0:
+ * its sender is to do so. */
+static int64_t retry_at(const struct write_request *request)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    const int64_t waited_ms = now_ms - request->started_ns / 1000000;
+    const bool blocks = request->err == TIDE_ERR_BUSY;
+    const bool scarce = request->err == TIDE_OK && request->refused_why == TIDE_ERR_SERIES_SCARCE;
+
+    if ((!blocks && !scarce) || waited_ms >= RETRY_MS ||
+        !tide__inflight_may_wait(request->distributor->inflight))
+        return 0;
+    return now_ms + (blocks ? within(waited_ms, BLOCKS_PAUSE_MS_MIN, BLOCKS_PAUSE_MS_MAX)
+                            : within(waited_ms / 2, SCARCE_PAUSE_MS_MIN, SCARCE_PAUSE_MS_MAX));
+}
+
+/* Returns whether the request is to be sent again, to replace the values that it conflicts with.
+ * Replacing is slower than appending and rarely needed, so it is never tried first. */
+static bool must_replace(const struct write_request *request)
+{
+    return request->has_conflict && request->body.protocol->last_write_wins &&
+           !request->body.replaces && tide_format() >= TIDE_FORMAT_RESULTS;
+}
+
+/* Responds to the request after all its pushes have completed, or retries it. */
+static void finish(struct write_request *request)
+{
+    const bool again =
+        request->err == TIDE_OK && request->reference_lost && !request->body.with_labels;
+
+    request->sends_rest =
+        request->err == TIDE_ERR_BUSY && request->pushes_left == request->pushes_failed;
+    request->slow.due_ms = again ? 0 : retry_at(request);
+    if (request->sends_rest && request->slow.due_ms != 0) {
+        tide__slow_add(request->distributor, request);
+        return;
+    }
+    if (request->err != TIDE_OK)
+        request->outcome.diag.text[0] = '\0'; /* A bad series is not why a push has failed. */
+    /* The limit of series rejects single samples; only the limit of tenants rejects a push. */
+    if (request->err == TIDE_ERR_LIMIT) {
+        request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LIMIT]++;
+        tide_diag_set(&request->outcome.diag, "no more tenants are accepted (limits.max_tenants)");
+    }
+    if (request->err == TIDE_ERR_BUSY)
+        tide_diag_set(&request->outcome.diag,
+                      "old samples have to wait until blocks are written: send again");
+    if (again || request->slow.due_ms != 0 ||
+        (request->err == TIDE_OK && request->first_refused != UINT32_MAX)) {
+        tide__slow_add(request->distributor, request);
+    } else if (request->err != TIDE_OK) {
+        respond_error(request, request->err);
+    } else if (request->outcome.series_refused > 0 || request->outcome.diag.text[0] != '\0') {
+        respond_partial(request, TIDE_ERR_INVALID);
+    } else {
+        respond_stored(request);
+    }
+}
+
+/* Names the series of the first rejected sample in the response, by reading the body again. */
+static void name_refused(struct write_request *request)
+{
+    struct tide__write_outcome *outcome = &request->outcome;
+    const uint64_t samples =
+        outcome->samples_refused + outcome->samples_written + outcome->histograms_written;
+    const struct tide_diag before = outcome->diag;
+    struct tide_buf name = {0};
+
+    tide__stage_print(request->distributor->stagers, &request->body, request->first_refused, &name);
+    outcome->diag.text[0] = '\0';
+    tide_diag_set(&outcome->diag, "%llu of %llu samples refused; first in %.*s: %s",
+                  (unsigned long long)outcome->samples_refused, (unsigned long long)samples,
+                  TIDE_SLICE_ARGS(tide_buf_view(&name)),
+                  request->refused_why == TIDE_ERR_LIMIT
+                      ? "more than 10 million series or 28 GiB of samples of a tenant in a shard"
+                      : tide_err_text(request->refused_why));
+    if (request->refused_why == TIDE_ERR_SERIES_LIMIT ||
+        request->refused_why == TIDE_ERR_METRIC_LIMIT)
+        tide_usage_reject(request->distributor->options.usage, request->body.tenant,
+                          request->refused_why == TIDE_ERR_SERIES_LIMIT
+                              ? "max_global_series_per_user"
+                              : "max_global_series_per_metric",
+                          outcome->samples_refused, outcome->diag.text, tide_clock_mono_ms());
+    if (before.text[0] != '\0' && request->body.protocol->may_store_part) {
+        const struct tide_diag refused = outcome->diag;
+
+        outcome->diag.text[0] = '\0';
+        tide_diag_set(&outcome->diag, "%s; and %s", before.text, refused.text);
+    }
+    tide_buf_deinit(&name);
+}
+
+/* Sends the whole request again: a sample that is stored twice changes nothing. */
+static void run_retry(struct write_request *request)
+{
+    tide__staged_free(&request->staged);
+    tide_buf_reset(&request->refused_points);
+    request->reference_lost = request->has_conflict = false;
+    request->err = TIDE_OK;
+    request->outcome = (struct tide__write_outcome){0};
+    request->first_refused = UINT32_MAX;
+    request->refused_why = TIDE_OK;
+    run(request);
+}
+
+void tide__write_finish_slow(struct write_request *request)
+{
+    const bool again = request->reference_lost && !request->body.with_labels;
+    const bool replaces = must_replace(request);
+
+    if (request->sends_rest) {
+        request->err = TIDE_OK;
+        send_pushes(request, request->pushes_left);
+        return;
+    }
+    if (again) /* A shard has dropped a series that had no samples left. */
+        request->body.with_labels = true;
+    if (replaces)
+        request->body.replaces = true;
+    if (again || replaces || request->slow.due_ms != 0) {
+        run_retry(request);
+        return;
+    }
+    name_refused(request);
+    respond_partial(request, request->refused_why);
+}
+
+/* ---- Admission ---- */
+
+static void respond_http(void *context, int status, const char *content_type, struct tide_buf *body)
+{
+    tide_http_respond(context, status, content_type, body);
+}
+
+static void respond_token(void *context, const char *token)
+{
+    tide_http_add_header(context, TIDE__TOKEN_HEADER, token);
+}
+
+struct tide__write_caller tide__http_caller(struct tide_http_exchange *x)
+{
+    return (struct tide__write_caller){.context = x,
+                                       .respond = respond_http,
+                                       .token = respond_token,
+                                       .address = tide_http_peer(x),
+                                       .agent = tide_http_header(x, "User-Agent"),
+                                       .traceparent = tide_http_header(x, "traceparent")};
+}
+
+enum tide_err tide__reject_extra_label(const struct tide_http_exchange *x, struct tide_diag *diag)
+{
+    struct tide_slice label;
+
+    for (size_t at = 0; tide_http_param_next(x, "extra_label", &at, &label);)
+        if (label.len > 0)
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "the parameter extra_label is only supported for lines of text: "
+                                 "add the label in the sender, or with write_relabel_configs");
+    return TIDE_OK;
+}
+
+void tide__write(struct tide_distributor *distributor, const struct tide__write_caller *caller,
+                 const struct tide__write_body *body, enum tide_err err,
+                 const struct tide_diag *diag)
+{
+    struct write_request *request = tide_mem_new(sizeof(*request));
+
+    if (request == NULL) {
+        static const struct tide__write_outcome nothing;
+        struct tide_buf text = {0};
+        const char *type = body->protocol->respond(caller->context, 503, NULL, &nothing, &text);
+
+        caller->respond(caller->context, 503, type, &text);
+        return;
+    }
+    request->distributor = distributor;
+    request->caller = *caller;
+    request->body = *body;
+    request->first_refused = UINT32_MAX;
+    request->started_ns = tide_clock_mono_ns();
+    tide_trace_begin_request(&request->span, caller->traceparent);
+    pthread_mutex_init(&request->lock, NULL);
+    tide_metric_add(&received_bytes, (int64_t)body->bytes.len);
+
+    if (err != TIDE_OK)
+        request->outcome.diag = *diag;
+    else
+        err = tide_tenant_writable(body->tenant, &request->outcome.diag);
+    if (err == TIDE_OK)
+        err = acquire_inflight(request);
+    if (err == TIDE_OK && distributor->options.admit != NULL)
+        err =
+            distributor->options.admit(distributor->options.admit_context, &request->outcome.diag);
+    if (err == TIDE_OK)
+        err = check_rate(request);
+    if (err != TIDE_OK) {
+        refuse(request, err);
+        return;
+    }
+    run(request);
+}

@@ -1,0 +1,342 @@
+#include "output_series_private.h"
+
+#include "alerts_private.h"
+#include "labels_private.h"
+
+#include "tide/base/mem.h"
+
+/* A push is sent at most this often if shards have forgotten its references. */
+#define TRIES 3
+/* Maximum number of samples for a shard at once, and most bytes of their labels and histograms.
+ * They have to fit into a push, also when it is decoded. */
+#define PART_MAX 20000u
+#define PART_BYTES_MAX ((size_t)12 << 20)
+
+struct tide__output {
+    struct tide_map_node node;
+    struct tide_hash128 identity;
+    struct tide_labels labels; /* Owned: one block. */
+    uint32_t shard;
+    uint32_t ref;  /* TIDE_PUSH_NEW: the shard's reference is not known. */
+    uint32_t turn; /* The last evaluation that had it. */
+    bool written;  /* The current value is stored, or rejected permanently. */
+    bool known;    /* The store has samples of the series. */
+    bool waits;    /* The store may take the value later. */
+    uint64_t bits; /* The bits of the value. */
+    const struct tide_histogram *histogram;
+};
+
+static void output_free(void *entry)
+{
+    struct tide__output *output = entry;
+
+    tide_mem_free((void *)(uintptr_t)output->labels.pairs);
+    tide_mem_free(output);
+}
+
+void tide__outputs_deinit(struct tide__outputs *outputs)
+{
+    tide_map_clear(&outputs->series, output_free);
+    tide_buf_deinit(&outputs->names);
+    *outputs = (struct tide__outputs){0};
+}
+
+void tide__outputs_begin(struct tide__outputs *outputs)
+{
+    outputs->turn++;
+}
+
+/* ---- Finding series ---- */
+
+/* Returns the series with these labels, which is added if it is new. */
+static enum tide_err find(struct tide__outputs *outputs, const struct tide__appender *store,
+                          struct tide_slice tenant, struct tide_labels labels,
+                          struct tide__output **out)
+{
+    const struct tide_hash128 identity = tide_labels_identity(tenant, labels, store->identity_seed);
+    struct tide__output *output = tide_map_get(&outputs->series, TIDE_MAP_KEY(identity));
+
+    *out = output;
+    if (output != NULL)
+        return TIDE_OK;
+    output = tide_mem_alloc(sizeof(*output));
+    if (output == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *output = (struct tide__output){.identity = identity,
+                                    .shard = tide_shard_of(identity, store->sink->shard_count),
+                                    .ref = TIDE_PUSH_NEW,
+                                    .turn = outputs->turn - 1};
+    if (!tide__pairs_copy(labels, &output->labels) ||
+        tide_map_insert(&outputs->series, &output->node, TIDE_MAP_KEY(output->identity)) !=
+            TIDE_OK) {
+        output_free(output);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    *out = output;
+    return TIDE_OK;
+}
+
+enum tide_err tide__outputs_add(struct tide__outputs *outputs, const struct tide__appender *store,
+                                struct tide_slice tenant, struct tide_labels labels, double value,
+                                const struct tide_histogram *histogram)
+{
+    struct tide__output *output;
+    enum tide_err err = find(outputs, store, tenant, labels, &output);
+
+    if (err != TIDE_OK)
+        return err;
+    if (output->turn == outputs->turn)
+        return TIDE_ERR_EXISTS;
+    if (!output->known)
+        tide__names_add(&outputs->names, labels);
+    output->turn = outputs->turn;
+    output->written = false;
+    output->bits = tide_value_bits(value);
+    output->histogram = histogram;
+    return TIDE_OK;
+}
+
+enum tide_err tide__outputs_remember(struct tide__outputs *outputs,
+                                     const struct tide__appender *store, struct tide_slice tenant,
+                                     struct tide_labels labels)
+{
+    struct tide__output *output;
+    enum tide_err err = find(outputs, store, tenant, labels, &output);
+
+    if (err == TIDE_OK)
+        output->known = true;
+    return err;
+}
+
+/* ---- Writing ---- */
+
+/* The outputs in the push for one shard. */
+struct part {
+    struct tide__output **series;     /* The new series, */
+    struct tide__output **floats;     /* the series of each float sample, */
+    struct tide__output **histograms; /* and of each histogram. */
+    size_t series_count, float_count, histogram_count;
+    size_t bytes; /* About what they take. */
+};
+
+struct writing {
+    struct tide__outputs *const *list;
+    size_t count;
+    struct part *parts;                 /* One for each shard, */
+    struct tide_push_builder *builders; /* like these. */
+    uint64_t *refused;
+};
+
+static void take_result(void *context, uint32_t shard, const struct tide_push_result *result)
+{
+    const struct writing *writing = context;
+    const struct part *part = &writing->parts[shard];
+    const size_t count = part->float_count + part->histogram_count;
+
+    for (size_t i = 0; i < part->series_count && i < result->new_ref_count; i++)
+        part->series[i]->ref = result->new_refs[i];
+    for (size_t i = 0; i < count; i++) {
+        struct tide__output *output =
+            i < part->float_count ? part->floats[i] : part->histograms[i - part->float_count];
+
+        output->written = output->known = true;
+        output->waits = false;
+    }
+    for (size_t i = 0; i < result->reject_count && result->rejects[i].index < count; i++) {
+        const size_t at = result->rejects[i].index;
+        struct tide__output *output =
+            at < part->float_count ? part->floats[at] : part->histograms[at - part->float_count];
+
+        if (result->rejects[i].why == TIDE_ERR_NOT_FOUND) { /* The reference is lost. */
+            output->ref = TIDE_PUSH_NEW;
+            output->written = false;
+        } else if (result->rejects[i].why != TIDE_ERR_EXISTS) { /* EXISTS: it is stored. */
+            output->waits = tide__push_error_is_transient(result->rejects[i].why);
+            (*writing->refused)++;
+        }
+    }
+}
+
+/* Returns about how many bytes an output takes in a push. */
+static size_t size_of(const struct tide__output *output)
+{
+    const struct tide_histogram *h = output->histogram;
+    const size_t count = (output->ref & TIDE_PUSH_NEW) != 0 ? output->labels.count : 0;
+    size_t bytes = count * sizeof(struct tide_label);
+
+    for (size_t i = 0; i < count; i++)
+        bytes += output->labels.pairs[i].name.len + output->labels.pairs[i].value.len;
+    if (h != NULL)
+        bytes += sizeof(*h) + 2 * sizeof(double) *
+                                  ((size_t)h->positive_count + h->negative_count + h->custom_count);
+    return bytes;
+}
+
+static void add_sample(const struct writing *writing, struct tide__output *output, int64_t ts_ms)
+{
+    struct tide_push_builder *builder = &writing->builders[output->shard];
+    struct part *part = &writing->parts[output->shard];
+    uint32_t ref = output->ref;
+
+    if ((ref & TIDE_PUSH_NEW) != 0) {
+        ref = tide_push_add_series(builder, output->identity, output->labels) | TIDE_PUSH_NEW;
+        part->series[part->series_count++] = output;
+    }
+    if (output->histogram != NULL) {
+        tide_push_add_histogram(builder, ref, ts_ms, output->histogram);
+        part->histograms[part->histogram_count++] = output;
+        return;
+    }
+    tide_push_add_sample(builder, ref, ts_ms, output->bits);
+    part->floats[part->float_count++] = output;
+}
+
+/* Makes pushes of the outputs that are not written yet, as far as they have room. */
+static enum tide_err make_parts(const struct writing *writing, int64_t ts_ms,
+                                struct tide_arena *arena, uint32_t shard_count)
+{
+    size_t *counts = tide_arena_new_array(arena, shard_count, sizeof(*counts));
+
+    if (counts == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < writing->count; i++)
+        TIDE_MAP_EACH (const struct tide__output, output, &writing->list[i]->series)
+            counts[output->shard] += !output->written;
+    for (uint32_t s = 0; s < shard_count; s++) {
+        struct part *part = &writing->parts[s];
+
+        if (counts[s] > PART_MAX)
+            counts[s] = PART_MAX;
+        if (counts[s] == 0)
+            continue;
+        part->series = tide_arena_alloc(arena, 3 * counts[s] * sizeof(struct tide__output *));
+        if (part->series == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        part->floats = part->series + counts[s];
+        part->histograms = part->floats + counts[s];
+    }
+    for (size_t i = 0; i < writing->count; i++)
+        TIDE_MAP_EACH (struct tide__output, output, &writing->list[i]->series) {
+            struct part *part = &writing->parts[output->shard];
+            const size_t bytes = output->written ? 0 : size_of(output);
+
+            if (bytes > PART_BYTES_MAX) { /* No push has room for it. */
+                output->written = true;
+                (*writing->refused)++;
+            }
+            if (output->written || counts[output->shard] == 0 || part->bytes > PART_BYTES_MAX)
+                continue;
+            counts[output->shard]--;
+            part->bytes += bytes;
+            add_sample(writing, output, ts_ms);
+        }
+    return TIDE_OK;
+}
+
+static bool are_announced(struct tide__outputs *const *list, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        if (list[i]->are_announced)
+            return true;
+    return false;
+}
+
+/* Sends what is not written yet, once. */
+static enum tide_err write_once(struct tide__outputs *const *list, size_t count,
+                                const struct tide__appender *store, struct tide_slice tenant,
+                                int64_t ts_ms, uint64_t *refused)
+{
+    const uint32_t shard_count = store->sink->shard_count;
+    const bool late = are_announced(list, count);
+    struct tide_arena *arena = tide_arena_new(0);
+    struct writing writing = {.list = list, .count = count, .refused = refused};
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    if (arena != NULL) {
+        writing.parts = tide_arena_new_array(arena, shard_count, sizeof(*writing.parts));
+        writing.builders = tide_arena_new_array(arena, shard_count, sizeof(*writing.builders));
+    }
+    if (writing.parts != NULL && writing.builders != NULL)
+        err = make_parts(&writing, ts_ms, arena, shard_count);
+    if (err == TIDE_OK)
+        err = tide__push_all(store, tenant, late, writing.builders, take_result, &writing);
+    for (uint32_t s = 0; writing.builders != NULL && s < shard_count; s++)
+        tide_push_builder_deinit(&writing.builders[s]);
+    tide_arena_free(arena);
+    return err;
+}
+
+static size_t count_unwritten(struct tide__outputs *const *list, size_t count)
+{
+    size_t unwritten = 0;
+
+    for (size_t i = 0; i < count; i++)
+        TIDE_MAP_EACH (const struct tide__output, output, &list[i]->series)
+            unwritten += !output->written;
+    return unwritten;
+}
+
+static bool has_waiting(const struct tide__outputs *outputs)
+{
+    TIDE_MAP_EACH (const struct tide__output, output, &outputs->series)
+        if (output->waits)
+            return true;
+    return false;
+}
+
+/* Forgets series: those that the store has never had, or those that the evaluation lacks. */
+static void forget(struct tide__outputs *outputs, bool unknown)
+{
+    TIDE_MAP_EACH (struct tide__output, output, &outputs->series)
+        if (unknown ? !output->known : output->turn != outputs->turn) {
+            tide_map_remove(&outputs->series, &output->node);
+            output_free(output);
+        }
+}
+
+void tide__outputs_abort(struct tide__outputs *outputs)
+{
+    forget(outputs, true);
+}
+
+/* Makes a staleness marker the value of each series that the evaluation lacks. */
+static void add_markers(struct tide__outputs *outputs, bool stale)
+{
+    TIDE_MAP_EACH (struct tide__output, output, &outputs->series) {
+        if (output->turn == outputs->turn)
+            continue;
+        output->written = !stale || !output->known;
+        output->bits = TIDE_STALE_BITS;
+        output->histogram = NULL;
+    }
+}
+
+enum tide_err tide__outputs_write(struct tide__outputs *const *list, size_t count,
+                                  const struct tide__appender *store, struct tide_slice tenant,
+                                  int64_t ts_ms, bool stale, uint64_t *refused,
+                                  struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+    size_t left;
+    int tries = 0;
+
+    for (size_t i = 0; i < count; i++)
+        add_markers(list[i], stale);
+    left = count_unwritten(list, count);
+    while (left > 0 && tries < TRIES && err == TIDE_OK) {
+        const size_t before = left;
+
+        err = write_once(list, count, store, tenant, ts_ms, refused);
+        left = count_unwritten(list, count);
+        tries += left == before;
+    }
+    if (err == TIDE_OK && left > 0)
+        err = TIDE_ERR_UNAVAILABLE;
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "the results were not stored: %s", tide_err_text(err));
+    for (size_t i = 0; i < count; i++) {
+        list[i]->is_partial = has_waiting(list[i]);
+        forget(list[i], false);
+    }
+    return TIDE_OK;
+}

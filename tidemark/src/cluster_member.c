@@ -1,0 +1,337 @@
+#include "cluster_member.h"
+
+#include "ingester_node.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/object/migration.h"
+#include "tide/peerstore/peerstore.h"
+#include "tide/readrpc/readrpc.h"
+#include "tide/shardrpc/push.h"
+
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+/* How long one wait for a map takes, between checks of the stop flag. */
+#define WAIT_MS 500
+/* How long the last writes may take when the process stops. */
+#define END_MS 1000
+
+struct member {
+    const struct config *config;
+    struct cluster_settings *cluster_settings;
+    struct tide_rpc_env *env;
+    struct tide_cluster_view *view;
+    struct tide_peerstore *blocks;
+    struct node *node;    /* NULL: the process is no ingester. */
+    pthread_mutex_t lock; /* Held while node changes or gets a new map, and until view is set. */
+    bool open;            /* Under the lock. */
+    uint64_t identity_seed;
+    uint32_t shard_count;
+    struct tide_push_client *sink;
+    struct tide_cluster_source *source;
+};
+
+void member_report_mismatches(struct member *member)
+{
+    tide_cluster_view_set_mismatched_settings(
+        member->view, cluster_settings_mismatches(member->cluster_settings));
+}
+
+/* Stops the process if the cluster has begun a format level that this program does not support,
+ * which happens to processes that the cluster had lost and forgotten, or if it is an ingester with
+ * a copied directory. The next start reports the same error. */
+static void end_if_excluded(struct member *member)
+{
+    struct tide_diag why = {{0}};
+
+    if (!member->open || !tide_cluster_view_excluded(member->view, &why))
+        return;
+    tide_log(TIDE_LOG_ERROR, "tidemark", "cannot be a member of the cluster; shutting down",
+             "error=%s", why.text);
+    member->open = false; /* Do this only once. */
+    kill(getpid(), SIGTERM);
+}
+
+static void changed(void *context)
+{
+    struct member *member = context;
+    const struct tide_cluster_map *map;
+
+    pthread_mutex_lock(&member->lock);
+    end_if_excluded(member);
+    map = tide_cluster_view_map(member->view);
+    if (map != NULL)
+        cluster_settings_apply_map(member->cluster_settings, map);
+    tide_cluster_view_release(member->view, map);
+    member_report_mismatches(member);
+    if (member->node != NULL)
+        node_map_changed(member->node);
+    pthread_mutex_unlock(&member->lock);
+}
+
+/* Sets the node that gets new maps, and returns the one that got them before. */
+static struct node *node_set(struct member *member, struct node *node)
+{
+    struct node *before;
+
+    pthread_mutex_lock(&member->lock);
+    before = member->node;
+    member->node = node;
+    pthread_mutex_unlock(&member->lock);
+    return before;
+}
+
+/* ---- Opening ---- */
+
+void member_address_write(const char *listen, char out[TIDE_CLUSTER_ADDRESS_BYTES])
+{
+    const char *port = strrchr(listen, ':');
+    const size_t host_bytes = (size_t)(port - listen);
+    char machine[128] = "";
+
+    if (host_bytes == 0 || strncmp(listen, "0.0.0.0:", 8) == 0 || strncmp(listen, "[::]:", 5) == 0)
+        (void)gethostname(machine, sizeof(machine) - 1);
+    snprintf(out, TIDE_CLUSTER_ADDRESS_BYTES, "%s%s", machine, machine[0] != '\0' ? port : listen);
+}
+
+static enum tide_err open_view(struct member *member, struct tide_diag *diag)
+{
+    char address[TIDE_CLUSTER_ADDRESS_BYTES];
+    const struct config *c = member->config;
+    const struct tide_rpc_options rpc = config_rpc(c);
+    struct tide_cluster_view_options view = {.seeds = c->seeds.items,
+                                             .seed_count = (uint32_t)c->seeds.count,
+                                             .roles = c->role_names,
+                                             .address = address,
+                                             .dir = c->data_dir,
+                                             .changed = changed,
+                                             .context = member};
+    enum tide_err err = tide_rpc_env_new(&rpc, &member->env, diag);
+
+    member_address_write(c->advertise != NULL ? c->advertise : c->http_listen, address);
+    view.env = member->env;
+    if (err != TIDE_OK)
+        return err;
+    pthread_mutex_lock(&member->lock);
+    err = tide_cluster_view_new(&view, &member->view, diag);
+    pthread_mutex_unlock(&member->lock);
+    return err;
+}
+
+/* Opens the block store on the disks of the ingesters. */
+static enum tide_err open_blocks(struct member *member, struct tide_diag *diag)
+{
+    const struct config *c = member->config;
+    char folder[4096];
+    const struct tide_peerstore_options options = {
+        .view = member->view,
+        .folder = (c->roles & CONFIG_ROLE_INGESTER) != 0 ? folder : NULL,
+        .disk_free_bytes_min = c->disk_free_bytes_min};
+    enum tide_err err;
+
+    snprintf(folder, sizeof(folder), "%s/blocks", c->data_dir);
+    err = tide_peerstore_new(&options, &member->blocks, diag);
+    if (err == TIDE_OK)
+        tide_objects_migration_set_peerstore(cluster_settings_objects(member->cluster_settings),
+                                             tide_peerstore_objects(member->blocks));
+    return err;
+}
+
+static bool is_local(const char *listen)
+{
+    return strncmp(listen, "127.", 4) == 0 || strncmp(listen, "localhost:", 10) == 0 ||
+           strncmp(listen, "[::1]:", 6) == 0;
+}
+
+static enum tide_err open_node(struct member *member, const _Atomic bool *stop,
+                               struct tide_diag *diag)
+{
+    struct node *node;
+    enum tide_err err = node_open(member->config, member->cluster_settings, member->env,
+                                  member->view, member->blocks, stop, &node, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (member->config->tls.ca == NULL && member->config->join_tokens == NULL &&
+        !is_local(member->config->rpc_listen))
+        tide_log(TIDE_LOG_WARN, "tidemark",
+                 "the RPC port is unauthenticated, so anyone who can reach it can read, write and "
+                 "join the cluster; set "
+                 "cluster.tls or cluster.join_token_file",
+                 "listen=%s", member->config->rpc_listen);
+    (void)node_set(member, node);
+    changed(member); /* The map may have changed since the shards were opened. */
+    return TIDE_OK;
+}
+
+/* Waits for a map, saying why there is none. */
+static enum tide_err await_map(struct member *member, const _Atomic bool *stop,
+                               struct tide_diag *diag)
+{
+    const struct tide_cluster_map *map;
+
+    for (uint32_t waits = 0;; waits++) {
+        struct tide_diag why = {{0}};
+        enum tide_err err = tide_cluster_view_wait(member->view, WAIT_MS, &why);
+
+        if (err == TIDE_OK)
+            break;
+        if (err != TIDE_ERR_TIMEOUT)
+            return tide_diag_err(diag, err, "%s", why.text);
+        if (atomic_load(stop))
+            return TIDE_ERR_CANCELED;
+        if (waits % 10 == 1)
+            tide_log(TIDE_LOG_WARN, "tidemark", "waiting for an ingester to send the cluster map",
+                     "error=%s", why.text);
+    }
+    map = tide_cluster_view_map(member->view);
+    member->identity_seed = map->identity_seed;
+    member->shard_count = map->shard_count;
+    cluster_settings_apply_map(member->cluster_settings,
+                               map); /* This must come before the first use of blocks. */
+    tide_cluster_view_release(member->view, map);
+    return TIDE_OK;
+}
+
+static enum tide_err open_remote(struct member *member)
+{
+    const struct node *node = member->node;
+    const struct tide_ingester_readiness *readiness = node != NULL ? node_readiness(node) : NULL;
+    const uint32_t number = node != NULL ? node_identity(node)->node : 0;
+    const struct tide_push_client_options sink = {.view = member->view,
+                                                  .local =
+                                                      readiness != NULL ? &readiness->sink : NULL,
+                                                  .local_node = number};
+    const struct tide_cluster_source_options source = {.view = member->view,
+                                                       .local =
+                                                           node != NULL ? node_source(node) : NULL,
+                                                       .local_node = number};
+    enum tide_err err = TIDE_OK;
+
+    /* Queriers backfill rules, and restore metadata and exemplars. Each process may write its own
+     * metrics. */
+    if ((member->config->roles &
+         (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER | CONFIG_ROLE_QUERIER)) != 0 ||
+        member->config->metrics_interval_ms > 0)
+        err = tide_push_client_new(&sink, &member->sink);
+    if (err == TIDE_OK && (member->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)
+        err = tide_cluster_source_new(&source, &member->source);
+    return err;
+}
+
+enum tide_err member_open(const struct config *config, struct cluster_settings *cluster_settings,
+                          const _Atomic bool *stop, struct member **out, struct tide_diag *diag)
+{
+    struct member *member = tide_mem_new(sizeof(*member));
+    enum tide_err err;
+
+    if (member == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    member->config = config;
+    member->cluster_settings = cluster_settings;
+    pthread_mutex_init(&member->lock, NULL);
+    err = open_view(member, diag);
+    if (err == TIDE_OK)
+        err = open_blocks(member, diag);
+    if (err == TIDE_OK && (config->roles & CONFIG_ROLE_INGESTER) != 0)
+        err = open_node(member, stop, diag);
+    if (err == TIDE_OK)
+        err = await_map(member, stop, diag);
+    if (err == TIDE_OK)
+        err = open_remote(member);
+    if (err != TIDE_OK) {
+        member_close(member);
+        return err;
+    }
+    pthread_mutex_lock(&member->lock);
+    member->open = true;
+    end_if_excluded(member);
+    pthread_mutex_unlock(&member->lock);
+    *out = member;
+    return TIDE_OK;
+}
+
+void member_end_writes(struct member *member)
+{
+    if (member != NULL && member->sink != NULL)
+        tide_push_client_shutdown(member->sink, END_MS);
+}
+
+void member_close(struct member *member)
+{
+    if (member == NULL)
+        return;
+    tide_cluster_source_free(member->source);
+    tide_push_client_free(member->sink);
+    node_close(node_set(member, NULL));
+    tide_objects_migration_set_peerstore(cluster_settings_objects(member->cluster_settings), NULL);
+    tide_peerstore_free(member->blocks);
+    tide_cluster_view_free(member->view);
+    tide_rpc_env_free(member->env);
+    pthread_mutex_destroy(&member->lock);
+    tide_mem_free(member);
+}
+
+/* ---- Accessors ---- */
+
+const struct tide_push_sink *member_sink(const struct member *member)
+{
+    return member->sink != NULL ? tide_push_client_sink(member->sink) : NULL;
+}
+
+const struct tide_source *member_source(const struct member *member)
+{
+    return member->source != NULL ? tide_cluster_source(member->source) : NULL;
+}
+
+struct tide_cluster_view *member_view(const struct member *member)
+{
+    return member->view;
+}
+
+uint64_t member_identity_seed(const struct member *member)
+{
+    return member->identity_seed;
+}
+
+uint32_t member_shard_count(const struct member *member)
+{
+    return member->shard_count;
+}
+
+/* Writes and queries need every shard. */
+static enum tide_err leaders_ready(const struct member *member, struct tide_diag *diag)
+{
+    const struct tide_cluster_map *map = tide_cluster_view_map(member->view);
+    const uint32_t shards = map->shard_count;
+    uint32_t missing = 0, first = 0;
+
+    for (uint32_t shard = shards; shard-- > 0;) {
+        if (tide_cluster_view_leader(member->view, shard, NULL) != 0)
+            continue;
+        missing++;
+        first = shard;
+    }
+    tide_cluster_view_release(member->view, map);
+    if (missing == 0)
+        return TIDE_OK;
+    return tide_diag_err(
+        diag, TIDE_ERR_UNAVAILABLE,
+        "is not ready: %u of %u shards have no known leader, the first is shard %u", missing,
+        shards, first);
+}
+
+enum tide_err member_ready(const struct member *member, struct tide_diag *diag)
+{
+    const uint32_t needs_leaders =
+        CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER;
+    const struct node *node = member->node;
+    enum tide_err err = node != NULL ? node_ready(node, diag) : TIDE_OK;
+
+    if (err == TIDE_OK && (member->config->roles & needs_leaders) != 0)
+        err = leaders_ready(member, diag);
+    return err;
+}

@@ -1,0 +1,43 @@
+/* The part of a process that belongs to a cluster: its connections and the cluster map. An ingester
+ * also has its shards and the services for other processes here. */
+#ifndef TIDE_TIDEMARK_CLUSTER_MEMBER_H
+#define TIDE_TIDEMARK_CLUSTER_MEMBER_H
+
+#include "cluster_settings.h"
+
+#include "tide/cluster/view.h"
+#include "tide/model/push.h"
+#include "tide/model/source.h"
+#include "tide/object/object.h"
+
+struct member;
+
+/* Opens the member. Waits until there is a map and, for an ingester, until it has joined the
+ * cluster and opened its shards. Returns TIDE_ERR_CANCELED once *stop is set. Errors with diag. */
+TIDE_CHECK_RESULT enum tide_err member_open(const struct config *config,
+                                            struct cluster_settings *cluster_settings,
+                                            const _Atomic bool *stop, struct member **out,
+                                            struct tide_diag *diag);
+/* Reports the number of mismatched settings to the cluster, after a reload. */
+void member_report_mismatches(struct member *member);
+/* Writes the HOST:PORT at which users reach a listener. The host name replaces a wildcard address.
+ */
+void member_address_write(const char *listen, char out[TIDE_CLUSTER_ADDRESS_BYTES]);
+/* Limits to one second how long writes wait for a leader. Call it once all responses are sent. NULL
+ * is allowed. */
+void member_end_writes(struct member *member);
+/* Closes the member. All HTTP requests must have completed. An ingester first transfers its
+ * leadership to other nodes, so that writers need not wait for an election. NULL is allowed. */
+void member_close(struct member *member);
+
+/* Return the interfaces to all shards of the cluster, or NULL if this process needs none. They live
+ * as long as the member. */
+const struct tide_push_sink *member_sink(const struct member *member);
+const struct tide_source *member_source(const struct member *member);
+struct tide_cluster_view *member_view(const struct member *member);
+uint64_t member_identity_seed(const struct member *member);
+uint32_t member_shard_count(const struct member *member);
+/* Returns TIDE_OK if every shard that this process needs can be reached. */
+enum tide_err member_ready(const struct member *member, struct tide_diag *diag);
+
+#endif

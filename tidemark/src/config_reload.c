@@ -1,0 +1,87 @@
+#include "config_reload.h"
+
+#include "memory_management.h"
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+#include "tide/base/slice.h"
+
+TIDE_GAUGE(reload_successful, "tide_config_last_reload_successful", "",
+           "1 if the last configuration reload succeeded, else 0.");
+TIDE_GAUGE(reload_time, "tide_config_last_reload_success_timestamp_seconds", "",
+           "Unix time of the last successful configuration reload.");
+TIDE_GAUGE(restart_keys, "tide_config_keys_pending_restart", "",
+           "Changed configuration keys that take effect only after a restart.");
+
+void process_reload_metrics_register(void)
+{
+    tide_metric_set(&reload_successful, 1);
+    tide_metric_set(&reload_time, tide_clock_wall_ms() / 1000);
+    tide_metric_set(&restart_keys, 0);
+}
+
+/* Applies the keys that are marked CONFIG_RELOADS. */
+static void apply(struct process *process, const struct config *config)
+{
+    const struct tide_write_limits write = process_write_limits(config);
+    const struct tide_querier_limits query = process_query_limits(config);
+
+    tide_log_setup((enum tide_log_level)config->log_level,
+                   (enum tide_log_format)config->log_format);
+    memory_limit_set(config->memory_bytes_max);
+    if (process->distributor != NULL) {
+        tide_distributor_limits_set(process->distributor, &write);
+        tide_distributor_relabel_set(process->distributor, config->tenant_relabel);
+    }
+    if (process->engine != NULL)
+        tide_engine_set_lookback(process->engine, config->query_lookback_ms);
+    if (process->querier != NULL)
+        tide_querier_limits_set(process->querier, &query);
+}
+
+/* Reports the keys that have changed since the start and need a restart. */
+static void report(const struct process *process, const struct config *config)
+{
+    struct tide_buf keys = {0};
+    const size_t count = config_restart_keys(process->config, config, &keys);
+
+    tide_metric_set(&restart_keys, (int64_t)count);
+    if (count > 0 && tide_buf_ok(&keys) == TIDE_OK)
+        tide_log(TIDE_LOG_WARN, "tidemark", "some changed keys need a restart", "keys=%.*s",
+                 TIDE_SLICE_ARGS(tide_buf_view(&keys)));
+    tide_buf_deinit(&keys);
+}
+
+enum tide_err process_reload(struct process *process, struct tide_diag *diag)
+{
+    struct config config;
+    enum tide_err err;
+
+    pthread_mutex_lock(&process->reload_lock);
+    err = config_load(process->flags, &config, diag);
+    if (err == TIDE_OK) {
+        err = process_reload_rules(process, &config, diag);
+        if (err == TIDE_OK && process->auth != NULL)
+            err = tide_auth_reload(process->auth, diag);
+        if (err != TIDE_OK)
+            config_deinit(&config);
+    }
+    if (err == TIDE_OK) {
+        apply(process, &config);
+        report(process, &config);
+        err = cluster_settings_reload(process->cluster_settings, &config);
+        if (process->member != NULL)
+            member_report_mismatches(process->member);
+    }
+    tide_metric_set(&reload_successful, err == TIDE_OK);
+    if (err == TIDE_OK) {
+        tide_metric_set(&reload_time, tide_clock_wall_ms() / 1000);
+        tide_log(TIDE_LOG_INFO, "tidemark", "reloaded the configuration", "file=%s",
+                 process->flags->config_path != NULL ? process->flags->config_path : "none");
+    } else {
+        tide_log(TIDE_LOG_ERROR, "tidemark", "the configuration is invalid, keeping the old one",
+                 "error=%s", diag->text[0] != '\0' ? diag->text : tide_err_text(err));
+    }
+    pthread_mutex_unlock(&process->reload_lock);
+    return err;
+}

@@ -1,0 +1,449 @@
+/* Assembles the HTTP routes of a process, handles its own ones, and starts the server. */
+#include "process.h"
+
+#include "config_reload.h"
+#include "tide/admin/admin.h"
+#include "tide/admin/cluster_status.h"
+#include "tide/base/metrics.h"
+#include "tide/base/number.h"
+#include "tide/codec/json.h"
+#include "tide/shardrpc/client.h"
+#include "tide/web/web.h"
+
+#include <unistd.h>
+
+#define ROUTES_MAX (TIDE_QUERIER_ROUTES_MAX + TIDE_RULER_ROUTES_MAX + TIDE_BACKUP_ROUTES_MAX + 64)
+/* The longest body of a request that needs none. Some clients send one with each request. */
+#define IGNORED_BYTES_MAX 65536u
+/* How long status/cluster waits for the control leader. */
+#define STATUS_TIMEOUT_MS 5000
+
+static void respond_text(struct tide_http_exchange *x, int status, const char *text)
+{
+    struct tide_buf body = {0};
+
+    tide_buf_str(&body, text);
+    tide_http_respond(x, status, "text/plain; charset=utf-8", &body);
+}
+
+/* ---- Requests that InfluxDB clients send before they write ---- */
+
+#define INFLUX_VERSION "1.8.10" /* The version whose protocol Tidemark speaks. */
+
+static void handle_influx_ping(void *context, struct tide_http_exchange *x)
+{
+    (void)context;
+    tide_http_add_header(x, "X-Influxdb-Version", INFLUX_VERSION);
+    respond_text(x, 204, "");
+}
+
+static void handle_influx_health(void *context, struct tide_http_exchange *x)
+{
+    struct tide_diag diag = {{0}};
+    const bool ready = process_ready(context, &diag) == TIDE_OK;
+    struct tide_buf body = {0};
+    struct tide_json json = tide_json(&body);
+
+    tide_json_object_begin(&json);
+    tide_json_field_str(&json, "name", "tidemark");
+    tide_json_field_str(&json, "status", ready ? "pass" : "fail");
+    tide_json_field_str(&json, "message", ready ? "ready for writes" : diag.text);
+    tide_json_field_str(&json, "version", INFLUX_VERSION);
+    tide_json_object_end(&json);
+    tide_http_respond(x, ready ? 200 : 503, "application/json", &body);
+}
+
+/* Responds to every InfluxQL query with an empty result: senders create their database, which is
+ * not needed here, or look whether they may read. */
+static void handle_influx_query(void *context, struct tide_http_exchange *x)
+{
+    struct tide_buf body = {0};
+
+    (void)context;
+    tide_buf_str(&body, "{\"results\":[{\"statement_id\":0}]}\n");
+    tide_http_add_header(x, "X-Influxdb-Version", INFLUX_VERSION);
+    tide_http_respond(x, 200, "application/json", &body);
+}
+
+static void handle_healthy(void *context, struct tide_http_exchange *x)
+{
+    (void)context;
+    respond_text(x, 200, "Tidemark is healthy.\n");
+}
+
+static void handle_ready(void *context, struct tide_http_exchange *x)
+{
+    struct tide_diag diag = {{0}};
+    struct tide_buf body = {0};
+
+    if (process_ready(context, &diag) == TIDE_OK) {
+        respond_text(x, 200, "Tidemark is ready.\n");
+        return;
+    }
+    tide_buf_printf(&body, "Tidemark %s\n", diag.text);
+    tide_http_respond(x, 503, "text/plain; charset=utf-8", &body);
+}
+
+static void handle_reload(void *context, struct tide_http_exchange *x)
+{
+    struct tide_diag diag = {{0}};
+    struct tide_buf body = {0};
+    enum tide_err err = process_reload(context, &diag);
+
+    if (err == TIDE_OK) {
+        respond_text(x, 200, "");
+        return;
+    }
+    tide_buf_printf(&body, "failed to reload the configuration: %s\n",
+                    diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    tide_http_respond(x, 500, "text/plain; charset=utf-8", &body);
+}
+
+static void handle_metrics(void *context, struct tide_http_exchange *x)
+{
+    struct tide_buf body = {0};
+
+    (void)context;
+    tide_metrics_write(&body);
+    if (tide_buf_ok(&body) != TIDE_OK) {
+        tide_buf_deinit(&body);
+        respond_text(x, 503, "out of memory\n");
+        return;
+    }
+    tide_http_respond(x, 200, "text/plain; version=0.0.4; charset=utf-8", &body);
+}
+
+/* Takes body over. */
+static void respond_json(struct tide_http_exchange *x, enum tide_err err,
+                         const struct tide_diag *diag, struct tide_buf *body)
+{
+    const char *content_type;
+
+    if (err == TIDE_OK) {
+        tide_http_respond(x, 200, "application/json", body);
+        return;
+    }
+    tide_buf_deinit(body);
+    tide_http_api_error_body(tide_err_http_status(err),
+                             diag->text[0] != '\0' ? diag->text : tide_err_text(err), body,
+                             &content_type);
+    tide_http_respond(x, tide_err_http_status(err), content_type, body);
+}
+
+/* Lists the calls that this process serves, and what they need. */
+static void handle_routes(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_diag diag = {{0}};
+    struct tide_buf body = {0};
+    struct tide_json json = tide_json(&body);
+
+    (void)context;
+    tide_json_object_begin(&json);
+    tide_json_field_str(&json, "status", "success");
+    tide_json_key_str(&json, "data");
+    tide_http_routes_write(x, &json);
+    tide_json_object_end(&json);
+    respond_json(x, tide_buf_ok(&body), &diag, &body);
+}
+
+static void handle_cluster(void *context, struct tide_http_exchange *x)
+{
+    const struct process *process = context;
+    struct tide_buf body = {0};
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (process->member == NULL) { /* No cluster. */
+        tide_buf_str(&body, "{\"status\":\"success\",\"data\":null}");
+        err = tide_buf_ok(&body);
+    } else {
+        err = tide_cluster_status_response(member_view(process->member), STATUS_TIMEOUT_MS, &body,
+                                           &diag);
+    }
+    respond_json(x, err, &diag, &body);
+}
+
+/* Responds with the blocks of a tenant. If tenant is empty, with those of all. */
+static void answer_blocks(const struct process *process, struct tide_slice tenant,
+                          struct tide_http_exchange *x)
+{
+    struct tide_cluster_catalog everything = {.view = NULL};
+    struct tide_catalog catalog;
+    struct tide_buf body = {0};
+    const struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (!tide_objects_is_configured(cluster_settings_objects(process->cluster_settings))) {
+        tide_buf_str(&body, "{\"status\":\"success\",\"data\":null}");
+        err = tide_buf_ok(&body);
+    } else {
+        if (process->member != NULL) {
+            everything.view = member_view(process->member);
+            catalog = tide_cluster_catalog(&everything);
+        } else {
+            catalog = *tide_ingester_catalog(process->ingester);
+        }
+        err = tide_block_status(&catalog, tenant, everything.view,
+                                tide_admin_compactor(process->admin), &body);
+    }
+    respond_json(x, err, &diag, &body);
+}
+
+static void handle_blocks(void *context, struct tide_http_exchange *x)
+{
+    struct tide_slice tenant;
+    struct tide_buf body = {0};
+    struct tide_diag diag = {{0}};
+    enum tide_err err = tide_tenant_of(x, &tenant, &diag);
+
+    if (err == TIDE_OK)
+        answer_blocks(context, tenant, x);
+    else
+        respond_json(x, err, &diag, &body);
+}
+
+static void handle_limits(void *context, struct tide_http_exchange *x)
+{
+    struct tide_slice tenant;
+    struct tide_diag diag = {{0}};
+    struct tide_buf body = {0};
+    struct tide_json json = tide_json(&body);
+    enum tide_err err = tide_tenant_of(x, &tenant, &diag);
+
+    if (err == TIDE_OK) {
+        tide_json_object_begin(&json);
+        tide_json_field_str(&json, "status", "success");
+        tide_json_key_str(&json, "data");
+        err = process_limits_show(context, tenant, &json, &diag);
+        tide_json_object_end(&json);
+    }
+    respond_json(x, err == TIDE_OK ? tide_buf_ok(&body) : err, &diag, &body);
+}
+
+static void handle_blocks_of_all(void *context, struct tide_http_exchange *x)
+{
+    answer_blocks(context, (struct tide_slice){NULL, 0}, x);
+}
+
+/* Serves /api/v1/status/flags for tools that take this for a Prometheus: how long samples are kept,
+ * and which calls are allowed. */
+static void handle_flags(void *context, struct tide_http_exchange *x)
+{
+    const struct config *c = ((const struct process *)context)->config;
+    const struct tide_diag diag = {{0}};
+    struct tide_buf body = {0};
+    char retention[65];
+
+    retention[tide_duration_format(c->retention.time_ms, retention)] = '\0';
+    tide_buf_printf(&body,
+                    "{\"status\":\"success\",\"data\":{\"query.max-concurrency\":\"%u\","
+                    "\"storage.tsdb.retention.time\":\"%s\",\"web.enable-admin-api\":\"%s\","
+                    "\"web.enable-remote-write-receiver\":\"true\"}}",
+                    c->query_concurrent_max, retention,
+                    c->http_admin == TIDE_HTTP_ADMIN_OFF ? "false" : "true");
+    respond_json(x, tide_buf_ok(&body), &diag, &body);
+}
+
+/* Links of alerts and of Grafana lead to Prometheus' page: ours reads the same parameters. */
+static void handle_graph(void *context, struct tide_http_exchange *x)
+{
+    struct tide_buf location = {0};
+    struct tide_slice influxql;
+
+    if (tide_http_param(x, "q", &influxql)) {
+        handle_influx_query(context, x);
+        return;
+    }
+    tide_buf_str(&location, "./?"); /* Below the same prefix. */
+    tide_buf_slice(&location, tide_http_query_string(x));
+    tide_buf_byte(&location, '\0');
+    if (tide_buf_ok(&location) == TIDE_OK) {
+        tide_http_add_header(x, "Location", (const char *)location.ptr);
+        respond_text(x, 302, "");
+    } else {
+        respond_text(x, 503, "out of memory\n");
+    }
+    tide_buf_deinit(&location);
+}
+
+/* Everything comes from this server. Scripts and styles must be files of their own. */
+#define PAGE_POLICY                                                                                \
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src "        \
+    "'self'; "                                                                                     \
+    "base-uri 'none'; form-action 'none'; frame-ancestors 'self'"
+
+static void handle_web(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_web_file *file = context;
+    /* The names of these files change with their content. */
+    const bool forever = strncmp(file->path, "/assets/", 8) == 0;
+    struct tide_buf body = {0};
+
+    tide_buf_add(&body, file->bytes, file->len);
+    tide_http_add_header(x, "Cache-Control",
+                         forever ? "public, max-age=31536000, immutable" : "no-cache");
+    tide_http_add_header(x, "Content-Security-Policy", PAGE_POLICY);
+    tide_http_add_header(x, "X-Content-Type-Options", "nosniff");
+    tide_http_add_header(x, "Referrer-Policy", "same-origin");
+    tide_http_respond(x, 200, file->content_type, &body);
+}
+
+static size_t add_admin_routes(struct process *process, struct tide_http_route *routes)
+{
+    const struct tide_http_route admin[] = {
+        {"GET,HEAD", "/-/healthy", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
+         handle_healthy, NULL},
+        {"GET,HEAD", "/-/ready", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
+         handle_ready, process},
+        {"POST,PUT", "/-/reload", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
+         handle_reload, process},
+        {"GET", "/metrics", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
+         handle_metrics, NULL},
+        /* These wait for other nodes, so they do not share threads with the health checks. */
+        {"GET", "/api/v1/status/cluster", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_QUERY,
+         IGNORED_BYTES_MAX, handle_cluster, process},
+        {"GET", "/api/v1/status/routes", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
+         IGNORED_BYTES_MAX, handle_routes, NULL},
+        {"GET", "/api/v1/status/blocks", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
+         handle_blocks, process},
+        {"GET", "/api/v1/status/limits", TIDE_HTTP_READ, TIDE_HTTP_POOL_QUERY, IGNORED_BYTES_MAX,
+         handle_limits, process},
+        {"GET", "/api/v1/status/senders", TIDE_HTTP_READ, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
+         process_handle_ha_status, process},
+        {"GET", "/api/v1/admin/blocks", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_QUERY,
+         IGNORED_BYTES_MAX, handle_blocks_of_all, process},
+    };
+    const size_t count = sizeof(admin) / sizeof(admin[0]);
+
+    memcpy(routes, admin, sizeof(admin));
+    return count;
+}
+
+static size_t add_pages(struct process *process, struct tide_http_route *routes)
+{
+    const struct tide_http_route graph[] = {
+        {"GET,HEAD", "/graph", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
+         handle_graph, NULL},
+        {"GET,HEAD", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
+         handle_graph, NULL},
+        {"GET", "/api/v1/status/flags", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
+         IGNORED_BYTES_MAX, handle_flags, process},
+    };
+    /* The last one is there only if it is configured. */
+    size_t count = sizeof(graph) / sizeof(graph[0]) - !process->config->http_status_flags;
+
+    memcpy(routes, graph, count * sizeof(graph[0]));
+    for (const struct tide_web_file *file = tide_web_files; file->path != NULL; file++)
+        routes[count++] = (struct tide_http_route){
+            "GET,HEAD",        file->path, TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN,
+            IGNORED_BYTES_MAX, handle_web, (void *)(uintptr_t)file};
+    return count;
+}
+
+static size_t add_write_routes(struct process *process, struct tide_http_route *routes)
+{
+    const size_t body_bytes_max = process->config->write_body_bytes_max;
+    const struct tide_http_route write[] = {
+        {"POST", "/api/v1/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
+         tide_distributor_write, process->distributor},
+        {"POST", "/api/v1/push", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
+         tide_distributor_write, process->distributor},
+        /* OpenTelemetry: the paths of Prometheus and Mimir, and the one that SDKs use by default.
+         */
+        {"POST", "/api/v1/otlp/v1/metrics", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
+         tide_distributor_otlp, process->distributor},
+        {"POST", "/otlp/v1/metrics", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
+         tide_distributor_otlp, process->distributor},
+        {"POST", "/v1/metrics", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
+         tide_distributor_otlp, process->distributor},
+        {"POST", "/api/v1/import/prometheus", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
+         tide_distributor_import, process->distributor},
+        {"POST,PUT,DELETE", "/api/v1/import/prometheus/**", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE,
+         body_bytes_max, tide_distributor_push, process->distributor},
+        {"POST,PUT,DELETE", "/metrics/**", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
+         tide_distributor_push, process->distributor},
+        {"POST", "/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
+         tide_distributor_influx, process->distributor},
+        {"POST", "/api/v2/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
+         tide_distributor_influx, process->distributor},
+        {"GET", "/ping", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
+         handle_influx_ping, NULL},
+        {"GET", "/health", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
+         handle_influx_health, process},
+        {"POST", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
+         handle_influx_query, NULL},
+    };
+    const size_t count = sizeof(write) / sizeof(write[0]);
+
+    memcpy(routes, write, sizeof(write));
+    return count;
+}
+
+/* Returns where calls go that this process lacks because of its roles; NULL: it has all. */
+static const char *other_calls(const struct process *process)
+{
+    if (process->distributor == NULL && process->querier == NULL)
+        return "samples to a distributor, and queries to a querier";
+    if (process->distributor == NULL)
+        return "samples to a distributor";
+    return process->querier == NULL ? "queries to a querier" : NULL;
+}
+
+enum tide_err process_start_server(struct process *process, struct tide_diag *diag)
+{
+    const struct config *c = process->config;
+    struct tide_http_route routes[ROUTES_MAX];
+    size_t count = add_admin_routes(process, routes);
+    uint32_t cores = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
+    const char *others = other_calls(process);
+    struct tide_diag not_found = {""};
+    struct tide_http_options options = {
+        .listen = c->http_listen,
+        .grpc_listen = process->distributor != NULL ? c->otlp_grpc_listen : NULL,
+        .prefix = "/prometheus",
+        .loop_threads = c->http_threads,
+        .pool_threads = {[TIDE_HTTP_POOL_WRITE] = cores < 2 ? 1 : cores,
+                         [TIDE_HTTP_POOL_QUERY] = c->query_concurrent_max,
+                         [TIDE_HTTP_POOL_ADMIN] = 1,
+                         [TIDE_HTTP_POOL_PROBE] = 2},
+        .pool_queue_max = {[TIDE_HTTP_POOL_WRITE] = 1024,
+                           [TIDE_HTTP_POOL_QUERY] = 1024,
+                           [TIDE_HTTP_POOL_ADMIN] = 256,
+                           [TIDE_HTTP_POOL_PROBE] = 256},
+        .connections_max = c->http_connections_max,
+        .idle_timeout_s = (uint32_t)(c->http_idle_timeout_ms / 1000),
+        .request_timeout_s = (uint32_t)(c->http_read_timeout_ms / 1000),
+        .bodies_bytes_max = c->write_in_flight_bytes_max,
+        .admin = (enum tide_http_admin)c->http_admin,
+        .auth = process->auth,
+        .tenant_required = c->http_tenant_required,
+        .origins = c->http_cors_origins,
+        .not_found = others == NULL ? NULL : not_found.text,
+        .error_body = tide_http_api_error_body};
+
+    if (others != NULL)
+        tide_diag_set(&not_found, "not found: this process only has the role %s. Send %s",
+                      c->role_names, others);
+    if (process->distributor != NULL)
+        count += add_write_routes(process, &routes[count]);
+    if (options.grpc_listen != NULL)
+        routes[count++] = (struct tide_http_route){
+            TIDE_HTTP_GRPC,       TIDE_DISTRIBUTOR_OTLP_METHOD, TIDE_HTTP_WRITE,
+            TIDE_HTTP_POOL_WRITE, c->write_body_bytes_max,      tide_distributor_otlp_grpc,
+            process->distributor};
+    if (process->querier != NULL) {
+        count += tide_querier_routes(process->querier, &routes[count]);
+        options.queue_timeout_ms = tide_querier_timeout_ms;
+        options.queue_timeout_context = process->querier;
+        options.concurrent_max = tide_querier_concurrent_max;
+        options.concurrent_context = process->querier;
+    }
+    if (process->backup != NULL)
+        count += tide_backup_api_routes(process->backup, &routes[count]);
+    if (process->ruler != NULL)
+        count += tide_ruler_routes(process->ruler, &routes[count]);
+    count += add_pages(process, &routes[count]);
+    options.routes = routes;
+    options.route_count = count;
+    return tide_http_server_start(&options, &process->server, diag);
+}

@@ -1,0 +1,376 @@
+#include "process.h"
+
+#include "build_info.h"
+#include "memory_management.h"
+#include "supported_signals.h"
+#include "tide/base/file.h"
+#include "tide/base/log.h"
+#include "tide/ingest/ingest.h"
+
+/* References the distributor remembers: 16-byte slots, so at most 1 GiB. */
+#define CACHE_SERIES_MAX (32u << 20)
+/* A merge should use at most one part in so many of the memory of the process. */
+#define MERGE_MEMORY_PART 8u
+
+/* Returns the number of threads for the Raft groups. These do about half of an ingester's work, and
+ * each of them sends frames of its own. With a thread for each core, a sample of a cluster cost a
+ * tenth more CPU time. */
+static uint32_t loop_threads(uint32_t cores)
+{
+    return cores < 8 ? (cores + 1) / 2 : 4;
+}
+
+struct tide_ingester_options process_ingester_options(const struct config *config,
+                                                      struct tide_objects *objects)
+{
+    return (struct tide_ingester_options){.data_dir = config->data_dir,
+                                          .shard_count = config->shards,
+                                          .loop_threads = loop_threads(config->query_threads),
+                                          .retention = config->retention,
+                                          .tenants = config->tenants,
+                                          .tenant_count = config->tenant_count,
+                                          .selectors = config->selectors,
+                                          .downsamples = config->blocks_downsample &&
+                                                         config->blocks_store != NULL,
+                                          .checkpoint_log_bytes = config->checkpoint_log_bytes,
+                                          .disk_free_bytes_min = config->disk_free_bytes_min,
+                                          .format_after_ms = config->format_after_ms,
+                                          /* One more for TIDE_TENANT_INTERNAL. */
+                                          .tenants_max = config->tenants_max + 1,
+                                          .ahead_max_ms = config->ahead_max_ms,
+                                          .limits = config->limits,
+                                          .signals = *process_signals(),
+                                          .exemplars_max = config->exemplars_per_tenant_max,
+                                          .objects = objects,
+                                          .flush_delay_ms = config->blocks_after_ms,
+                                          .copy_bytes_per_s = config->copy_bytes_per_s,
+                                          .memory_percent = memory_percent,
+                                          .memory_room = memory_available};
+}
+
+struct tide_compactor_options process_compactor_options(const struct config *config,
+                                                        struct cluster_settings *cluster_settings,
+                                                        uint64_t identity_seed)
+{
+    return (struct tide_compactor_options){.signals = *process_signals(),
+                                           .objects = cluster_settings_objects(cluster_settings),
+                                           .identity_seed = identity_seed,
+                                           .threads = config->blocks_compaction_concurrency,
+                                           .bytes_per_s = config->blocks_merge_bytes_per_s,
+                                           .memory_bytes_max =
+                                               config->memory_bytes_max / MERGE_MEMORY_PART,
+                                           .downsamples = cluster_settings_downsamples,
+                                           .tenant_bytes_max = cluster_settings_tenant_bytes_max,
+                                           .context = cluster_settings};
+}
+
+struct tide_storage_options process_source_options(const struct config *config,
+                                                   struct cluster_settings *cluster_settings)
+{
+    const uint32_t both = CONFIG_ROLE_QUERIER | CONFIG_ROLE_INGESTER;
+    const uint64_t share = config->in_cluster && (config->roles & both) == both ? 2 : 1;
+
+    return (struct tide_storage_options){.objects = cluster_settings_objects(cluster_settings),
+                                         .cache_bytes_max = config->blocks_cache_bytes_max / share};
+}
+
+static enum tide_err open_standalone(struct process *process, struct tide_diag *diag)
+{
+    struct tide_ingester_options options = process_ingester_options(
+        process->config, cluster_settings_objects(process->cluster_settings));
+    enum tide_err err;
+
+    options.store_copied = cluster_settings_store_migrated;
+    options.store_context = process->cluster_settings;
+    err = tide_ingester_open(&options, &process->ingester, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    cluster_settings_ingester_set(process->cluster_settings, process->ingester);
+    process->sink = tide_ingester_sink(process->ingester);
+    process->source = tide_ingest_source(process->ingester);
+    process->identity_seed = tide_ingester_identity_seed(process->ingester);
+    process->shard_count = process->sink->shard_count;
+    return TIDE_OK;
+}
+
+static enum tide_err open_member(struct process *process, struct tide_diag *diag)
+{
+    enum tide_err err = member_open(process->config, process->cluster_settings, process->stop,
+                                    &process->member, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    process->sink = member_sink(process->member);
+    process->source = member_source(process->member);
+    process->identity_seed = member_identity_seed(process->member);
+    process->shard_count = member_shard_count(process->member);
+    return TIDE_OK;
+}
+
+/* Checks access to the block store, unless it is a folder or the settings of a cluster name it. If
+ * the server refuses access, the configuration is wrong and the process does not start. If the
+ * server cannot be reached the process starts all the same, because writes and recent queries need
+ * no blocks. */
+static enum tide_err try_store(const struct config *c, struct tide_diag *diag)
+{
+    const struct tide_objects_options options = config_store(c);
+    struct tide_objects *objects;
+    struct tide_diag cause = {{0}};
+    enum tide_err err;
+
+    if (c->in_cluster || c->blocks_store == NULL || strstr(c->blocks_store, "://") == NULL)
+        return TIDE_OK;
+    err = tide_objects_open(&options, &objects, &cause);
+    if (err == TIDE_OK) {
+        tide_objects_close(objects);
+        return TIDE_OK;
+    }
+    if (err != TIDE_ERR_UNAVAILABLE)
+        return tide_diag_err(diag, err, "%s", cause.text);
+    tide_log(TIDE_LOG_WARN, "tidemark", "the block store is unavailable; starting without it",
+             "error=%s", cause.text);
+    return TIDE_OK;
+}
+
+enum tide_err process_open_store(struct process *process, struct tide_diag *diag)
+{
+    const struct config *c = process->config;
+    enum tide_err err = tide_file_mkdirs(c->data_dir, diag);
+
+    if (err == TIDE_OK)
+        err = tide_file_lock(c->data_dir, &process->lock, diag);
+    if (err == TIDE_OK)
+        err = try_store(c, diag);
+    if (err == TIDE_OK)
+        err = cluster_settings_new(c, &process->cluster_settings);
+    if (err == TIDE_OK)
+        err = c->in_cluster ? open_member(process, diag) : open_standalone(process, diag);
+    return err;
+}
+
+static enum tide_err admit(void *context, struct tide_diag *diag)
+{
+    const struct process *process = context;
+    enum tide_err err = memory_admit(diag);
+
+    if (err == TIDE_OK && process->ingester != NULL) {
+        err = tide_ingester_health(process->ingester);
+        if (err != TIDE_OK)
+            tide_diag_set(diag, "writes are refused: %s", tide_err_text(err));
+    }
+    return err;
+}
+
+struct tide_write_limits process_write_limits(const struct config *config)
+{
+    struct tide_write_limits limits = tide_write_limits_default;
+
+    limits.decoded_bytes_max = config->write_decoded_bytes_max;
+    limits.labels_per_series_max = config->labels_per_series_max;
+    limits.label_name_bytes_max = config->label_name_bytes_max;
+    limits.label_value_bytes_max = config->label_value_bytes_max;
+    return limits;
+}
+
+struct tide_querier_limits process_query_limits(const struct config *config)
+{
+    return (struct tide_querier_limits){.timeout_ms = config->query_timeout_ms,
+                                        .lookback_ms = config->query_lookback_ms,
+                                        .resolution_max_ms = config->query_row_max_ms,
+                                        .memory_bytes_max = config->query_memory_bytes_max,
+                                        .samples_max = config->query_samples_max,
+                                        .series_max = config->query_series_max,
+                                        .slow_ms = config->query_slow_ms};
+}
+
+static enum tide_err make_distributor(struct process *process)
+{
+    const struct tide_distributor_options options = {
+        .sink = process->sink,
+        .identity_seed = process->identity_seed,
+        .limits = process_write_limits(process->config),
+        .tenant_limits = cluster_settings_limits(process->cluster_settings),
+        .usage = process->tenant_usage,
+        .tenant_relabel = process->config->tenant_relabel,
+        .cache_series_max = CACHE_SERIES_MAX,
+        .admit = admit,
+        .admit_context = process,
+        .otlp = &process->config->otlp};
+
+    return tide_distributor_new(&options, &process->distributor);
+}
+
+/* Makes the source that reads heads and blocks. If this process has no store, queries that need a
+ * block fail. */
+static enum tide_err make_storage(struct process *process)
+{
+    struct tide_storage_options options =
+        process_source_options(process->config, process->cluster_settings);
+    enum tide_err err;
+
+    options.recent = process->source;
+    options.identity_seed = process->identity_seed;
+    err = tide_storage_new(&options, &process->storage);
+    if (err != TIDE_OK)
+        return err;
+    process->storage_source = tide_storage_source(process->storage);
+    process->source = &process->storage_source;
+    return TIDE_OK;
+}
+
+/* Implements tide_compactor_options.on_demand for the role of a compactor: an ingester that keeps
+ * blocks itself merges those that it leads, without fetching them from others. */
+static bool skips_compaction(void *context)
+{
+    const struct process *process = context;
+
+    return process->member != NULL && (process->config->roles & CONFIG_ROLE_INGESTER) != 0 &&
+           tide_objects_is_peerstore(cluster_settings_objects(process->cluster_settings));
+}
+
+static enum tide_err make_admin(struct process *process, struct tide_diag *diag)
+{
+    const struct config *c = process->config;
+    struct tide_admin_options options = {
+        .ingester = process->ingester,
+        .view = process->member == NULL ? NULL : member_view(process->member),
+        .compacts = (c->roles & CONFIG_ROLE_COMPACTOR) != 0,
+        .data_dir = c->data_dir,
+        .compactor =
+            process_compactor_options(c, process->cluster_settings, process->identity_seed)};
+
+    options.compactor.on_demand = skips_compaction;
+    options.compactor.on_demand_context = process;
+    return tide_admin_new(&options, &process->admin, diag);
+}
+
+void process_drop_results_cache(void *context)
+{
+    tide_engine_cache_clear(context);
+}
+
+/* Makes what queriers and rulers keep in the logs of the shards. */
+static enum tide_err make_kv(struct process *process)
+{
+    process->kv_client = process->member == NULL
+                             ? tide_ingester_shard_client(process->ingester)
+                             : (struct tide_shard_client){.view = member_view(process->member)};
+    process->kv = tide_shard_client_kv(&process->kv_client);
+    return tide_metric_usage_new(&process->kv, &process->usage);
+}
+
+static enum tide_err make_engine(struct process *process)
+{
+    const struct config *c = process->config;
+    const struct tide_engine_options options = {.threads = c->query_threads,
+                                                .lookback_ms = c->query_lookback_ms,
+                                                .uses_pushdown = c->in_cluster,
+                                                .cache_bytes_max = c->query_cache_bytes_max,
+                                                .selects = tide_metric_usage_record,
+                                                .selects_context = process->usage,
+                                                .use_start_timestamps =
+                                                    c->query_use_start_timestamps};
+    enum tide_err err = tide_engine_new(&options, &process->engine);
+
+    if (err == TIDE_OK)
+        memory_reclaimer_add(process_drop_results_cache, process->engine);
+    return err;
+}
+
+static enum tide_err make_querier(struct process *process)
+{
+    const struct config *c = process->config;
+    const struct tide_querier_options options = {
+        .engine = process->engine,
+        .source = process->source,
+        .tenant = tide_tenants_of,
+        .tokens = {process->identity_seed, process->shard_count},
+        .bounds = process_query_limits(c),
+        .tenant_limits = cluster_settings_limits(process->cluster_settings),
+        .tenant_usage = process->tenant_usage,
+        .total_memory_bytes_max = c->query_total_memory_bytes_max,
+        .version = TIDE_VERSION,
+        .revision = build_revision,
+        .build_date = build_date,
+        .admin = process->admin == NULL ? NULL : tide_admin_api(process->admin),
+        .usage = process->usage,
+        .others = process_peers(process)};
+
+    return tide_querier_new(&options, &process->querier);
+}
+
+static enum tide_err make_backup(struct process *process)
+{
+    const struct tide_backup_api_options options = {
+        .store = {.client = &process->kv_client,
+                  .objects = cluster_settings_objects(process->cluster_settings),
+                  .signals = *process_signals(),
+                  .sharding = {process->identity_seed, process->shard_count},
+                  .temp_dir = process->config->data_dir},
+        .kv = &process->kv,
+        .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),
+        .rule_states = TIDE_SLICE(TIDE_RULER_STATE_KEYS),
+        .source = process->source,
+        .sink = process->sink};
+
+    return tide_backup_api_new(&options, &process->backup);
+}
+
+/* Creates the query engine, and the ruler, which also serves the rules API on queriers. */
+static enum tide_err make_reader(struct process *process, struct tide_diag *diag)
+{
+    enum tide_err err = make_storage(process);
+
+    if (err == TIDE_OK)
+        err = make_kv(process);
+    if (err == TIDE_OK)
+        err = make_engine(process);
+    return err == TIDE_OK ? process_make_ruler(process, diag) : err;
+}
+
+enum tide_err process_make_roles(struct process *process, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    if ((process->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0)
+        err = make_distributor(process);
+    if (err == TIDE_OK &&
+        (process->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_COMPACTOR)) != 0)
+        err = make_admin(process, diag);
+    if (err == TIDE_OK && (process->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)
+        err = make_reader(process, diag);
+    if (err == TIDE_OK && (process->config->roles & CONFIG_ROLE_QUERIER) != 0)
+        err = make_querier(process);
+    if (err == TIDE_OK && (process->config->roles & CONFIG_ROLE_QUERIER) != 0)
+        err = make_backup(process);
+    return err;
+}
+
+enum tide_err process_ready(const struct process *process, struct tide_diag *diag)
+{
+    enum tide_err err;
+    uint32_t stopped;
+
+    if (atomic_load(process->stop))
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "is not ready: it is stopping");
+    if (process->member != NULL)
+        return member_ready(process->member, diag);
+    err = tide_ingester_health(process->ingester);
+    if (err != TIDE_OK)
+        /* Queries are served; only writes are not ready. */
+        tide_diag_set(diag, "answers queries but refuses writes: %s", tide_err_text(err));
+    stopped = err == TIDE_OK ? tide_ingester_stopped_shards(process->ingester) : 0;
+    if (stopped > 0)
+        return tide_diag_err(diag, TIDE_ERR_NEWER,
+                             "is not ready: the logs of %u shards need a newer version of Tidemark",
+                             stopped);
+    return err;
+}
+
+enum tide_err process_open_access(struct process *process, struct tide_diag *diag)
+{
+    const char *path = process->config->web_config_file;
+
+    return path == NULL ? TIDE_OK : tide_auth_open(path, &process->auth, diag);
+}

@@ -1,0 +1,21 @@
+/* Evaluates pushed-down subexpressions in an ingester of a cluster, over its heads and the blocks
+ * of its shards. */
+#ifndef TIDE_TIDEMARK_PUSHDOWN_SETUP_H
+#define TIDE_TIDEMARK_PUSHDOWN_SETUP_H
+
+#include "cluster_settings.h"
+#include "config.h"
+
+#include "tide/model/source.h"
+
+struct pushdown;
+/* heads: borrowed until close. */
+TIDE_CHECK_RESULT enum tide_err pushdown_open(const struct config *config,
+                                              struct cluster_settings *cluster_settings,
+                                              const struct tide_source *heads,
+                                              struct pushdown **out);
+void pushdown_close(struct pushdown *pushdown); /* NULL is allowed. */
+/* Returns a source that handles pushdown requests, and forwards everything else to the heads. */
+const struct tide_source *pushdown_source(const struct pushdown *pushdown);
+
+#endif

@@ -1,9 +1,0 @@
-#ifndef TIDEMARK_SIGNALS_H
-#define TIDEMARK_SIGNALS_H
-
-#include "tide/signal/signal.h"
-
-/* Returns the signals that this program supports. */
-const struct tide_signals *process_signals(void);
-
-#endif

@@ -1,0 +1,30 @@
+/* Remembers where the blocks of a process without a cluster are, in the file DATA/blocks-store. If
+ * the configuration names another store, blocks are copied into it as in a cluster. */
+#ifndef TIDE_TIDEMARK_STANDALONE_OBJECT_STORE_H
+#define TIDE_TIDEMARK_STANDALONE_OBJECT_STORE_H
+
+#include "config.h"
+
+#include "tide/base/slice.h"
+
+/* Both are settings for config_with_settings(). */
+struct store_locations {
+    struct tide_buf store;    /* Empty: there is no store. */
+    struct tide_buf previous; /* The source of a migration. Empty: there is none. */
+};
+void store_locations_deinit(struct store_locations *locations);
+
+/* Selects the stores that config names, and persists them. identity and mark are those of the store
+ * in use; mark is 0 if there is none. If the store of config cannot be used, this returns an error
+ * with diag, and *out has the stores that were used before. The caller frees *out in any case.
+ * Blocks for some seconds if a new store does not respond. */
+TIDE_CHECK_RESULT enum tide_err store_standalone_select(const struct config *config,
+                                                        uint64_t identity, uint64_t mark,
+                                                        struct store_locations *out,
+                                                        struct tide_diag *diag);
+/* Records that the migration is complete. */
+TIDE_CHECK_RESULT enum tide_err store_standalone_migrated(const char *data_dir,
+                                                          struct store_locations *locations,
+                                                          struct tide_diag *diag);
+
+#endif
