@@ -60,7 +60,7 @@ class Docs(unittest.TestCase):
         cls.exposition = text + cls.node.get("/metrics").body.decode()
         cls.names = set(re.findall(r"^# TYPE (\S+) ", cls.exposition, re.M))
         # Those that a process has only with other settings, such as S3, or in other builds.
-        for source in ROOT.glob("*/**/src/*.c"):
+        for source in ROOT.glob("*/**/src/**/*.c"):
             cls.names.update(re.findall(r'TIDE_(?:COUNTER|GAUGE|HISTOGRAM_SECONDS)\(\s*\w+,\s*"(\w+)"', source.read_text(encoding="utf-8")))
         cls.names.add("tide_allocator_bytes")
 
