@@ -59,13 +59,10 @@ enum tide_err tide__rpc_unwrap(grpc_byte_buffer *bytes, struct tide_buf *out)
 
 void tide__rpc_detail(char out[TIDE__RPC_DETAIL_BYTES_MAX + 1], const char *text)
 {
-    size_t len = text == NULL ? 0 : strlen(text);
+    const char *whole = text == NULL ? "" : text;
+    const size_t len = tide_slice_cut_utf8(tide_slice_str(whole), TIDE__RPC_DETAIL_BYTES_MAX).len;
 
-    len = tide_slice_cut_utf8((struct tide_slice){(const uint8_t *)text, len},
-                              TIDE__RPC_DETAIL_BYTES_MAX)
-              .len;
-    if (len > 0)
-        memcpy(out, text, len);
+    memcpy(out, whole, len);
     out[len] = '\0';
 }
 
