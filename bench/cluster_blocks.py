@@ -151,7 +151,7 @@ def measure_disk(options, new_cluster):
             tidy(nodes, reader)
             rest[name], most[name] = used(), max(using.results)
     return {"disk_bytes_one": rest["one"], "disk_ratio": rest["cluster"] / rest["one"],
-            "disk_ratio_while_merging": most["cluster"] / rest["one"], "disk_ratio_while_merging_one": most["one"] / rest["one"],
+            "disk_ratio_while_compacting": most["cluster"] / rest["one"], "disk_ratio_while_compacting_one": most["one"] / rest["one"],
             "disk_ratio_while_importing": importing["cluster"] / rest["one"],
             "disk_ratio_while_importing_one": importing["one"] / rest["one"]}
 

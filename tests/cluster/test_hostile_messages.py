@@ -65,7 +65,7 @@ def broken_control_messages(cluster_map):
         "Admin": (message({1: 99}), message({1: 5, 8: b"no setting"}), message({1: 0, 2: 99}), message({1: 3, 2: 1, 3: 2, 4: 5000})),
         "Report": (message({1: 99}), message({1: 1, 12: message({1: 5000})}), message({1: 1, 12: message({15: [b""] * 17})}),
                    message({1: 1, 5: b"\xff"})),
-        "Found": (b"", cluster_map[:-1], cluster_map + message({11: two_on_one_node}), cluster_map + message({2: b"short"}),
+        "Bootstrap": (b"", cluster_map[:-1], cluster_map + message({11: two_on_one_node}), cluster_map + message({2: b"short"}),
                   cluster_map + message({11: [b""] * 5000})),
         "Status": (b"\xff",),
         "Gather": (message({1: "querier"}), b"\xff"),

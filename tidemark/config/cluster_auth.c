@@ -99,7 +99,7 @@ static bool is_in(struct tide_slice names, const struct config_strings *list)
 static bool admits(void *context, const char *method, struct tide_slice names)
 {
     static const char *const for_ingesters[] = {"/tide.Raft/",         "/tide.Files/",
-                                                "/tide.Cluster/Hello", "/tide.Cluster/Found",
+                                                "/tide.Cluster/Hello", "/tide.Cluster/Bootstrap",
                                                 "/tide.Cluster/Join",  "/tide.Cluster/Report"};
     const struct config_tls *tls = context;
 

@@ -241,7 +241,7 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
     return tide_control_new(&options, &self->control, diag);
 }
 
-static void tell_votes(void *context, struct tide_raft_read_vote_sink sink)
+static void report_votes(void *context, struct tide_raft_read_vote_sink sink)
 {
     const struct node *self = context;
     struct tide_ingester *ingester = tide_ingester_readiness_get(&self->readiness);
@@ -256,7 +256,7 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
     const struct tide_read_server_options read = {
         .services[TIDE_SIGNAL_METRICS] = {process_signals()->of[TIDE_SIGNAL_METRICS]->reads,
                                           pushdown_source(self->pushdown)},
-        .votes = tell_votes,
+        .votes = report_votes,
         .votes_context = self,
         .threads = 4 * self->config->query_threads};
     struct tide_rpc_server *server;

@@ -141,7 +141,7 @@ static void repairs_reduce(struct repair *repair, struct repair_list *repairs,
 }
 
 /* Publishes for the reports how much of the shard's blocks is missing on this node. */
-static void repairs_tell(struct repair *repair, uint32_t id)
+static void report_missing_blocks(struct repair *repair, uint32_t id)
 {
     const struct repair_list *repairs = &repair->repairs[id];
     struct tide_shard *shard = tide__shard_use(repair->ingester, id);
@@ -175,7 +175,7 @@ void tide__repair_copy_done(struct repair *repair, uint32_t shard, size_t at, bo
         memmove(&repairs->list[at], &repairs->list[at + 1],
                 (repairs->count - at) * sizeof(repairs->list[0]));
     }
-    repairs_tell(repair, shard);
+    report_missing_blocks(repair, shard);
 }
 
 void tide__repair_corrupted(struct repair *repair, uint32_t shard, const char *name)
@@ -229,7 +229,7 @@ static enum tide_err compare(struct repair *repair, struct tide_shard *shard)
     if (now.count == 0)
         tide__repair_list_clear(&now);
     *repairs = now;
-    repairs_tell(repair, shard->id);
+    report_missing_blocks(repair, shard->id);
     return TIDE_OK;
 }
 
@@ -289,7 +289,7 @@ void tide__repair_forget(struct repair *repair)
         if (repair->repairs[i].count == 0)
             continue;
         tide__repair_list_clear(&repair->repairs[i]);
-        repairs_tell(repair, i);
+        report_missing_blocks(repair, i);
     }
     repair->compare_all_ms = 0;
 }

@@ -7,7 +7,7 @@
 #include "cluster.pb-c.h"
 
 #define TIDE__CLUSTER_HELLO "/tide.Cluster/Hello"
-#define TIDE__CLUSTER_BOOTSTRAP "/tide.Cluster/Found"
+#define TIDE__CLUSTER_BOOTSTRAP "/tide.Cluster/Bootstrap"
 #define TIDE__CLUSTER_JOIN "/tide.Cluster/Join"
 #define TIDE__CLUSTER_WATCH "/tide.Cluster/Watch"
 #define TIDE__CLUSTER_REPORT "/tide.Cluster/Report"

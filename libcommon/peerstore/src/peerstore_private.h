@@ -16,7 +16,7 @@
 #define TIDE__PEERSTORE_READ "/tide.Blocks/Read"
 #define TIDE__PEERSTORE_WRITE "/tide.Blocks/Write"
 #define TIDE__PEERSTORE_REMOVE "/tide.Blocks/Remove"
-#define TIDE__PEERSTORE_SUSPECT "/tide.Blocks/Doubt"
+#define TIDE__PEERSTORE_SUSPECT "/tide.Blocks/Suspect"
 #define TIDE__PEERSTORE_LIST "/tide.Blocks/List"
 
 struct tide__peerstore_service;
