@@ -1,0 +1,1 @@
+tide_library(logmodel DEPS base labels signal)

@@ -1,0 +1,91 @@
+/* Log entries, in Loki's data model. A stream is a label set. An entry belongs to a stream, and has
+ * a timestamp in nanoseconds, a line and structured metadata. Entries that are equal in all four
+ * count once. Entries of a stream with the same timestamp keep the order in which they arrived. */
+#ifndef TIDE_LOGMODEL_ENTRY_H
+#define TIDE_LOGMODEL_ENTRY_H
+
+#include "tide/labels/labels.h"
+
+/* No tenant's limit on an entry, its line and metadata together, can be higher. */
+#define TIDE_LOGS_ENTRY_BYTES_MAX ((size_t)4 << 20)
+
+#define TIDE_NS_PER_MS INT64_C(1000000)
+
+/* Timestamps are not negative, so this rounds down. The catalog and retention use milliseconds. */
+static inline int64_t tide_logs_ms(int64_t time_ns)
+{
+    return time_ns / TIDE_NS_PER_MS;
+}
+
+/* Everything is borrowed. */
+struct tide_logs_entry {
+    int64_t time_ns;        /* Since the Unix epoch; not negative. */
+    struct tide_slice line; /* Any bytes. */
+    /* Packed structured metadata: pairs sorted by name, without repeated or empty names, each as
+     * two length-prefixed texts (tide_buf_bytes()). Values may be empty. No pairs: no bytes. */
+    struct tide_slice metadata;
+};
+
+/* Reads the next pair of packed metadata. Returns false at the end, or if the bytes are invalid. */
+static inline bool tide_logs_metadata_next(struct tide_reader *reader, struct tide_label *out)
+{
+    if (reader->rest.len == 0)
+        return false;
+    out->name = tide_get_bytes(reader);
+    out->value = tide_get_bytes(reader);
+    return !reader->failed;
+}
+
+/* Entries of one stream in columns, in ascending order of time. Everything is borrowed. */
+struct tide_logs_batch {
+    struct tide_labels stream;
+    /* Entries of a stream with equal timestamps arrived in the order of this number, and within a
+     * batch in the order of their rows. */
+    uint64_t sequence;
+    size_t count;
+    const int64_t *times_ns;
+    /* Line i is lines[line_offsets[i]] up to lines[line_offsets[i + 1] - 2]. The byte after each
+     * line is a newline, so a filter can search all lines at once. NULL if they were not read. */
+    const uint8_t *lines;
+    const uint32_t *line_offsets; /* count + 1 of them, also if `lines` is NULL. */
+    /* The packed metadata of entry i is metadata[metadata_offsets[i]] up to the next offset. Both
+     * are NULL if no entry has any, or if it was not read. */
+    const uint8_t *metadata;
+    const uint32_t *metadata_offsets;
+};
+
+/* TIDE_LOGS_PADDING bytes after the last line of a batch may be read, for vector instructions. */
+#define TIDE_LOGS_PADDING 64u
+
+static inline size_t tide_logs_line_bytes(const struct tide_logs_batch *batch, size_t i)
+{
+    return batch->line_offsets[i + 1] - batch->line_offsets[i] - 1;
+}
+
+/* Returns entry i. What was not read is empty. */
+struct tide_logs_entry tide_logs_batch_entry(const struct tide_logs_batch *batch, size_t i);
+
+/* Receives a batch, which is borrowed during the call. An error ends the read. */
+typedef enum tide_err (*tide_logs_batch_sink)(void *context, const struct tide_logs_batch *batch);
+
+/* What a query needs of the entries. A reader may use it to skip work, and may also ignore it: the
+ * query applies its filters to all entries that it gets. Everything is borrowed. */
+struct tide_logs_hints {
+    bool needs_lines; /* False: their lengths suffice. */
+    /* If this is false, only the metadata with one of the following names is needed. */
+    bool needs_all_metadata;
+    const struct tide_slice *metadata_names;
+    size_t metadata_name_count;
+    /* Each line of the result contains all these texts. None is empty. */
+    const struct tide_slice *substrings;
+    size_t substring_count;
+    /* Each entry of the result has all these pairs, as labels of its stream or as metadata. No
+     * value is empty. */
+    const struct tide_label *pairs;
+    size_t pair_count;
+};
+
+#define TIDE_LOGS_HINTS_NONE                                                                       \
+    ((struct tide_logs_hints){.needs_lines = true, .needs_all_metadata = true})
+
+#endif
