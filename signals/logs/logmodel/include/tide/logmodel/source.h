@@ -15,6 +15,9 @@ struct tide_logs_select {
     size_t matcher_count;
     int64_t start_ns, end_ns; /* The start is inclusive, the end is not. */
     bool backward;            /* Scans: the newest entries first. */
+    /* Scans for live tail; 0 otherwise. Heads leave out the entries that they received before this
+     * time of their wall clock. Blocks leave out the entries with an earlier timestamp. */
+    int64_t received_from_ms;
     struct tide_logs_hints hints;
     struct tide_query_limits *limits; /* May be NULL. */
 };
