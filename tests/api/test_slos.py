@@ -124,7 +124,8 @@ class Objectives(unittest.TestCase):
                     samples = [(now_ms - i * 15000, 1000.0 - i) for i in range(40)][::-1]
                     tide.write(v1_series({"__name__": "http_requests_total", "job": "shop", "status": status}, samples))
                 deadline, slos = time.monotonic() + TIMEOUT_S, []
-                while not slos or not slos[0]["alerts"]:
+                page, ticket = ({"name": "ErrorBudgetBurn", "severity": severity} for severity in ("page", "ticket"))
+                while not slos or page not in slos[0]["alerts"]:
                     self.assertLess(time.monotonic(), deadline, (slos, tide.log()))
                     time.sleep(0.1)
                     slos = tide.get("/api/v1/slos").json()["data"]["slos"]
@@ -133,7 +134,8 @@ class Objectives(unittest.TestCase):
                                  {"id": "shop-requests", "objective": 0.999, "errorBudget": 0.001, "days": 30})
                 self.assertAlmostEqual(slos[0]["errorRatios"]["5m"], 0.5)
                 self.assertAlmostEqual(slos[0]["currentBurnRate"], 500)
-                self.assertEqual(slos[0]["alerts"], [{"name": "ErrorBudgetBurn", "severity": "page"}])
+                # The long windows of the ticket add up a series that is recorded once a minute, which may or may not have happened.
+                self.assertIn(slos[0]["alerts"], ([page], [page, ticket]))
                 self.assertEqual(tide.get("/api/v1/slos", tenant="other").json()["data"], {"slos": []})
 
 

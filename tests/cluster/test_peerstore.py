@@ -10,7 +10,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import TIMEOUT_S, wait_until
+from waiting import wait_until
 
 HOUR_MS = 3600 * 1000
 SERIES = 100
@@ -32,6 +32,7 @@ class OwnDisks(unittest.TestCase):
         cls.distributor, cls.querier = cls.cluster.distributors[0], cls.cluster.queriers[0]
         cls.now_ms = int(time.time() * 1000)
         cls.written = 0
+        cls.ever_listed = set()
 
     @classmethod
     def tearDownClass(cls):
@@ -45,8 +46,19 @@ class OwnDisks(unittest.TestCase):
 
     def compact(self):
         """Moves all samples from memory to blocks, and merges the blocks."""
+        self.listed(flush="true")
         reply = self.querier.request("POST", "/api/v1/admin/compact?wait=true")
         self.assertEqual(reply.status, 204, reply)
+
+    def listed(self, flush="false"):
+        """Returns the names of the blocks in the catalogs. The disks may have others for an hour: those that a node has uploaded
+        just before it was killed or lost the leadership."""
+        reply = self.querier.request("POST", "/api/v1/admin/backup?flush=" + flush)
+        self.assertEqual(reply.status, 200, reply)
+        names = {name.decode() for name in re.findall(rb"anonymous/\d+/[-\w]+\.block", reply.body)}
+        self.assertGreaterEqual(len(names), SHARDS - 2)  # So few series may miss a shard.
+        self.ever_listed.update(names)
+        return names
 
     def expect_all(self):
         reply = self.querier.get("/api/v1/query", query="sum(count_over_time(x[30d]))", time="%.3f" % (self.now_ms / 1000))
@@ -65,7 +77,7 @@ class OwnDisks(unittest.TestCase):
             self.expect_all()
         self.assertGreater(len(self.blocks(self.cluster.ingesters[0])), 0)
         # A slow replica does not hold up the others, and copies what it lacks a moment later.
-        self.wait_until("each replica has all blocks", lambda: len({frozenset(self.blocks(node)) for node in self.cluster.ingesters}) == 1)
+        wait_until(lambda: all(self.listed() <= self.blocks(node) for node in self.cluster.ingesters), "each replica has all blocks")
         # The leader of each shard has merged its blocks. The replaced ones are removed when no query reads them.
         storage = self.querier.get("/api/v1/admin/blocks").json()["data"]
         self.assertLessEqual(storage["blocks"], SHARDS * 2)
@@ -73,12 +85,10 @@ class OwnDisks(unittest.TestCase):
         self.assertEqual(self.cluster.wait_settled()["alarms"], [])
 
     def test_2_replaced_blocks_leave_the_disks(self):
-        listed = self.querier.get("/api/v1/admin/blocks").json()["data"]["blocks"]
-        deadline, found = time.monotonic() + TIMEOUT_S, None
-        while found != [listed] * 3 and time.monotonic() < deadline:
-            time.sleep(0.1)
-            found = [len(self.blocks(node)) for node in self.cluster.ingesters]
-        self.assertEqual(found, [listed] * 3)
+        listed = self.listed()
+        replaced = self.ever_listed - listed
+        self.assertGreater(len(replaced), SHARDS)
+        wait_until(lambda: not any(self.blocks(node) & replaced for node in self.cluster.ingesters), "replaced blocks are removed")
         self.expect_all()
 
     def test_3_an_ingester_fails(self):
@@ -91,22 +101,11 @@ class OwnDisks(unittest.TestCase):
         node.launch().wait_for("/-/ready")
         self.expect_all()
 
-    def listed(self, node):
-        """Returns the blocks that the shards still list: each has merged its samples into one. Their sources may still be on the disks."""
-        newest = {}
-        for name in self.blocks(node):
-            shard, level = name.rsplit("/", 1)[0], int(name.split("-")[-2])
-            newest[shard] = max(newest.get(shard, (-1, "")), (level, name))
-        return {name for _, name in newest.values()}
-
     def differing(self, node, other):
-        """Returns the blocks of which two nodes do not have the same bytes."""
+        """Returns the listed blocks of which two nodes do not have the same bytes."""
         folders = [os.path.join(n.data_dir, "blocks") for n in (node, other)]
-        _, wrong, missing = filecmp.cmpfiles(*folders, self.listed(other), shallow=False)
+        _, wrong, missing = filecmp.cmpfiles(*folders, self.listed(), shallow=False)
         return wrong + missing
-
-    def wait_until(self, what, holds):
-        wait_until(holds, what)
 
     def test_3_bits_flip(self):
         """Of each block only one copy is good. No query notices, and the damaged copies that were read are repaired."""
@@ -118,25 +117,24 @@ class OwnDisks(unittest.TestCase):
             node.launch()
         self.cluster.wait_ready()
         self.cluster.wait_settled()
-        self.wait_until("each replica has all blocks", lambda: not any(self.differing(node, good) + self.differing(good, node)
-                                                                        for node in damaged))
+        wait_until(lambda: not any(self.differing(node, good) for node in damaged), "each replica has all blocks")
         for node in damaged:
-            for name in self.listed(node):
+            for name in self.listed():
                 with open(os.path.join(node.data_dir, "blocks", name), "r+b") as file:
                     file.seek(20)
                     byte = file.read(1)
                     file.seek(20)
                     file.write(bytes([byte[0] ^ 4]))
         before = sum(len(self.differing(node, good)) for node in damaged)
-        self.assertEqual(before, 2 * len(self.listed(good)))
+        self.assertEqual(before, 2 * len(self.listed()))
         self.expect_all()
         self.assertGreater(sum(node.metrics()["tide_peerstore_corrupted_reads_total"] for node in readers), 0)
 
         def found(node):
             return set(re.findall(r"is corrupted; copying it from another node.* block=(\S+)", node.log()))
 
-        self.wait_until("damage that was found is repaired", lambda: any(map(found, damaged)) and not any(
-            found(node).intersection(self.differing(node, good)) for node in damaged))
+        wait_until(lambda: any(map(found, damaged)) and not any(found(node).intersection(self.differing(node, good)) for node in damaged),
+                   "damage that was found is repaired")
 
     def test_4_a_disk_is_lost(self):
         node, other = self.cluster.ingesters[0], self.cluster.ingesters[2]
@@ -144,17 +142,17 @@ class OwnDisks(unittest.TestCase):
         shutil.rmtree(os.path.join(node.data_dir, "blocks"))
         node.launch().wait_for("/-/ready")
         self.expect_all()
-        self.wait_until("all blocks are back", lambda: not self.differing(node, other))
+        wait_until(lambda: not self.differing(node, other), "all blocks are back")
 
     def test_5_an_ingester_is_replaced(self):
         old = self.cluster.ingesters[0]
-        before = self.listed(old)
+        before = self.listed()
         new = self.cluster.add("i4", "ingester").launch()
         new.wait_for("/-/healthy", 60)
         self.cluster.cli("drain", str(self.cluster.number_of(old)), "--wait", "--timeout", "100s")
         self.assertEqual(self.blocks(old) & before, set())
         old.kill()
-        self.assertEqual(self.listed(new), before)
+        self.assertEqual(self.listed() - self.blocks(new), set())
         self.expect_all()
 
 
