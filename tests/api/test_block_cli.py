@@ -1,6 +1,7 @@
 """Tests `tidemark block` with files that the program wrote."""
 import json
 import os
+import shutil
 import subprocess
 import tempfile
 import time
@@ -27,14 +28,7 @@ class BlockFiles(unittest.TestCase):
                 samples = [(start + i * 15000, i * s) for i in range(SAMPLES)]
                 assert tide.write(v1_series(labels, samples)).status == 204
             assert tide.request("POST", "/api/v1/admin/compact?wait=true").status == 204
-            cls.files = []
-            for path, _, names in os.walk(os.path.join(tide.data_dir, "blocks")):
-                for name in names:
-                    if name.endswith(".block"):
-                        copy = os.path.join(cls.folder.name, name)
-                        with open(os.path.join(path, name), "rb") as f, open(copy, "wb") as to:
-                            to.write(f.read())
-                        cls.files.append(copy)
+            cls.files = [shutil.copy(path, cls.folder.name) for path in tide.block_files()]
 
     @classmethod
     def tearDownClass(cls):

@@ -6,6 +6,7 @@ import subprocess
 import time
 import unittest
 
+from moving import hours_pass
 from tidemark import PROGRAM, Tidemark, field_bytes, field_double, field_varint, histogram, v1_labels, v1_series
 from waiting import wait_until
 
@@ -159,7 +160,7 @@ class Blocks(unittest.TestCase):
         fill(self.tide, self.old)
         self.post("compact?wait=true")
         store = os.path.join(self.tide.data_dir, "blocks")
-        named = sorted(self.objects())
+        named = sorted(map(os.path.basename, self.tide.block_files()))
         self.tide.kill() # It removes what it finds once it has run for a second.
         orphan = os.path.join(store, "anonymous", "0", "1-2-0-0123456789abcdef.block")
         os.makedirs(os.path.dirname(orphan), exist_ok=True)
@@ -214,8 +215,7 @@ class Retention(unittest.TestCase):
             folder = os.path.join(tide.data_dir, "blocks")
             files = [os.path.join(top, name) for top, _, names in os.walk(folder) for name in names if name.endswith(".block")]
             self.assertGreater(len(files), sum(t["blocks"] for t in kept.values()))
-            for file in files:
-                os.utime(file, (now / 1000 - 7200, now / 1000 - 7200))
+            hours_pass(folder)
             tide.stop()
             tide.start()
             wait_until(lambda: sum(map(os.path.exists, files)) <= sum(t["blocks"] for t in kept.values()))

@@ -1,5 +1,4 @@
 """Queries that use rows return the same results as with samples, as long as the samples exist. Afterwards, rows are the only data."""
-import glob
 import json
 import os
 import random
@@ -96,8 +95,7 @@ class Downsample(unittest.TestCase):
 
     def row_blocks(self, tide):
         """Returns the row length in minutes of each downsampled block, by object name."""
-        names = glob.glob(os.path.join(tide.data_dir, "blocks", "anonymous", "*", "*.block"))
-        levels = [int(os.path.basename(name).rsplit("-", 2)[1]) for name in names]
+        levels = [int(os.path.basename(name).rsplit("-", 2)[1]) for name in tide.block_files()]
         return sorted(level >> 16 for level in levels if level >= 65536)
 
     def again(self, tide, config):
@@ -187,7 +185,7 @@ class Downsample(unittest.TestCase):
         write_all(tide, self.first, self.end)
         self.compact(tide)
         self.assertEqual(self.row_blocks(tide), [5, 5, 60, 60]) # Of two fortnights.
-        files = glob.glob(os.path.join(tide.data_dir, "blocks", "anonymous", "0", "*.block"))
+        files = tide.block_files()
         self.assertEqual(subprocess.run([PROGRAM, "block", "verify", *files], stdout=subprocess.DEVNULL).returncode, 0)
         told = subprocess.run([PROGRAM, "block", "inspect", "--json", *files], stdout=subprocess.PIPE, check=True).stdout
         self.assertEqual({json.loads(line).get("rowMs") for line in told.splitlines()}, {None, 300000, 3600000})

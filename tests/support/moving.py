@@ -7,6 +7,7 @@ import threading
 import time
 
 from tidemark import v1_series
+from waiting import TIMEOUT_S
 
 HOUR_MS = 3600 * 1000
 NOW_MS = int(time.time() * 1000)
@@ -93,7 +94,7 @@ def compacting(node):
     return Repeated(compact)
 
 
-def tidy(node, store, left_max, timeout=60):
+def tidy(node, store, left_max, timeout=TIMEOUT_S):
     """Merges everything, and waits until the store has at most the given number of blocks. Returns their number."""
     for _ in range(2):  # The second merge removes the blocks that the first one replaced.
         assert until_answered(lambda: node.request("POST", "/api/v1/admin/compact?wait=true", timeout=300)).status == 204

@@ -1,4 +1,5 @@
 """Runs a Tidemark process for a test, and sends writes and queries to it. Uses only the standard library."""
+import glob
 import http.client
 import json
 import os
@@ -12,7 +13,7 @@ import tempfile
 import time
 import urllib.parse
 
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, wait_until
 
 PROGRAM = os.environ.get("TIDEMARK", "build/release/bin/tidemark")
 STALE_BITS = 0x7FF0000000000002
@@ -252,9 +253,13 @@ class Tidemark:
             time.sleep(0.02)
         raise RuntimeError("tidemark answers %s to %s:\n%s" % (answer, path, self.log()))
 
-    def log(self):
+    def whole_log(self):
         with open(self.log_path, errors="replace") as f:
-            return f.read()[-4000:]
+            return f.read()
+
+    def log(self):
+        """Returns the end of the log, for the message of a failure."""
+        return self.whole_log()[-4000:]
 
     def wait_for_log(self, text, timeout=TIMEOUT_S):
         """Waits for a log line with this text, and returns it. Lines are written a moment after the event."""
@@ -323,6 +328,15 @@ class Tidemark:
         if reply.status != 200:
             raise RuntimeError("%s: %r" % (query, reply))
         return reply.json()["data"]["result"]
+
+    def block_files(self):
+        """Returns the paths of the blocks in the catalog, after a compaction. Waits for the removal of those that it has replaced."""
+        def files():
+            return sorted(glob.glob(self.data_dir + "/blocks/*/*/*.block"))
+
+        listed = self.get("/api/v1/admin/blocks").json()["data"]["blocks"]
+        wait_until(lambda: len(files()) <= listed, lambda: "the catalog has %d blocks, the store %s" % (listed, files()))
+        return files()
 
     def metrics(self):
         out = {}
