@@ -120,7 +120,7 @@ class Rights(Folder):
         self.path("key", KEY.decode())
         tide = self.tide(web).start()
         of_b = {"X-Scope-OrgID": "b"}
-        good = jwt(sub="x", exp=NOW + 600, tenants=["*"], rights=list(RIGHTS))
+        good = jwt(sub="x", exp=NOW + 86400, tenants=["*"], rights=list(RIGHTS))
         stale = jwt(sub="x", exp=NOW - 60, tenants=["*"], rights=list(RIGHTS))
         self.assertEqual(tide.request("GET", "/api/v1/labels", headers=bearer(good)).status, 200)
         routes = tide.request("GET", "/api/v1/status/routes", headers=basic("root")).json()["data"]
@@ -160,7 +160,8 @@ class Rights(Folder):
         root = dict(basic("root"), **{"X-Scope-OrgID": "a", "Host": "metrics.example"})
         self.assertEqual(tide.request("POST", delete, headers=root).status, 204)
         self.assertEqual(tide.request("GET", query, headers=of_a).json()["data"]["result"], [])
-        log = tide.log()
+        tide.wait_for_log("msg=changed user=root")
+        log = tide.whole_log()
         self.assertRegex(log, r'component=audit msg="rejected a change" user=reader .*status=403')
         self.assertRegex(log, r"component=audit msg=changed user=root address=127.0.0.1 tenant=a method=POST .*match\[\]=x.* status=204")
         self.assertNotIn("secret", log)
@@ -223,7 +224,7 @@ class Rights(Folder):
         self.path("key", KEY.decode())
         tide = self.tide("jwt:\n  - {secret_file: key}\n", config="otlp: {grpc_listen: '%s'}\n" % address).start()
         for turn in range(5):
-            tokens = [jwt(sub="%d-%d" % (turn, i), exp=NOW + 600, tenants=["*"], rights=["write"]) for i in range(120)]
+            tokens = [jwt(sub="%d-%d" % (turn, i), exp=NOW + 86400, tenants=["*"], rights=["write"]) for i in range(120)]
             with Connection(address) as connection:
                 calls = [connection.call(EXPORT, b"", bearer(token)) for token in tokens]
                 self.assertEqual([connection.result(call) for call in calls], [(0, "")] * len(calls))

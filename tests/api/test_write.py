@@ -163,7 +163,8 @@ class Mended(Write):
                 body = v1_series([("__name__", "lost_and_found"), ("b", "1"), ("a", str(n))], [(1000, 1.0)])
                 reply = tide.request("POST", "/api/v1/write", body=snappy(body), headers={"User-Agent": "sender/1", "X-Scope-OrgID": "t%d" % n})
                 self.assertEqual(reply.status, 204)
-            lines = [line for line in tide.log().splitlines() if "faults" in line]
+            self.assertEqual(tide.stop(), 0)  # Then the log is complete.
+            lines = [line for line in tide.whole_log().splitlines() if "faults" in line]
             self.assertEqual(len(lines), 1, lines)
             for words in ("sender=127.0.0.1", "agent=sender/1", "tenant=t0", 'lost_and_found{b=\\"1\\", a=\\"0\\"}', "labels_unsorted: 1"):
                 self.assertIn(words, lines[0])

@@ -61,7 +61,7 @@ class Agree(unittest.TestCase):
         metric = 'tide_cluster_alarm{alarm="%s"}' % name
         wait_until(lambda: name in self.alarms(), "status tells " + name)
         wait_until(lambda: max(node.metrics()[metric] for node in self.cluster.ingesters) > 0, "a metric tells " + name)
-        wait_until(lambda: any("alarm=%s count" % name in node.log() for node in self.cluster.ingesters), "a log tells " + name)
+        wait_until(lambda: any("alarm=%s count" % name in node.whole_log() for node in self.cluster.ingesters), "a log tells " + name)
 
     def count(self, name):
         reply = self.ask(query="count(last_over_time(%s[1d]))" % name, time="%.3f" % (self.now_ms / 1000), timeout="10s")

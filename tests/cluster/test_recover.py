@@ -35,7 +35,7 @@ class Recover(unittest.TestCase):
             # If the lost ingesters come back all the same, they are refused, and nobody writes to them. One that hears of it early enough ends.
             old = [cluster.nodes["i2"].launch(), cluster.nodes["i3"].launch()]
             with Load(cluster, writers=2, series=50, samples_per_second=2000, tenant="later") as later:
-                wait_until(lambda: all("decommissioned" in node.log() for node in old), lambda: [node.log() for node in old])
+                wait_until(lambda: all("decommissioned" in node.whole_log() for node in old), lambda: [node.log() for node in old])
                 later.wait_for_progress(10)
             for node in old:
                 node.kill()
