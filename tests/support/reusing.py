@@ -69,13 +69,20 @@ class Reusing:
             self.now += STEP
             self.write(1)
 
+    def compare(self, query, steps):
+        """Retention by selector hides more samples as time passes. Answers may differ only if that has happened between them."""
+        fresh = self.ask(query, steps, nocache=1)
+        while (reused := self.ask(query, steps)).body != fresh.body:
+            before, fresh = fresh, self.ask(query, steps, nocache=1)
+            self.assertEqual((before.status, reused.status, fresh.status), (200, 200, 200), (before, reused, fresh))
+            if fresh.body == before.body:
+                self.assertEqual(reused.body, fresh.body, query)
+        self.assertEqual(reused.status, 200, reused)
+
     def compare_answers(self):
         """Changes samples and asks queries, `rounds` times. Each answer must be the one without earlier results."""
         self.write(1400)
         for _ in range(self.rounds):
             self.change()
             for query in self.random.sample(QUERIES, 3):
-                steps = self.random.choice((1, 240, 240, 1000))
-                reused, fresh = self.ask(query, steps), self.ask(query, steps, nocache=1)
-                self.assertEqual(reused.status, 200, reused)
-                self.assertEqual(reused.body, fresh.body, query)
+                self.compare(query, self.random.choice((1, 240, 240, 1000)))
