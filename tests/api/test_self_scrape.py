@@ -23,8 +23,9 @@ class OwnMetrics(unittest.TestCase):
             exposed = {line.rsplit(" ", 1)[0] for line in tide.get("/metrics").body.decode().splitlines() if line[0] != "#"}
             instance, = up(tide)
             self.assertRegex(instance, r"^[^:]+:%d$" % tide.port)
-            self.assertEqual(tide.query('process_max_fds{job="tidemark", instance="%s"}' % instance, time.time(), tenant=OWN)[0]["value"][1],
-                             "%d" % tide.metrics()["process_max_fds"])
+            # Each shard stores its part of a scrape at its own time.
+            series, = wait_until(lambda: tide.query('process_max_fds{job="tidemark", instance="%s"}' % instance, time.time(), tenant=OWN))
+            self.assertEqual(series["value"][1], "%d" % tide.metrics()["process_max_fds"])
             # Some metrics begin with their first event.
             wait_until(lambda: not {re.split("[{ ]", series)[0] for series in exposed}
                        - set(tide.get("/api/v1/label/__name__/values", tenant=OWN).json()["data"]))

@@ -96,11 +96,10 @@ class StackAlerts(unittest.TestCase):
         self.addCleanup(application.join)
         self.addCleanup(application.stop.set)
 
-        def until(is_reached):
-            wait_until(lambda: is_reached(manager.alerts()), lambda: (manager.alerts(), tide.log()))
-            return manager.alerts()
+        def until(condition):
+            return wait_until(lambda: condition(manager.alerts()), lambda: (manager.alerts(), tide.log()))
 
-        alerts = until(lambda alerts: NAMES <= alerts.keys())
+        alerts = until(lambda alerts: NAMES <= alerts.keys() and alerts)
         texts = {name: (alerts[name]["annotations"]["summary"], alerts[name]["annotations"]["description"]) for name in NAMES}
         self.assertEqual(texts["SLOBreach"], ("SLO breach detected", "application availability is below its objective of 99.9%."))
         self.assertEqual(texts["PodCrashLooping"], ("Pod is crash looping", "Pod shop-1 is restarting frequently."))

@@ -10,7 +10,7 @@ import urllib.parse
 import urllib.request
 
 from tidemark import Tidemark, free_port
-from waiting import wait_until
+from waiting import eventually, wait_until
 
 SECONDS = int(os.environ.get("PROMETHEUS_SECONDS", "20"))
 
@@ -72,13 +72,18 @@ class RealPrometheus(unittest.TestCase):
             kills += 1
         # Wait until the newest sample of the tested time range has been sent.
         wait_until(lambda: ask(self.tide.port, 'min(timestamp(up)) > %.3f' % (end + 1), time.time()), "Prometheus has caught up")
-        theirs, ours = samples(self.port, start, end), samples(self.tide.port, start, end)
+
+        def compare():
+            theirs, ours = samples(self.port, start, end), samples(self.tide.port, start, end)
+            for labels, values in theirs.items():
+                self.assertEqual(ours.get(labels, {} if not values else None), values, labels)
+            self.assertEqual({k for k, v in ours.items() if v}, {k for k, v in theirs.items() if v})
+            return theirs
+
+        theirs = eventually(compare)  # With a backlog, Prometheus sends other series than `up` through other queues.
         count = sum(len(values) for values in theirs.values())
         print("%d kills, %d samples of %d series" % (kills, count, len(theirs)))
         self.assertGreater(count, 1000)
-        for labels, values in theirs.items():
-            self.assertEqual(ours.get(labels, {} if not values else None), values, labels)
-        self.assertEqual({k for k, v in ours.items() if v}, {k for k, v in theirs.items() if v})
 
     def test_metadata_arrives(self):
         def known():
