@@ -68,6 +68,9 @@ class Consistency(unittest.TestCase):
         result = reply.json()["data"]["result"]
         return float(result[0]["value"][1]) if result else 0
 
+    def a_leader(self):
+        return self.cluster.by_number(self.cluster.wait_settled()["shards"][0]["leader"])
+
     def test_a_token_is_seen_on_every_replica(self):
         for step in range(1, 7):
             token = self.write(step)
@@ -77,8 +80,8 @@ class Consistency(unittest.TestCase):
 
     def test_a_paused_node_delays_only_strong_queries(self):
         token = self.write(100)
-        victim = self.cluster.by_number(self.cluster.leaders()[0])
-        time.sleep(0.5)  # Until the followers have heard that all is committed.
+        self.cluster.compare_digests()  # Then every replica has applied the write.
+        victim = self.a_leader()
         victim.suspend()
         try:
             for params in ({"consistency": "any"}, {"consistency": "bounded"}, {"consistency": "bounded:1m", "token": token}):
@@ -106,8 +109,7 @@ class Consistency(unittest.TestCase):
         results, before, deadline = [], wins(), time.monotonic() + TIMEOUT_S
         while wins() == before:
             self.assertLess(time.monotonic(), deadline, "no second try was needed")
-            self.cluster.wait_settled()  # On a busy machine, the slow node may have lost its shards.
-            with Slowed(self.cluster.by_number(self.cluster.leaders()[0])):
+            with Slowed(self.a_leader()):  # On a busy machine, the slow node may have lost its shards.
                 results.append(ask(len(results)))
         self.assertEqual(results, [ask(n) for n in range(len(results))])
         self.assertGreaterEqual(float(results[0][0]["value"][1]), SERIES * 150)

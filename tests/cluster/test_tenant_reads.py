@@ -42,6 +42,7 @@ class Reading(unittest.TestCase):
         code, text = self.cluster.cli("set", "limits.tenants.a.retention_selectors=[]", check=False)
         self.assertEqual((code, "cannot be empty" in text), (1, True), text)
         self.until(kept.check, self.querier, LEFT)
+        self.cluster.compare_digests()  # Then every replica has applied the writes.
         for _ in range(5):  # By any replica.
             kept.check(self.querier, LEFT, consistency="any")
         self.assertEqual(self.querier.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
