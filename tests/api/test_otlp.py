@@ -182,14 +182,16 @@ class Otlp(unittest.TestCase):
         self.assertEqual(list(self.series("good").values()), ["1"])
 
     def test_little_work_for_small_requests(self):
-        """Each of these would take much longer than the client waits, if anything were read once for each series."""
+        """Each of these would take much more CPU time than it may, if anything were read once for each series."""
         values = field_bytes(2, field_bytes(5, field_bytes(1, field_varint(2, 1)) * 10000))
         point = histogram(range(1000), [1] * 1001, 1.0) + b"".join(field_bytes(9, field_bytes(1, "a%d" % i) + values) for i in range(200))
         numbers = [number(1.0, NOW, {"i": str(i)}) for i in range(1000)]
         for body, count, words in ((request(metric("buckets", 9, [point], "", CUMULATIVE)), 1, "too many attributes"),
                                    (request(metric("a." * 2000000, 5, numbers)), None, "its name is too long"),
                                    (request(metric("resource", 5, numbers), resource={"host.name": "h", "x" * 4000000: ""}), 0, "")):
-            reply = self.tide.request("POST", PATH, gzip.compress(body, 1), {"Content-Type": PROTOBUF, "Content-Encoding": "gzip"}, timeout=8)
+            before = self.tide.cpu_seconds()
+            reply = self.tide.request("POST", PATH, gzip.compress(body, 1), {"Content-Type": PROTOBUF, "Content-Encoding": "gzip"})
+            self.assertLess(self.tide.cpu_seconds() - before, 8)
             self.assertEqual(reply.status, 200, reply)
             rejected, message = (None, reply.body.decode(errors="replace")) if count is None else partial(reply.body)
             self.assertEqual(rejected, count, message)

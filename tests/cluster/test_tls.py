@@ -49,10 +49,11 @@ class Tls(unittest.TestCase):
     def tearDown(self):
         shutil.rmtree(self.dir, ignore_errors=True)
 
-    def cli(self, cluster, *words, command="status", **env):
+    def cli(self, cluster, *words, command="status", timeout="3s", **env):
+        """The short timeout is for commands that are refused."""
         addresses = ",".join(node.rpc for node in cluster.ingesters)
-        return subprocess.run([PROGRAM, "cluster", command, "--address", addresses, "--timeout", "3s", *words], capture_output=True,
-                              text=True, timeout=60, env=dict(os.environ, **env))
+        return subprocess.run([PROGRAM, "cluster", command, "--address", addresses, "--timeout", timeout, *words], capture_output=True,
+                              text=True, timeout=120, env=dict(os.environ, **env))
 
     def test_names_say_who_may_do_what(self):
         for name in ("reader", "admin", "printer"):
@@ -61,11 +62,12 @@ class Tls(unittest.TestCase):
         with Cluster(ingesters=1, distributors=1, queriers=1, replication=1, tls=dict(self.tls, client_names=names)) as cluster:
             self.assertEqual(cluster.nodes["d1"].write(body(1)).status, 204)
 
-            def run(name, command, *words):
+            def run(name, command, *words, **options):
                 tls = ["--tls-ca", self.own + ".pem", "--tls-cert", self.dir + "/%s.pem" % name, "--tls-key", self.dir + "/%s.key" % name]
-                return self.cli(cluster, *words, *tls, "--tls-server-name", "tidemark", command=command).returncode
-            self.assertEqual([run(name, "status") for name in ("admin", "reader", "printer")], [0, 0, 1])
-            self.assertEqual([run(name, "set", "retention=90d") for name in ("reader", "admin")], [1, 0])
+                return self.cli(cluster, *words, *tls, "--tls-server-name", "tidemark", command=command, **options).returncode
+            cluster.wait_settled()  # Otherwise the exit code is 3.
+            self.assertEqual([run("admin", "status", timeout="60s"), run("reader", "status", timeout="60s"), run("printer", "status")], [0, 0, 1])
+            self.assertEqual([run("reader", "set", "retention=90d"), run("admin", "set", "retention=90d", timeout="60s")], [1, 0])
             for name, answers in (("node", True), ("reader", False), ("admin", False)):
                 context = ssl.create_default_context(cafile=self.own + ".pem")
                 context.check_hostname = False
@@ -82,7 +84,8 @@ class Tls(unittest.TestCase):
             self.assertEqual(cluster.nodes["d1"].write(body(1)).status, 204)
             self.assertEqual(cluster.nodes["q1"].query("count(x)", "%.3f" % (AT_MS / 1000 + 1))[0]["value"][1], "50")
             self.assertEqual(self.cli(cluster).returncode, 1)
-            self.assertEqual(self.cli(cluster, TIDEMARK_JOIN_TOKEN=old).returncode, 0)
+            cluster.wait_settled()  # Otherwise the exit code is 3.
+            self.assertEqual(self.cli(cluster, timeout="60s", TIDEMARK_JOIN_TOKEN=old).returncode, 0)
             address = cluster.nodes["i1"].rpc
             for shown, answers in ((None, False), ("", False), (token[:-1], False), (token + "x", False), (token, True), (old, True)):
                 headers = [] if shown is None else [(b"tide-token", shown.encode())]

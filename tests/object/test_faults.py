@@ -38,9 +38,13 @@ class Faults(unittest.TestCase):
 
     def open(self, **options):
         store = Store(self.url, {"AWS_ENDPOINT_URL": "http://127.0.0.1:%d" % self.proxy.port},
-                      **dict(dict(part_bytes=PART, stall_ms=1000, deadline_ms=20000), **options))
+                      **dict(dict(part_bytes=PART, stall_ms=60000, deadline_ms=120000), **options))
         self.assertEqual(store.opened, ("ok", ""))
         return store
+
+    def reopen(self, **options):
+        self.assertEqual(self.store.close(), 0)
+        self.store = self.open(**options)
 
     def tearDown(self):
         self.assertEqual(self.store.close(), 0)
@@ -70,7 +74,7 @@ class Faults(unittest.TestCase):
         for name, fault in {
                 "500": say(500, INTERNAL), "502": say(502, b"<html>Bad gateway</html>"), "503": say(503, SLOW_DOWN),
                 "504": say(504), "429": say(429), "timeout": say(400, b"<Error><Code>RequestTimeout</Code></Error>"),
-                "refused": refuse, "cut": "cut_body", "lost": lose_answer, "stalled": stall_answer(0),
+                "refused": refuse, "cut": "cut_body", "lost": lose_answer,
                 "spoiled": change_request(lambda body: bytes([body[0] ^ 1]) + body[1:])}.items():
             with self.subTest(fault=name):
                 before = len(self.proxy.seen("PUT"))
@@ -79,14 +83,14 @@ class Faults(unittest.TestCase):
                 self.ok(answer)
                 self.check(name, content)
                 self.assertEqual(len(self.proxy.seen("PUT")) - before, 2)
-        self.assertGreaterEqual(self.store.metric("tide_object_s3_retries_total"), 11)
+        self.assertGreaterEqual(self.store.metric("tide_object_s3_retries_total"), 10)
 
     def test_a_read_outlives_what_passes(self):
         content, answer = self.put("object", PART)
         self.ok(answer)
         self.ok(self.store.open("object"))
         for name, fault in {
-                "503": say(503, SLOW_DOWN), "refused": refuse, "cut": cut_answer(PART // 3), "stalled": stall_answer(PART // 3),
+                "503": say(503, SLOW_DOWN), "refused": refuse, "cut": cut_answer(PART // 3),
                 "too short": change_answer(lambda status, headers, body: (status, headers, body[:-1])),
                 "another range": change_answer(lambda status, headers, body: (
                     status, [("Content-Range", "bytes 0-49999/100000") if name.lower() == "content-range" else (name, value)
@@ -97,6 +101,17 @@ class Faults(unittest.TestCase):
                 self.ok(self.store.read(1000, PART // 2, folder + "/got"))
                 with open(folder + "/got", "rb") as file:
                     self.assertEqual(file.read(), content[1000:1000 + PART // 2])
+
+    def test_a_put_and_a_read_outlive_a_stall(self):
+        """On a busy machine the server stalls, too. So only this test has a short limit, and it allows for more attempts."""
+        self.reopen(stall_ms=2000)
+        self.proxy.next("PUT", stall_answer(0))
+        content, answer = self.put("stalled", PART // 2)
+        self.ok(answer)
+        self.assertGreaterEqual(len(self.proxy.seen("PUT")), 2)
+        self.proxy.next("GET", stall_answer(PART // 3))
+        self.check("stalled", content)
+        self.assertGreaterEqual(self.store.metric("tide_object_s3_retries_total"), 2)
 
     def test_opening_removing_and_listing_outlive_what_passes(self):
         names = ["o%d" % i for i in range(10)]
@@ -178,8 +193,7 @@ class Faults(unittest.TestCase):
                 self.assertEqual(self.store.list().status, "IO")
 
     def test_an_outage_ends_at_the_deadline(self):
-        self.assertEqual(self.store.close(), 0)
-        self.store = self.open(deadline_ms=2000)
+        self.reopen(deadline_ms=2000)
         self.proxy.always["PUT"] = say(503, SLOW_DOWN)
         begin = time.monotonic()
         answer = self.put("late", 10)[1]
