@@ -1,9 +1,11 @@
 """Command line, configuration, locking, signals and restarts."""
+import contextlib
 import fcntl
 import http.server
 import os
 import pathlib
 import resource
+import signal
 import socket
 import subprocess
 import tempfile
@@ -17,6 +19,15 @@ from waiting import wait_until
 
 def run(*args):
     return subprocess.run([PROGRAM, *args], capture_output=True, text=True, timeout=60)
+
+
+def stop_again(tide):
+    """Sends another SIGTERM, and returns the exit code. Signals count as the first one until 200 ms after the process has noticed that, which
+    may be late on a busy machine."""
+    for _ in range(20):
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            return tide.stop(timeout=0.5)
+    return tide.stop()
 
 
 class CommandLine(unittest.TestCase):
@@ -102,11 +113,10 @@ class StalledLog(unittest.TestCase):
 
     def test_a_second_signal_ends_it(self):
         with socket.create_connection((self.tide.host, self.tide.port)) as half:
-            half.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\nx")
-            time.sleep(0.2)
+            half.sendall(b"POST /api/v1/write HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n")
+            self.assertIn(b" 100 ", half.recv(4096))  # The request has begun, so a stop waits for it.
             self.tide.process.terminate()
-            time.sleep(0.5)
-            self.assertEqual(self.tide.stop(), 1)
+            self.assertEqual(stop_again(self.tide), 1)
 
 
 class Life(unittest.TestCase):
@@ -149,19 +159,35 @@ class Life(unittest.TestCase):
         self.assertEqual(tidemark.stop(timeout=40), 0)
         self.assertIn("received a signal during startup", tidemark.log())
 
+    def suspend_in_start(self, tide):
+        """Restarts the process and suspends it while it reads a checkpoint. On a busy machine, a start may be over before the test has looked."""
+        def reads():
+            return "/checkpoint-" in pathlib.Path("/proc/%d/maps" % tide.process.pid).read_text()
+
+        for _ in range(20):
+            self.assertEqual(tide.stop(), 0)
+            starts = tide.whole_log().count("msg=ready")
+            tide.launch()
+            while not reads() and tide.whole_log().count("msg=ready") == starts:
+                self.assertTrue(tide.alive(), tide.log())
+            tide.process.send_signal(signal.SIGSTOP)
+            os.waitid(os.P_PID, tide.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+            if reads():
+                return
+            tide.process.send_signal(signal.SIGCONT)
+            tide.wait_for("/-/healthy")
+        self.fail("no start was seen to read a checkpoint")
+
     def test_a_start_waits_for_memory(self):
         """The address space is limited from the time when a checkpoint is read, and the limit is removed later."""
         with Tidemark() as tide:
             for part in range(6):
                 series = [v1_series({"__name__": "x", "n": "%d %d %0100d" % (part, n, n)}, [(1000, 1.0)]) for n in range(10000)]
                 self.assertEqual(tide.write(b"".join(series)).status, 204)
-            self.assertEqual(tide.stop(), 0)
-            tide.launch()
-            maps = pathlib.Path("/proc/%d/maps" % tide.process.pid)
-            while "/checkpoint-" not in maps.read_text():
-                pass
+            self.suspend_in_start(tide)
             none = resource.RLIM_INFINITY
             resource.prlimit(tide.process.pid, resource.RLIMIT_AS, (1 << 20, none))
+            tide.process.send_signal(signal.SIGCONT)
             time.sleep(2.5)  # Threads that start in the meantime need memory as well.
             self.assertTrue(tide.alive(), tide.process.returncode)
             self.assertNotIn("msg=ready", tide.log().split("msg=stopped")[-1])
@@ -228,8 +254,7 @@ class Life(unittest.TestCase):
             self.assertEqual(tide.get("/-/ready").status, 503)
             self.assertEqual(tide.write(v1_series({"__name__": "x"}, [(1000, 1.0)])).status, 204)
             self.assertEqual(tide.query("x", 1)[0]["value"][1], "1")
-            time.sleep(0.5)
-            self.assertEqual(tide.stop(), 1)
+            self.assertEqual(stop_again(tide), 1)
 
     def test_a_signal_that_comes_twice_at_once_is_one(self):
         """timeout(1) sends the signal to its child and then to the process group."""
