@@ -1,4 +1,4 @@
-/* Parses times, as seconds or as RFC 3339, into milliseconds since 1970. */
+/* Parses times, as seconds or as RFC 3339, into milliseconds or nanoseconds since 1970. */
 #include "tide/base/number.h"
 
 #include <math.h>
@@ -39,9 +39,9 @@ static int64_t days_from_civil(int64_t year, int64_t month, int64_t day)
     return era * 146097 + of_era * 365 + of_era / 4 - of_era / 100 + of_year - 719468;
 }
 
-static bool fraction_ms(struct tide_slice *rest, int64_t *out)
+static bool fraction_ns(struct tide_slice *rest, int64_t *out)
 {
-    int64_t scale = 100;
+    int64_t scale = 100000000;
 
     *out = 0;
     if (!byte(rest, '.', '.'))
@@ -65,16 +65,16 @@ static int64_t days_of_month(int64_t year, int64_t month)
 }
 
 /* Source: RFC 3339, section 5.6. */
-static bool rfc3339_parse(struct tide_slice rest, int64_t *out_ms)
+static bool rfc3339_parse(struct tide_slice rest, int64_t *out_s, int64_t *out_fraction_ns)
 {
-    int64_t year, month, day, hour, minute, second, ms, zone_hour = 0, zone_minute = 0;
+    int64_t year, month, day, hour, minute, second, ns, zone_hour = 0, zone_minute = 0;
     bool west = false;
 
     if (!digits(&rest, 4, 9999, &year) || !byte(&rest, '-', '-') || !digits(&rest, 2, 12, &month) ||
         month == 0 || !byte(&rest, '-', '-') ||
         !digits(&rest, 2, days_of_month(year, month), &day) || day == 0 || !byte(&rest, 'T', 't') ||
         !digits(&rest, 2, 23, &hour) || !byte(&rest, ':', ':') || !digits(&rest, 2, 59, &minute) ||
-        !byte(&rest, ':', ':') || !digits(&rest, 2, 59, &second) || !fraction_ms(&rest, &ms))
+        !byte(&rest, ':', ':') || !digits(&rest, 2, 59, &second) || !fraction_ns(&rest, &ns))
         return false;
     if (!byte(&rest, 'Z', 'z')) {
         west = rest.len > 0 && rest.ptr[0] == '-';
@@ -86,7 +86,21 @@ static bool rfc3339_parse(struct tide_slice rest, int64_t *out_ms)
         return false;
     second += (days_from_civil(year, month, day) * 24 + hour) * 3600 + minute * 60;
     second -= (west ? -1 : 1) * (zone_hour * 3600 + zone_minute * 60);
-    *out_ms = second * 1000 + ms;
+    *out_s = second;
+    *out_fraction_ns = ns;
+    return true;
+}
+
+bool tide_time_parse_rfc3339_ns(struct tide_slice text, int64_t *out_ns)
+{
+    const int64_t seconds_max = INT64_MAX / 1000000000 - 1;
+    int64_t seconds, ns;
+
+    if (!rfc3339_parse(text, &seconds, &ns))
+        return false;
+    *out_ns = seconds > seconds_max    ? INT64_MAX
+              : seconds < -seconds_max ? -INT64_MAX
+                                       : seconds * 1000000000 + ns;
     return true;
 }
 
@@ -112,6 +126,7 @@ static bool bound_parse(struct tide_slice text, int64_t *out_ms)
 bool tide_time_parse(struct tide_slice text, int64_t *out_ms)
 {
     double seconds;
+    int64_t whole_s, ns;
 
     if (tide_number_parse(text, &seconds)) {
         if (isnan(seconds))
@@ -119,5 +134,8 @@ bool tide_time_parse(struct tide_slice text, int64_t *out_ms)
         *out_ms = tide_seconds_to_ms(seconds);
         return true;
     }
-    return rfc3339_parse(text, out_ms) || bound_parse(text, out_ms);
+    if (!rfc3339_parse(text, &whole_s, &ns))
+        return bound_parse(text, out_ms);
+    *out_ms = whole_s * 1000 + ns / 1000000;
+    return true;
 }

@@ -130,9 +130,25 @@ static void test_time_parse__knows_the_calendar(void **state)
     }
 }
 
+static void test_time__rfc3339_keeps_nanoseconds_and_saturates(void **state)
+{
+    int64_t ns;
+
+    (void)state;
+    assert_true(
+        tide_time_parse_rfc3339_ns(TIDE_SLICE("1970-01-01T01:00:01.1234567899+01:00"), &ns));
+    assert_int_equal(ns, 1123456789);
+    assert_true(tide_time_parse_rfc3339_ns(TIDE_SLICE("9999-01-01T00:00:00Z"), &ns));
+    assert_int_equal(ns, INT64_MAX);
+    assert_true(tide_time_parse_rfc3339_ns(TIDE_SLICE("0001-01-01T00:00:00Z"), &ns));
+    assert_int_equal(ns, -INT64_MAX);
+    assert_false(tide_time_parse_rfc3339_ns(TIDE_SLICE("1700000000"), &ns));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_time__rfc3339_keeps_nanoseconds_and_saturates),
         cmocka_unit_test(test_time_parse__reads_seconds_and_rfc_3339),
         cmocka_unit_test(test_time_parse__refuses_what_is_no_time),
         cmocka_unit_test(test_time_parse__knows_the_calendar),

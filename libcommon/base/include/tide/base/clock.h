@@ -6,6 +6,7 @@
 #include <stdint.h>
 
 int64_t tide_clock_wall_ms(void); /* Milliseconds since 1970, UTC. */
+int64_t tide_clock_wall_ns(void); /* The same in nanoseconds. */
 int64_t tide_clock_mono_ns(void); /* Only differences are meaningful. */
 static inline int64_t tide_clock_mono_ms(void)
 {

@@ -59,5 +59,8 @@ int64_t tide_seconds_to_ms(double seconds);
  * zone, or from the text of Prometheus' earliest or latest time. Returns false for any other text.
  */
 bool tide_time_parse(struct tide_slice text, int64_t *out_ms);
+/* Reads RFC 3339 with a time zone as nanoseconds since 1970. Times before 1678 and after 2261
+ * become -INT64_MAX and INT64_MAX. Returns false for any other text. */
+bool tide_time_parse_rfc3339_ns(struct tide_slice text, int64_t *out_ns);
 
 #endif
