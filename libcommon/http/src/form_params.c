@@ -106,7 +106,7 @@ enum tide_err tide__http_params_parse(struct tide_http_exchange *x)
     size_t count;
 
     /* Bodies of writes are no forms: curl calls everything a form unless told otherwise. */
-    if (x->body.len > 0 && (x->route == NULL || x->route->route.pool != TIDE_HTTP_POOL_WRITE)) {
+    if (x->body.len > 0 && tide__http_body_quota(x) == TIDE__HTTP_QUOTA_OTHERS) {
         if (has_type(x, "multipart/form-data"))
             return TIDE_ERR_MEDIA_TYPE;
         if (has_type(x, "application/x-www-form-urlencoded"))

@@ -16,7 +16,8 @@
 #define CLASS_COUNT 4
 
 static struct tide_metric requests[TIDE_HTTP_POOL_COUNT + 1][CLASS_COUNT] = {
-    POOL_ROW("write"), POOL_ROW("query"), POOL_ROW("admin"), POOL_ROW("probe"), POOL_ROW("none"),
+    POOL_ROW("write"), POOL_ROW("query"), POOL_ROW("admin"),
+    POOL_ROW("probe"), POOL_ROW("logs"),  POOL_ROW("none"),
 };
 
 #define QUEUE_FULL(pool_)                                                                          \
@@ -34,9 +35,11 @@ static struct tide_metric requests[TIDE_HTTP_POOL_COUNT + 1][CLASS_COUNT] = {
     }
 
 struct tide_metric tide__http_queue_full[TIDE_HTTP_POOL_COUNT] = {
-    QUEUE_FULL("write"), QUEUE_FULL("query"), QUEUE_FULL("admin"), QUEUE_FULL("probe")};
+    QUEUE_FULL("write"), QUEUE_FULL("query"), QUEUE_FULL("admin"), QUEUE_FULL("probe"),
+    QUEUE_FULL("logs")};
 struct tide_metric tide__http_queue_seconds[TIDE_HTTP_POOL_COUNT] = {
-    QUEUE_SECONDS("write"), QUEUE_SECONDS("query"), QUEUE_SECONDS("admin"), QUEUE_SECONDS("probe")};
+    QUEUE_SECONDS("write"), QUEUE_SECONDS("query"), QUEUE_SECONDS("admin"), QUEUE_SECONDS("probe"),
+    QUEUE_SECONDS("logs")};
 struct tide_metric tide__http_connections = {.name = "tide_http_connections",
                                              .labels = "",
                                              .help = "Open HTTP connections.",

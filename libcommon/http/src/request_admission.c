@@ -21,6 +21,15 @@
 
 /* ---- The body ---- */
 
+enum tide__http_quotas tide__http_body_quota(const struct tide_http_exchange *x)
+{
+    if (x->route != NULL && x->route->route.pool == TIDE_HTTP_POOL_WRITE)
+        return TIDE__HTTP_QUOTA_WRITES;
+    if (x->route != NULL && x->route->route.pool == TIDE_HTTP_POOL_LOGS)
+        return TIDE__HTTP_QUOTA_LOGS;
+    return TIDE__HTTP_QUOTA_OTHERS;
+}
+
 bool tide__http_body_room(struct tide_http_exchange *x, size_t len)
 {
     const size_t needed = x->body.len + len;
@@ -107,11 +116,8 @@ bool tide__http_request_log_in(struct tide_http_exchange *x)
  * sender may be unauthenticated, uses that of the client's address. */
 static void open_reservation(struct tide_http_exchange *x)
 {
-    const bool writes = x->route != NULL && x->route->route.pool == TIDE_HTTP_POOL_WRITE;
-
     tide__http_reservation_release(&x->reservation);
-    x->reservation.quota =
-        &x->server->quotas[writes ? TIDE__HTTP_QUOTA_WRITES : TIDE__HTTP_QUOTA_OTHERS];
+    x->reservation.quota = &x->server->quotas[tide__http_body_quota(x)];
     x->reservation.bucket =
         x->refused != 0 ? x->conn->address : tide__http_quota_bucket(tide__http_billed_tenant(x));
     if (x->stream != NULL)

@@ -82,7 +82,8 @@ static enum tide_err init(struct tide_http_server *server, const struct tide_htt
     server->pools[TIDE_HTTP_POOL_QUERY].options = &server->options;
     for (int i = 0; i < TIDE_HTTP_POOL_COUNT; i++) {
         err = tide__http_pool_start(&server->pools[i], options->pool_threads[i],
-                                    options->pool_queue_max[i], i == TIDE_HTTP_POOL_QUERY);
+                                    options->pool_queue_max[i],
+                                    i == TIDE_HTTP_POOL_QUERY || i == TIDE_HTTP_POOL_LOGS);
         if (err != TIDE_OK)
             return err;
     }

@@ -39,8 +39,12 @@ enum tide__http_quotas {
     TIDE__HTTP_QUOTA_WRITES,    /* Half: bodies of requests for the write pool. */
     TIDE__HTTP_QUOTA_OTHERS,    /* A quarter: other bodies, and long heads. */
     TIDE__HTTP_QUOTA_RESPONSES, /* A quarter: responses that slow clients have not received yet. */
+    TIDE__HTTP_QUOTA_LOGS, /* An additional quarter: bodies of requests for the pool of logs. */
     TIDE__HTTP_QUOTAS
 };
+
+/* Returns the part that holds the body of a request. */
+enum tide__http_quotas tide__http_body_quota(const struct tide_http_exchange *x);
 
 enum { TIDE__HTTP_LISTENER_HTTP, TIDE__HTTP_LISTENER_GRPC, TIDE__HTTP_LISTENERS };
 
