@@ -8,6 +8,7 @@
 #include <string.h>
 
 #define BYTES_MAX ((size_t)256 << 10)
+#define ENCODINGS (TIDE_ENCODING_LZ4 + 1)
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -31,12 +32,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     if (size == 0)
         return 0;
     body = (struct tide_slice){data + 1, size - 1};
-    err =
-        tide_write_decompress((enum tide_write_encoding)(data[0] % 4), body, BYTES_MAX, &out, NULL);
+    err = tide_write_decompress((enum tide_write_encoding)(data[0] % ENCODINGS), body, BYTES_MAX,
+                                &out, NULL);
     TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_INVALID || err == TIDE_ERR_TOO_LARGE);
     TIDE_ASSERT(err != TIDE_OK || out.len <= BYTES_MAX);
     TIDE_ASSERT(out.capacity <= 2 * BYTES_MAX);
-    if (data[0] % 4 == TIDE_ENCODING_SNAPPY)
+    if (data[0] % ENCODINGS == TIDE_ENCODING_SNAPPY)
         check_snappy(body, err, &out);
     tide_buf_deinit(&out);
     return 0;

@@ -1,10 +1,37 @@
 /* Any bytes become one JSON string: valid UTF-8, closed only at its end, without raw control
- * characters, and each backslash starts an escape that JSON knows. */
+ * characters, and each backslash starts an escape that JSON knows. And of any text that simdjson
+ * reads, the lenient parser makes the same values. */
 #include "tide/codec/json.h"
+
+#include "json_reader_private.h"
+
+#include "tide/base/assert.h"
 
 #include <stdlib.h>
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void check_equal(const struct tide_json_value *a, const struct tide_json_value *b)
+{
+    TIDE_ASSERT(a->type == b->type && a->span == b->span);
+    TIDE_ASSERT(a->type != TIDE_JSON_BOOL || a->as.boolean == b->as.boolean);
+    TIDE_ASSERT(a->type != TIDE_JSON_INTEGER || a->as.integer == b->as.integer);
+    TIDE_ASSERT(a->type != TIDE_JSON_STRING || tide_slice_eq(a->as.text, b->as.text));
+}
+
+static void compare_parsers(struct tide_slice text)
+{
+    struct tide_json_reader *strict = tide_json_reader_new(), *lenient = tide_json_reader_new();
+    const enum tide_err err = tide__json_read_lenient(lenient, text, NULL);
+
+    if (text.len > 0 && tide__json_read_strict(strict, text) == TIDE_OK) {
+        TIDE_ASSERT(err == TIDE_OK && strict->count == lenient->count);
+        for (size_t i = 0; i < strict->count; i++)
+            check_equal(&strict->values[i], &lenient->values[i]);
+    }
+    tide_json_reader_free(strict);
+    tide_json_reader_free(lenient);
+}
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
@@ -25,5 +52,6 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
             abort();
     }
     tide_buf_deinit(&out);
+    compare_parsers((struct tide_slice){data, size});
     return 0;
 }

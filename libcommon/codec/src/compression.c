@@ -6,6 +6,7 @@
 
 #include "tide/base/mem.h"
 
+#include <lz4frame.h>
 #include <snappy-c.h>
 #include <zlib.h>
 #include <zstd.h>
@@ -142,8 +143,8 @@ static void gzip_free(void *unused, void *memory)
     tide_mem_free(memory);
 }
 
-static enum tide_err gzip_stream(z_stream *z, size_t bytes_max, struct tide_buf *out,
-                                 struct tide_diag *diag)
+static enum tide_err gzip_stream(z_stream *z, const char *name, size_t bytes_max,
+                                 struct tide_buf *out, struct tide_diag *diag)
 {
     size_t start = out->len;
 
@@ -168,7 +169,7 @@ static enum tide_err gzip_stream(z_stream *z, size_t bytes_max, struct tide_buf 
             if (inflateReset(z) != Z_OK)
                 return TIDE_ERR_INTERNAL;
         } else if (status != Z_OK) {
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "the gzip body is %s",
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the %s body is %s", name,
                                  status == Z_BUF_ERROR ? "cut off" : "broken");
         }
     }
@@ -186,20 +187,71 @@ static uint32_t gzip_claim(struct tide_slice body)
                                (uint32_t)end[-1] << 24;
 }
 
-static enum tide_err decompress_gzip(struct tide_slice body, size_t bytes_max, struct tide_buf *out,
-                                     struct tide_diag *diag)
+/* Returns whether a body begins with zlib's header. Source: RFC 1950, 2.2. */
+static bool has_zlib_header(struct tide_slice body)
+{
+    return body.len >= 2 && (body.ptr[0] & 0x8f) == 8 && (body.ptr[0] << 8 | body.ptr[1]) % 31 == 0;
+}
+
+static enum tide_err decompress_deflate(bool is_gzip, struct tide_slice body, size_t bytes_max,
+                                        struct tide_buf *out, struct tide_diag *diag)
 {
     z_stream z = {.zalloc = gzip_alloc, .zfree = gzip_free};
+    /* The largest window. The offset and the sign tell zlib which header to expect. */
+    const int window_bits = is_gzip ? 15 + 16 : has_zlib_header(body) ? 15 : -15;
+    const char *name = is_gzip ? "gzip" : "deflate";
     enum tide_err err;
 
     if (body.len > UINT32_MAX)
-        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the gzip body is over 4 GiB");
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the %s body is over 4 GiB", name);
     z.next_in = (z_const Bytef *)body.ptr;
     z.avail_in = (uInt)body.len;
-    if (inflateInit2(&z, 15 + 16) != Z_OK) /* Largest window; only gzip headers are accepted. */
+    if (inflateInit2(&z, window_bits) != Z_OK)
         return TIDE_ERR_NO_MEMORY;
-    err = gzip_stream(&z, bytes_max, out, diag);
+    err = gzip_stream(&z, name, bytes_max, out, diag);
     inflateEnd(&z);
+    return err;
+}
+
+static enum tide_err lz4_stream(LZ4F_dctx *context, struct tide_slice body, size_t bytes_max,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    const size_t start = out->len;
+
+    for (size_t at = 0;;) {
+        uint8_t *to = NULL;
+        size_t room = 0, taken = body.len - at, made, left;
+        const enum tide_err err = more_room(out, start, bytes_max, diag, &to, &room);
+
+        if (err != TIDE_OK)
+            return err;
+        made = room;
+        left = LZ4F_decompress(context, to, &made, body.ptr + at, &taken, NULL);
+        if (LZ4F_isError(left))
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the LZ4 body is corrupt: %s",
+                                 LZ4F_getErrorName(left));
+        out->len += made;
+        at += taken;
+        if (at == body.len && left == 0)
+            break;
+        if (at == body.len && made < room)
+            return tide_diag_err(diag, TIDE_ERR_INVALID, "the LZ4 body is truncated");
+    }
+    return out->len - start > bytes_max ? too_large(bytes_max, diag) : TIDE_OK;
+}
+
+static enum tide_err decompress_lz4(struct tide_slice body, size_t bytes_max, struct tide_buf *out,
+                                    struct tide_diag *diag)
+{
+    LZ4F_dctx *context;
+    enum tide_err err;
+
+    if (body.len == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the body is not an LZ4 frame");
+    if (LZ4F_isError(LZ4F_createDecompressionContext(&context, LZ4F_VERSION)))
+        return TIDE_ERR_NO_MEMORY;
+    err = lz4_stream(context, body, bytes_max, out, diag);
+    LZ4F_freeDecompressionContext(context);
     return err;
 }
 
@@ -279,7 +331,10 @@ enum tide_err tide_write_decompress(enum tide_write_encoding encoding, struct ti
     case TIDE_ENCODING_ZSTD:
         return decompress_zstd(body, bytes_max, out, diag);
     case TIDE_ENCODING_GZIP:
-        return decompress_gzip(body, bytes_max, out, diag);
+    case TIDE_ENCODING_DEFLATE:
+        return decompress_deflate(encoding == TIDE_ENCODING_GZIP, body, bytes_max, out, diag);
+    case TIDE_ENCODING_LZ4:
+        return decompress_lz4(body, bytes_max, out, diag);
     case TIDE_ENCODING_IDENTITY:
         break;
     }

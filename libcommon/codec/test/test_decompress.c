@@ -11,6 +11,7 @@
 
 #include "tide/base/mem.h"
 
+#include <lz4frame.h>
 #include <zlib.h>
 #include <zstd.h>
 
@@ -40,13 +41,13 @@ static void compress_zstd(struct tide_slice in, bool with_size, struct tide_buf 
     out->len += made;
 }
 
-static void compress_gzip(struct tide_slice in, struct tide_buf *out)
+static void compress_deflate(struct tide_slice in, int window_bits, struct tide_buf *out)
 {
     z_stream z = {0};
     size_t bound = in.len + in.len / 100 + 1000;
     uint8_t *to = tide_buf_reserve(out, bound);
 
-    assert_int_equal(deflateInit2(&z, 6, Z_DEFLATED, 15 + 16, 8, Z_DEFAULT_STRATEGY), Z_OK);
+    assert_int_equal(deflateInit2(&z, 6, Z_DEFLATED, window_bits, 8, Z_DEFAULT_STRATEGY), Z_OK);
     z.next_in = (z_const Bytef *)in.ptr;
     z.avail_in = (uInt)in.len;
     z.next_out = to;
@@ -54,6 +55,11 @@ static void compress_gzip(struct tide_slice in, struct tide_buf *out)
     assert_int_equal(deflate(&z, Z_FINISH), Z_STREAM_END);
     out->len += bound - z.avail_out;
     deflateEnd(&z);
+}
+
+static void compress_gzip(struct tide_slice in, struct tide_buf *out)
+{
+    compress_deflate(in, 15 + 16, out);
 }
 
 /* Number of ways a body can be compressed: the encodings, zstd with and without its size. */
@@ -274,6 +280,39 @@ static void test_decompress__survives_each_failed_allocation(void **state)
     tide_buf_deinit(&plain);
 }
 
+static void test_decompress__deflate_and_lz4_are_whole_and_bounded(void **state)
+{
+    struct tide_buf plain = {0}, body = {0}, out = {0};
+
+    (void)state;
+    make_plain(&plain, 150000);
+    for (int way = 0; way < 3; way++) {
+        const enum tide_write_encoding encoding =
+            way < 2 ? TIDE_ENCODING_DEFLATE : TIDE_ENCODING_LZ4;
+        const size_t bound = LZ4F_compressFrameBound(plain.len, NULL);
+
+        body.len = out.len = 0;
+        if (way < 2)
+            compress_deflate(tide_buf_view(&plain), way == 0 ? 15 : -15, &body);
+        else
+            body.len = LZ4F_compressFrame(tide_buf_reserve(&body, bound), bound, plain.ptr,
+                                          plain.len, NULL);
+        assert_int_equal(
+            tide_write_decompress(encoding, tide_buf_view(&body), plain.len, &out, NULL), TIDE_OK);
+        assert_true(tide_slice_eq(tide_buf_view(&out), tide_buf_view(&plain)));
+        assert_int_equal(
+            tide_write_decompress(encoding, tide_buf_view(&body), plain.len - 1, &out, NULL),
+            TIDE_ERR_TOO_LARGE);
+        body.len--;
+        assert_int_equal(
+            tide_write_decompress(encoding, tide_buf_view(&body), plain.len, &out, NULL),
+            TIDE_ERR_INVALID);
+    }
+    tide_buf_deinit(&plain);
+    tide_buf_deinit(&body);
+    tide_buf_deinit(&out);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -284,6 +323,7 @@ int main(void)
         cmocka_unit_test(test_decompress__the_first_byte_reveals_garbage),
         cmocka_unit_test(test_decompress__frames_that_follow_each_other_are_one_body),
         cmocka_unit_test(test_decompress__survives_each_failed_allocation),
+        cmocka_unit_test(test_decompress__deflate_and_lz4_are_whole_and_bounded),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -8,6 +8,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/codec/json.h"
+#include "tide/codec/json_reader.h"
 
 static struct tide_buf out;
 
@@ -176,6 +177,85 @@ static void test_json__a_failed_allocation_is_kept_by_the_buffer(void **state)
     assert_int_equal(tide_test_mem_live(), 0);
 }
 
+/* ---- Reading ---- */
+
+/* Appends a value in a form that shows its type and its bytes. */
+static void describe(const struct tide_json_value *value)
+{
+    if (value->type == TIDE_JSON_ARRAY) {
+        tide_buf_str(&out, "[");
+        TIDE_JSON_EACH_ITEM (item, value)
+            describe(item);
+        tide_buf_str(&out, "]");
+    } else if (value->type == TIDE_JSON_OBJECT) {
+        tide_buf_str(&out, "{");
+        TIDE_JSON_EACH_KEY (key, value) {
+            describe(key);
+            describe(key + 1);
+        }
+        tide_buf_str(&out, "}");
+    } else if (value->type == TIDE_JSON_STRING) {
+        tide_buf_printf(&out, "<%.*s>", TIDE_SLICE_ARGS(value->as.text));
+    } else if (value->type == TIDE_JSON_INTEGER) {
+        tide_buf_printf(&out, "i%lld", (long long)value->as.integer);
+    } else if (value->type == TIDE_JSON_REAL) {
+        tide_buf_printf(&out, "r%g", value->as.real);
+    } else {
+        tide_buf_str(&out, value->type == TIDE_JSON_NULL ? "N" : value->as.boolean ? "T" : "F");
+    }
+}
+
+static void test_json_read__gives_the_values_or_the_place_of_the_error(void **state)
+{
+    static const char *const cases[][2] = {
+        {" {\"a\":[1,-2.5,true,false,null,[]],\"\":{\"b\":\"\\n\\u00e4\\ud83d\\ude00\"}} ",
+         "{<a>[i1r-2.5TFN[]]<>{<b><\n\xc3\xa4\xf0\x9f\x98\x80>}}"},
+        {"[9223372036854775807,9223372036854775808]", "[i9223372036854775807r9.22337e+18]"},
+        {"{\"a\":[\"\xff\t\\n\\q\\ud83d\\ude00\\ud83d!\",true],\"b\":{}}",
+         "{<a>[<\xff\t\n\\q\xf0\x9f\x98\x80\xef\xbf\xbd!>T]<b>{}}"},
+        {"[1e999,-Infinity,100000000000000000000,7,null]", "[rinfr-infr1e+20i7N]"},
+        {"", "invalid JSON at byte 0: expected a value"},
+        {"[1,]", "invalid JSON at byte 3: expected a value"},
+        {"{\"a\" 1}", "invalid JSON at byte 5: expected a colon"},
+        {"{1:1}", "invalid JSON at byte 1: expected a key"},
+        {"[1}", "invalid JSON at byte 2: expected a comma or a closing bracket"},
+        {"\"a\\", "invalid JSON at byte 3: a string has no end"},
+        {"{} {}", "invalid JSON at byte 3: there is more after the value"},
+    };
+    struct tide_json_reader *reader = tide_json_reader_new();
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        const struct tide_json_value *root;
+        struct tide_diag diag = {{0}};
+
+        if (tide_json_read(reader, tide_slice_str(cases[i][0]), &root, &diag) == TIDE_OK)
+            describe(root);
+        tide_buf_str(&out, diag.text);
+        expect(cases[i][1]);
+    }
+    tide_json_reader_free(reader);
+}
+
+static void test_json_read__bounds_depth_and_values(void **state)
+{
+    const size_t bytes = 3 * TIDE_JSON_READER_VALUES_MAX + 2;
+    struct tide_json_reader *reader = tide_json_reader_new();
+    uint8_t *text = tide_mem_alloc(bytes);
+    const struct tide_json_value *root;
+
+    (void)state;
+    memset(text, '[', bytes);
+    assert_int_equal(tide_json_read(reader, (struct tide_slice){text, 100000}, &root, NULL),
+                     TIDE_ERR_INVALID);
+    for (size_t at = 1; at + 3 < bytes; at += 3)
+        memcpy(text + at, "\"\",", 3);
+    assert_int_equal(tide_json_read(reader, (struct tide_slice){text, bytes}, &root, NULL),
+                     TIDE_ERR_TOO_LARGE);
+    tide_mem_free(text);
+    tide_json_reader_free(reader);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -185,6 +265,8 @@ int main(void)
         cmocka_unit_test(test_json__writes_times_values_and_samples),
         cmocka_unit_test(test_json__many_samples_equal_single_ones),
         cmocka_unit_test(test_json__a_failed_allocation_is_kept_by_the_buffer),
+        cmocka_unit_test(test_json_read__gives_the_values_or_the_place_of_the_error),
+        cmocka_unit_test(test_json_read__bounds_depth_and_values),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,4 +1,5 @@
-/* Compression of request bodies: Snappy in its block format, zstd and gzip. Threads: any. */
+/* Compression of request bodies: Snappy in its block format, zstd, gzip, deflate and LZ4. Threads:
+ * any. */
 #ifndef TIDE_CODEC_COMPRESSION_H
 #define TIDE_CODEC_COMPRESSION_H
 
@@ -9,12 +10,15 @@ enum tide_write_encoding {
     TIDE_ENCODING_SNAPPY,
     TIDE_ENCODING_ZSTD,
     TIDE_ENCODING_GZIP,
-    TIDE_ENCODING_IDENTITY
+    TIDE_ENCODING_IDENTITY,
+    TIDE_ENCODING_DEFLATE, /* With zlib's header, as HTTP defines it, or without, as Loki expects.
+                            */
+    TIDE_ENCODING_LZ4      /* The frame format. */
 };
 
 /* Decompresses a body and appends the result to out. Never takes more memory than bytes_max: a size
  * in the body's header is checked first (Snappy, zstd), and the output is checked while it grows
- * (gzip, zstd). Errors: TIDE_ERR_INVALID, with the reason in diag; TIDE_ERR_TOO_LARGE;
+ * (all but Snappy). Errors: TIDE_ERR_INVALID, with the reason in diag; TIDE_ERR_TOO_LARGE;
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_write_decompress(enum tide_write_encoding encoding,
                                                       struct tide_slice body, size_t bytes_max,
