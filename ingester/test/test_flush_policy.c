@@ -184,7 +184,7 @@ static void test_flush_policy__series_are_evicted_when_new_series_are_refused(vo
 }
 
 /* Writes 250,000 samples of one series, and returns the size of its shard's log. */
-static uint64_t write_many(struct store *store, int64_t first_ms, uint32_t *id)
+static uint64_t write_many(struct store *store, int64_t first_ms, int64_t step_ms, uint32_t *id)
 {
     struct tide_raft_group_stats stats;
     struct request request;
@@ -194,7 +194,7 @@ static uint64_t write_many(struct store *store, int64_t first_ms, uint32_t *id)
     request_init(&request, store, "t");
     request_series(&request, "x", 0, id);
     for (int i = 0; i < 250000; i++)
-        request_sample(&request, "x", 0, first_ms + i, i);
+        request_sample(&request, "x", 0, first_ms + i * step_ms, i);
     request_send(&request, flush_now_ms, &out);
     request_deinit(&request);
     assert_int_equal(out.reject_count, 0);
@@ -212,10 +212,10 @@ static void test_flush_policy__old_samples_put_a_checkpoint_off(void **state)
     uint32_t id;
 
     store_clock_set(store, flush_now_ms);
-    bytes = write_many(store, flush_now_ms - 10 * MINUTE_MS, &id);
+    bytes = write_many(store, flush_now_ms - 10 * MINUTE_MS, 1, &id);
     shard = tide__shard_use(store->ingester, id);
     assert_true(tide__checkpoint_is_due(shard, bytes * 3 / 4));
-    bytes = write_many(store, flush_now_ms - DAY_MS, &id);
+    bytes = write_many(store, flush_now_ms - DAY_MS, 200, &id);
     assert_false(tide__checkpoint_is_due(shard, bytes * 3 / 4));
     assert_true(tide__checkpoint_is_due(shard, bytes / 3));
     tide__shard_release(shard);

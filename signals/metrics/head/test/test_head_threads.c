@@ -1,6 +1,7 @@
 /* One writer, several readers, and threads that write frozen views and map chunks: what readers see
  * is a prefix of what was written. Run under the thread sanitizer by the tsan preset. */
 #include "support_model.h"
+#include "support_rounds.h"
 
 #include "tide/base/mem.h"
 
@@ -13,7 +14,7 @@
 #include <cmocka.h>
 
 #define SERIES 60u
-#define SCRAPES 4000
+#define SCRAPES TEST_ROUNDS(4000)
 #define STEP_MS 15000
 #define READERS 3
 #define SHORT_LIVED 3000u

@@ -2,6 +2,7 @@
 #include "support_generate.h"
 #include "support_histogram.h"
 #include "support_result.h"
+#include "support_rounds.h"
 #include "support_source.h"
 
 #include "tide/promql/engine.h"
@@ -197,7 +198,7 @@ static void test_query__answers_the_same_with_any_threads_order_and_sharing(void
     size_t answered = 0;
 
     (void)state;
-    for (int i = 0; i < 3000; i++) {
+    for (int i = 0; i < TEST_ROUNDS(3000); i++) {
         struct tide_buf expr = {0};
         struct support_result a;
         struct support_result b;
@@ -214,7 +215,7 @@ static void test_query__answers_the_same_with_any_threads_order_and_sharing(void
         expect_same(tide_buf_view(&expr), a, b);
         tide_buf_deinit(&expr);
     }
-    assert_true(answered > 300);
+    assert_true(answered > TEST_ROUNDS(300));
     support_source_free(src);
     tide_engine_free(one);
     tide_engine_free(three);
@@ -263,7 +264,7 @@ static void test_range__is_the_instant_query_at_each_step(void **state)
     size_t compared = 0;
 
     (void)state;
-    for (int i = 0; i < 1500; i++) {
+    for (int i = 0; i < TEST_ROUNDS(1500); i++) {
         struct tide_buf expr = {0};
         struct support_result range;
 
@@ -286,7 +287,7 @@ static void test_range__is_the_instant_query_at_each_step(void **state)
         tide_engine_result_free(range.result);
         tide_buf_deinit(&expr);
     }
-    assert_true(compared > 1500);
+    assert_true(compared > TEST_ROUNDS(1500));
     support_source_free(src);
     tide_engine_free(engine);
 }

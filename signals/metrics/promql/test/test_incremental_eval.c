@@ -2,6 +2,7 @@
  * one without it. REUSE_ROUNDS makes the test longer, REUSE_SEED changes its choices. */
 #include "support_generate.h"
 #include "support_result.h"
+#include "support_rounds.h"
 #include "support_sharded.h"
 #include "support_source.h"
 
@@ -244,7 +245,7 @@ static void test_incremental_eval__gives_the_same_answers_whatever_changes(void 
     static const char *const metrics[] = {"a_total", "b", "h_bucket"};
     static const char *const labels[] = {"job", "le"};
     static const char *const values[] = {"0", "1", "+Inf", "0.5"};
-    const uint64_t rounds = number_from("REUSE_ROUNDS", 1500);
+    const uint64_t rounds = number_from("REUSE_ROUNDS", TEST_ROUNDS(1500));
     struct generator g = {.state = number_from("REUSE_SEED", 3),
                           .metrics = metrics,
                           .metric_count = 3,

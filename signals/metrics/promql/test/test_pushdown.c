@@ -4,6 +4,7 @@
 #include "support_histogram.h"
 #include "support_hostile.h"
 #include "support_result.h"
+#include "support_rounds.h"
 #include "support_sharded.h"
 
 #include "tide/base/mem.h"
@@ -418,7 +419,7 @@ static void test_pushdown__does_not_change_results(void **state)
         size_t answered = 0;
 
         world_init(&w, some_samples(), shards);
-        for (int i = 0; i < 500; i++) {
+        for (int i = 0; i < TEST_ROUNDS(500); i++) {
             struct tide_buf expr = {0};
             struct tide_engine_params params;
 
@@ -427,8 +428,8 @@ static void test_pushdown__does_not_change_results(void **state)
             answered += expect_same(&w, &params);
             tide_buf_deinit(&expr);
         }
-        assert_true(answered > 100);
-        assert_true(w.sharded.answered > 300);
+        assert_true(answered > TEST_ROUNDS(100));
+        assert_true(w.sharded.answered > TEST_ROUNDS(300));
         assert_true(w.close > w.explained / 2);
         world_deinit(&w);
     }
@@ -448,7 +449,7 @@ static void test_pushdown__does_not_change_results_for_hostile_samples(void **st
 
         g.state = seed;
         world_init(&w, support_hostile_source(seed, false), 3);
-        for (int i = 0; i < 60; i++) {
+        for (int i = 0; i < TEST_ROUNDS(60); i++) {
             struct tide_buf expr = {0};
             struct tide_engine_params params = support_hostile_query(&g, &expr);
 
@@ -457,7 +458,7 @@ static void test_pushdown__does_not_change_results_for_hostile_samples(void **st
         }
         world_deinit(&w);
     }
-    assert_true(answered > 50);
+    assert_true(answered > TEST_ROUNDS(50));
 }
 
 /* An ingester that loses a shard between two selections of a query. */

@@ -7,6 +7,7 @@
 
 #include "downsample/downsample_private.h"
 #include "storage_private.h"
+#include "support_rounds.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
@@ -315,7 +316,7 @@ static void check_windows(struct tide_block *const blocks[BLOCKS], int64_t resol
                                blocks, ends | TIDE_DOWNSAMPLE_BIT(TIDE_DOWNSAMPLE_RESETS));
     struct tide_batch batch = {.arena = tide_arena_new(0)};
 
-    for (int round = 0; round < 2000; round++) {
+    for (int round = 0; round < TEST_ROUNDS(2000); round++) {
         const enum kind kind = (enum kind)draw(KINDS);
         const struct tide_series_samples *s = &series[kind].samples;
         const int64_t near_ms = s->times_ms[draw(SAMPLES)];

@@ -1,5 +1,6 @@
 /* Merged sets against a model that knows every sample of every input. */
 #include "support_inputs.h"
+#include "support_rounds.h"
 
 #include "tide/base/mem.h"
 
@@ -175,7 +176,7 @@ static void read_and_compare(struct tide_series_set *set, const struct tide_tomb
 static void test_merge__reads_what_the_model_says(void **state)
 {
     (void)state;
-    for (uint64_t round = 0; round < 160; round++) {
+    for (uint64_t round = 0; round < TEST_ROUNDS(160); round++) {
         struct tide_query_limits limits = {.memory_bytes_max = 0};
         struct tide_series_set *set;
 
@@ -210,7 +211,7 @@ static void test_merge__tombstones_hide_older_inputs(void **state)
     assert_int_equal(tide_matcher_init(&matchers[2], TIDE_MATCH_NE, TIDE_SLICE("n"),
                                        TIDE_SLICE("s7"), arena, &diag),
                      TIDE_OK);
-    for (uint64_t round = 0; round < 120; round++) {
+    for (uint64_t round = 0; round < TEST_ROUNDS(120); round++) {
         struct tide_query_limits limits = {.memory_bytes_max = 0};
         struct tide_tombstone tombstones[6];
         const size_t count = 1 + round % 6;
@@ -247,7 +248,7 @@ static void test_merge__tombstones_hide_older_inputs(void **state)
         assert_int_equal(limits.memory_bytes, 0);
         assert_int_equal(live, 0);
     }
-    assert_true(deleted > 5000); /* The tombstones were not beside it all. */
+    assert_true(deleted > TEST_ROUNDS(5000)); /* The tombstones were not beside it all. */
     for (size_t i = 0; i < 3; i++)
         tide_matcher_release(&matchers[i]);
     tide_arena_free(arena);
@@ -258,7 +259,7 @@ static void test_merge__lists_only_series_that_are_present(void **state)
     size_t listed = 0, left_out = 0;
 
     (void)state;
-    for (uint64_t round = 0; round < 120; round++) {
+    for (uint64_t round = 0; round < TEST_ROUNDS(120); round++) {
         struct tide_query_limits limits = {.memory_bytes_max = 0};
         struct tide_tombstone tombstone = {
             .shard = (uint32_t)(round % 3), .index = round % 12, .tenant = TENANT, .max_ms = 120};
@@ -298,8 +299,8 @@ static void test_merge__lists_only_series_that_are_present(void **state)
         assert_int_equal(limits.memory_bytes, 0);
         assert_int_equal(live, 0);
     }
-    assert_true(listed > 500);
-    assert_true(left_out > 500);
+    assert_true(listed > TEST_ROUNDS(500));
+    assert_true(left_out > TEST_ROUNDS(500));
 }
 
 /* ---- Splits ---- */
@@ -365,7 +366,7 @@ static void world_unite(void)
 static void test_merge__any_split_gives_the_same_bytes(void **state)
 {
     (void)state;
-    for (uint64_t round = 0; round < 80; round++) {
+    for (uint64_t round = 0; round < TEST_ROUNDS(80); round++) {
         struct tide_buf first = {0}, turned = {0}, whole = {0};
 
         order = (enum tide_merge_order)(round / 7 % 3);

@@ -1,0 +1,15 @@
+/* The number of rounds of a random test. */
+#ifndef TIDE_SUPPORT_ROUNDS_H
+#define TIDE_SUPPORT_ROUNDS_H
+
+/* Sanitizers make a round 5 to 50 times slower, so they run only the first rounds. The release
+ * build runs all. Use it also for thresholds that grow with the number of rounds. */
+#if defined(__SANITIZE_THREAD__)
+#define TEST_ROUNDS(count) (((count) + 4) / 5)
+#elif defined(__SANITIZE_ADDRESS__)
+#define TEST_ROUNDS(count) (((count) + 1) / 2)
+#else
+#define TEST_ROUNDS(count) (count)
+#endif
+
+#endif
