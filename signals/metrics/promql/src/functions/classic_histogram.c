@@ -216,11 +216,12 @@ static void warn_bad_le(const struct tide__call *call, size_t arg, struct tide_l
     tide_buf_deinit(&text);
 }
 
-/* Gets the histogram that a row belongs to. Creates it if it is new. */
+/* Gets the histogram that a row belongs to. Creates it if it is new. `le` is the label that is not
+ * part of its identity; a native histogram has none. */
 static enum tide_err histogram_of(struct tide__histograms *h, struct tide__label_map *map,
-                                  struct tide_buf *pairs, const struct tide__row *row, size_t *out)
+                                  struct tide_buf *pairs, const struct tide__row *row,
+                                  struct tide_slice le, size_t *out)
 {
-    struct tide_slice le = TIDE_SLICE(LE);
     struct tide_labels labels;
 
     /* Most rows belong to a known histogram, so the key is built in reused memory. */
@@ -287,10 +288,8 @@ static enum tide_err sort_out(const struct tide__call *call, size_t arg, struct 
             continue;
         row_kinds(row, m->step_count, &floats, &native);
         if (native)
-            err = histogram_of(h, map, &pairs, row, &item);
-        /* Only rows that differ in a label `le` compete. */
-        if (native && err == TIDE_OK &&
-            (h->items[item].native == NULL || tide__rows_compare(row, h->items[item].native) < 0))
+            err = histogram_of(h, map, &pairs, row, TIDE_SLICE(""), &item);
+        if (native && err == TIDE_OK)
             h->items[item].native = row;
         if (!floats || err != TIDE_OK)
             continue;
@@ -299,7 +298,7 @@ static enum tide_err sort_out(const struct tide__call *call, size_t arg, struct 
             warn_bad_le(call, arg, row->labels);
             continue;
         }
-        err = histogram_of(h, map, &pairs, row, &bucket->histogram);
+        err = histogram_of(h, map, &pairs, row, TIDE_SLICE(LE), &bucket->histogram);
         ++*bucket_count;
     }
     tide_buf_deinit(&pairs);
@@ -312,13 +311,18 @@ enum tide_err tide__histograms_group(const struct tide__call *call, size_t arg,
     size_t row_count = call->args[arg].matrix->row_count;
     struct tide__label_map map;
     size_t bucket_count = 0;
-    enum tide_err err = tide__label_map_init(&map, call->eval, row_count);
+    size_t count_max = row_count;
+    enum tide_err err;
 
+    /* A row with both floats and native histograms may belong to two histograms. */
+    for (size_t i = 0; i < row_count; i++)
+        count_max += call->args[arg].matrix->rows[i].histograms != NULL;
+    err = tide__label_map_init(&map, call->eval, count_max);
     if (err != TIDE_OK)
         return err;
     *h = (struct tide__histograms){
         .eval = call->eval,
-        .items = tide__eval_alloc(call->eval, (row_count + 1) * sizeof(*h->items)),
+        .items = tide__eval_alloc(call->eval, (count_max + 1) * sizeof(*h->items)),
         .rows = tide__eval_alloc(call->eval, (row_count + 1) * sizeof(*h->rows)),
         .scratch = tide__eval_alloc(call->eval, (row_count + 1) * sizeof(*h->scratch)),
     };

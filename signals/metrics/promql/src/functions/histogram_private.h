@@ -49,7 +49,7 @@ struct tide__bucket_row {
 };
 
 struct tide__histogram {
-    struct tide_labels labels;           /* With the metric name, without `le`. */
+    struct tide_labels labels;           /* With the metric name. Classic: without `le`. */
     const struct tide__bucket_row *rows; /* Sorted by bound. */
     size_t row_count;
     /* The row that has native histograms, or NULL. */
