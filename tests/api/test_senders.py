@@ -111,7 +111,7 @@ class Sender:
         self.target, self.folder = Target(), folder + "/" + name
         self.labels = dict(self.labels, job=name, instance=self.target.address)
         os.mkdir(self.folder)
-        config = {"global": {"scrape_interval": "1s"},
+        config = {"global": {"scrape_interval": "5s"},  # Also the timeout. A scrape that runs into it loses its page.
                   "scrape_configs": [{"job_name": name, "static_configs": [{"targets": [self.target.address]}]}]}
         command = flags(config, url, self.folder)
         with open(self.folder + "/config.yml", "w") as f:
