@@ -27,6 +27,12 @@ static const int64_t range_ms[LEVELS] = {0, TIDE_BLOCK_RANGE_MS, TIDE__DAY_MS};
  * split. Such blocks are collected for this long. */
 #define SPLIT_WAIT_MS (TIDE__DAY_MS / 2)
 
+/* Size tiers: a block of at least LARGE_BYTES is only rewritten into one that is TIER_GROWTH times
+ * as large, and at most TIER_BYTES_MAX, so that erasing a line does not rewrite gigabytes. */
+#define LARGE_BYTES ((uint64_t)1 << 20)
+#define TIER_GROWTH 8u
+#define TIER_BYTES_MAX ((uint64_t)256 << 20)
+
 struct planner {
     struct tide__plan_block *blocks;
     const struct tide__plan_options *options;
@@ -302,6 +308,43 @@ static void plan_range(struct planner *p, size_t first, size_t end, unsigned lev
     }
 }
 
+/* ---- Size tiers ---- */
+
+static bool is_not_large(const struct tide__plan_block *block)
+{
+    return block->bytes < LARGE_BYTES;
+}
+
+/* The small blocks of a day become one when the day is over. Other blocks are merged only if the
+ * day has many. */
+static void plan_day(struct planner *p, size_t first, size_t end)
+{
+    const int64_t day = p->blocks[first].ranges[DAYS - 1];
+    const size_t large = part(p, first, end, is_not_large);
+    const struct run small = large > first ? run_of(p, first, large) : (struct run){.bytes = 0};
+
+    if (is_due(p, &small, DAYS, day))
+        merge_smallest(p, first, large, 2, 1);
+    else if (end - first > WAITING_BLOCKS_MAX)
+        merge_smallest(p, first, end, TIER_GROWTH, TIER_GROWTH);
+}
+
+/* Plans each day by itself. Only days with little data share a block. */
+static void plan_tiers(struct planner *p, size_t count)
+{
+    const size_t wide = part(p, 0, count, is_in_one_day);
+
+    qsort(p->blocks, wide, sizeof(*p->blocks), by_range);
+    for (size_t first = 0, end; first < wide; first = end) {
+        end = first + 1;
+        while (end < wide && p->blocks[end].ranges[DAYS - 1] == p->blocks[first].ranges[DAYS - 1])
+            end++;
+        plan_day(p, first, end);
+    }
+    if (wide < count)
+        plan_wide(p, wide, count);
+}
+
 /* ---- Deleted samples ---- */
 
 bool tide__plan_deleted(const struct tide__plan_block *block,
@@ -322,7 +365,8 @@ void tide__plan(struct tide__plan_block *blocks, size_t count,
                 const struct tide__plan_tombstone *tombstones, size_t tombstone_count,
                 const struct tide__plan_options *options, struct tide__plan *out)
 {
-    struct planner p = {blocks, options, out};
+    struct tide__plan_options own = *options;
+    struct planner p = {blocks, &own, out};
 
     memset(out, 0, sizeof(*out));
     if (count == 0)
@@ -336,8 +380,13 @@ void tide__plan(struct tide__plan_block *blocks, size_t count,
                 range == tide__range_of(blocks[i].max_ms, range_ms[level]) ? range : NONE;
         }
     }
-    qsort(blocks, count, sizeof(*blocks), by_range);
-    plan_range(&p, 0, count, EVERYTHING);
+    if (options->size_tiered) {
+        own.bytes_max = own.bytes_max < TIER_BYTES_MAX ? own.bytes_max : TIER_BYTES_MAX;
+        plan_tiers(&p, count);
+    } else {
+        qsort(blocks, count, sizeof(*blocks), by_range);
+        plan_range(&p, 0, count, EVERYTHING);
+    }
     for (size_t i = 0; i < count; i++) {
         if (blocks[i].merge == 0 &&
             tide__plan_deleted(&blocks[i], tombstones, tombstone_count, options))

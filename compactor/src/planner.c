@@ -410,11 +410,12 @@ static void retention_plan(const struct tide__planner *planner, struct tide__job
  * because only whole blocks are dropped. */
 static struct tide__plan_options options_of(const struct tide_compactor_options *compactor,
                                             const struct tide__plan_options *options,
-                                            struct tide_slice tenant)
+                                            const struct tide_block_entry *block)
 {
-    const uint64_t bytes_max = compactor->tenant_bytes_max == NULL
-                                   ? 0
-                                   : compactor->tenant_bytes_max(compactor->context, tenant);
+    const uint64_t bytes_max =
+        compactor->tenant_bytes_max == NULL
+            ? 0
+            : compactor->tenant_bytes_max(compactor->context, block->tenant, block->signal);
     struct tide__plan_options own = *options;
 
     if (bytes_max > 0 && bytes_max / TENANT_BLOCKS_MIN < own.bytes_max)
@@ -458,14 +459,15 @@ enum tide_err tide__planner_plan(const struct tide__planner *planner,
         work->blocks == NULL)
         err = TIDE_ERR_NO_MEMORY;
     while (err == TIDE_OK && tenant.end < planner->block_count) {
-        const struct tide__plan_options own =
-            options_of(compactor, options, planner->blocks[tenant.end].entry.tenant);
+        struct tide__plan_options own =
+            options_of(compactor, options, &planner->blocks[tenant.end].entry);
         const struct tide_block_ops *ops =
             tide_signals_block_ops(&compactor->signals, planner->blocks[tenant.end].entry.signal);
 
         tenant_next(planner, work, &tenant);
         if (ops == NULL)
             continue;
+        own.size_tiered = ops->is_size_tiered;
         tenant_fill(planner, options, until, &tenant, work);
         merges_plan(&tenant, &own, work);
         downsampling_plan(planner, &tenant, downsamples ? ops->can_downsample : NULL, options,

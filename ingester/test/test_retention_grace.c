@@ -206,7 +206,7 @@ static void test_retention_grace__applies_to_selectors(void **state)
     struct flush_store *a = *state;
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher matcher;
-    struct tide_selector_retention selector = {&matcher, 1, 5 * DAY_MS};
+    struct tide_selector_retention selector = {&matcher, 1, 5 * DAY_MS, TIDE_SIGNAL_METRICS};
 
     assert_int_equal(
         tide_matcher_init(&matcher, TIDE_MATCH_EQ, TIDE_SLICE("n"), TIDE_SLICE("1"), arena, NULL),

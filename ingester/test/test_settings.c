@@ -19,10 +19,10 @@
     }
 
 static const struct tide_tenant_retention tenants[TENANTS] = {
-    {.tenant = NAME("a"), .retention = {1000, 0, {0, 0}}},
-    {.tenant = NAME("a!"), .retention = {0, 300, {0, 0}}},
-    {.tenant = NAME("b"), .retention = {50, 7, {0, 0}}}};
-static const struct shard_settings settings = {.retention = {70, 900, {0, 0}},
+    {.tenant = NAME("a"), .retention = {1000, 0, {0, 0}, {0, 0}}},
+    {.tenant = NAME("a!"), .retention = {0, 300, {0, 0}, {0, 0}}},
+    {.tenant = NAME("b"), .retention = {50, 7, {0, 0}, {0, 0}}}};
+static const struct shard_settings settings = {.retention = {70, 900, {0, 0}, {0, 0}},
                                                .tenants_max = 5,
                                                .series_max = 6,
                                                .ahead_max_ms = 8,
@@ -57,12 +57,19 @@ static void test_settings__come_back_with_the_sizes_of_a_shard(void **state)
     assert_int_equal(back.tenants_max, 5);
     assert_int_equal(back.series_max, 6);
     assert_int_equal(back.ahead_max_ms, 8);
-    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("a")).time_ms, 1000);
-    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("a")).bytes_max, 0);
-    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("a!")).bytes_max, 300 / 4);
-    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("b")).bytes_max, 1);
-    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("c")).time_ms, 70);
-    assert_int_equal(tide__shard_settings_retention(&back, TIDE_SLICE("")).time_ms, 70);
+    assert_int_equal(
+        tide__shard_settings_retention(&back, TIDE_SIGNAL_METRICS, TIDE_SLICE("a")).time_ms, 1000);
+    assert_int_equal(
+        tide__shard_settings_retention(&back, TIDE_SIGNAL_METRICS, TIDE_SLICE("a")).bytes_max, 0);
+    assert_int_equal(
+        tide__shard_settings_retention(&back, TIDE_SIGNAL_METRICS, TIDE_SLICE("a!")).bytes_max,
+        300 / 4);
+    assert_int_equal(
+        tide__shard_settings_retention(&back, TIDE_SIGNAL_METRICS, TIDE_SLICE("b")).bytes_max, 1);
+    assert_int_equal(
+        tide__shard_settings_retention(&back, TIDE_SIGNAL_METRICS, TIDE_SLICE("c")).time_ms, 70);
+    assert_int_equal(
+        tide__shard_settings_retention(&back, TIDE_SIGNAL_METRICS, TIDE_SLICE("")).time_ms, 70);
     tide__shard_settings_write(&back, 1, &again);
     assert_true(tide_slice_eq(tide_buf_view(&bytes), tide_buf_view(&again)));
     tide__shard_settings_deinit(&back);
@@ -74,12 +81,12 @@ static void test_settings__that_cannot_be_are_refused(void **state)
 {
     static const struct tide_tenant_retention twice[2] = {{.tenant = NAME("a")},
                                                           {.tenant = NAME("a")}};
-    static const struct tide_tenant_retention nameless = {.retention = {1, 1, {0, 0}}};
+    static const struct tide_tenant_retention nameless = {.retention = {1, 1, {0, 0}, {0, 0}}};
     const struct shard_settings wrong[] = {{.tenants = twice, .tenant_count = 2},
                                            {.tenants = &nameless, .tenant_count = 1},
                                            {.ahead_max_ms = -1},
-                                           {.retention = {-1, 0, {0, 0}}},
-                                           {.retention = {0, 0, {0, -1}}}};
+                                           {.retention = {-1, 0, {0, 0}, {0, 0}}},
+                                           {.retention = {0, 0, {0, -1}, {0, 0}}}};
     struct tide_buf bytes = {0};
     struct shard_settings back;
 
@@ -256,7 +263,7 @@ static void test_settings__know_when_they_keep_less(void **state)
 {
     struct shard_settings more = settings, less = settings;
     const struct tide_tenant_retention own = {.tenant = NAME("new"),
-                                              .retention = {69, 900, {0, 0}}};
+                                              .retention = {69, 900, {0, 0}, {0, 0}}};
 
     (void)state;
     assert_false(tide__shard_settings_keep_less(&settings, &settings));
@@ -281,10 +288,10 @@ static void test_settings__know_when_they_keep_less(void **state)
 
 static void test_settings__know_how_long_rows_are_kept(void **state)
 {
-    const struct tide_tenant_retention own = {.tenant = NAME("a"),
-                                              .retention = {0, 5, {0, TIDE_RETENTION_FOREVER}}};
+    const struct tide_tenant_retention own = {
+        .tenant = NAME("a"), .retention = {0, 5, {0, TIDE_RETENTION_FOREVER}, {0, 0}}};
     struct shard_settings with = {
-        .retention = {70, 900, {80, 0}}, .tenants = &own, .tenant_count = 1};
+        .retention = {70, 900, {80, 0}, {0, 0}}, .tenants = &own, .tenant_count = 1};
     struct tide_buf bytes = {0};
     struct shard_settings back;
 
@@ -323,15 +330,17 @@ static void test_settings__rows_may_outlive_samples(void **state)
         int64_t now_ms;
         const char *kept;
     } cases[] = {
-        {{50, 0, {0, 0}}, 149, "012345"},
-        {{50, 0, {0, 0}}, 150, "345"},
-        {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 150, "12345"},
-        {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 250, "245"},
-        {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 1000, "25"},
-        {{0, 0, {50, 0}}, 150, "02345"},
-        {{0, 0, {50, 50}}, 150, "02345"}, /* Else it is downsampled again and again. */
-        {{0, 239, {0, 0}}, 150, "12345"}, /* Raw blocks are deleted first when there is no room. */
-        {{0, 39, {0, 0}}, 150, "345"},
+        {{50, 0, {0, 0}, {0, 0}}, 149, "012345"},
+        {{50, 0, {0, 0}, {0, 0}}, 150, "345"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}}, 150, "12345"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}}, 250, "245"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}}, 1000, "25"},
+        {{0, 0, {50, 0}, {0, 0}}, 150, "02345"},
+        {{0, 0, {50, 50}, {0, 0}}, 150, "02345"}, /* Else it is downsampled again and again. */
+        {{0, 239, {0, 0}, {0, 0}},
+         150,
+         "12345"}, /* Raw blocks are deleted first when there is no room. */
+        {{0, 39, {0, 0}, {0, 0}}, 150, "345"},
     };
 
     (void)state;
@@ -353,14 +362,14 @@ static void test_settings__samples_stay_until_they_are_downsampled(void **state)
         int64_t late_max_ms; /* Of block 6, which is raw and not downsampled. */
         const char *kept;
     } cases[] = {
-        {{50, 0, {0, TIDE_RETENTION_FOREVER}}, 300, "256"},
-        {{50, 0, {0, TIDE_RETENTION_FOREVER}},
+        {{50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}}, 300, "256"},
+        {{50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}},
          150,
          "2356"}, /* It must be added to block 3 first. */
-        {{50, 0, {850, 0}}, 300, "46"},
-        {{50, 0, {0, 600}}, 300, ""}, /* Its downsampled blocks would be too old as well. */
-        {{50, 0, {0, 0}}, 300, ""},
-        {{0, 100, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}},
+        {{50, 0, {850, 0}, {0, 0}}, 300, "46"},
+        {{50, 0, {0, 600}, {0, 0}}, 300, ""}, /* Its downsampled blocks would be too old as well. */
+        {{50, 0, {0, 0}, {0, 0}}, 300, ""},
+        {{0, 100, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}},
          -100,
          "123456"}, /* Nor for lack of room. */
     };
@@ -384,15 +393,17 @@ static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(vo
         struct tide_retention previous, retention;
         const char *kept;
     } cases[] = {
-        {{0, 0, {0, 0}}, {50, 0, {0, 0}}, "012345"},
-        {{0, 0, {0, 0}}, {0, 39, {0, 0}}, "012345"},
-        {{0, 0, {0, 0}}, {0, 0, {50, 0}}, "012345"},
-        {{0, 0, {0, 0}}, {50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}}, "1245"},
-        {{0, 0, {0, 0}}, {50, 0, {0, TIDE_RETENTION_FOREVER}}, "25"},
-        {{850, 0, {0, 0}}, {50, 0, {0, 0}}, "345"},
+        {{0, 0, {0, 0}, {0, 0}}, {50, 0, {0, 0}, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}, {0, 0}}, {0, 39, {0, 0}, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}, {0, 0}}, {0, 0, {50, 0}, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}, {0, 0}},
+         {50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}},
+         "1245"},
+        {{0, 0, {0, 0}, {0, 0}}, {50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}}, "25"},
+        {{850, 0, {0, 0}, {0, 0}}, {50, 0, {0, 0}, {0, 0}}, "345"},
         /* These downsampled blocks are the best that is left. */
-        {{50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}},
-         {50, 0, {0, TIDE_RETENTION_FOREVER}},
+        {{50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}},
+         {50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}},
          "1245"},
     };
 

@@ -38,7 +38,7 @@ def switch(node, newer):
 def clock_entries(data):
     """How many entries with the time of now stand in data, under the number that the next level gives them."""
     found = 0
-    for match in re.finditer(rb"\x8e\x08([\x80-\xff]{5}[\x01-\x7f])", data):
+    for match in re.finditer(rb"\x8f\x08([\x80-\xff]{5}[\x01-\x7f])", data):
         number = sum((byte & 0x7F) << 7 * place for place, byte in enumerate(match.group(1)))
         found += abs(number // 2 - time.time() * 1000) < 3_600_000
     return found
@@ -112,7 +112,7 @@ class Rolling(unittest.TestCase):
             switch(node, False)
             node.launch()
             self.assertEqual(node.process.wait(120), 1, node.log())
-            self.assertIn("format level 4", node.log())
+            self.assertIn("format level 5", node.log())
             switch(node, True)
             node.launch().wait_for("/-/ready", 120)
         self.cluster.wait_settled()
@@ -123,10 +123,10 @@ class Rolling(unittest.TestCase):
         self.restart([node], False)
         node.suspend()
         self.cluster.cli("set", "format_upgrade_delay=0s")
-        self.await_level(4)
+        self.await_level(5)
         node.resume()
         self.assertEqual(node.process.wait(120), 1, node.log())
-        self.assertIn("format level 4", node.log())
+        self.assertIn("format level 5", node.log())
         self.restart([node], True, kill=True)
 
     def at_random(self):
@@ -140,8 +140,8 @@ class Rolling(unittest.TestCase):
         before = self.cluster.status()["format"]["level"]
         self.roll(True)
         if not OTHER:
-            self.await_known(4)
-            self.assertEqual(self.cluster.status()["format"]["level"], 3)
+            self.await_known(5)
+            self.assertEqual(self.cluster.status()["format"]["level"], 4)
         self.roll(False)
         self.at_random()
         if not OTHER:

@@ -102,7 +102,8 @@ static enum tide_err add_others(struct tide_arena *arena, struct config_selector
             matchers[i] = longer[i]->inverse[rest % choices];
             rest /= choices;
         }
-        list[(*count)++] = (struct tide_selector_retention){matchers, longer_count, time_ms};
+        list[(*count)++] =
+            (struct tide_selector_retention){matchers, longer_count, time_ms, TIDE_SIGNAL_METRICS};
     }
     return TIDE_OK;
 }
@@ -129,7 +130,7 @@ enum tide_err config_resolve_selectors(struct config *c, const struct config_val
         if (p->time_ms > 0)
             list[count++] = (struct tide_selector_retention){
                 p->query.root->u.selector.matchers, p->query.root->u.selector.matcher_count,
-                p->time_ms};
+                p->time_ms, TIDE_SIGNAL_METRICS};
         if (!is_longer(p->time_ms, time_ms))
             continue;
         longer[longer_count++] = p;

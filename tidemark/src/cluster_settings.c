@@ -376,14 +376,17 @@ struct tide_limits *cluster_settings_limits(const struct cluster_settings *clust
     return cluster_settings->limits;
 }
 
-uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant)
+uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant,
+                                           enum tide_signal_id signal)
 {
     struct cluster_settings *cluster_settings = context;
     uint64_t bytes_max;
 
     pthread_mutex_lock(&cluster_settings->lock);
-    bytes_max = tide_retention_of(cluster_settings->now.tenants, cluster_settings->now.tenant_count,
-                                  cluster_settings->now.retention, tenant)
+    bytes_max = tide_retention_for(tide_retention_of(cluster_settings->now.tenants,
+                                                     cluster_settings->now.tenant_count,
+                                                     cluster_settings->now.retention, tenant),
+                                   signal)
                     .bytes_max;
     if (cluster_settings->shards > 0)
         bytes_max /= cluster_settings->shards;

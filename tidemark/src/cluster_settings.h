@@ -42,7 +42,8 @@ struct tide_objects *cluster_settings_objects(const struct cluster_settings *clu
 struct tide_limits *cluster_settings_limits(const struct cluster_settings *cluster_settings);
 /* Implement the callbacks of tide_compactor_options with the same names. context is the
  * cluster_settings. */
-uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant);
+uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant,
+                                           enum tide_signal_id signal);
 bool cluster_settings_downsamples(void *context);
 /* Returns own with the settings that apply now; the caller calls config_deinit(). Errors with diag:
  * those of config_with_settings(). */

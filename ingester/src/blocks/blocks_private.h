@@ -12,6 +12,8 @@
 TIDE_CHECK_RESULT enum tide_err tide__flusher_start(struct tide_ingester *ingester,
                                                     struct tide_diag *diag);
 void tide__flusher_stop(struct tide_ingester *ingester);
+/* Makes the flusher look for due shards now. Threads: any. */
+void tide__flusher_wake(struct tide_ingester *ingester);
 
 /* ---- flush_policy.c ---- */
 
@@ -37,6 +39,15 @@ int64_t tide__flush_backfill_cut(struct shard_state *state, const struct tide_si
 /* Returns whether more old samples will probably follow, because their number still changes.
  * samples: their present number. */
 bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_ms);
+
+/* ---- flush_policy_bulk.c ---- */
+
+/* Returns how much memory the heads of a bulk signal may have on this node now. Threads: any. */
+uint64_t tide__bulk_share(const struct tide_ingester *ingester);
+/* Returns the size at which the heads of a bulk signal in one shard are flushed. Threads: any. */
+uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester);
+/* Returns whether the heads of a bulk signal should be flushed now. */
+bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal);
 
 /* ---- flush_upload.c ---- */
 

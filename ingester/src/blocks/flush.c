@@ -172,8 +172,8 @@ static enum tide_err flush_shard(struct flusher *flusher, struct tide_shard *sha
     tide_metric_observe(&flush_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
     if (err == TIDE_OK)
         tide_log(TIDE_LOG_INFO, "ingester", "flushed samples to blocks",
-                 "shard=%u blocks=%u seconds=%.3f", shard->id, m.count,
-                 (double)(tide_clock_mono_ns() - start_ns) / 1e9);
+                 "shard=%u blocks=%u seconds=%.3f signal=%s", shard->id, m.count,
+                 (double)(tide_clock_mono_ns() - start_ns) / 1e9, signal->name);
     return err;
 }
 
@@ -333,6 +333,12 @@ enum tide_err tide__flusher_start(struct tide_ingester *ingester, struct tide_di
     return err;
 }
 
+void tide__flusher_wake(struct tide_ingester *ingester)
+{
+    if (ingester->flusher != NULL)
+        tide_worker_wake(ingester->flusher->worker);
+}
+
 void tide__flusher_stop(struct tide_ingester *ingester)
 {
     struct flusher *flusher = ingester->flusher;
@@ -373,6 +379,23 @@ static enum tide_err use_led(struct tide_ingester *ingester, uint32_t id, struct
     return TIDE_ERR_NOT_LEADER;
 }
 
+/* Returns whether a request flushes this signal. A bulk signal without heads is left out, also
+ * because older replicas may not know it. */
+static bool is_flushed(struct tide_shard *shard, const struct tide_signal *signal)
+{
+    struct shard_state *state;
+    bool has_heads;
+
+    if (signal == NULL || !tide__is_bulk(signal))
+        return signal != NULL;
+    state = tide__shard_state(shard);
+    pthread_rwlock_rdlock(&state->lock);
+    has_heads = state->tenant_counts[signal->id] > 0;
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    return has_heads;
+}
+
 enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
                                   struct tide_diag *diag)
 {
@@ -384,7 +407,7 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
     pthread_rwlock_rdlock(&ingester->flusher->lock);
     pthread_mutex_lock(&ingester->flusher->requests[id % REQUESTS_MAX]);
     for (uint32_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
-        if (tide__signal(ingester, i) != NULL)
+        if (is_flushed(shard, tide__signal(ingester, i)))
             err = flush_shard(ingester->flusher, shard, tide__signal(ingester, i), INT64_MAX, false,
                               diag);
     ingester->flusher->sweep_ms = 0; /* The next turn also removes unused objects. */

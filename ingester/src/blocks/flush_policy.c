@@ -32,7 +32,7 @@
  * case, and evicts series (idle_series.c), but only once in EVICT_MS, which is longer than the
  * usual scrape interval.
  */
-#define SHORT_PERCENT 75u
+#define SHORT_PERCENT TIDE__MEMORY_SHORT_PERCENT
 #define SAMPLES_SHORT 200000u
 #define SERIES_SAMPLES_SHORT 10u
 #define EVICT_MS 20000
@@ -238,7 +238,7 @@ bool tide__flush_is_near(struct tide_shard *shard)
     for (uint32_t id = 0; flushes && !many && id < TIDE_SIGNALS; id++) {
         const struct tide_signal *signal = tide__signal(shard->ingester, id);
 
-        many = signal != NULL &&
+        many = signal != NULL && !tide__is_bulk(signal) &&
                held_before(state, signal, old_before(shard, signal, now_ms)).samples >=
                    SAMPLES_DUE / 10;
     }
@@ -250,9 +250,15 @@ bool tide__flush_is_near(struct tide_shard *shard)
 int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *signal, bool *soon,
                         bool *evicts)
 {
-    struct shard_state *state = tide__shard_state(shard);
-    const int64_t cut_ms = due_before(shard, state, signal, soon, evicts);
+    struct shard_state *state;
+    int64_t cut_ms;
 
+    if (tide__is_bulk(signal)) {
+        *soon = *evicts = false;
+        return tide__bulk_is_due(shard, signal) ? INT64_MAX : INT64_MIN;
+    }
+    state = tide__shard_state(shard);
+    cut_ms = due_before(shard, state, signal, soon, evicts);
     tide__state_unref(state);
     return cut_ms;
 }

@@ -69,7 +69,8 @@ static enum tide_err upload(const struct tide_flush *flush, const struct tide_bl
     m->count++;
     pthread_mutex_unlock(&work->lock);
     tide_metric_add(&built, 1);
-    tide_metric_add(&built_samples, (int64_t)entry.samples);
+    if (entry.signal == TIDE_SIGNAL_METRICS)
+        tide_metric_add(&built_samples, (int64_t)entry.samples);
     tide_metric_add(&built_bytes, (int64_t)entry.bytes);
     return TIDE_OK;
 }

@@ -33,20 +33,29 @@ TIDE_GAUGE(
 
 /* ---- How fast blocks grow ---- */
 
-/* Blocks of one tenant in one shard: those with samples, or those with downsampled data. */
+/* Blocks of one tenant and signal in one shard: the raw or the downsampled ones. */
 struct kind {
+    enum tide_signal_id signal;
+    bool rows;
     uint64_t bytes;
     int64_t oldest_ms, newest_ms; /* Times of their samples. */
 };
 
-static struct kind kind_of(const struct catalog *blocks, size_t first, size_t end, bool rows)
+static bool is_of(const struct tide_block_entry *entry, const struct kind *kind)
 {
-    struct kind kind = {0, INT64_MAX, INT64_MIN};
+    return entry->signal == kind->signal &&
+           (tide_level_resolution_ms(entry->level) > 0) == kind->rows;
+}
+
+static struct kind kind_of(const struct catalog *blocks, size_t first, size_t end,
+                           enum tide_signal_id signal, bool rows)
+{
+    struct kind kind = {signal, rows, 0, INT64_MAX, INT64_MIN};
 
     for (size_t i = first; i < end; i++) {
         const struct tide_block_entry *entry = tide__catalog_at(blocks, i);
 
-        if ((tide_level_resolution_ms(entry->level) > 0) != rows)
+        if (!is_of(entry, &kind))
             continue;
         kind.bytes += entry->bytes;
         kind.oldest_ms = entry->min_ms < kind.oldest_ms ? entry->min_ms : kind.oldest_ms;
@@ -57,7 +66,7 @@ static struct kind kind_of(const struct catalog *blocks, size_t first, size_t en
 
 /* Returns the bytes a millisecond in the last block range of the blocks; 0 if they are of less than
  * a day, since such blocks are not compacted yet and take more. */
-static double rate_of(const struct catalog *blocks, size_t first, size_t end, bool rows,
+static double rate_of(const struct catalog *blocks, size_t first, size_t end,
                       const struct kind *kind)
 {
     const double span_ms = fmin((double)kind->newest_ms - (double)kind->oldest_ms, WINDOW_MS);
@@ -70,8 +79,7 @@ static double rate_of(const struct catalog *blocks, size_t first, size_t end, bo
         const struct tide_block_entry *entry = tide__catalog_at(blocks, i);
         const double length_ms = (double)entry->max_ms - (double)entry->min_ms + 1;
 
-        if ((tide_level_resolution_ms(entry->level) > 0) == rows &&
-            (double)entry->max_ms >= since_ms)
+        if (is_of(entry, kind) && (double)entry->max_ms >= since_ms)
             bytes +=
                 (double)entry->bytes * fmin(((double)entry->max_ms - since_ms + 1) / length_ms, 1);
     }
@@ -95,16 +103,18 @@ void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_se
     /* Names begin with the tenant, so those of one stand together. */
     for (size_t first = 0, end; first < blocks->count; first = end) {
         const struct tide_slice tenant = tide__catalog_at(blocks, first)->tenant;
-        const struct tide_retention retention = tide__shard_settings_retention(settings, tenant);
 
         end = first + 1;
         while (end < blocks->count && tide_slice_eq(tide__catalog_at(blocks, end)->tenant, tenant))
             end++;
-        for (int rows = 0; rows < 2; rows++) {
-            const struct kind kind = kind_of(blocks, first, end, rows == 1);
-            const double rate = rate_of(blocks, first, end, rows == 1, &kind);
+        for (unsigned i = 0; i < 2 * TIDE_SIGNALS; i++) {
+            const struct kind kind =
+                kind_of(blocks, first, end, (enum tide_signal_id)(i / 2), i % 2 == 1);
+            const struct tide_retention retention =
+                tide__shard_settings_retention(settings, kind.signal, tenant);
+            const double rate = rate_of(blocks, first, end, &kind);
             const uint64_t bytes_max = retention.bytes_max / shards;
-            double most = rate * (kept_ms(&retention, rows == 1) + (double)WINDOW_MS);
+            double most = rate * (kept_ms(&retention, kind.rows) + (double)WINDOW_MS);
 
             sum->bytes += kind.bytes;
             if (retention.bytes_max > 0)

@@ -44,7 +44,8 @@ static uint64_t weigh(struct shard_state *state)
     bytes = tide_mem_array(state->head_count, sizeof(*bytes));
     if (bytes != NULL)
         TIDE__EACH_HEAD (head, state)
-            sum += bytes[count++] = tide__state_head_usage(head).bytes;
+            if (!tide__is_bulk(head->signal))
+                sum += bytes[count++] = tide__state_head_usage(head).bytes;
     pthread_rwlock_unlock(&state->lock);
     if (count > 1) {
         qsort(bytes, count, sizeof(*bytes), compare);

@@ -20,7 +20,8 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
 
     pthread_rwlock_rdlock(&state->lock);
     TIDE__EACH_HEAD (head, state)
-        out->series += tide__state_head_usage(head).series;
+        if (!tide__is_bulk(head->signal))
+            out->series += tide__state_head_usage(head).series;
     if (tide__disk_has_blocks(shard->ingester) &&
         state->blocks.bytes > out->blocks_under_replicated_bytes)
         out->disk_bytes = state->blocks.bytes - out->blocks_under_replicated_bytes;

@@ -35,6 +35,14 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write);
 TIDE_CHECK_RESULT enum tide_err
 tide__admit(struct tide_shard *shard, const struct tide_signal *signal, struct tide_buf *push);
 
+/* ---- bulk_admission.c ---- */
+
+/* Does the same for a bulk signal. Errors: TIDE_ERR_BUSY: try again soon; TIDE_ERR_DISK_FULL.
+ * Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide__admit_bulk(struct tide_shard *shard,
+                                                 const struct tide_signal *signal,
+                                                 struct tide_slice push);
+
 /* ---- backfill_throttle.c ---- */
 
 /* Starts the thread that releases pushes. Comes before the shards are opened. */

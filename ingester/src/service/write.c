@@ -91,17 +91,32 @@ static void set_clock(const struct tide_shard *shard, struct write *write)
                  shard->id);
 }
 
+/* Rejects what the signal has no room for, before the push is decoded: a flood must cost little. */
+static enum tide_err check_share(struct tide_shard *shard, const struct write *write)
+{
+    if (write->signal == NULL)
+        return TIDE_OK;
+    if (!tide__signal_is_enabled(write->signal))
+        return TIDE_ERR_UNAVAILABLE;
+    return tide__is_bulk(write->signal) && tide__shard_proposes(shard)
+               ? tide__admit_bulk(shard, write->signal, tide_buf_view(&write->bytes))
+               : TIDE_OK;
+}
+
 void tide__write_submit(struct tide_ingester *ingester, struct write *write)
 {
     struct tide_shard *shard = tide__shard_use(ingester, write->shard);
-    enum tide_err err = shard == NULL ? TIDE_ERR_NOT_LEADER : check_remote(ingester, write);
+    enum tide_err err = shard == NULL ? TIDE_ERR_NOT_LEADER : check_share(shard, write);
     struct tide_buf bytes;
 
+    if (err == TIDE_OK)
+        err = check_remote(ingester, write);
     if (err == TIDE_OK)
         err = check_deferred(shard, write);
     if (err == TIDE_OK) {
         set_clock(shard, write);
-        err = tide__admit(shard, write->signal, &write->bytes);
+        if (!tide__is_bulk(write->signal))
+            err = tide__admit(shard, write->signal, &write->bytes);
     }
     bytes = write->bytes; /* The callback may free the write. */
     if (err == TIDE_OK) {

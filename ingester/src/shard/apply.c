@@ -36,7 +36,7 @@ struct tide_push_bounds tide_shard_bounds(const struct tide_shard *shard,
     const struct shard_state *state = shard->state;
 
     return (struct tide_push_bounds){
-        .oldest_ms = tide__retention_oldest(state, tenant, clock_ms),
+        .oldest_ms = tide__retention_oldest(state, signal, tenant, clock_ms),
         .newest_ms = newest_accepted(state, clock_ms),
         .clock_is_behind = tide__time_is_behind(&state->time, clock_ms),
         .backfill_ms =

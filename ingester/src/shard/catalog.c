@@ -236,40 +236,57 @@ void tide__catalog_reindex(struct catalog *blocks, struct tide_slice name, uint6
 
 /* ---- What is no longer kept ---- */
 
+/* The blocks of one tenant, of which only those of one signal count. */
+struct group {
+    struct block *const *list;
+    size_t count;
+    enum tide_signal_id signal;
+};
+
+/* Returns whether the i-th block is of the signal, and downsampled if and only if `rows` is set. */
+static bool is_member(const struct group *group, size_t i, bool rows)
+{
+    const struct tide_block_entry *entry = &group->list[i]->entry;
+
+    return entry->signal == group->signal && is_downsampled_block(entry) == rows;
+}
+
 /* Returns the size of all blocks with a sample at since_ms or later: either the downsampled or the
  * raw ones. */
-static uint64_t bytes_since(struct block *const *list, size_t count, bool rows, int64_t since_ms)
+static uint64_t bytes_since(const struct group *group, bool rows, int64_t since_ms)
 {
     uint64_t bytes = 0;
 
-    for (size_t i = 0; i < count; i++)
-        if (list[i]->entry.max_ms >= since_ms && is_downsampled_block(&list[i]->entry) == rows)
-            bytes += list[i]->entry.bytes;
+    for (size_t i = 0; i < group->count; i++)
+        if (group->list[i]->entry.max_ms >= since_ms && is_member(group, i, rows))
+            bytes += group->list[i]->entry.bytes;
     return bytes;
 }
 
 /* Returns the earliest time from which on blocks have at most bytes_max. The newest block without
  * samples of the future always stays. */
-static int64_t fitting_since(struct block *const *list, size_t count, bool rows, uint64_t bytes_max,
+static int64_t fitting_since(const struct group *group, bool rows, uint64_t bytes_max,
                              int64_t newest_ms)
 {
     int64_t low = INT64_MAX, high = INT64_MIN;
 
-    if (bytes_since(list, count, rows, INT64_MIN) <= bytes_max)
+    if (bytes_since(group, rows, INT64_MIN) <= bytes_max)
         return INT64_MIN;
-    for (size_t i = 0; i < count; i++) {
-        if (is_downsampled_block(&list[i]->entry) != rows)
+    for (size_t i = 0; i < group->count; i++) {
+        const int64_t max_ms = group->list[i]->entry.max_ms;
+
+        if (!is_member(group, i, rows))
             continue;
-        low = list[i]->entry.max_ms < low ? list[i]->entry.max_ms : low;
-        if (list[i]->entry.max_ms > high && list[i]->entry.max_ms <= newest_ms)
-            high = list[i]->entry.max_ms;
+        low = max_ms < low ? max_ms : low;
+        if (max_ms > high && max_ms <= newest_ms)
+            high = max_ms;
     }
     if (high == INT64_MIN)
         return INT64_MIN;
     while (low < high) {
         const int64_t mid = low + (int64_t)(((uint64_t)high - (uint64_t)low) / 2);
 
-        if (bytes_since(list, count, rows, mid) <= bytes_max)
+        if (bytes_since(group, rows, mid) <= bytes_max)
             high = mid;
         else
             low = mid + 1;
@@ -305,15 +322,15 @@ static struct kept_since kept_in_time(const struct tide_retention *retention, in
 /* Applies the size limit. Raw blocks are deleted before their downsampled blocks. Downsampled
  * blocks may use what raw blocks leave, or half of the limit if that is more. Otherwise those of
  * past years would take all of it, and new samples would be deleted before they are downsampled. */
-static struct kept_since kept_in_size(struct block *const *list, size_t count, uint64_t bytes_max,
+static struct kept_since kept_in_size(const struct group *group, uint64_t bytes_max,
                                       int64_t newest_ms, struct kept_since since)
 {
-    const uint64_t samples = bytes_since(list, count, false, INT64_MIN);
+    const uint64_t samples = bytes_since(group, false, INT64_MIN);
     const uint64_t room = samples < bytes_max / 2 ? bytes_max - samples : bytes_max / 2;
-    const int64_t fitting_ms = fitting_since(list, count, true, room, newest_ms);
-    const uint64_t rows = bytes_since(list, count, true, fitting_ms);
+    const int64_t fitting_ms = fitting_since(group, true, room, newest_ms);
+    const uint64_t rows = bytes_since(group, true, fitting_ms);
     const int64_t samples_ms =
-        fitting_since(list, count, false, rows < bytes_max ? bytes_max - rows : 0, newest_ms);
+        fitting_since(group, false, rows < bytes_max ? bytes_max - rows : 0, newest_ms);
 
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
         since.rows_ms[i] = later(since.rows_ms[i], fitting_ms);
@@ -331,30 +348,54 @@ static bool is_kept(const struct tide_block_entry *entry, const struct kept_sinc
     return entry->max_ms >= since_ms;
 }
 
-/* What one set of settings keeps of the blocks of one tenant. */
+/* What one set of settings keeps of the blocks of one tenant and signal. */
 struct policy {
-    struct block *const *list;
-    size_t count;
+    struct group group;
     struct kept_since in_time, since; /* By age alone, and by age and size. */
     bool waits;                       /* Samples stay until they are downsampled. */
 };
 
-/* Returns the policy for the tenant whose blocks begin at first. Names begin with the tenant, so
- * the blocks of one stand together. */
-static struct policy policy_at(const struct catalog *blocks, size_t first,
-                               const struct shard_settings *settings, const struct expiry *expiry)
+/* Advances to the next tenant and signal that have blocks, or returns false at the end. Begin with
+ * a group of zeros. Names begin with the tenant, so the blocks of one stand together. */
+static bool group_next(const struct catalog *blocks, struct group *group)
 {
-    const struct tide_slice tenant = blocks->list[first]->entry.tenant;
-    const struct tide_retention retention = tide__shard_settings_retention(settings, tenant);
-    struct policy p = {.list = &blocks->list[first],
-                       .in_time = kept_in_time(&retention, expiry->now_ms),
-                       .waits = tide__shard_settings_downsampling_wait(settings, tenant) > 0};
+    size_t first = group->list == NULL ? 0 : (size_t)(group->list - blocks->list), end;
+    enum tide_signal_id next = TIDE_SIGNALS;
 
-    while (first + p.count < blocks->count && tide_slice_eq(p.list[p.count]->entry.tenant, tenant))
-        p.count++;
-    p.since = retention.bytes_max == 0 ? p.in_time
-                                       : kept_in_size(p.list, p.count, retention.bytes_max,
-                                                      expiry->newest_ms, p.in_time);
+    for (size_t i = 0; i < group->count; i++) {
+        const enum tide_signal_id signal = group->list[i]->entry.signal;
+
+        next = signal > group->signal && signal < next ? signal : next;
+    }
+    if (next != TIDE_SIGNALS) {
+        group->signal = next;
+        return true;
+    }
+    first += group->count;
+    for (end = first; end < blocks->count && tide_slice_eq(blocks->list[end]->entry.tenant,
+                                                           blocks->list[first]->entry.tenant);
+         end++)
+        next = blocks->list[end]->entry.signal < next ? blocks->list[end]->entry.signal : next;
+    if (end == first)
+        return false;
+    *group = (struct group){&blocks->list[first], end - first, next};
+    return true;
+}
+
+static struct policy policy_of(const struct group *group, const struct shard_settings *settings,
+                               const struct expiry *expiry)
+{
+    const struct tide_slice tenant = group->list[0]->entry.tenant;
+    const struct tide_retention retention =
+        tide__shard_settings_retention(settings, group->signal, tenant);
+    struct policy p = {
+        .group = *group,
+        .in_time = kept_in_time(&retention, expiry->now_ms),
+        .waits = tide__shard_settings_downsampling_wait(settings, group->signal, tenant) > 0};
+
+    p.since = retention.bytes_max == 0
+                  ? p.in_time
+                  : kept_in_size(group, retention.bytes_max, expiry->newest_ms, p.in_time);
     return p;
 }
 
@@ -374,8 +415,8 @@ static bool is_downsampled(const struct policy *p, const struct tide_block_entry
 {
     bool found = false;
 
-    for (size_t i = 0; i < p->count; i++) {
-        const struct tide_block_entry *other = &p->list[i]->entry;
+    for (size_t i = 0; i < p->group.count; i++) {
+        const struct tide_block_entry *other = &p->group.list[i]->entry;
 
         if (joins(other, block))
             return false;
@@ -398,9 +439,10 @@ static bool keeps(const struct policy *p, const struct tide_block_entry *entry)
  * aggregates that go together with such samples. */
 static bool is_replaced(const struct policy *p, const struct tide_block_entry *entry)
 {
-    for (size_t i = 0; is_downsampled_block(entry) && i < p->count; i++)
-        if (is_made_of(entry, &p->list[i]->entry))
-            return !keeps(p, &p->list[i]->entry) && is_downsampled(p, &p->list[i]->entry);
+    for (size_t i = 0; is_downsampled_block(entry) && i < p->group.count; i++)
+        if (is_made_of(entry, &p->group.list[i]->entry))
+            return !keeps(p, &p->group.list[i]->entry) &&
+                   is_downsampled(p, &p->group.list[i]->entry);
     return !is_downsampled_block(entry) && is_downsampled(p, entry);
 }
 
@@ -423,18 +465,21 @@ static void gone_add(struct expired_blocks *gone, const struct tide_block_entry 
 static void mark_expired(const struct policy *p, const struct policy *previous,
                          const struct expiry *expiry)
 {
-    struct expired_blocks gone[2] = {{0}, {0}};
+    struct expired_blocks gone[2] = {{.signal = p->group.signal}, {.signal = p->group.signal}};
 
-    for (size_t i = 0; i < p->count; i++) {
-        const struct tide_block_entry *entry = &p->list[i]->entry;
+    for (size_t i = 0; i < p->group.count; i++) {
+        const struct tide_block_entry *entry = &p->group.list[i]->entry;
 
-        p->list[i]->expired = !keeps(p, entry) && !has_grace(p, previous, entry);
-        if (p->list[i]->expired)
+        if (entry->signal != p->group.signal)
+            continue;
+        p->group.list[i]->expired = !keeps(p, entry) && !has_grace(p, previous, entry);
+        if (p->group.list[i]->expired)
             gone_add(&gone[is_kept(entry, &p->in_time)], entry);
     }
     for (int by_size = 0; by_size < 2 && expiry->gone != NULL; by_size++)
         if (gone[by_size].blocks > 0)
-            expiry->gone(expiry->context, p->list[0]->entry.tenant, &gone[by_size], by_size == 1);
+            expiry->gone(expiry->context, p->group.list[0]->entry.tenant, &gone[by_size],
+                         by_size == 1);
 }
 
 void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *settings,
@@ -442,14 +487,12 @@ void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *s
 {
     size_t kept = 0;
 
-    for (size_t first = 0; first < blocks->count;) {
-        const struct policy p = policy_at(blocks, first, settings, expiry);
+    for (struct group group = {.list = NULL}; group_next(blocks, &group);) {
+        const struct policy p = policy_of(&group, settings, expiry);
         const struct policy previous =
-            expiry->previous == NULL ? p : policy_at(blocks, first, expiry->previous, expiry);
+            expiry->previous == NULL ? p : policy_of(&group, expiry->previous, expiry);
 
-        TIDE_ASSERT(p.count > 0 && previous.count == p.count);
         mark_expired(&p, &previous, expiry);
-        first += p.count;
     }
     for (size_t i = 0; i < blocks->count; i++) {
         if (blocks->list[i]->expired)
@@ -464,25 +507,26 @@ void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *s
 void tide__catalog_find_at_risk(const struct catalog *blocks, const struct shard_settings *settings,
                                 const struct expiry *expiry)
 {
-    for (size_t first = 0; first < blocks->count;) {
-        const struct tide_slice tenant = blocks->list[first]->entry.tenant;
-        const struct policy p = policy_at(blocks, first, settings, expiry),
-                            previous = policy_at(blocks, first, expiry->previous, expiry);
+    for (struct group group = {.list = NULL}; group_next(blocks, &group);) {
+        const struct tide_slice tenant = group.list[0]->entry.tenant;
+        const struct policy p = policy_of(&group, settings, expiry),
+                            previous = policy_of(&group, expiry->previous, expiry);
         const int64_t selected_ms = tide__time_before(
-            expiry->now_ms,
-            tide__shard_settings_new_selector_time(expiry->previous, settings, tenant));
-        struct expired_blocks risk = {0};
+            expiry->now_ms, tide__shard_settings_new_selector_time(expiry->previous, settings,
+                                                                   group.signal, tenant));
+        struct expired_blocks risk = {.signal = group.signal};
 
-        for (size_t i = 0; i < p.count; i++) {
-            const struct tide_block_entry *entry = &p.list[i]->entry;
+        for (size_t i = 0; i < group.count; i++) {
+            const struct tide_block_entry *entry = &group.list[i]->entry;
 
+            if (entry->signal != group.signal)
+                continue;
             if (has_grace(&p, &previous, entry) ||
                 (entry->min_ms < selected_ms && keeps(&p, entry)))
                 gone_add(&risk, entry);
         }
         if (risk.blocks > 0)
             expiry->gone(expiry->context, tenant, &risk, false);
-        first += p.count;
     }
 }
 
@@ -626,6 +670,8 @@ enum tide_err tide__tombstones_add(struct catalog *blocks, const Store__Tombston
         for (size_t i = 0; i < stone->tombstone.matcher_count; i++)
             stone->bytes += stone->tombstone.matchers[i].name.len +
                             stone->tombstone.matchers[i].value.len + MATCHER_BYTES;
+        for (size_t i = 0; i < stone->tombstone.line_filter_count; i++)
+            stone->bytes += stone->tombstone.line_filters[i].text.len + MATCHER_BYTES;
     }
     if (err != TIDE_OK) {
         tombstone_free(stone);

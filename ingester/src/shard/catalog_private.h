@@ -65,8 +65,9 @@ void tide__catalog_list_replaced(const struct catalog *blocks, struct tide_slice
 /* Gives an unchanged block and its downsampled blocks a new index, so that they count as newer than
  * earlier tombstones. */
 void tide__catalog_reindex(struct catalog *blocks, struct tide_slice name, uint64_t index);
-/* Blocks of one tenant that were removed for one reason. */
+/* Blocks of one tenant and signal that were removed for one reason. */
 struct expired_blocks {
+    enum tide_signal_id signal;
     uint64_t blocks, samples, bytes;
     int64_t newest_ms; /* Time of the newest of their samples. */
 };
@@ -76,7 +77,8 @@ struct expiry {
     int64_t newest_ms; /* Samples after it are in the future, and make no other block an old one. */
     /* During a grace period: the settings whose blocks stay, too, unless they are downsampled. */
     const struct shard_settings *previous;
-    /* Called once for each tenant and reason with the blocks that were removed. May be NULL. */
+    /* Called once for each tenant, signal and reason with the blocks that were removed. May be
+     * NULL. */
     void (*gone)(void *context, struct tide_slice tenant, const struct expired_blocks *gone,
                  bool by_size);
     void *context;

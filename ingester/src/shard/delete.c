@@ -192,6 +192,9 @@ static bool is_too_complex(const struct tide_tombstone *t)
     for (size_t i = 0; i < t->matcher_count; i++)
         if (t->matchers[i].kind == TIDE_MATCH_REGEX)
             instructions += tide_regex_instructions(t->matchers[i].regex);
+    for (size_t i = 0; i < t->line_filter_count; i++)
+        if (t->line_filters[i].regex != NULL)
+            instructions += tide_regex_instructions(t->line_filters[i].regex);
     return instructions > INSTRUCTIONS_MAX;
 }
 
@@ -199,8 +202,12 @@ enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
                                    const struct tide_tombstone *tombstone, struct tide_diag *diag)
 {
     struct tide_shard *shard;
+    const struct tide_signal *signal = tide__signal(ingester, tombstone->signal);
     enum tide_err err = TIDE_ERR_NOT_LEADER;
 
+    if (signal != NULL && !tide__signal_is_enabled(signal))
+        return TIDE_OK; /* There is nothing to delete, and older replicas must not see the command.
+                         */
     if (is_too_complex(tombstone))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the regular expressions are too large for a deletion: split them");

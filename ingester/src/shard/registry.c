@@ -51,6 +51,7 @@ void tide__shard_register(struct tide_shard *shard)
     TIDE_ASSERT(ingester->shards[shard->id] == NULL); /* A node has one replica of a shard. */
     ingester->shards[shard->id] = shard;
     ingester->shards_version++;
+    atomic_fetch_add_explicit(&ingester->local_count, 1, memory_order_relaxed);
     pthread_rwlock_unlock(&ingester->shards_lock);
 }
 
@@ -62,6 +63,7 @@ void tide__shard_unregister(struct tide_shard *shard)
     TIDE_ASSERT(ingester->shards[shard->id] == shard);
     ingester->shards[shard->id] = NULL;
     ingester->shards_version++;
+    atomic_fetch_sub_explicit(&ingester->local_count, 1, memory_order_relaxed);
     pthread_rwlock_unlock(&ingester->shards_lock);
 }
 

@@ -14,9 +14,16 @@
 
 TIDE_COUNTER(deleted, "tide_ingester_retention_deleted_samples_total", "",
              "Samples deleted by time or size retention. Each replica counts its own.");
+TIDE_COUNTER(deleted_lines, "tide_ingester_retention_deleted_log_lines_total", "",
+             "Log lines deleted by time or size retention. Each replica counts its own.");
 
-static void count_deleted(const struct tide_shard *shard, uint64_t samples)
+static void count_deleted(const struct tide_shard *shard, enum tide_signal_id signal,
+                          uint64_t samples)
 {
+    if (signal == TIDE_SIGNAL_LOGS) {
+        tide_metric_add(&deleted_lines, (int64_t)samples);
+        return;
+    }
     tide_metric_add(&deleted, (int64_t)samples);
     if (tide__shard_proposes(shard))
         atomic_fetch_add_explicit(&shard->ingester->samples_deleted, samples, memory_order_relaxed);
@@ -33,38 +40,58 @@ static const char *time_text(int64_t ms, char text[TIME_TEXT_BYTES])
     return text;
 }
 
-static int64_t accepted_since(const struct shard_settings *settings, struct tide_slice tenant,
-                              int64_t now_ms)
+static int64_t accepted_since(const struct shard_settings *settings, enum tide_signal_id signal,
+                              struct tide_slice tenant, int64_t now_ms)
 {
-    return tide__time_before(now_ms, tide__shard_settings_retention(settings, tenant).time_ms);
+    return tide__time_before(now_ms,
+                             tide__shard_settings_retention(settings, signal, tenant).time_ms);
 }
 
-int64_t tide__retention_head_cut(const struct shard_settings *settings, struct tide_slice tenant,
-                                 int64_t now_ms)
+int64_t tide__retention_head_cut(const struct shard_settings *settings, enum tide_signal_id signal,
+                                 struct tide_slice tenant, int64_t now_ms)
 {
-    const int64_t wait_ms = tide__shard_settings_downsampling_wait(settings, tenant);
+    const int64_t wait_ms = tide__shard_settings_downsampling_wait(settings, signal, tenant);
 
     return wait_ms > 0 ? tide__time_before(now_ms, wait_ms)
-                       : accepted_since(settings, tenant, now_ms);
+                       : accepted_since(settings, signal, tenant, now_ms);
 }
 
 /* Returns what `cut` says for the settings in force, or for the previous ones if that is earlier.
  */
-static int64_t earliest(const struct shard_state *state, struct tide_slice tenant, int64_t now_ms,
-                        int64_t (*cut)(const struct shard_settings *, struct tide_slice, int64_t))
+static int64_t earliest(const struct shard_state *state, enum tide_signal_id signal,
+                        struct tide_slice tenant, int64_t now_ms,
+                        int64_t (*cut)(const struct shard_settings *, enum tide_signal_id,
+                                       struct tide_slice, int64_t))
 {
-    const int64_t cut_ms = cut(&state->settings, tenant, now_ms);
+    const int64_t cut_ms = cut(&state->settings, signal, tenant, now_ms);
     const int64_t previous_ms =
-        state->grace.active ? cut(&state->grace.previous, tenant, now_ms) : cut_ms;
+        state->grace.active ? cut(&state->grace.previous, signal, tenant, now_ms) : cut_ms;
 
     return previous_ms < cut_ms ? previous_ms : cut_ms;
 }
 
-int64_t tide__retention_oldest(const struct shard_state *state, struct tide_slice tenant,
-                               int64_t clock_ms)
+int64_t tide__retention_oldest(const struct shard_state *state, enum tide_signal_id signal,
+                               struct tide_slice tenant, int64_t clock_ms)
 {
-    return earliest(state, tenant, clock_ms < state->time.now_ms ? clock_ms : state->time.now_ms,
-                    accepted_since);
+    return earliest(state, signal, tenant,
+                    clock_ms < state->time.now_ms ? clock_ms : state->time.now_ms, accepted_since);
+}
+
+int64_t tide_pinned_oldest(const struct tide_pinned *pinned)
+{
+    int64_t oldest_ms = pinned->count == 0 ? INT64_MIN : INT64_MAX;
+
+    for (size_t i = 0; i < pinned->count; i++) {
+        struct shard_state *state = pinned->pins[i].state;
+        int64_t here_ms;
+
+        pthread_rwlock_rdlock(&state->lock);
+        here_ms =
+            earliest(state, pinned->signal, pinned->tenant, state->selectors_ms, accepted_since);
+        pthread_rwlock_unlock(&state->lock);
+        oldest_ms = here_ms < oldest_ms ? here_ms : oldest_ms;
+    }
+    return oldest_ms;
 }
 
 /* ---- Samples in memory ---- */
@@ -72,10 +99,10 @@ int64_t tide__retention_oldest(const struct shard_state *state, struct tide_slic
 static enum tide_err truncate_head(const struct tide_shard *shard, const struct head *head)
 {
     const struct shard_state *state = shard->state;
-    const int64_t oldest_ms =
-        earliest(state, head->tenant, state->time.now_ms, tide__retention_head_cut);
+    const int64_t oldest_ms = earliest(state, head->signal->id, head->tenant, state->time.now_ms,
+                                       tide__retention_head_cut);
     const int64_t retention_ms =
-        tide__shard_settings_retention(&state->settings, head->tenant).time_ms;
+        tide__shard_settings_retention(&state->settings, head->signal->id, head->tenant).time_ms;
     struct tide_head_usage before, after;
     char time[TIME_TEXT_BYTES], retention[65];
     enum tide_err err;
@@ -88,13 +115,13 @@ static enum tide_err truncate_head(const struct tide_shard *shard, const struct 
     after = tide__state_head_usage(head);
     if (err != TIDE_OK || after.items == before.items)
         return err;
-    count_deleted(shard, before.items - after.items);
+    count_deleted(shard, head->signal->id, before.items - after.items);
     retention[tide_duration_format(retention_ms, retention)] = '\0';
     tide_log(TIDE_LOG_INFO, "ingester", "deleted samples older than the retention",
-             "tenant=%.*s shard=%u samples=%llu series=%u before=%s retention=%s",
+             "tenant=%.*s shard=%u samples=%llu series=%u before=%s retention=%s signal=%s",
              TIDE_SLICE_ARGS(head->tenant), shard->id,
              (unsigned long long)(before.items - after.items), before.series - after.series,
-             time_text(oldest_ms, time), retention);
+             time_text(oldest_ms, time), retention, head->signal->name);
     return TIDE_OK;
 }
 
@@ -108,14 +135,14 @@ static void log_expired(void *context, struct tide_slice tenant, const struct ex
     char time[TIME_TEXT_BYTES];
 
     tide__catalog_note_change(shard);
-    count_deleted(shard, gone->samples);
+    count_deleted(shard, gone->signal, gone->samples);
     tide_log(TIDE_LOG_INFO, "ingester",
              by_size ? "deleted the oldest blocks of a tenant that exceeds its retention size"
                      : "deleted blocks older than the retention",
-             "tenant=%.*s shard=%u blocks=%llu samples=%llu bytes=%llu newest=%s",
+             "tenant=%.*s shard=%u blocks=%llu samples=%llu bytes=%llu newest=%s signal=%s",
              TIDE_SLICE_ARGS(tenant), shard->id, (unsigned long long)gone->blocks,
              (unsigned long long)gone->samples, (unsigned long long)gone->bytes,
-             time_text(gone->newest_ms, time));
+             time_text(gone->newest_ms, time), tide_signal_name(gone->signal));
 }
 
 void tide__retention_blocks(struct tide_shard *shard)

@@ -29,23 +29,25 @@ static void risk_add(void *context, struct tide_slice tenant, const struct expir
         tide_log(TIDE_LOG_WARN, "ingester",
                  "the new retention will delete data after a grace period, unless it is reverted",
                  "tenant=%.*s shard=%u where=%s samples_max=%llu blocks=%llu bytes_max=%llu "
-                 "in_minutes=%lld",
+                 "in_minutes=%lld signal=%s",
                  TIDE_SLICE_ARGS(tenant), risk->shard->id, gone->blocks > 0 ? "blocks" : "memory",
                  (unsigned long long)gone->samples, (unsigned long long)gone->blocks,
                  (unsigned long long)gone->bytes,
-                 (long long)((risk->shard->state->time.pause_ms + 59999) / 60000));
+                 (long long)((risk->shard->state->time.pause_ms + 59999) / 60000),
+                 tide_signal_name(gone->signal));
 }
 
 static void head_find_at_risk(const struct head *head, const struct shard_settings *settings,
                               const struct expiry *expiry)
 {
+    const enum tide_signal_id signal = head->signal->id;
     const int64_t selected_ms = tide__time_before(
         expiry->now_ms,
-        tide__shard_settings_new_selector_time(expiry->previous, settings, head->tenant));
-    int64_t cut_ms = tide__retention_head_cut(settings, head->tenant, expiry->now_ms);
-    struct expired_blocks gone = {0};
+        tide__shard_settings_new_selector_time(expiry->previous, settings, signal, head->tenant));
+    int64_t cut_ms = tide__retention_head_cut(settings, signal, head->tenant, expiry->now_ms);
+    struct expired_blocks gone = {.signal = signal};
 
-    if (cut_ms <= tide__retention_head_cut(expiry->previous, head->tenant, expiry->now_ms))
+    if (cut_ms <= tide__retention_head_cut(expiry->previous, signal, head->tenant, expiry->now_ms))
         cut_ms = INT64_MIN;
     (void)head->signal->count_before(head->data, selected_ms > cut_ms ? selected_ms : cut_ms, true,
                                      &gone.samples);
@@ -80,10 +82,12 @@ static bool lowers_a_size(const struct shard_state *state, const struct shard_se
                           const struct shard_settings *settings)
 {
     TIDE__EACH_HEAD (head, state)
-        if (tide__shard_settings_keep_fewer_bytes(previous, settings, head->tenant))
+        if (tide__shard_settings_keep_fewer_bytes(previous, settings, head->signal->id,
+                                                  head->tenant))
             return true;
     for (size_t i = 0; i < state->blocks.count; i++) /* Restored tenants have no head. */
         if (tide__shard_settings_keep_fewer_bytes(previous, settings,
+                                                  tide__catalog_at(&state->blocks, i)->signal,
                                                   tide__catalog_at(&state->blocks, i)->tenant))
             return true;
     return false;

@@ -65,11 +65,12 @@ uint64_t tide__selector_retention_hash(struct tide_ingester *ingester)
     return hash;
 }
 
-/* Returns a hash of the matchers. */
+/* Returns a hash of the matchers and the signal. */
 static enum tide_err hash_of(const struct selector_rule *entry, uint64_t *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    const struct tide_tombstone t = {.matchers = entry->matchers,
+    const struct tide_tombstone t = {.signal = entry->signal,
+                                     .matchers = entry->matchers,
                                      .matcher_count = entry->matcher_count};
     const Store__Tombstone *message = arena == NULL ? NULL : tide_tombstone_to_message(&t, arena);
     struct tide_buf bytes = {0};
@@ -92,7 +93,8 @@ static enum tide_err entry_copy(struct tide_arena *arena,
 {
     Store__Matcher **messages =
         tide_matchers_to_messages(from->matchers, from->matcher_count, arena);
-    struct selector_rule entry = {.matcher_count = from->matcher_count, .time_ms = from->time_ms};
+    struct selector_rule entry = {
+        .signal = from->signal, .matcher_count = from->matcher_count, .time_ms = from->time_ms};
     enum tide_err err = messages == NULL
                             ? TIDE_ERR_NO_MEMORY
                             : tide_matchers_from_messages(messages, from->matcher_count, arena,
@@ -194,7 +196,8 @@ static struct tide_tombstone tombstone_of(const struct selector_rule *rule,
 {
     const int64_t time_ms = time_in_force(rule, state, tenant);
 
-    return (struct tide_tombstone){.index =
+    return (struct tide_tombstone){.signal = rule->signal,
+                                   .index =
                                        TIDE_TOMBSTONE_RETENTION | (rule->hash + (uint64_t)time_ms),
                                    .tenant = tenant,
                                    .min_ms = INT64_MIN,
@@ -215,8 +218,7 @@ static void list_tenant(const struct tide_selector_set *selector_set,
         struct tide_tombstone t = tombstone_of(&owner->list[i], state, block->tenant);
 
         t.shard = block->shard;
-        t.signal = block->signal;
-        if (t.max_ms >= min_ms && t.max_ms != INT64_MIN)
+        if (t.signal == block->signal && t.max_ms >= min_ms && t.max_ms != INT64_MIN)
             sink->tombstone(sink->context, &t);
     }
 }
@@ -259,6 +261,8 @@ static void note_changes(const struct tide_selector_set *selector_set,
                       b_ms = hidden_until(time_ms, state->selectors_ms);
         const int64_t min_ms = a_ms < b_ms ? a_ms : b_ms, max_ms = a_ms < b_ms ? b_ms : a_ms;
 
+        if (owner->list[i].signal != head->signal->id)
+            continue;
         tide__state_head_invalidate(
             head, min_ms < INT64_MIN + RESOLUTION_MS_MAX ? INT64_MIN : min_ms - RESOLUTION_MS_MAX,
             max_ms > INT64_MAX - RESOLUTION_MS_MAX ? INT64_MAX : max_ms + RESOLUTION_MS_MAX);
@@ -324,6 +328,7 @@ enum tide_err tide_pinned_selectors(const struct tide_pinned *pinned,
     /* The times of shards differ by a minute, or by a grace period. The earliest one counts. */
     for (size_t i = 0; i < pinned->count; i++) {
         struct shard_state *state = pinned->pins[i].state;
+        size_t count = 0;
 
         if (pinned->pins[i].head == NULL)
             continue;
@@ -331,14 +336,16 @@ enum tide_err tide_pinned_selectors(const struct tide_pinned *pinned,
          */
         pthread_rwlock_rdlock(&state->lock);
         for (size_t k = 0; k < owner->count; k++) {
-            struct tide_tombstone t = tombstone_of(&owner->list[k], state, pinned->tenant);
+            const struct tide_tombstone t = tombstone_of(&owner->list[k], state, pinned->tenant);
 
-            t.signal = pinned->signal;
-            if (out->count == 0 || t.max_ms < out->list[k].max_ms)
-                out->list[k] = t;
+            if (t.signal != pinned->signal)
+                continue;
+            if (out->count == 0 || t.max_ms < out->list[count].max_ms)
+                out->list[count] = t;
+            count++;
         }
         pthread_rwlock_unlock(&state->lock);
-        out->count = owner->count;
+        out->count = count;
     }
     return TIDE_OK;
 }

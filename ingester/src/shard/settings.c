@@ -30,17 +30,29 @@ struct tide_retention tide_retention_of(const struct tide_tenant_retention *tena
     return others;
 }
 
+struct tide_retention tide_retention_for(struct tide_retention retention,
+                                         enum tide_signal_id signal)
+{
+    if (signal == TIDE_SIGNAL_LOGS)
+        return (struct tide_retention){.time_ms = retention.logs.time_ms,
+                                       .bytes_max = retention.logs.bytes_max};
+    return signal == TIDE_SIGNAL_METRICS ? retention : (struct tide_retention){.time_ms = 0};
+}
+
 struct tide_retention tide__shard_settings_retention(const struct shard_settings *settings,
+                                                     enum tide_signal_id signal,
                                                      struct tide_slice tenant)
 {
-    return tide_retention_of(settings->tenants, settings->tenant_count, settings->retention,
-                             tenant);
+    return tide_retention_for(
+        tide_retention_of(settings->tenants, settings->tenant_count, settings->retention, tenant),
+        signal);
 }
 
 int64_t tide__shard_settings_downsampling_wait(const struct shard_settings *settings,
-                                               struct tide_slice tenant)
+                                               enum tide_signal_id signal, struct tide_slice tenant)
 {
-    const struct tide_retention retention = tide__shard_settings_retention(settings, tenant);
+    const struct tide_retention retention =
+        tide__shard_settings_retention(settings, signal, tenant);
     int64_t longest_ms = 0;
 
     for (size_t i = 0; settings->downsamples && i < TIDE_RESOLUTIONS; i++)
@@ -99,7 +111,7 @@ uint64_t tide__selectors_hash(const struct selector_table *table)
 
 int64_t tide__shard_settings_new_selector_time(const struct shard_settings *before,
                                                const struct shard_settings *after,
-                                               struct tide_slice tenant)
+                                               enum tide_signal_id signal, struct tide_slice tenant)
 {
     const struct tenant_selectors *old = tide__selectors_of(&before->selectors, tenant),
                                   *new = tide__selectors_of(&after->selectors, tenant);
@@ -108,7 +120,8 @@ int64_t tide__shard_settings_new_selector_time(const struct shard_settings *befo
     for (size_t i = 0; i < new->count; i++) {
         const uint64_t time_ms = (uint64_t) new->list[i].time_ms;
 
-        if (is_less(time_ms, (uint64_t)tide__selector_time(old, new->list[i].hash)) &&
+        if (new->list[i].signal == signal &&
+            is_less(time_ms, (uint64_t)tide__selector_time(old, new->list[i].hash)) &&
             is_less(time_ms, (uint64_t)shortest_ms))
             shortest_ms = (int64_t)time_ms;
     }
@@ -119,21 +132,22 @@ int64_t tide__shard_settings_new_selector_time(const struct shard_settings *befo
 
 bool tide__shard_settings_keep_fewer_bytes(const struct shard_settings *before,
                                            const struct shard_settings *after,
-                                           struct tide_slice tenant)
+                                           enum tide_signal_id signal, struct tide_slice tenant)
 {
-    return is_less(tide__shard_settings_retention(after, tenant).bytes_max,
-                   tide__shard_settings_retention(before, tenant).bytes_max);
+    return is_less(tide__shard_settings_retention(after, signal, tenant).bytes_max,
+                   tide__shard_settings_retention(before, signal, tenant).bytes_max);
 }
 
 static bool keeps_less(const struct shard_settings *old, const struct shard_settings *new,
-                       struct tide_slice tenant)
+                       enum tide_signal_id signal, struct tide_slice tenant)
 {
-    const struct tide_retention before = tide__shard_settings_retention(old, tenant),
-                                after = tide__shard_settings_retention(new, tenant);
-    bool less = is_less((uint64_t)after.time_ms, (uint64_t)before.time_ms) ||
-                tide__shard_settings_keep_fewer_bytes(old, new, tenant) ||
-                (tide__shard_settings_downsampling_wait(old, tenant) > 0 && !new->downsamples) ||
-                tide__shard_settings_new_selector_time(old, new, tenant) > 0;
+    const struct tide_retention before = tide__shard_settings_retention(old, signal, tenant),
+                                after = tide__shard_settings_retention(new, signal, tenant);
+    bool less =
+        is_less((uint64_t)after.time_ms, (uint64_t)before.time_ms) ||
+        tide__shard_settings_keep_fewer_bytes(old, new, signal, tenant) ||
+        (tide__shard_settings_downsampling_wait(old, signal, tenant) > 0 && !new->downsamples) ||
+        tide__shard_settings_new_selector_time(old, new, signal, tenant) > 0;
 
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
         const int64_t rows_before = before.rows_ms[i] == 0 ? before.time_ms : before.rows_ms[i];
@@ -148,12 +162,15 @@ bool tide__shard_settings_keep_less(const struct shard_settings *before,
                                     const struct shard_settings *after)
 {
     const struct shard_settings *const both[] = {before, after};
-    bool less = keeps_less(before, after, (struct tide_slice){NULL, 0});
+    bool less = false;
 
-    /* Tenants with selectors of their own are in these lists, too. */
-    for (size_t k = 0; k < 2; k++)
-        for (size_t i = 0; i < both[k]->tenant_count; i++)
-            less = less || keeps_less(before, after, both[k]->tenants[i].tenant);
+    for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++) {
+        less = less || keeps_less(before, after, signal, (struct tide_slice){NULL, 0});
+        /* Tenants with selectors of their own are in these lists, too. */
+        for (size_t k = 0; k < 2; k++)
+            for (size_t i = 0; i < both[k]->tenant_count; i++)
+                less = less || keeps_less(before, after, signal, both[k]->tenants[i].tenant);
+    }
     return less;
 }
 
@@ -169,13 +186,17 @@ static uint64_t share_of(uint64_t bytes_max, uint32_t shards)
 
 /* Borrows the retention times of downsampled blocks. */
 static void retention_to_message(const struct tide_retention *retention, uint32_t shards,
-                                 Store__Retention *out)
+                                 bool omits_logs, Store__Retention *out)
 {
     store__retention__init(out);
     out->time_ms = retention->time_ms;
     out->n_rows_ms = TIDE_RESOLUTIONS;
     out->rows_ms = (int64_t *)(uintptr_t)retention->rows_ms;
     out->bytes_max = share_of(retention->bytes_max, shards);
+    if (omits_logs)
+        return;
+    out->logs_time_ms = retention->logs.time_ms;
+    out->logs_bytes_max = share_of(retention->logs.bytes_max, shards);
 }
 
 struct tenant_message {
@@ -221,28 +242,36 @@ static bool add_series(const struct tide_limits_table *table, struct tide_arena 
 }
 
 /* Adds the selectors to a message. Returns false if there is no memory. */
-static bool add_selectors(const struct selector_table *table, struct tide_arena *arena,
-                          Store__Settings *out)
+static bool add_selectors(const struct selector_table *table, bool omits_logs,
+                          struct tide_arena *arena, Store__Settings *out)
 {
     out->selectors = tide_arena_new_array(arena, table->count, sizeof(Store__TenantSelectors *));
     out->n_selectors = table->count;
     for (size_t i = 0; out->selectors != NULL && i < table->count; i++) {
         const struct tenant_selectors *own = &table->list[i];
         Store__TenantSelectors *message = tide_arena_alloc(arena, sizeof(*message));
+        bool only_metrics = true;
 
         if (message == NULL)
             return false;
         store__tenant_selectors__init(message);
         message->tenant = tide_proto_bytes(own->tenant);
-        message->n_hashes = message->n_times_ms = own->count;
         message->hashes = tide_arena_new_array(arena, own->count, sizeof(*message->hashes));
         message->times_ms = tide_arena_new_array(arena, own->count, sizeof(*message->times_ms));
-        if (message->hashes == NULL || message->times_ms == NULL)
+        message->signals = tide_arena_new_array(arena, own->count, sizeof(*message->signals));
+        if (message->hashes == NULL || message->times_ms == NULL || message->signals == NULL)
             return false;
         for (size_t k = 0; k < own->count; k++) {
-            message->hashes[k] = own->list[k].hash;
-            message->times_ms[k] = own->list[k].time_ms;
+            const struct selector_rule *rule = &own->list[k];
+
+            if (omits_logs && rule->signal != TIDE_SIGNAL_METRICS)
+                continue;
+            only_metrics = only_metrics && rule->signal == TIDE_SIGNAL_METRICS;
+            message->signals[message->n_hashes] = rule->signal;
+            message->hashes[message->n_hashes++] = rule->hash;
+            message->times_ms[message->n_times_ms++] = rule->time_ms;
         }
+        message->n_signals = only_metrics ? 0 : message->n_hashes;
         out->selectors[i] = message;
     }
     return out->selectors != NULL;
@@ -263,11 +292,12 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     for (size_t i = 0; i < count; i++) {
         store__tenant_retention__init(&tenants[i].tenant);
         tenants[i].tenant.tenant = tide_proto_bytes(settings->tenants[i].tenant);
-        retention_to_message(&settings->tenants[i].retention, shards, &tenants[i].retention);
+        retention_to_message(&settings->tenants[i].retention, shards, settings->omits_logs,
+                             &tenants[i].retention);
         tenants[i].tenant.retention = &tenants[i].retention;
         list[i] = &tenants[i].tenant;
     }
-    retention_to_message(&settings->retention, shards, retention);
+    retention_to_message(&settings->retention, shards, settings->omits_logs, retention);
     store__settings__init(out);
     out->retention = retention;
     out->tenants_max = settings->tenants_max;
@@ -277,7 +307,7 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     out->tenants = list;
     out->downsamples = settings->downsamples;
     return add_series(&settings->series, arena, out) &&
-                   add_selectors(&settings->selectors, arena, out)
+                   add_selectors(&settings->selectors, settings->omits_logs, arena, out)
                ? out
                : NULL;
 }
@@ -298,9 +328,12 @@ void tide__shard_settings_write(const struct shard_settings *settings, uint32_t 
 static enum tide_err retention_from_message(const Store__Retention *message,
                                             struct tide_retention *out)
 {
-    if (message == NULL || message->time_ms < 0 || message->n_rows_ms > TIDE_RESOLUTIONS)
+    if (message == NULL || message->time_ms < 0 || message->logs_time_ms < 0 ||
+        message->n_rows_ms > TIDE_RESOLUTIONS)
         return TIDE_ERR_CORRUPT;
-    *out = (struct tide_retention){.time_ms = message->time_ms, .bytes_max = message->bytes_max};
+    *out = (struct tide_retention){.time_ms = message->time_ms,
+                                   .bytes_max = message->bytes_max,
+                                   .logs = {message->logs_time_ms, message->logs_bytes_max}};
     for (size_t i = 0; i < message->n_rows_ms; i++) {
         if (message->rows_ms[i] < 0)
             return TIDE_ERR_CORRUPT;
@@ -376,6 +409,7 @@ static enum tide_err take_selectors(const Store__Settings *message, struct shard
         const struct tide_slice name = tide_proto_slice(from->tenant);
 
         if (from->n_hashes != from->n_times_ms ||
+            (from->n_signals != 0 && from->n_signals != from->n_hashes) ||
             (i == 0 ? name.len > 0 : tide_slice_cmp(list[i - 1].tenant, name) >= 0))
             return TIDE_ERR_CORRUPT;
         list[i].tenant = tide_arena_copy(settings->arena, name);
@@ -384,10 +418,13 @@ static enum tide_err take_selectors(const Store__Settings *message, struct shard
         if (list[i].list == NULL || (list[i].tenant.ptr == NULL && name.len > 0))
             return TIDE_ERR_NO_MEMORY;
         for (size_t k = 0; k < from->n_hashes; k++) {
-            if (from->times_ms[k] <= 0)
+            const uint32_t signal = from->n_signals == 0 ? TIDE_SIGNAL_METRICS : from->signals[k];
+
+            if (from->times_ms[k] <= 0 || signal >= TIDE_SIGNALS)
                 return TIDE_ERR_CORRUPT;
-            list[i].list[k] =
-                (struct selector_rule){.hash = from->hashes[k], .time_ms = from->times_ms[k]};
+            list[i].list[k] = (struct selector_rule){.hash = from->hashes[k],
+                                                     .signal = (enum tide_signal_id)signal,
+                                                     .time_ms = from->times_ms[k]};
         }
     }
     settings->selectors = (struct selector_table){list, message->n_selectors};

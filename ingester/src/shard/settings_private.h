@@ -17,7 +17,8 @@
 
 /* The retention of one selector. */
 struct selector_rule {
-    uint64_t hash; /* Of the matchers. */
+    uint64_t hash; /* Of the matchers and the signal. */
+    enum tide_signal_id signal;
     int64_t time_ms;
     const struct tide_matcher
         *matchers; /* NULL in settings from the log, which has only the hash. */
@@ -52,6 +53,7 @@ struct shard_settings {
     size_t tenant_count;
     struct selector_table selectors;
     bool downsamples;
+    bool omits_logs;          /* Only for writing: older programs will read the message. */
     struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */
 };
 void tide__shard_settings_deinit(struct shard_settings *settings);
@@ -65,24 +67,28 @@ static inline int64_t tide__time_before(int64_t now_ms, int64_t time_ms)
                : now_ms - time_ms;
 }
 
+/* Returns the retention of a tenant for one signal: see tide_retention_for(). */
 struct tide_retention tide__shard_settings_retention(const struct shard_settings *settings,
+                                                     enum tide_signal_id signal,
                                                      struct tide_slice tenant);
 
 /* Returns how long samples of the tenant stay while they are not downsampled yet: as long as their
  * downsampled blocks would. 0: they do not wait for downsampling. May be TIDE_RETENTION_FOREVER. */
 int64_t tide__shard_settings_downsampling_wait(const struct shard_settings *settings,
+                                               enum tide_signal_id signal,
                                                struct tide_slice tenant);
 
 /* Returns the shortest time of the tenant's selectors that the old settings do not have, or have
  * with a longer time; 0: there is no such selector. */
 int64_t tide__shard_settings_new_selector_time(const struct shard_settings *before,
                                                const struct shard_settings *after,
+                                               enum tide_signal_id signal,
                                                struct tide_slice tenant);
 
 /* Returns whether the new settings have a lower limit on the size of the tenant's blocks. */
 bool tide__shard_settings_keep_fewer_bytes(const struct shard_settings *before,
                                            const struct shard_settings *after,
-                                           struct tide_slice tenant);
+                                           enum tide_signal_id signal, struct tide_slice tenant);
 
 /* Returns whether the new settings keep some tenant's samples, raw blocks or downsampled blocks for
  * a shorter time, or fewer bytes of them, than the old settings. */

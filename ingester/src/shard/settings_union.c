@@ -17,7 +17,9 @@ static int64_t longer(int64_t a_ms, int64_t b_ms)
 static struct tide_retention retention_union(struct tide_retention a, struct tide_retention b)
 {
     struct tide_retention out = {.time_ms = longer(a.time_ms, b.time_ms),
-                                 .bytes_max = higher(a.bytes_max, b.bytes_max)};
+                                 .bytes_max = higher(a.bytes_max, b.bytes_max),
+                                 .logs = {longer(a.logs.time_ms, b.logs.time_ms),
+                                          higher(a.logs.bytes_max, b.logs.bytes_max)}};
 
     /* Downsampled data without a retention of its own has that of the samples. */
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
@@ -80,9 +82,18 @@ static bool selectors_union(const struct shard_settings *const both[2], struct t
         const int64_t time_ms = longer(a->list[i].time_ms, tide__selector_time(b, hash));
 
         if (time_ms > 0)
-            out->list[out->count++] = (struct selector_rule){.hash = hash, .time_ms = time_ms};
+            out->list[out->count++] = (struct selector_rule){
+                .hash = hash, .signal = a->list[i].signal, .time_ms = time_ms};
     }
     return out->list != NULL;
+}
+
+/* Returns the retention of a tenant for all signals. */
+static struct tide_retention retention_of(const struct shard_settings *settings,
+                                          struct tide_slice tenant)
+{
+    return tide_retention_of(settings->tenants, settings->tenant_count, settings->retention,
+                             tenant);
 }
 
 static bool tenants_union(const struct shard_settings *const both[2], struct shard_settings *out)
@@ -99,8 +110,8 @@ static bool tenants_union(const struct shard_settings *const both[2], struct sha
     for (size_t i = 0; i < count; i++) {
         tenants[i] = (struct tide_tenant_retention){
             .tenant = names[i],
-            .retention = retention_union(tide__shard_settings_retention(both[0], names[i]),
-                                         tide__shard_settings_retention(both[1], names[i]))};
+            .retention =
+                retention_union(retention_of(both[0], names[i]), retention_of(both[1], names[i]))};
         if (!selectors_union(both, names[i], out->arena, &selectors[i]))
             return false;
     }

@@ -269,6 +269,7 @@ struct tide_ingester {
     struct tide_shard **shards;   /* NULL: not here. */
     uint64_t shards_version;      /* Rises when a shard is added or taken away. */
     _Atomic uint32_t shard_count; /* In a cluster 0 until the first map. */
+    _Atomic uint32_t local_count; /* The shards that are here. Relaxed: a hint. */
     struct changes changes;
     struct replicas *replicas;   /* NULL: no cluster. */
     _Atomic int64_t next_log_ms; /* No other rejected push is logged before this time, by
@@ -439,6 +440,16 @@ void tide__signals_close(struct tide_ingester *ingester);
 const struct tide_signal *tide__signal(const struct tide_ingester *ingester, uint32_t id);
 const struct tide_signal *tide__push_signal(const struct tide_ingester *ingester,
                                             struct tide_slice push);
+/* See tide_signal.bulk_bytes. */
+static inline bool tide__is_bulk(const struct tide_signal *signal)
+{
+    return signal->bulk_bytes != NULL;
+}
+/* Returns whether the format level allows data of the signal. */
+static inline bool tide__signal_is_enabled(const struct tide_signal *signal)
+{
+    return tide_format() >= signal->format_level;
+}
 
 /* ---- shard.c ---- */
 
@@ -504,8 +515,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_PUT 0x8bu                /* Put */
 #define TIDE__ITEM_TENANT_SETTINGS 0x8cu    /* Settings, with limits of series */
 #define TIDE__ITEM_QUOTAS 0x8du             /* Quotas */
+#define TIDE__ITEM_LOGS_SETTINGS 0x8eu      /* Settings, also with the retention of logs */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_QUOTAS
+#define TIDE__ITEM_LAST TIDE__ITEM_LOGS_SETTINGS
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
@@ -541,12 +553,12 @@ void tide__clock_watch(struct tide_ingester *ingester);
 /* Returns the time before which samples of the tenant are rejected, given what the clock shows;
  * INT64_MIN: all are kept. A clock that is behind the time of the Raft log rejects no samples that
  * are young by the log. */
-int64_t tide__retention_oldest(const struct shard_state *state, struct tide_slice tenant,
-                               int64_t clock_ms);
+int64_t tide__retention_oldest(const struct shard_state *state, enum tide_signal_id signal,
+                               struct tide_slice tenant, int64_t clock_ms);
 /* Returns the time before which these settings delete the tenant's samples in memory; INT64_MIN:
  * they keep all. */
-int64_t tide__retention_head_cut(const struct shard_settings *settings, struct tide_slice tenant,
-                                 int64_t now_ms);
+int64_t tide__retention_head_cut(const struct shard_settings *settings, enum tide_signal_id signal,
+                                 struct tide_slice tenant, int64_t now_ms);
 /* Deletes samples that retention no longer keeps. Does nothing within ten minutes of the last time.
  */
 TIDE_CHECK_RESULT enum tide_err tide__retention_apply(struct tide_shard *shard);
@@ -638,6 +650,8 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_put(struct tide_shard *shard, uint64
 
 /* ---- Memory ---- */
 
+/* From this percentage of the memory limit on, items of any age are flushed. */
+#define TIDE__MEMORY_SHORT_PERCENT 75u
 /* From this percentage of the memory limit on, new series are rejected, and idle ones evicted. */
 #define TIDE__MEMORY_REFUSES_PERCENT 85u
 

@@ -5,6 +5,13 @@
 
 const int64_t tide_resolutions_ms[TIDE_RESOLUTIONS] = {INT64_C(300000), INT64_C(3600000)};
 
+const char *tide_signal_name(enum tide_signal_id signal)
+{
+    return signal == TIDE_SIGNAL_METRICS ? "metrics"
+           : signal == TIDE_SIGNAL_LOGS  ? "logs"
+                                         : "traces";
+}
+
 /* ---- Blocks ---- */
 
 void tide_block_entry_to_message(const struct tide_block_entry *entry, Store__BlockEntry *out)
@@ -109,6 +116,69 @@ enum tide_err tide_matchers_from_messages(Store__Matcher *const *messages, size_
     return err;
 }
 
+/* ---- Line filters ---- */
+
+bool tide_tombstone_hits_line(const struct tide_tombstone *tombstone, struct tide_slice line)
+{
+    for (size_t i = 0; i < tombstone->line_filter_count; i++) {
+        const struct tide_line_filter *filter = &tombstone->line_filters[i];
+        const bool found =
+            filter->regex != NULL
+                ? tide_regex_found(filter->regex, line)
+                : filter->text.len == 0 || tide_slice_find(line, filter->text) != SIZE_MAX;
+
+        if (found != (filter->op == TIDE_MATCH_EQ || filter->op == TIDE_MATCH_RE))
+            return false;
+    }
+    return true;
+}
+
+static Store__Matcher **line_filters_to_messages(const struct tide_tombstone *tombstone,
+                                                 struct tide_arena *arena)
+{
+    const size_t count = tombstone->line_filter_count;
+    struct tide_matcher *matchers = tide_arena_new_array(arena, count, sizeof(*matchers));
+
+    if (matchers == NULL)
+        return NULL;
+    for (size_t i = 0; i < count; i++) {
+        matchers[i].op = tombstone->line_filters[i].op;
+        matchers[i].value = tombstone->line_filters[i].text;
+    }
+    return tide_matchers_to_messages(matchers, count, arena);
+}
+
+/* Adds the filters one by one, so that the tombstone can be released after an error. */
+static enum tide_err line_filters_from_message(const Store__Tombstone *message,
+                                               struct tide_arena *arena, struct tide_tombstone *out)
+{
+    struct tide_line_filter *filters;
+    enum tide_err err = TIDE_OK;
+
+    if (message->n_line_filters == 0)
+        return TIDE_OK;
+    if (out->signal != TIDE_SIGNAL_LOGS)
+        return TIDE_ERR_CORRUPT;
+    out->line_filters = filters =
+        tide_arena_new_array(arena, message->n_line_filters, sizeof(*filters));
+    if (filters == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; err == TIDE_OK && i < message->n_line_filters; i++) {
+        const Store__Matcher *from = message->line_filters[i];
+
+        if ((unsigned)from->op > TIDE_MATCH_NRE)
+            return TIDE_ERR_CORRUPT;
+        filters[i].op = (enum tide_match_op)from->op;
+        filters[i].text = tide_arena_copy(arena, tide_proto_slice(from->value));
+        if (filters[i].text.len != from->value.len)
+            return TIDE_ERR_NO_MEMORY;
+        if (filters[i].op == TIDE_MATCH_RE || filters[i].op == TIDE_MATCH_NRE)
+            err = tide_regex_new_search(filters[i].text, &filters[i].regex, NULL);
+        out->line_filter_count += err == TIDE_OK;
+    }
+    return err;
+}
+
 /* ---- Tombstones ---- */
 
 Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombstone,
@@ -130,7 +200,11 @@ Store__Tombstone *tide_tombstone_to_message(const struct tide_tombstone *tombsto
     out->matchers = matchers;
     out->shard = tombstone->shard;
     out->index = tombstone->index;
-    return out;
+    out->n_line_filters = tombstone->line_filter_count;
+    if (out->n_line_filters == 0)
+        return out;
+    out->line_filters = line_filters_to_messages(tombstone, arena);
+    return out->line_filters == NULL ? NULL : out;
 }
 
 enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struct tide_arena *arena,
@@ -152,9 +226,10 @@ enum tide_err tide_tombstone_from_message(const Store__Tombstone *message, struc
                             : tide_matchers_from_messages(message->matchers, message->n_matchers,
                                                           arena, &t.matchers, NULL);
 
-    if (err == TIDE_OK && t.step_ms < 0) {
-        tide_tombstone_release(&t);
-        err = TIDE_ERR_CORRUPT;
+    if (err == TIDE_OK) {
+        err = t.step_ms < 0 ? TIDE_ERR_CORRUPT : line_filters_from_message(message, arena, &t);
+        if (err != TIDE_OK)
+            tide_tombstone_release(&t);
     }
     if (err == TIDE_OK)
         *out = t;
@@ -172,6 +247,8 @@ enum tide_err tide_tombstone_copy(struct tide_arena *arena, const struct tide_to
 void tide_tombstone_release(const struct tide_tombstone *tombstone)
 {
     tide_matchers_release(tombstone->matchers, tombstone->matcher_count);
+    for (size_t i = 0; i < tombstone->line_filter_count; i++)
+        tide_regex_free(tombstone->line_filters[i].regex);
 }
 
 /* ---- Lists of both ---- */

@@ -39,10 +39,12 @@ struct tide_compactor_options {
     /* Returns whether to downsample completed block ranges. The result may change. NULL means no.
      * Threads: called from any thread. */
     bool (*downsamples)(void *context);
-    /* Returns the most bytes that a tenant's blocks may have in each shard before the oldest are
-     * dropped. 0 means no limit. Merges create blocks of at most an eighth of it, so that little is
-     * dropped at once. NULL means that no tenant has a limit. Threads: called from any thread. */
-    uint64_t (*tenant_bytes_max)(void *context, struct tide_slice tenant);
+    /* Returns the most bytes that a tenant's blocks of a signal may have in each shard before the
+     * oldest are dropped. 0 means no limit. Merges create blocks of at most an eighth of it, so
+     * that little is dropped at once. NULL means that no tenant has a limit. Threads: called from
+     * any thread. */
+    uint64_t (*tenant_bytes_max)(void *context, struct tide_slice tenant,
+                                 enum tide_signal_id signal);
     void *context; /* Passed to the functions above. */
 };
 
@@ -60,7 +62,7 @@ void tide_compactor_stop(struct tide_compactor *compactor);
 void tide_compactor_free(struct tide_compactor *compactor);
 
 /* Merges everything now, even blocks that are not due yet. On TIDE_OK each time range is one block,
- * and everything that was deleted before the call is erased.
+ * unless its signal has size tiers, and everything that was deleted before the call is erased.
  * deadline_mono_ms  A time of tide_clock_mono_ms().
  * Errors, with a message in diag: TIDE_ERR_TIMEOUT; TIDE_ERR_CANCELED; the error of a merge that
  * failed, after all others are done. Threads: safe to call from any thread. */

@@ -15,7 +15,7 @@ struct tide_cluster_map;
 struct Cluster__Report;
 struct tide_quotas; /* tide/ingester/quotas.h */
 
-/* How long and how much data of a tenant is kept. It applies to all signals. */
+/* How long and how much data of a tenant is kept. Only `logs` applies to logs. */
 struct tide_retention {
     int64_t time_ms;    /* Older samples are rejected and dropped. 0: kept forever. */
     uint64_t bytes_max; /* Size limit for all its blocks. 0: none. Each shard has an equal share and
@@ -23,13 +23,21 @@ struct tide_retention {
     /* The retention of downsampled blocks, for each of tide_resolutions_ms. 0: the same as time_ms.
      * May be TIDE_RETENTION_FOREVER. */
     int64_t rows_ms[TIDE_RESOLUTIONS];
+    struct {
+        int64_t time_ms;
+        uint64_t bytes_max;
+    } logs;
 };
+/* Returns the retention of one signal, in the fields that are otherwise those of metrics. */
+struct tide_retention tide_retention_for(struct tide_retention retention,
+                                         enum tide_signal_id signal);
 #define TIDE_RETENTION_FOREVER INT64_MAX
 /* Series that are kept for a shorter time than the rest of their tenant. */
 struct tide_selector_retention {
     const struct tide_matcher *matchers; /* A series has to satisfy all of them. */
     size_t matcher_count;
     int64_t time_ms; /* Above 0. No query sees older samples, and compactions erase them. */
+    enum tide_signal_id signal; /* It applies only to this signal. */
 };
 /* If several selectors match a series, the shortest time applies. */
 struct tide_selectors {
@@ -101,6 +109,15 @@ struct tide_ingester_cluster {
     void (*answered)(void *context);
 };
 
+/* The share of a bulk signal (tide_signal.bulk_bytes). Beyond it, its pushes get TIDE_ERR_BUSY or
+ * TIDE_ERR_DISK_FULL, so that they never keep those of other signals out. */
+struct tide_bulk_options {
+    /* Limit for its heads in all shards on this node, if there is an object store. 0: none. */
+    uint64_t memory_bytes_max;
+    uint64_t disk_free_bytes_min; /* Its pushes are rejected while less is free. */
+    int64_t flush_interval_ms;    /* Small heads are flushed this often. 0: once in a partition. */
+};
+
 struct tide_ingester_options {
     struct tide_signals signals; /* What it stores. The same on all nodes of a cluster. */
     const struct tide_ingester_cluster *cluster; /* NULL: no cluster. */
@@ -118,6 +135,7 @@ struct tide_ingester_options {
     uint64_t checkpoint_log_bytes; /* A checkpoint of a shard is due when its log has grown by this
                                       much and by the size of the last checkpoint. */
     uint64_t disk_free_bytes_min;  /* Writes are rejected while less is free. */
+    struct tide_bulk_options bulk;
     int64_t format_after_ms; /* Without a cluster: how long a new program runs before it writes in a
                                 new format level (tide/base/format.h). */
     uint32_t tenants_max;

@@ -97,6 +97,10 @@ bool tide_pinned_changed(const struct tide_pinned *pinned, size_t i, uint64_t si
 /* Delays the removal of blocks that compactions replace, until the shards are released. */
 void tide_pinned_hold_blocks(struct tide_pinned *pinned);
 
+/* Returns the time before which the tenant's items are past the retention in all pinned shards;
+ * INT64_MIN: none are. Blocks keep such items until all of theirs are that old. */
+int64_t tide_pinned_oldest(const struct tide_pinned *pinned);
+
 /* What retention by selector hides of a tenant. The signal must apply it to its heads. */
 struct tide_selector_tombstones {
     struct tide_tombstone *list;

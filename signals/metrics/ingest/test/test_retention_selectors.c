@@ -38,8 +38,10 @@ static void setting_init(struct setting *s, int64_t debug_ms, int64_t first_ms)
     assert_int_equal(tide_matcher_init(&s->matchers[1], TIDE_MATCH_EQ, TIDE_SLICE("n"),
                                        TIDE_SLICE("1"), s->arena, NULL),
                      TIDE_OK);
-    s->list[0] = (struct tide_selector_retention){&s->matchers[0], 1, debug_ms};
-    s->list[1] = (struct tide_selector_retention){&s->matchers[1], 1, first_ms};
+    s->list[0] =
+        (struct tide_selector_retention){&s->matchers[0], 1, debug_ms, TIDE_SIGNAL_METRICS};
+    s->list[1] =
+        (struct tide_selector_retention){&s->matchers[1], 1, first_ms, TIDE_SIGNAL_METRICS};
 }
 
 static void setting_deinit(struct setting *s)

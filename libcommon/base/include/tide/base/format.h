@@ -5,7 +5,8 @@
  *
  * Level 1 has all formats of the first programs. Level 2 adds pushes with results of rules, pushes
  * that name their HA replicas, and shard settings with per-tenant series limits. Level 3 adds
- * pushes that replace results in blocks, and tombstones for these results.
+ * pushes that replace results in blocks, and tombstones for these results. Level 4 adds logs: their
+ * pushes, blocks, tombstones and retention.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -14,7 +15,7 @@
 #include <stdint.h>
 
 /* The highest level that is described above. */
-#define TIDE_FORMAT_LAST 3u
+#define TIDE_FORMAT_LAST 4u
 /* The level from which there are pushes with results of rules (tide/model/push.h). */
 #define TIDE_FORMAT_RESULTS 2u
 /* The level from which pushes may name their HA replicas. */
@@ -23,6 +24,8 @@
 #define TIDE_FORMAT_SERIES_LIMITS 2u
 /* The level from which pushes may replace the results of a rule in a time range. */
 #define TIDE_FORMAT_SPANS 3u
+/* The level from which logs are stored. */
+#define TIDE_FORMAT_LOGS 4u
 
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that
  * simulate the next version (format.c). */

@@ -81,6 +81,10 @@ struct tide_reshard {
 /* All operations describe their errors in diag. Besides those listed, they return
  * TIDE_ERR_NO_MEMORY and the errors of files, of blobs and of callbacks. */
 struct tide_block_ops {
+    /* Its blocks are expensive to rewrite, and `compact` cuts them at days instead of block ranges.
+     * So they are merged by size tiers within a day, and a day does not always become one block. */
+    bool is_size_tiered;
+
     /* Reads a whole block, and checks that it is intact and matches the entry, which may be NULL.
      * Takes over the blob, also on failure. memory_bytes is an approximate limit; 0 means a few
      * MiB. Errors: TIDE_ERR_CORRUPT; TIDE_ERR_UNSUPPORTED for another format version.

@@ -17,6 +17,8 @@ struct Store__Tombstone;
 
 /* The kinds of telemetry (signal.h). These numbers are stored. */
 enum tide_signal_id { TIDE_SIGNAL_METRICS, TIDE_SIGNAL_LOGS, TIDE_SIGNAL_TRACES, TIDE_SIGNALS };
+/* Returns "metrics", "logs" or "traces". */
+const char *tide_signal_name(enum tide_signal_id signal);
 
 /* The resolutions of downsampled blocks: 5 minutes and 1 hour. */
 #define TIDE_RESOLUTIONS 2
@@ -62,6 +64,16 @@ struct tide_block_entry {
  * index differs between settings, and stays the same as long as a setting does. */
 #define TIDE_TOMBSTONE_RETENTION (UINT64_C(1) << 63)
 
+/* A condition on a log line, as in LogQL. TIDE_MATCH_EQ: the line contains the text. TIDE_MATCH_RE:
+ * the regular expression is found in it. TIDE_MATCH_NE and TIDE_MATCH_NRE are their negations. */
+struct tide_line_filter {
+    enum tide_match_op op;
+    struct tide_slice text;
+    /* From tide_regex_new_search(), for a regular expression. tide_tombstone_from_message() and
+     * tide_tombstone_copy() compile it, and writing a message does not need it. */
+    struct tide_regex *regex;
+};
+
 /* Deleted samples: those from min_ms to max_ms, both inclusive, in the series that satisfy all
  * matchers. Applies to blocks with a lower index. */
 struct tide_tombstone {
@@ -75,7 +87,12 @@ struct tide_tombstone {
     int64_t step_ms;
     const struct tide_matcher *matchers; /* Borrowed. */
     size_t matcher_count;
+    /* Only for logs: a line is deleted if it also satisfies all of these. Borrowed. */
+    const struct tide_line_filter *line_filters;
+    size_t line_filter_count;
 };
+/* Returns whether a line satisfies all line filters. */
+bool tide_tombstone_hits_line(const struct tide_tombstone *tombstone, struct tide_slice line);
 static inline bool tide_tombstone_is_retention(const struct tide_tombstone *tombstone)
 {
     return tombstone->index >= TIDE_TOMBSTONE_RETENTION;

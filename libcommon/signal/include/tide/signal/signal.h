@@ -141,8 +141,9 @@ struct tide_deletion_sink {
 /* Operations that are marked as optional may be NULL. */
 struct tide_signal {
     enum tide_signal_id id;
-    const char *name;     /* For logs and errors: "metrics". */
-    int64_t partition_ms; /* Flushes cut heads at multiples of this time. Above 0. */
+    const char *name;      /* For logs and errors: "metrics". */
+    int64_t partition_ms;  /* Flushes cut heads at multiples of this time. Above 0. */
+    uint32_t format_level; /* Below this level (tide/base/format.h) none of its data is accepted. */
 
     /* -- An ingester and its replicas -- */
 
@@ -153,6 +154,10 @@ struct tide_signal {
     void (*close)(void *context);
     /* Appends the signal's own metrics in the text exposition format. Optional. Threads: any. */
     void (*collect)(void *context, struct tide_buf *out);
+    /* Returns the memory of all its heads in the ingester. Optional: a signal that has it is a bulk
+     * signal. It gets only a share of the memory, of the Raft log's queues and of the disk (struct
+     * tide_bulk_options), and its heads are flushed whole, by their size. Threads: any. */
+    uint64_t (*bulk_bytes)(void *context);
     /* Errors: TIDE_ERR_NO_MEMORY. */
     enum tide_err (*applier_new)(void *context, struct tide_shard *shard, void **applier);
     void (*applier_free)(void *applier);

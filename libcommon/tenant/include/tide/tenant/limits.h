@@ -20,6 +20,12 @@ struct tide_tenant_limits {
     uint32_t query_concurrent_max, query_threads;
     uint64_t query_memory_bytes_max, query_samples_max, query_series_max;
     int64_t query_range_max_ms; /* Longest time range that a query may read. 0: no limit. */
+
+    /* Limits on logs. tidemark/config/keys.c says what 0 means for each. */
+    uint64_t logs_bytes_per_s_max, logs_burst_bytes_max; /* Uncompressed, over all distributors. */
+    uint64_t logs_entry_bytes_max;                       /* Of a line and its metadata. */
+    uint32_t logs_query_entries_max;                     /* The highest `limit` of a log query. */
+    uint32_t logs_tails_max;                             /* Live tails at a time in each querier. */
 };
 
 /* Blocked queries. */

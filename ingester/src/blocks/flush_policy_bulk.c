@@ -1,0 +1,64 @@
+/* The flush policy for bulk signals, such as logs. Their heads hold pushes that nothing is appended
+ * to, so waiting gains nothing but larger blocks. They are flushed whole: as soon as they have the
+ * shard's part of the memory, or else at a fixed interval. */
+#include "blocks_private.h"
+
+/* Heads are flushed when all shards together would take this part of the share. The rest is for
+ * pushes that arrive while the flusher works through the shards. */
+#define FLUSH_DIVISOR 2u
+/* While memory is short, the share shrinks by this factor. */
+#define SHORT_DIVISOR 8u
+/* No bulk signal is flushed into a catalog with this many blocks. The rest is for other signals. */
+#define BLOCKS_MAX (TIDE__BLOCKS_MAX / 4 * 3)
+
+uint64_t tide__bulk_share(const struct tide_ingester *ingester)
+{
+    const struct tide_ingester_options *options = &ingester->options;
+    const uint32_t used = options->memory_percent == NULL ? 0 : options->memory_percent();
+    const uint64_t bytes_max = options->bulk.memory_bytes_max;
+    const bool flushes = options->objects != NULL && tide_objects_is_configured(options->objects);
+
+    if (used >= TIDE__MEMORY_REFUSES_PERCENT)
+        return 0;
+    if (used >= TIDE__MEMORY_SHORT_PERCENT)
+        return flushes ? bytes_max / SHORT_DIVISOR : 0;
+    return flushes && bytes_max > 0 ? bytes_max : UINT64_MAX;
+}
+
+uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester)
+{
+    const uint32_t shards = atomic_load_explicit(&ingester->local_count, memory_order_relaxed);
+
+    return tide__bulk_share(ingester) / FLUSH_DIVISOR / (shards == 0 ? 1 : shards);
+}
+
+bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal)
+{
+    const int64_t wanted_ms = shard->ingester->options.bulk.flush_interval_ms;
+    struct shard_state *state = tide__shard_state(shard);
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+    const int64_t published_ms =
+        atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
+    uint64_t items = 0, bytes = 0;
+    bool has_room;
+
+    pthread_rwlock_rdlock(&state->lock);
+    has_room = state->blocks.count < BLOCKS_MAX;
+    TIDE__EACH_HEAD (head, state) {
+        const struct tide_head_usage usage =
+            head->signal == signal ? tide__state_head_usage(head) : (struct tide_head_usage){0};
+
+        items += usage.items;
+        bytes += usage.bytes;
+    }
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    if (items == 0 || !has_room)
+        return false;
+    if (bytes >= tide__bulk_flush_bytes(shard->ingester))
+        return true;
+    /* If the time was set back, the last flush counts as very long ago. */
+    return now_ms != INT64_MIN && published_ms != INT64_MIN &&
+           (published_ms > now_ms ||
+            now_ms - published_ms >= (wanted_ms > 0 ? wanted_ms : signal->partition_ms));
+}

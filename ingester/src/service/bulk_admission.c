@@ -1,0 +1,71 @@
+/* Admission control for bulk signals, such as logs. They may come at many times the rate of
+ * samples, so they are rejected well before memory, the Raft log's queue or the disk run out. */
+#include "service_private.h"
+
+#include "tide/base/metrics.h"
+
+/* A push waits while its shard has this much on the way into the Raft log. That keeps the disk
+ * busy, and delays a sample behind it by some milliseconds. */
+#define QUEUE_BYTES_MAX ((uint64_t)2 << 20)
+/* The last part of the share is reserved for small heads, so that one tenant cannot take all. */
+#define RESERVE_DIVISOR 8u
+/* A head is small below this part of the size at which its shard is flushed. */
+#define SMALL_DIVISOR 8u
+
+#define HELP                                                                                       \
+    "Pushes of logs delayed or rejected because logs have used up their share of a resource."
+TIDE_COUNTER(by_memory, "tide_ingester_log_pushes_limited_total", "resource=\"memory\"", HELP);
+TIDE_COUNTER(by_queue, "tide_ingester_log_pushes_limited_total", "resource=\"queue\"", HELP);
+TIDE_COUNTER(by_disk, "tide_ingester_log_pushes_limited_total", "resource=\"disk\"", HELP);
+
+static bool is_small(struct tide_shard *shard, const struct tide_signal *signal,
+                     struct tide_slice push)
+{
+    struct shard_state *state;
+    struct head *head;
+    struct tide_slice tenant;
+    bool has_new_series, small;
+
+    if (!signal->peek(push, &tenant, &has_new_series))
+        return true; /* It will be rejected as invalid. */
+    state = tide__shard_state(shard);
+    head = tide__state_head_use(state, signal->id, tenant);
+    small = head == NULL || tide__state_head_usage(head).bytes <=
+                                tide__bulk_flush_bytes(shard->ingester) / SMALL_DIVISOR;
+    tide__state_head_unref(head);
+    tide__state_unref(state);
+    return small;
+}
+
+static bool has_disk_space(const struct tide_ingester *ingester)
+{
+    return atomic_load_explicit(&ingester->disk.bytes, memory_order_relaxed) == 0 || /* Unknown. */
+           atomic_load_explicit(&ingester->disk.free_bytes, memory_order_relaxed) >=
+               ingester->options.bulk.disk_free_bytes_min;
+}
+
+enum tide_err tide__admit_bulk(struct tide_shard *shard, const struct tide_signal *signal,
+                               struct tide_slice push)
+{
+    struct tide_ingester *ingester = shard->ingester;
+    const uint64_t share = tide__bulk_share(ingester);
+    const uint64_t used = signal->bulk_bytes(ingester->contexts[signal->id]);
+    struct tide_raft_group_stats stats;
+
+    if (!has_disk_space(ingester)) {
+        tide_metric_add(&by_disk, 1);
+        return TIDE_ERR_DISK_FULL;
+    }
+    if (used >= share ||
+        (used >= share - share / RESERVE_DIVISOR && !is_small(shard, signal, push))) {
+        tide__flusher_wake(ingester);
+        tide_metric_add(&by_memory, 1);
+        return TIDE_ERR_BUSY;
+    }
+    tide_raft_group_stats(shard->group, &stats);
+    if (stats.queue_bytes >= QUEUE_BYTES_MAX) {
+        tide_metric_add(&by_queue, 1);
+        return TIDE_ERR_BUSY;
+    }
+    return TIDE_OK;
+}
