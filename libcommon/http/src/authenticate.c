@@ -67,28 +67,46 @@ static struct tide_credentials credentials_of(const struct tide_http_exchange *x
                                      .address = tide_http_peer(x)};
 }
 
-bool tide__http_identify(struct tide_http_exchange *x)
+static bool identify(struct tide_http_exchange *x)
 {
-    struct tide_auth *auth = x->server->options.auth;
-    struct tide_credentials credentials;
     struct tide_buf room = {0};
+    const struct tide_credentials credentials = credentials_of(x, &room);
     struct tide_diag diag = {""};
-    enum tide_err err;
+    const enum tide_err err =
+        tide_auth_identify(x->server->options.auth, &credentials, &x->identity, &diag);
 
-    if (auth == NULL || x->refused != 0 || x->route->route.needs == TIDE_HTTP_PUBLIC)
-        return true;
-    if (!tide_auth_rate_limit_allows(auth)) {
-        tide__http_refuse(x, 429, "too many requests (rate_limit)");
-        return true;
-    }
-    credentials = credentials_of(x, &room);
-    err = tide_auth_identify(auth, &credentials, &x->identity, &diag);
     tide_buf_deinit(&room);
     if (err == TIDE_END)
         return false;
     if (err != TIDE_OK)
         refuse(x, err, &diag);
     return true;
+}
+
+static bool needs_identity(const struct tide_http_exchange *x)
+{
+    return x->server->options.auth != NULL && x->refused == 0 &&
+           x->route->route.needs != TIDE_HTTP_PUBLIC;
+}
+
+bool tide__http_identify(struct tide_http_exchange *x)
+{
+    if (!needs_identity(x))
+        return true;
+    if (tide_auth_rate_limit_allows(x->server->options.auth))
+        return identify(x);
+    tide__http_refuse(x, 429, "too many requests (rate_limit)");
+    return true;
+}
+
+bool tide__http_identify_again(struct tide_http_exchange *x)
+{
+    if (!needs_identity(x))
+        return true;
+    x->tenant = TIDE_SLICE(""); /* It may borrow from the identity. */
+    tide_identity_unref(x->identity);
+    x->identity = NULL;
+    return identify(x);
 }
 
 /* ---- Threads ---- */

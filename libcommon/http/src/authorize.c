@@ -57,9 +57,7 @@ static struct tide_slice authority_of(struct tide_slice origin)
                           : (struct tide_slice){origin.ptr + at + 3, origin.len - at - 3};
 }
 
-/* Returns whether the request comes from a page of this server, or not from a page at all. All
- * names for this machine are equivalent. */
-static bool is_own_page(const struct tide_http_exchange *x)
+bool tide__http_is_own_page(const struct tide_http_exchange *x)
 {
     const struct tide_slice origin = tide_http_header(x, "Origin");
     const struct tide_slice from = authority_of(origin);
@@ -196,7 +194,7 @@ void tide__http_authorize(struct tide_http_exchange *x)
         check_rights(x);
     else if (is_admin(x) && admin == TIDE_HTTP_ADMIN_LOCAL)
         check_local(x);
-    if (x->refused == 0 && changes_something(x) && !is_own_page(x) &&
+    if (x->refused == 0 && changes_something(x) && !tide__http_is_own_page(x) &&
         (is_admin(x) || !tide__http_cors_allows(x)))
         tide__http_refuse(x, 403,
                           "cross-origin requests from %.*s are not allowed for this endpoint",

@@ -465,16 +465,34 @@ static bool speaks_http2(const struct tide__http_conn *conn)
 }
 
 /* Does what a connection of HTTP/2 needs next. */
-static void follow_http2(struct tide__http_conn *conn, enum tide__http2_next next)
+static void follow_http2(struct tide__http_conn *conn, enum tide__http_next next)
 {
-    if (next != TIDE__HTTP2_END) {
-        watch_reads(conn, next == TIDE__HTTP2_READ);
+    if (next != TIDE__HTTP_NEXT_END) {
+        watch_reads(conn, next == TIDE__HTTP_NEXT_READ);
         read_rest(conn);
     } else if (conn->blocked) {
         cut(conn);
     } else {
         tide__http2_close(conn);
         linger(conn);
+    }
+}
+
+/* Serves a connection in phase SUBSCRIBED. */
+static void follow_subscription(struct tide__http_conn *conn, bool is_readable)
+{
+    const enum tide__http_next next = tide__http_subscription_serve(conn, is_readable);
+
+    if (next == TIDE__HTTP_NEXT_CUT) {
+        cut(conn);
+    } else if (next == TIDE__HTTP_NEXT_END && !conn->x->dispatched) {
+        conn->x->closes = true;
+        finish(conn);
+    } else {
+        if (next == TIDE__HTTP_NEXT_END) /* The handler must return first. */
+            tide__http_exchange_disconnected(conn->x);
+        watch_reads(conn, next == TIDE__HTTP_NEXT_READ);
+        read_rest(conn);
     }
 }
 
@@ -490,6 +508,11 @@ static void on_readable(evutil_socket_t fd, short what, void *context)
     }
     if (speaks_http2(conn)) {
         follow_http2(conn, tide__http2_serve(conn));
+        free_if_closed(conn);
+        return;
+    }
+    if (conn->phase == TIDE__HTTP_SUBSCRIBED) {
+        follow_subscription(conn, true);
         free_if_closed(conn);
         return;
     }
@@ -520,7 +543,8 @@ static void on_writable(evutil_socket_t fd, short what, void *context)
     (void)fd;
     (void)what;
     conn->blocked = false;
-    if (conn->phase == TIDE__HTTP_HANDSHAKE || conn->is_grpc) {
+    if (conn->phase == TIDE__HTTP_HANDSHAKE || conn->phase == TIDE__HTTP_SUBSCRIBED ||
+        conn->is_grpc) {
         on_readable(fd, what, context);
         return;
     }
@@ -567,6 +591,11 @@ void tide__http_conn_woken(struct tide_http_exchange *x, bool last)
             follow_http2(conn, tide__http2_serve(conn));
     } else if (conn->phase == TIDE__HTTP_LOGIN) {
         logged_in(conn);
+    } else if (last && x->subscription != NULL && conn->phase != TIDE__HTTP_CLOSED) {
+        if (conn->phase != TIDE__HTTP_SUBSCRIBED)
+            tide__http_loop_enter(conn, TIDE__HTTP_SUBSCRIBED);
+        tide__http_subscription_woken(x);
+        follow_subscription(conn, false);
     } else if (conn->phase != TIDE__HTTP_CLOSED) {
         send_on(conn);
         take_kept(conn);
@@ -617,6 +646,9 @@ void tide__http_conn_check(struct tide__http_conn *conn, int64_t now_ms)
         break;
     case TIDE__HTTP_STREAMS:
         follow_http2(conn, tide__http2_check(conn, now_ms));
+        break;
+    case TIDE__HTTP_SUBSCRIBED:
+        follow_subscription(conn, false);
         break;
     case TIDE__HTTP_LINGER:
         if (now_ms - conn->since_ms > LINGER_MS)

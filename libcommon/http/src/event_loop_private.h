@@ -18,16 +18,17 @@
  * CLOSED. Between HEAD and BODY there may be LOGIN. With TLS, HANDSHAKE comes first. A connection
  * for gRPC alternates between IDLE and STREAMS. Any phase may go to CLOSED. */
 enum tide__http_phase {
-    TIDE__HTTP_HANDSHAKE, /* Agrees on keys with the client. */
-    TIDE__HTTP_IDLE,      /* Waits for the first byte of a request. */
-    TIDE__HTTP_HEAD,      /* Has received a part of a head. */
-    TIDE__HTTP_LOGIN,     /* Waits until a password has been checked. */
-    TIDE__HTTP_BODY,      /* Receives the body; the exchange is READING. */
-    TIDE__HTTP_RESPONSE,  /* A handler is working, or its response is being sent. */
-    TIDE__HTTP_STREAMS,   /* HTTP/2: calls are open. */
-    TIDE__HTTP_LINGER,    /* The response is sent, and what the client still sends is discarded.
-                             Closing    at once could destroy the response on its way. */
-    TIDE__HTTP_CLOSED     /* The socket is closed. A handler may still use the exchange. */
+    TIDE__HTTP_HANDSHAKE,  /* Agrees on keys with the client. */
+    TIDE__HTTP_IDLE,       /* Waits for the first byte of a request. */
+    TIDE__HTTP_HEAD,       /* Has received a part of a head. */
+    TIDE__HTTP_LOGIN,      /* Waits until a password has been checked. */
+    TIDE__HTTP_BODY,       /* Receives the body; the exchange is READING. */
+    TIDE__HTTP_RESPONSE,   /* A handler is working, or its response is being sent. */
+    TIDE__HTTP_STREAMS,    /* HTTP/2: calls are open. */
+    TIDE__HTTP_SUBSCRIBED, /* Follows RESPONSE if that is a subscription. */
+    TIDE__HTTP_LINGER,     /* The response is sent, and what the client still sends is discarded.
+                              Closing    at once could destroy the response on its way. */
+    TIDE__HTTP_CLOSED      /* The socket is closed. A handler may still use the exchange. */
 };
 
 struct tide__http_link {
@@ -137,18 +138,28 @@ bool tide__http_body_room(struct tide_http_exchange *x, size_t len);
 /* Appends to the body, or discards the bytes if the request is refused. */
 void tide__http_body_add(struct tide_http_exchange *x, struct tide_slice bytes);
 
-/* ---- http2.c ---- */
-
-enum tide__http2_next {
-    TIDE__HTTP2_READ, /* The connection takes more bytes. */
-    TIDE__HTTP2_WAIT, /* It waits for a login, or until the client has received more. */
-    TIDE__HTTP2_END
+/* What a connection of HTTP/2 or with a subscription needs next. */
+enum tide__http_next {
+    TIDE__HTTP_NEXT_READ, /* The connection takes more bytes. */
+    TIDE__HTTP_NEXT_WAIT, /* It waits for a login, or until the client has received more. */
+    TIDE__HTTP_NEXT_END,
+    TIDE__HTTP_NEXT_CUT /* Subscriptions only: the client has disconnected or stalled. */
 };
 
+/* ---- subscription.c ---- */
+
+/* Takes back the exchange from its handler or from a login, and queues what it has published. */
+void tide__http_subscription_woken(struct tide_http_exchange *x);
+/* Sends and receives what is possible without waiting, and calls the handler if that is due. */
+enum tide__http_next tide__http_subscription_serve(struct tide__http_conn *conn, bool is_readable);
+void tide__http_subscription_free(struct tide__http_subscription *s); /* NULL is allowed. */
+
+/* ---- http2.c ---- */
+
 /* Sends and receives what is possible without waiting. Sets the phase to IDLE or STREAMS. */
-enum tide__http2_next tide__http2_serve(struct tide__http_conn *conn);
+enum tide__http_next tide__http2_serve(struct tide__http_conn *conn);
 /* Checks the timeouts of a connection in phase STREAMS. */
-enum tide__http2_next tide__http2_check(struct tide__http_conn *conn, int64_t now_ms);
+enum tide__http_next tide__http2_check(struct tide__http_conn *conn, int64_t now_ms);
 /* Takes back the exchange of a call from another thread. May free x. */
 void tide__http2_woken(struct tide_http_exchange *x);
 /* Ends all calls, if there are any. conn->h2 becomes NULL when their handlers have responded. */
@@ -166,6 +177,9 @@ enum tide__http_sent {
 /* Sends as much of a response as possible. The connection must be in phase RESPONSE, and the
  * exchange must have a response. */
 enum tide__http_sent tide__http_send(struct tide__http_conn *conn);
+/* Appends the status line and the headers of a response, except for those about its framing and the
+ * connection, and counts the response. */
+void tide__http_head_write(struct tide_http_exchange *x, int status, struct tide_buf *out);
 /* Sends "100 Continue", which requests the body from the client. */
 bool tide__http_send_continue(struct tide__http_conn *conn);
 

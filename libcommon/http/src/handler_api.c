@@ -67,6 +67,7 @@ void tide__http_exchange_free(struct tide_http_exchange *x)
     struct tide_http_server *server = x->server;
 
     tide__http_audit(x);
+    tide__http_subscription_free(x->subscription);
     tide_buf_deinit(&x->body);
     tide__http_reservation_release(&x->reservation);
     tide__http_reservation_release(&x->unsent_reservation);
@@ -408,6 +409,13 @@ void tide__http_refuse(struct tide_http_exchange *x, int status, const char *for
     body_free(x);
 }
 
+static bool has_plain_errors(const struct tide_http_exchange *x)
+{
+    const char *prefix = x->server->options.plain_errors_prefix;
+
+    return prefix != NULL && tide_slice_starts(x->path, tide_slice_str(prefix));
+}
+
 /* Creates headers and body of the response from x->refused and x->why. Returns the content type. */
 static const char *refusal_body(struct tide_http_exchange *x, struct tide_buf *body)
 {
@@ -425,7 +433,7 @@ static const char *refusal_body(struct tide_http_exchange *x, struct tide_buf *b
         return type;
     if (x->stream != NULL)
         tide_buf_str(body, (const char *)x->why.ptr);
-    else if (x->server->options.error_body != NULL)
+    else if (x->server->options.error_body != NULL && !has_plain_errors(x))
         x->server->options.error_body(x->refused, (const char *)x->why.ptr, body, &type);
     else
         tide_buf_printf(body, "%s\n", (const char *)x->why.ptr);

@@ -398,25 +398,25 @@ static bool must_send_goaway(const struct tide__http2 *h2)
                                                     memory_order_relaxed) > 0;
 }
 
-enum tide__http2_next tide__http2_serve(struct tide__http_conn *conn)
+enum tide__http_next tide__http2_serve(struct tide__http_conn *conn)
 {
     struct tide__http2 *h2;
     enum tide__http_phase phase;
 
     if (conn->h2 == NULL && !open_connection(conn))
-        return TIDE__HTTP2_END;
+        return TIDE__HTTP_NEXT_END;
     h2 = conn->h2;
     if (must_send_goaway(h2)) /* The client makes further calls on another connection. */
         h2->sent_goaway = nghttp2_submit_goaway(
                               h2->session, 0, nghttp2_session_get_last_proc_stream_id(h2->session),
                               NGHTTP2_NO_ERROR, NULL, 0) == 0;
     if (!receive(h2) || (nghttp2_session_want_read(h2->session) == 0 && h2->out.len == 0))
-        return TIDE__HTTP2_END;
+        return TIDE__HTTP_NEXT_END;
     phase = h2->stream_count > 0 || h2->head_ms != 0 || conn->blocked ? TIDE__HTTP_STREAMS
                                                                       : TIDE__HTTP_IDLE;
     if (phase != conn->phase)
         tide__http_loop_enter(conn, phase);
-    return may_read(h2) ? TIDE__HTTP2_READ : TIDE__HTTP2_WAIT;
+    return may_read(h2) ? TIDE__HTTP_NEXT_READ : TIDE__HTTP_NEXT_WAIT;
 }
 
 void tide__http2_woken(struct tide_http_exchange *x)
@@ -434,7 +434,7 @@ void tide__http2_woken(struct tide_http_exchange *x)
     free_if_unused(h2);
 }
 
-enum tide__http2_next tide__http2_check(struct tide__http_conn *conn, int64_t now_ms)
+enum tide__http_next tide__http2_check(struct tide__http_conn *conn, int64_t now_ms)
 {
     const struct tide_http_options *options = &conn->loop->server->options;
     struct tide__http2 *h2 = conn->h2;
@@ -442,12 +442,12 @@ enum tide__http2_next tide__http2_check(struct tide__http_conn *conn, int64_t no
 
     if ((conn->blocked && now_ms - h2->sent_ms > (int64_t)options->idle_timeout_s * 1000) ||
         (h2->head_ms != 0 && now_ms - h2->head_ms > (int64_t)options->request_timeout_s * 1000))
-        return TIDE__HTTP2_END;
+        return TIDE__HTTP_NEXT_END;
     for (struct tide__http_link *at = h2->streams.next; at != &h2->streams; at = at->next)
         sends = tide__grpc_expire((struct tide__http_stream *)at, now_ms) || sends;
     if (sends)
         return tide__http2_serve(conn);
-    return may_read(h2) ? TIDE__HTTP2_READ : TIDE__HTTP2_WAIT;
+    return may_read(h2) ? TIDE__HTTP_NEXT_READ : TIDE__HTTP_NEXT_WAIT;
 }
 
 void tide__http2_close(struct tide__http_conn *conn)

@@ -14,6 +14,7 @@ static const char *reason_of(int status)
         int status;
         const char *text;
     } reasons[] = {
+        {101, "Switching Protocols"},
         {200, "OK"},
         {204, "No Content"},
         {302, "Found"},
@@ -61,8 +62,18 @@ static bool has_body(int status)
     return status != 204 && status != 304;
 }
 
+void tide__http_head_write(struct tide_http_exchange *x, int status, struct tide_buf *out)
+{
+    tide_buf_printf(out, "HTTP/1.1 %d %s\r\nDate: %s\r\n", status, reason_of(status),
+                    date_now(x->loop));
+    tide_buf_slice(out, tide_buf_view(&x->headers));
+    if (x->server->options.auth != NULL)
+        tide_auth_headers(x->server->options.auth, tide_buf_view(&x->headers), out);
+    tide__http_count_response(x, status);
+}
+
 /* Creates the head of a response. */
-static void begin(struct tide__http_loop *loop, struct tide_http_exchange *x, bool in_pieces)
+static void begin(struct tide_http_exchange *x, bool in_pieces)
 {
     struct tide_buf *text = &x->text;
     const bool draining =
@@ -76,11 +87,7 @@ static void begin(struct tide__http_loop *loop, struct tide_http_exchange *x, bo
     }
     if (in_pieces && x->head.is_1_0)
         x->closes = true; /* In HTTP/1.0 the response ends with the connection. */
-    tide_buf_printf(text, "HTTP/1.1 %d %s\r\nDate: %s\r\n", x->status, reason_of(x->status),
-                    date_now(loop));
-    tide_buf_slice(text, tide_buf_view(&x->headers));
-    if (x->server->options.auth != NULL)
-        tide_auth_headers(x->server->options.auth, tide_buf_view(&x->headers), text);
+    tide__http_head_write(x, x->status, text);
     if (in_pieces && !x->head.is_1_0)
         tide_buf_str(text, "Transfer-Encoding: chunked\r\n");
     else if (!in_pieces && has_body(x->status))
@@ -90,7 +97,6 @@ static void begin(struct tide__http_loop *loop, struct tide_http_exchange *x, bo
     else if (x->head.is_1_0)
         tide_buf_str(text, "Connection: keep-alive\r\n");
     tide_buf_str(text, "\r\n");
-    tide__http_count_response(x, x->status);
     x->begun = true;
 }
 
@@ -108,7 +114,7 @@ static enum next next_whole(struct tide_http_exchange *x)
     if (x->last)
         return NEXT_NONE;
     if (!x->begun)
-        begin(x->loop, x, false);
+        begin(x, false);
     if (!is_head(x) && has_body(x->status)) {
         x->sending = x->response;
         x->response = (struct tide_buf){0};
@@ -157,7 +163,7 @@ static enum next next_piece(struct tide_http_exchange *x)
     if (x->sending.len == 0 && !ended)
         return NEXT_LATER;
     if (first)
-        begin(x->loop, x, true);
+        begin(x, true);
     if (x->sending.len == 0 && !x->complete)
         return NEXT_BROKEN;
     x->last = x->sending.len == 0;
@@ -171,7 +177,7 @@ static enum next next_of_head(struct tide_http_exchange *x)
 {
     if (x->last)
         return NEXT_NONE;
-    begin(x->loop, x, true);
+    begin(x, true);
     x->last = true;
     tide__http_exchange_disconnected(x);
     return NEXT_READY;

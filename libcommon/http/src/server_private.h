@@ -4,6 +4,7 @@
  *   | ^                         '------begin----> STREAMING --end, sent--> freed by its event loop
  *   | '-- LOGGED_IN <-- LOGGING_IN, while a password is checked
  *   '--refused--> RESPONDED, without a handler
+ * A subscription goes from RESPONDED to RUNNING again for each message, perhaps through a login.
  * Only the event loop uses the connection. While RUNNING, the exchange belongs to the handler;
  * while STREAMING, both use it, under its lock. It is always freed by the loop. If the client
  * disconnects, that happens after the handler has responded.
@@ -51,6 +52,7 @@ enum { TIDE__HTTP_LISTENER_HTTP, TIDE__HTTP_LISTENER_GRPC, TIDE__HTTP_LISTENERS 
 struct tide__http_conn;
 struct tide__http_loop;
 struct tide__http_stream;
+struct tide__http_subscription;
 
 enum tide__http_state {
     TIDE__HTTP_READING,
@@ -121,6 +123,9 @@ struct tide_http_exchange {
     bool parsed; /* The parameters have been parsed, with the result parse_err. Guarded by the
                     pool's lock while the request waits. */
     enum tide_err parse_err;
+
+    /* Set by the handler before it first responds, then constant. NULL for other requests. */
+    struct tide__http_subscription *subscription;
 
     /* Used by the handler's side only. */
     struct tide__http_encoder *encoder; /* Compresses a stream; NULL if it is not compressed. */
@@ -259,6 +264,9 @@ void tide__http_route(struct tide_http_exchange *x);
 
 /* Authorizes the request, or refuses it, and resolves its tenant. */
 void tide__http_authorize(struct tide_http_exchange *x);
+/* Returns whether the request comes from a page of this server, or not from a page at all. All
+ * names for this machine are equivalent. */
+bool tide__http_is_own_page(const struct tide_http_exchange *x);
 /* Refuses the request if a parameter asks for a restriction that would not be applied. */
 void tide__http_authorize_params(struct tide_http_exchange *x);
 
@@ -270,6 +278,8 @@ void tide__http_logins_stop(struct tide_http_server *server);
 /* Authenticates the request, or refuses it. Returns false if a password must be checked
  * first: tide__http_log_in() does that. */
 TIDE_CHECK_RESULT bool tide__http_identify(struct tide_http_exchange *x);
+/* Does the same for a subscription that goes on. It does not count towards the rate limit. */
+TIDE_CHECK_RESULT bool tide__http_identify_again(struct tide_http_exchange *x);
 /* Passes the request to a thread that checks its credentials. Then the exchange is LOGGED_IN, and
  * the event loop is woken. Returns false if too many are waiting. */
 TIDE_CHECK_RESULT bool tide__http_log_in(struct tide_http_exchange *x);

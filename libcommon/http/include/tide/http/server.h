@@ -118,6 +118,8 @@ struct tide_http_options {
      * plain text. */
     void (*error_body)(int status, const char *message, struct tide_buf *out,
                        const char **content_type);
+    /* Errors for paths that begin with this are plain text all the same. Static; NULL for none. */
+    const char *plain_errors_prefix;
 };
 
 /* Starts a server. Errors, with the reason in diag: TIDE_ERR_INVALID, the listen address is wrong;
