@@ -1,5 +1,5 @@
 /* The parts of `tidemark bench` that have a command line of their own. Each returns the exit code
- * of the process. argv[0] is "load" or "report". */
+ * of the process. argv[0] is "load", "logs" or "report". */
 #ifndef TIDEMARK_BENCH_H
 #define TIDEMARK_BENCH_H
 
@@ -9,6 +9,8 @@
 
 /* Sends a fixed number of samples. */
 int bench_load(int argc, char **argv);
+/* Writes a history of logs, and measures queries over it. */
+int bench_logs(int argc, char **argv);
 /* Writes a page that compares the profiles of several runs. */
 int bench_report(int argc, char **argv);
 
