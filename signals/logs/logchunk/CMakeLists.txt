@@ -1,0 +1,1 @@
+tide_library(logchunk DEPS base labels signal logmodel PACKAGES libzstd)

@@ -1,0 +1,123 @@
+/* Chunks: the entries of several streams, compressed in columns that are decoded separately.
+ * Pushes, heads and blocks all store chunks. A chunk has its own checksums, and knows streams only
+ * by the numbers that its writer gave them. Layout: docs/format/log-chunk.md.
+ *
+ * A run is the entries of one stream in a chunk. Runs are in ascending order of their stream
+ * numbers. A run is sorted by time, and has no duplicates.
+ *
+ * Threads: one at a time for each builder and decoder. Both keep their buffers for the next chunk,
+ * which are a few times the size of the largest chunk so far. */
+#ifndef TIDE_LOGCHUNK_CHUNK_H
+#define TIDE_LOGCHUNK_CHUNK_H
+
+#include "tide/logmodel/entry.h"
+
+/* The size of a chunk is that of its lines and packed metadata, plus this much for each entry. */
+#define TIDE_LOGS_ENTRY_OVERHEAD_BYTES 16u
+/* Writers should end a chunk when it has this size. Larger chunks are hardly denser. */
+#define TIDE_LOGS_CHUNK_BYTES_TARGET ((size_t)2 << 20)
+/* No chunk is larger. This bounds the memory that a decoder spends on bytes from outside. */
+#define TIDE_LOGS_CHUNK_BYTES_MAX ((size_t)16 << 20)
+
+/* ---- Writing ---- */
+
+enum tide_logs_compression {
+    TIDE_LOGS_COMPRESSION_FAST,  /* For pushes. */
+    TIDE_LOGS_COMPRESSION_DENSE, /* For blocks. */
+};
+
+struct tide_logs_run_stats {
+    uint32_t stream;
+    uint32_t count;         /* Above 0. */
+    uint32_t bytes;         /* Of lines and packed metadata. */
+    int64_t min_ns, max_ns; /* Both inclusive. */
+};
+
+struct tide_logs_builder;
+
+struct tide_logs_builder *tide_logs_builder_new(void);          /* NULL: no memory. */
+void tide_logs_builder_free(struct tide_logs_builder *builder); /* NULL is allowed. */
+/* Drops the entries that were added. */
+void tide_logs_builder_reset(struct tide_logs_builder *builder);
+
+/* Copies an entry. Any order is allowed; that of streams and time is the cheapest.
+ * Errors, and the builder is unchanged: TIDE_ERR_INVALID, the time is negative or the metadata is
+ * not packed as entry.h says; TIDE_ERR_TOO_LARGE, the entry exceeds TIDE_LOGS_ENTRY_BYTES_MAX or
+ * the chunk would exceed TIDE_LOGS_CHUNK_BYTES_MAX; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_builder_add(struct tide_logs_builder *builder,
+                                                      uint32_t stream,
+                                                      const struct tide_logs_entry *entry);
+/* Returns the size of the entries that were added; 0 if there are none. */
+size_t tide_logs_builder_bytes(const struct tide_logs_builder *builder);
+
+/* Appends a chunk of the entries to out, and resets the builder, also after an error. Entries of a
+ * stream with equal times keep the order in which they were added. Of duplicates only the first is
+ * kept. The same entries give the same bytes with the same version of zstd.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_builder_encode(struct tide_logs_builder *builder,
+                                                         enum tide_logs_compression compression,
+                                                         struct tide_buf *out);
+/* Returns the runs of the chunk that was encoded last, borrowed until the next one is encoded. */
+const struct tide_logs_run_stats *tide_logs_builder_runs(const struct tide_logs_builder *builder,
+                                                         size_t *count);
+
+/* ---- Reading ---- */
+
+/* An encoded chunk that is not in memory. */
+struct tide_logs_chunk_file {
+    void *context;
+    size_t bytes;
+    /* Gets `len` bytes from `offset` on, which lie within the chunk. They are borrowed until the
+     * next call. A chunk takes one call for its start, and about one each for the timestamps and
+     * lengths, for the metadata and for the lines, if these are needed. */
+    enum tide_err (*read)(void *context, size_t offset, size_t len, struct tide_slice *out,
+                          struct tide_diag *diag);
+};
+
+struct tide_logs_run {
+    uint32_t stream;
+    uint32_t count; /* Above 0. */
+};
+
+struct tide_logs_decoder;
+
+struct tide_logs_decoder *tide_logs_decoder_new(void);          /* NULL: no memory. */
+void tide_logs_decoder_free(struct tide_logs_decoder *decoder); /* NULL is allowed. */
+/* Returns the heap memory of the decoder. */
+size_t tide_logs_decoder_bytes(const struct tide_logs_decoder *decoder);
+
+/* Both begin to read a chunk, and decode only its directory. The chunk, the context of the file and
+ * what the hints point to are borrowed until the next chunk is opened. NULL hints: read everything.
+ * Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER, those of `read`. TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_open(struct tide_logs_decoder *decoder,
+                                                       struct tide_slice chunk,
+                                                       const struct tide_logs_hints *hints,
+                                                       struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_open_file(struct tide_logs_decoder *decoder,
+                                                            const struct tide_logs_chunk_file *file,
+                                                            const struct tide_logs_hints *hints,
+                                                            struct tide_diag *diag);
+
+/* Returns the runs of the open chunk, borrowed until the next one is opened. */
+const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decoder *decoder,
+                                                   size_t *count);
+/* Returns the index of the run of a stream, or SIZE_MAX if the chunk has none. */
+size_t tide_logs_decoder_find(const struct tide_logs_decoder *decoder, uint32_t stream);
+
+/* Gets the entries of a run from min_ns to max_ns, both inclusive. A column is read when the first
+ * batch needs it. Runs may be requested in any order, and again.
+ *
+ * stream  The labels of the run's stream, for the hints' pairs. They become out->stream.
+ * out     Its arrays are valid until the next chunk is opened, and may be changed by nobody. Its
+ *         sequence is 0. Its offsets need not start at 0. Entries that cannot satisfy the hints'
+ *         substrings and pairs may be left out, so its count may be 0. It may have more than the
+ *         hints need.
+ *
+ * Errors: as tide_logs_decoder_open(). After one, only opening a chunk is allowed. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder,
+                                                        size_t run_index, struct tide_labels stream,
+                                                        int64_t min_ns, int64_t max_ns,
+                                                        struct tide_logs_batch *out,
+                                                        struct tide_diag *diag);
+
+#endif

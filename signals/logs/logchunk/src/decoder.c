@@ -1,0 +1,219 @@
+/* A column is decoded for the whole chunk when the first batch needs it. A batch points into the
+ * decoded columns. */
+#include "tide/logchunk/chunk.h"
+
+#include "metadata_private.h"
+#include "times_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+#include "tide/base/search.h"
+
+struct tide_logs_decoder {
+    struct tide__logs_input input;
+    struct tide_logs_hints hints;
+    uint32_t *run_rows; /* The first entry of each run. */
+    const int64_t *times_ns;
+    struct tide__logs_decoded lines;
+    struct tide__logs_decoded *metadata; /* Like the directory's. */
+    bool has_packed;
+    struct tide__logs_packed packed;
+};
+
+struct tide_logs_decoder *tide_logs_decoder_new(void)
+{
+    struct tide_logs_decoder *decoder = tide_mem_new(sizeof(*decoder));
+
+    if (decoder == NULL)
+        return NULL;
+    decoder->input.reader.arena = tide_arena_new(0);
+    if (decoder->input.reader.arena == NULL) {
+        tide_mem_free(decoder);
+        return NULL;
+    }
+    return decoder;
+}
+
+void tide_logs_decoder_free(struct tide_logs_decoder *decoder)
+{
+    if (decoder == NULL)
+        return;
+    tide__logs_reader_deinit(&decoder->input.reader);
+    tide_mem_free(decoder);
+}
+
+size_t tide_logs_decoder_bytes(const struct tide_logs_decoder *decoder)
+{
+    return sizeof(*decoder) + tide_arena_bytes(decoder->input.reader.arena);
+}
+
+/* Returns the reader's error. `part` is what was being read. */
+static enum tide_err result(const struct tide_logs_decoder *decoder, const char *part)
+{
+    const struct tide__logs_input *input = &decoder->input;
+
+    if (input->reader.err == TIDE_ERR_CORRUPT)
+        tide_diag_set(input->diag, "a log chunk of %zu bytes is damaged in its %s",
+                      input->file.bytes, part);
+    return input->reader.err;
+}
+
+/* ---- Opening ---- */
+
+static bool read_directory(struct tide_logs_decoder *decoder)
+{
+    struct tide__logs_reader *reader = &decoder->input.reader;
+    const struct tide__logs_directory *directory = &decoder->input.directory;
+    uint32_t row = 0;
+
+    if (!tide__logs_directory_read(&decoder->input))
+        return false;
+    decoder->run_rows = tide__logs_reader_array(reader, directory->run_count, sizeof(uint32_t));
+    decoder->metadata =
+        tide__logs_reader_array(reader, directory->metadata_count, sizeof(*decoder->metadata));
+    if (decoder->run_rows == NULL || decoder->metadata == NULL)
+        return false;
+    for (size_t i = 0; i < directory->run_count; row += directory->runs[i++].count)
+        decoder->run_rows[i] = row;
+    decoder->lines.column = &directory->lines;
+    for (size_t i = 0; i < directory->metadata_count; i++)
+        decoder->metadata[i] = (struct tide__logs_decoded){.column = &directory->metadata[i]};
+    return true;
+}
+
+static enum tide_err open_chunk(struct tide_logs_decoder *decoder,
+                                const struct tide_logs_chunk_file *file, struct tide_slice window,
+                                const struct tide_logs_hints *hints, struct tide_diag *diag)
+{
+    const struct tide__logs_reader reader = {.arena = decoder->input.reader.arena,
+                                             .zstd = decoder->input.reader.zstd};
+
+    tide_arena_reset(reader.arena);
+    *decoder = (struct tide_logs_decoder){
+        .input = {.reader = reader, .file = *file, .window = window, .diag = diag},
+        .hints = hints == NULL ? TIDE_LOGS_HINTS_NONE : *hints};
+    if (!read_directory(decoder))
+        decoder->input.directory.run_count = 0;
+    return result(decoder, "directory");
+}
+
+enum tide_err tide_logs_decoder_open(struct tide_logs_decoder *decoder, struct tide_slice chunk,
+                                     const struct tide_logs_hints *hints, struct tide_diag *diag)
+{
+    const struct tide_logs_chunk_file file = {.bytes = chunk.len};
+
+    return open_chunk(decoder, &file, chunk, hints, diag);
+}
+
+enum tide_err tide_logs_decoder_open_file(struct tide_logs_decoder *decoder,
+                                          const struct tide_logs_chunk_file *file,
+                                          const struct tide_logs_hints *hints,
+                                          struct tide_diag *diag)
+{
+    return open_chunk(decoder, file, (struct tide_slice){NULL, 0}, hints, diag);
+}
+
+const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decoder *decoder,
+                                                   size_t *count)
+{
+    *count = decoder->input.directory.run_count;
+    return decoder->input.directory.runs;
+}
+
+size_t tide_logs_decoder_find(const struct tide_logs_decoder *decoder, uint32_t stream)
+{
+    const struct tide__logs_directory *directory = &decoder->input.directory;
+    size_t low = 0, high = directory->run_count;
+
+    TIDE_SEARCH(low, high, mid, directory->runs[mid].stream < stream);
+    return low < directory->run_count && directory->runs[low].stream == stream ? low : SIZE_MAX;
+}
+
+/* ---- Batches ---- */
+
+static bool read_times(struct tide_logs_decoder *decoder)
+{
+    struct tide__logs_input *input = &decoder->input;
+    const struct tide__logs_directory *directory = &input->directory;
+    const enum tide__logs_part last =
+        decoder->hints.needs_lines ? TIDE__LOGS_TEXT : TIDE__LOGS_LENGTHS;
+
+    if (decoder->times_ns == NULL) {
+        tide__logs_prefetch(input, &directory->times, &directory->lines.sections[last]);
+        decoder->times_ns = tide__logs_times_read(input);
+    }
+    return decoder->times_ns != NULL;
+}
+
+static bool read_metadata(struct tide_logs_decoder *decoder)
+{
+    struct tide__logs_input *input = &decoder->input;
+    const struct tide_logs_hints *hints = &decoder->hints;
+    bool is_needed[TIDE__LOGS_COLUMNS_MAX] = {false};
+    struct tide__logs_decoded *columns[TIDE__LOGS_COLUMNS_MAX];
+    size_t count = 0;
+
+    if (decoder->has_packed)
+        return true;
+    decoder->has_packed = true;
+    for (size_t i = 0; i < hints->metadata_name_count; i++) {
+        const size_t index = tide__logs_metadata_find(&input->directory, hints->metadata_names[i]);
+
+        if (index != SIZE_MAX)
+            is_needed[index] = true;
+    }
+    for (size_t i = 0; i < input->directory.metadata_count; i++)
+        if (hints->needs_all_metadata || is_needed[i])
+            columns[count++] = &decoder->metadata[i];
+    if (count == 0)
+        return true;
+    tide__logs_prefetch(input, &columns[0]->column->sections[TIDE__LOGS_ROWS],
+                        &columns[count - 1]->column->sections[TIDE__LOGS_TEXT]);
+    for (size_t i = 0; i < count; i++)
+        if (!tide__logs_column_read(input, columns[i]))
+            return false;
+    return tide__logs_metadata_pack(input, columns, count, &decoder->packed);
+}
+
+enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t run_index,
+                                      struct tide_labels stream, int64_t min_ns, int64_t max_ns,
+                                      struct tide_logs_batch *out, struct tide_diag *diag)
+{
+    static const int64_t no_time = 0;
+    static const uint32_t no_offset = 0;
+    struct tide__logs_input *input = &decoder->input;
+    const struct tide__logs_packed *packed = &decoder->packed;
+    size_t first, end, low, high;
+
+    TIDE_ASSERT(run_index < input->directory.run_count);
+    TIDE_ASSERT(input->reader.err == TIDE_OK);
+    input->diag = diag;
+    *out = (struct tide_logs_batch){
+        .stream = stream, .times_ns = &no_time, .line_offsets = &no_offset};
+    first = decoder->run_rows[run_index];
+    end = first + input->directory.runs[run_index].count;
+
+    if (!read_times(decoder))
+        return result(decoder, "timestamps");
+    high = end;
+    TIDE_SEARCH(first, high, mid, decoder->times_ns[mid] < min_ns);
+    low = first;
+    TIDE_SEARCH(low, end, mid, decoder->times_ns[mid] <= max_ns);
+    if (first == end)
+        return TIDE_OK;
+
+    if (decoder->hints.needs_lines ? !tide__logs_column_read(input, &decoder->lines)
+                                   : !tide__logs_column_read_lengths(input, &decoder->lines))
+        return result(decoder, "lines");
+    if (!read_metadata(decoder))
+        return result(decoder, "metadata");
+    out->count = end - first;
+    out->times_ns = decoder->times_ns + first;
+    out->lines = decoder->lines.text;
+    out->line_offsets = decoder->lines.offsets + first;
+    if (packed->bytes != NULL && packed->offsets[end] > packed->offsets[first]) {
+        out->metadata = packed->bytes;
+        out->metadata_offsets = packed->offsets + first;
+    }
+    return TIDE_OK;
+}

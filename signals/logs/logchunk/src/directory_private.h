@@ -1,0 +1,78 @@
+/* The directory at the start of a chunk, and access to the sections that it lists. */
+#ifndef TIDE_LOGCHUNK_DIRECTORY_PRIVATE_H
+#define TIDE_LOGCHUNK_DIRECTORY_PRIVATE_H
+
+#include "frame_private.h"
+
+/* Metadata with further names shares one column, so that the directory stays small and assembling
+ * an entry takes a bounded number of steps. */
+#define TIDE__LOGS_NAMED_COLUMNS_MAX 64u
+#define TIDE__LOGS_COLUMNS_MAX (TIDE__LOGS_NAMED_COLUMNS_MAX + 1)
+
+/* The unit of fetching and of checksums. */
+struct tide__logs_section {
+    size_t offset; /* From the end of the directory. */
+    uint32_t len, crc;
+};
+
+/* The sections of a column, in the order in which they are stored. */
+enum tide__logs_part {
+    TIDE__LOGS_ROWS,    /* The entries that have a value; empty if all do. */
+    TIDE__LOGS_LENGTHS, /* Suffices to compute the length of each value. */
+    TIDE__LOGS_IDS,     /* Hexadecimal ids; only with templates. */
+    TIDE__LOGS_TEXT,
+    TIDE__LOGS_PARTS
+};
+
+/* The lines, the metadata values of one name, or the packed metadata without columns. */
+struct tide__logs_column {
+    struct tide_slice name; /* Empty for the lines and for packed metadata. */
+    uint32_t count, bytes;  /* Of the values. */
+    bool has_templates;
+    struct tide__logs_section sections[TIDE__LOGS_PARTS];
+};
+
+struct tide__logs_directory {
+    struct tide_logs_run *runs;
+    size_t run_count;
+    struct tide__logs_section times;
+    struct tide__logs_column lines;     /* Its count is that of the entries. */
+    struct tide__logs_column *metadata; /* Sorted by name. */
+    size_t metadata_count;
+};
+
+/* Returns the section of all that was written since `start`. */
+struct tide__logs_section tide__logs_section_end(const struct tide__logs_writer *writer,
+                                                 size_t start);
+/* Appends the directory and the writer's sections to out. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *directory,
+                                                       struct tide__logs_writer *writer,
+                                                       struct tide_buf *out);
+
+/* A chunk that is being read. */
+struct tide__logs_input {
+    struct tide__logs_reader reader;
+    struct tide_logs_chunk_file file; /* Without `read`, the window has the whole chunk. */
+    struct tide_slice window;         /* The bytes that were fetched last. */
+    size_t window_offset;
+    size_t sections_offset;
+    struct tide_diag *diag; /* Of the current call. */
+    struct tide__logs_directory directory;
+};
+
+/* Reads and checks the directory. Returns false if the reader has failed. */
+bool tide__logs_directory_read(struct tide__logs_input *input);
+/* Fetches all sections from `first` to `last` at once, unless the window has them. */
+void tide__logs_prefetch(struct tide__logs_input *input, const struct tide__logs_section *first,
+                         const struct tide__logs_section *last);
+/* Fetches and checks a section, and points the reader at it. Returns false if the reader has
+ * failed. */
+bool tide__logs_section_open(struct tide__logs_input *input,
+                             const struct tide__logs_section *section);
+/* Checks that all of the section was read. Returns false if the reader has failed. */
+static inline bool tide__logs_section_close(struct tide__logs_input *input)
+{
+    return tide__logs_expect(&input->reader, input->reader.section.rest.len == 0);
+}
+
+#endif

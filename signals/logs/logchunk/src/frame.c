@@ -1,0 +1,185 @@
+#include "frame_private.h"
+
+#include <zstd.h>
+
+/* Shorter frames are stored. Compressing one line of a push would cost microseconds to save a few
+ * bytes; blocks are kept long enough to be worth it. */
+#define FAST_BYTES_MIN 512u
+#define DENSE_BYTES_MIN 32u
+#define FAST_LEVEL 1
+#define DENSE_LEVEL 3
+
+/* Integers below this are symbols themselves. The symbol of a larger one has its bit length and the
+ * two bits after its highest one. Its other bits are close to random, and are stored as they are.
+ * zstd's Huffman code for the symbols then takes each integer in about its entropy. */
+#define LITERAL_SYMBOLS 16u
+
+/* ---- Writing ---- */
+
+void tide__logs_writer_deinit(struct tide__logs_writer *writer)
+{
+    tide_buf_deinit(&writer->out);
+    tide_arena_free(writer->arena);
+    ZSTD_freeCCtx(writer->zstd);
+}
+
+void *tide__logs_writer_array(struct tide__logs_writer *writer, size_t count, size_t bytes_each)
+{
+    void *array = writer->out.failed
+                      ? NULL
+                      : tide_arena_alloc(writer->arena, count * bytes_each + TIDE_LOGS_PADDING);
+
+    writer->out.failed = array == NULL;
+    return array;
+}
+
+/* Returns the compressed bytes, or an empty slice if they are not worth decompressing. */
+static struct tide_slice compress(struct tide__logs_writer *writer, struct tide_slice bytes)
+{
+    const bool is_dense = writer->compression == TIDE_LOGS_COMPRESSION_DENSE;
+    const size_t capacity = ZSTD_compressBound(bytes.len);
+    uint8_t *to;
+    size_t len;
+
+    if (bytes.len < (is_dense ? DENSE_BYTES_MIN : FAST_BYTES_MIN))
+        return (struct tide_slice){NULL, 0};
+    if (writer->zstd == NULL)
+        writer->zstd = ZSTD_createCCtx();
+    to = tide__logs_writer_array(writer, capacity, 1);
+    if (to == NULL || writer->zstd == NULL) {
+        writer->out.failed = true;
+        return (struct tide_slice){NULL, 0};
+    }
+    len = ZSTD_compressCCtx(writer->zstd, to, capacity, bytes.ptr, bytes.len,
+                            is_dense ? DENSE_LEVEL : FAST_LEVEL);
+    if (ZSTD_isError(len)) /* With this capacity, only memory can be short. */
+        writer->out.failed = true;
+    return (struct tide_slice){to, len < bytes.len - bytes.len / 32 ? len : 0};
+}
+
+void tide__logs_put_frame(struct tide__logs_writer *writer, struct tide_slice bytes)
+{
+    const struct tide_slice compressed = compress(writer, bytes);
+
+    tide_buf_uvarint(&writer->out, bytes.len * 2 + (compressed.len > 0));
+    if (compressed.len > 0)
+        tide_buf_bytes(&writer->out, compressed);
+    else
+        tide_buf_slice(&writer->out, bytes);
+}
+
+void tide__logs_put_integers(struct tide__logs_writer *writer, const uint64_t *values, size_t count)
+{
+    uint8_t *symbols = tide__logs_writer_array(writer, count, 1);
+    uint8_t *bits = tide__logs_writer_array(writer, count, sizeof(uint64_t));
+    uint64_t word = 0;
+    unsigned used = 0; /* Bits of `word`; below 64. */
+    size_t len = 0;
+
+    if (symbols == NULL || bits == NULL)
+        return;
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t value = values[i];
+        const unsigned width = value < LITERAL_SYMBOLS ? 0 : 61 - (unsigned)__builtin_clzll(value);
+        const uint64_t low = value & ((UINT64_C(1) << width) - 1);
+
+        symbols[i] = (uint8_t)(width == 0 ? value : 4 * width + 4 + (value >> width));
+        word |= low << used;
+        used += width;
+        if (used >= 64) {
+            memcpy(bits + len, &word, sizeof(word));
+            len += sizeof(word);
+            used -= 64;
+            word = low >> (width - used);
+        }
+    }
+    memcpy(bits + len, &word, sizeof(word));
+    tide__logs_put_frame(writer, (struct tide_slice){symbols, count});
+    tide__logs_put_frame(writer, (struct tide_slice){bits, len + (used + 7) / 8});
+}
+
+/* ---- Reading ---- */
+
+void tide__logs_reader_deinit(struct tide__logs_reader *reader)
+{
+    tide_arena_free(reader->arena);
+    ZSTD_freeDCtx(reader->zstd);
+}
+
+void *tide__logs_reader_array(struct tide__logs_reader *reader, size_t count, size_t bytes_each)
+{
+    uint8_t *array;
+
+    if (!tide__logs_expect(reader, true))
+        return NULL;
+    array = tide_arena_alloc(reader->arena, count * bytes_each + TIDE_LOGS_PADDING);
+    if (array == NULL)
+        reader->err = TIDE_ERR_NO_MEMORY;
+    else
+        memset(array + count * bytes_each, 0, TIDE_LOGS_PADDING);
+    return array;
+}
+
+static bool decompress(struct tide__logs_reader *reader, struct tide_slice from, uint8_t *to,
+                       size_t len)
+{
+    struct tide_reader start = tide_reader(from);
+
+    /* The library also has decoders for its formats before RFC 8878, which are less hardened. */
+    if (!tide__logs_expect(reader,
+                           tide_get_u32(&start) == ZSTD_MAGICNUMBER &&
+                               ZSTD_findFrameCompressedSize(from.ptr, from.len) == from.len))
+        return false;
+    if (reader->zstd == NULL)
+        reader->zstd = ZSTD_createDCtx();
+    if (reader->zstd == NULL) {
+        reader->err = TIDE_ERR_NO_MEMORY;
+        return false;
+    }
+    return tide__logs_expect(reader,
+                             ZSTD_decompressDCtx(reader->zstd, to, len, from.ptr, from.len) == len);
+}
+
+struct tide_slice tide__logs_get_frame(struct tide__logs_reader *reader, size_t bytes_max)
+{
+    const uint64_t header = tide_get_uvarint_max(&reader->section, bytes_max * 2 + 1);
+    const size_t len = (size_t)header / 2;
+    const bool is_compressed = header % 2 != 0;
+    const struct tide_slice from =
+        is_compressed ? tide_get_bytes(&reader->section) : tide_get_slice(&reader->section, len);
+    uint8_t *to = tide__logs_reader_array(reader, len, 1);
+
+    if (to == NULL || (is_compressed && !decompress(reader, from, to, len)))
+        return (struct tide_slice){NULL, 0};
+    if (!is_compressed && len > 0)
+        memcpy(to, from.ptr, len);
+    return (struct tide_slice){to, len};
+}
+
+uint64_t *tide__logs_get_integers(struct tide__logs_reader *reader, size_t count)
+{
+    const struct tide_slice symbols = tide__logs_get_frame(reader, count);
+    const struct tide_slice bits = tide__logs_get_frame(reader, count * sizeof(uint64_t));
+    uint64_t *values = tide__logs_expect(reader, symbols.len == count)
+                           ? tide__logs_reader_array(reader, count, sizeof(*values))
+                           : NULL;
+    size_t at = 0; /* In bits. */
+
+    if (values == NULL)
+        return NULL;
+    for (size_t i = 0; i < count && at / 8 <= bits.len; i++) {
+        const unsigned symbol = symbols.ptr[i];
+        const bool is_literal = symbol < LITERAL_SYMBOLS;
+        const unsigned width = is_literal ? 0 : symbol / 4 - 2;
+        const uint64_t high = is_literal ? symbol : 4 + symbol % 4;
+        uint64_t word;
+
+        memcpy(&word, bits.ptr + at / 8, sizeof(word));
+        word >>= at % 8;
+        if (at % 8 + width > 64)
+            word |= (uint64_t)bits.ptr[at / 8 + 8] << (64 - at % 8);
+        values[i] = high << width | (word & ((UINT64_C(1) << width) - 1));
+        at += width;
+    }
+    return tide__logs_expect(reader, (at + 7) / 8 == bits.len) ? values : NULL;
+}

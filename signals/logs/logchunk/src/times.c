@@ -1,0 +1,77 @@
+/* A timestamp is stored as its distance from the previous one of its run, or from the chunk's
+ * oldest if it begins a run. Distances count in their greatest common divisor, because many senders
+ * have only milliseconds. */
+#include "times_private.h"
+
+static uint64_t greatest_common_divisor(const uint64_t *values, size_t count)
+{
+    uint64_t divisor = 0;
+
+    for (size_t i = 0; i < count && divisor != 1; i++) {
+        uint64_t other = values[i];
+
+        while (divisor != 0) {
+            const uint64_t rest = other % divisor;
+
+            other = divisor;
+            divisor = rest;
+        }
+        divisor = other;
+    }
+    return divisor == 0 ? 1 : divisor;
+}
+
+void tide__logs_times_write(struct tide__logs_writer *writer, const int64_t *times_ns,
+                            struct tide__logs_directory *directory)
+{
+    const size_t start = writer->out.len;
+    int64_t min_ns = INT64_MAX;
+    uint64_t *deltas, unit_ns;
+    size_t count = 0;
+
+    for (size_t i = 0; i < directory->run_count; count += directory->runs[i++].count)
+        if (times_ns[count] < min_ns)
+            min_ns = times_ns[count];
+    deltas = tide__logs_writer_array(writer, count, sizeof(*deltas));
+    if (deltas == NULL)
+        return;
+    count = 0;
+    for (size_t i = 0; i < directory->run_count; i++)
+        for (size_t j = 0; j < directory->runs[i].count; j++, count++)
+            deltas[count] = (uint64_t)(times_ns[count] - (j == 0 ? min_ns : times_ns[count - 1]));
+    unit_ns = greatest_common_divisor(deltas, count);
+    for (size_t i = 0; i < count && unit_ns > 1; i++)
+        deltas[i] /= unit_ns;
+    tide_buf_u64(&writer->out, (uint64_t)min_ns);
+    tide_buf_uvarint(&writer->out, unit_ns);
+    tide__logs_put_integers(writer, deltas, count);
+    directory->times = tide__logs_section_end(writer, start);
+}
+
+const int64_t *tide__logs_times_read(struct tide__logs_input *input)
+{
+    const struct tide__logs_directory *directory = &input->directory;
+    struct tide__logs_reader *reader = &input->reader;
+    uint64_t min_ns, unit_ns, *values, *value;
+    bool overflows = false;
+
+    if (!tide__logs_section_open(input, &directory->times))
+        return NULL;
+    min_ns = tide_get_u64(&reader->section);
+    unit_ns = tide_get_uvarint(&reader->section);
+    values = value = tide__logs_get_integers(reader, directory->lines.count);
+    if (values == NULL || !tide__logs_expect(reader, min_ns <= INT64_MAX))
+        return NULL;
+    for (size_t i = 0; i < directory->run_count; i++) {
+        int64_t time_ns = (int64_t)min_ns, delta_ns;
+
+        for (size_t left = directory->runs[i].count; left > 0; left--, value++) {
+            overflows |= __builtin_mul_overflow(*value, unit_ns, &delta_ns);
+            overflows |= __builtin_add_overflow(time_ns, delta_ns, &time_ns);
+            *value = (uint64_t)time_ns;
+        }
+    }
+    return tide__logs_expect(reader, !overflows) && tide__logs_section_close(input)
+               ? (const int64_t *)values
+               : NULL;
+}
