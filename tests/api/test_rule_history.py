@@ -8,7 +8,7 @@ import time
 import unittest
 
 from alertmanager import Alertmanager
-from clocks import Clock
+from clocks import PASSED_TIME, Clock
 from tidemark import PROGRAM, Tidemark, v1_series
 from waiting import wait_until
 
@@ -161,13 +161,14 @@ class History(unittest.TestCase):
         self.until(lambda: len(self.stored("slo:sli_total:increase1m", now - 300)) >= 10)
 
     def test_alerts_wait_for_senders_after_a_restart(self):
-        self.check_outage(lambda: self.tide.stop(), lambda: self.tide.start())
+        self.check_outage(Clock(), lambda: self.tide.stop(), lambda: self.tide.start())
 
     def test_alerts_wait_for_senders_after_a_suspension(self):
-        self.check_outage(lambda: self.tide.process.send_signal(signal.SIGSTOP), lambda: self.tide.process.send_signal(signal.SIGCONT))
+        # If the process stops during an evaluation, only the monotonic clock shows the suspension.
+        self.check_outage(Clock(PASSED_TIME), lambda: self.tide.process.send_signal(signal.SIGSTOP),
+                          lambda: self.tide.process.send_signal(signal.SIGCONT))
 
-    def check_outage(self, begin, end):
-        clock = Clock()
+    def check_outage(self, clock, begin, end):
         self.addCleanup(clock.close)
         self.start(interval="5s", env=clock.env)
         now = int(time.time())

@@ -61,7 +61,8 @@ class Rules(unittest.TestCase):
         time.sleep(2)
         self.tide.start()
         self.load(1)
-        self.until(lambda: self.manager.ended("High"))
+        self.until(lambda: not self.tide.get("/api/v1/alerts").json()["data"]["alerts"])
+        self.until(lambda: self.manager.ended("High"))  # A notification of a firing alert looks like this, too, if it is seconds late.
         self.assertEqual({a["startsAt"] for a in self.manager.told("High")}, {alert["startsAt"]})
         now = time.time()
         times = [t for t, _ in self.tide.query("load:double[1m]", now)[0]["values"]]

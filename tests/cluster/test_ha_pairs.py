@@ -17,7 +17,7 @@ import urllib.request
 from cluster import Cluster
 from seed import SEED
 from tidemark import Tidemark, free_port, v1_series
-from waiting import wait_until
+from waiting import eventually, wait_until
 
 SECONDS = int(os.environ.get("PAIRS_SECONDS", "6"))
 INTERVAL = 0.5
@@ -41,10 +41,12 @@ remote_write:
 
 class Counters(http.server.BaseHTTPRequestHandler):
     """Two counters of milliseconds. The second one begins again during the test. They have the time of a clock that is `ahead` ms ahead."""
-    start = again = time.monotonic()
+    start = again = time.monotonic() - 3600  # So the first value after the reset is lower, however late it is scraped.
+    wall_ahead = time.time() - time.monotonic()
 
     def do_GET(self):
-        now, shown = time.monotonic(), time.time() * 1000 + int(self.path.rpartition("=")[2])
+        now = time.monotonic()  # Values and timestamps come from one reading: this thread may be descheduled between two.
+        shown = (now + Counters.wall_ahead) * 1000 + int(self.path.rpartition("=")[2])
         text = "ticks_total %d %d\nagain_total %d %d\n" % ((now - Counters.start) * 1000, shown, (now - Counters.again) * 1000, shown)
         self.send_response(200)
         self.send_header("Content-Type", "text/plain; version=0.0.4")
@@ -137,14 +139,15 @@ class Pairs(unittest.TestCase):
         chance, done = random.Random(seed), []
         print("seed %d" % seed)
         start = self.both_send(time.time()) - 0.01  # The first sample belongs to it.
-        while time.time() < start + SECONDS:
+        end = start
+        while end < start + SECONDS:
             if Counters.again == Counters.start:
                 Counters.again = time.monotonic()
             which = chance.randrange(2)
             done.append("ab"[which] + " " + self.pair[which].trouble(chance, chance.uniform(0.5, min(SECONDS / 5, 20))))
             end = self.both_send(time.time() + 2 * INTERVAL)
         print(", ".join(done))
-        self.check(start, end)
+        eventually(lambda: self.check(start, end))  # The samples that fill a gap may still be on their way.
 
     def check(self, start, end):
         ours = samples(self.tide.port, '{job=~".+"}', start, end)

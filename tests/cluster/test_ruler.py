@@ -9,7 +9,7 @@ import urllib.parse
 from alertmanager import Alertmanager
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import wait_until
+from waiting import eventually, wait_until
 
 GROUPS = 13  # The last one is from a client.
 GROUP = """- name: g%d
@@ -69,8 +69,8 @@ class Ruler(unittest.TestCase):
         wait_until(lambda: len(self.values(querier, 0)) >= 3)
         now = int(time.time())
         self.assertEqual(distributor.write(v1_series({"__name__": "full"}, [(t * 1000, 1.0) for t in range(now - 60, now, 10)])).status, 204)
+        wait_until(alerts)  # During the outage, it would not begin either.
         distributor.kill()
-        wait_until(alerts)
         wait_until(lambda: ruler.metrics()["tide_ruler_rule_evaluations_suppressed_total"] > 0 or not alerts())
         self.assertEqual([alert["state"] for alert in alerts()], ["firing"])
 
@@ -81,24 +81,32 @@ class Ruler(unittest.TestCase):
         wait_until(lambda: nodes[0].request("POST", "/config/v1/rules/client", body=group).status == 202)
         wait_until(lambda: all(manager.told("A%d" % n) for n in range(GROUPS)))
         before = self.evaluated(nodes)
-        time.sleep(4)
-        rates = [now - then for now, then in zip(self.evaluated(nodes), before)]
-        self.assertLess(max(rates), sum(rates), rates)  # They share the groups.
-        nodes.pop(rates.index(max(rates))).kill()
+
+        def busiest():
+            counts = [now - then for now, then in zip(self.evaluated(nodes), before)]
+            self.assertGreaterEqual(sum(counts), 3 * GROUPS)
+            self.assertLessEqual(max(counts), sum(counts) - 3, counts)  # They share the groups.
+            return counts.index(max(counts))
+
+        nodes.pop(eventually(busiest)).kill()
         killed = time.time()
         wait_until(lambda: all(any(float(t) > killed + 1 for t, _ in self.values(nodes[0], n)) for n in range(GROUPS)))
         for n in range(GROUPS):
-            times = [t for t, _ in self.values(nodes[n % 2], n)]
+            times = [t for t, _ in wait_until(lambda: self.values(nodes[n % 2], n))]
             self.assertEqual({round(b - a, 3) for a, b in zip(times, times[1:])}, {1.0}, "group %d" % n)
             self.assertEqual(len({alert["startsAt"] for alert in manager.told("A%d" % n)}), 1)
-        groups = nodes[1].get("/api/v1/rules").json()["data"]["groups"]
-        self.assertEqual([g["rules"][0]["health"] for g in groups], ["ok"] * GROUPS)
+        eventually(lambda: self.assertEqual([g["rules"][0]["health"] for g in self.groups(nodes[1])], ["ok"] * GROUPS))
         wait_until(lambda: nodes[0].request("DELETE", "/config/v1/rules/client").status == 202)
-        wait_until(lambda: len(nodes[1].get("/api/v1/rules").json()["data"]["groups"]) == GROUPS - 1)
+        wait_until(lambda: len(self.groups(nodes[1])) == GROUPS - 1)
 
     @staticmethod
     def evaluated(nodes):
         return [node.metrics().get("tide_ruler_group_evaluations_total", 0) for node in nodes]
+
+    @staticmethod
+    def groups(node):
+        """Returns none while a shard elects its leader."""
+        return node.get("/api/v1/rules").json().get("data", {}).get("groups", [])
 
     @staticmethod
     def values(node, n):
