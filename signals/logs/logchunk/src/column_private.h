@@ -22,6 +22,13 @@ struct tide__logs_decoded {
     const uint32_t *rows;    /* As in tide__logs_values. Set with `offsets`. */
     const uint32_t *offsets; /* Like line_offsets of a batch. */
     const uint8_t *text;     /* Like the lines of a batch. */
+
+    /* In a column without templates, each value counts as its own template. */
+    size_t template_count;
+    const uint32_t *template_numbers; /* By value; NULL without templates. */
+    const uint32_t *template_offsets;
+    const uint8_t *templates;
+    struct tide_slice ids; /* Packed. */
 };
 
 static inline size_t tide__logs_row(const uint32_t *rows, size_t index)
@@ -36,10 +43,17 @@ static inline struct tide_slice tide__logs_value(const struct tide__logs_decoded
                                decoded->offsets[index + 1] - decoded->offsets[index] - 1};
 }
 
-/* Both decode what is still missing, and return false if the reader has failed. The first sets
- * `rows` and `offsets`; the second also sets `text`. */
+/* These decode what is still missing, and return false if the reader has failed. */
+
+/* Sets `rows`, `offsets` and all about templates but their text. */
 bool tide__logs_column_read_lengths(struct tide__logs_input *input,
                                     struct tide__logs_decoded *decoded);
+/* Also sets `templates`. */
+bool tide__logs_column_read_templates(struct tide__logs_input *input,
+                                      struct tide__logs_decoded *decoded);
+/* Sets only `ids`, for a column with templates. */
+bool tide__logs_column_read_ids(struct tide__logs_input *input, struct tide__logs_decoded *decoded);
+/* Sets `text`, and all that it depends on. */
 bool tide__logs_column_read(struct tide__logs_input *input, struct tide__logs_decoded *decoded);
 
 #endif

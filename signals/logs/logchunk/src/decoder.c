@@ -3,19 +3,25 @@
 #include "tide/logchunk/chunk.h"
 
 #include "metadata_private.h"
+#include "prefilter_private.h"
 #include "times_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
+/* Further hints are ignored, so that they cannot multiply the work and memory for a chunk. */
+#define PAIRS_MAX 4u
+#define SUBSTRINGS_MAX 4u
+
 struct tide_logs_decoder {
     struct tide__logs_input input;
     struct tide_logs_hints hints;
     uint32_t *run_rows; /* The first entry of each run. */
-    const int64_t *times_ns;
     struct tide__logs_decoded lines;
-    struct tide__logs_decoded *metadata; /* Like the directory's. */
+    struct tide__logs_decoded *metadata;          /* Like the directory's. */
+    struct tide__logs_matches matches[PAIRS_MAX]; /* By pair of the hints. */
+    enum { SUBSTRINGS_UNTESTED, SUBSTRINGS_POSSIBLE, SUBSTRINGS_ABSENT } substrings;
     bool has_packed;
     struct tide__logs_packed packed;
 };
@@ -92,6 +98,10 @@ static enum tide_err open_chunk(struct tide_logs_decoder *decoder,
     *decoder = (struct tide_logs_decoder){
         .input = {.reader = reader, .file = *file, .window = window, .diag = diag},
         .hints = hints == NULL ? TIDE_LOGS_HINTS_NONE : *hints};
+    if (decoder->hints.pair_count > PAIRS_MAX)
+        decoder->hints.pair_count = PAIRS_MAX;
+    if (decoder->hints.substring_count > SUBSTRINGS_MAX)
+        decoder->hints.substring_count = SUBSTRINGS_MAX;
     if (!read_directory(decoder))
         decoder->input.directory.run_count = 0;
     return result(decoder, "directory");
@@ -131,18 +141,51 @@ size_t tide_logs_decoder_find(const struct tide_logs_decoder *decoder, uint32_t 
 
 /* ---- Batches ---- */
 
-static bool read_times(struct tide_logs_decoder *decoder)
+/* Narrows a range of entries to the first and last one with the hints' pairs. */
+static void narrow_by_pairs(struct tide_logs_decoder *decoder, struct tide_labels stream,
+                            size_t *first, size_t *end)
 {
-    struct tide__logs_input *input = &decoder->input;
-    const struct tide__logs_directory *directory = &input->directory;
-    const enum tide__logs_part last =
-        decoder->hints.needs_lines ? TIDE__LOGS_TEXT : TIDE__LOGS_LENGTHS;
+    for (size_t i = 0; i < decoder->hints.pair_count && *first < *end; i++) {
+        const struct tide_label pair = decoder->hints.pairs[i];
+        struct tide__logs_matches *matches = &decoder->matches[i];
+        size_t low = 0, high, from;
 
-    if (decoder->times_ns == NULL) {
-        tide__logs_prefetch(input, &directory->times, &directory->lines.sections[last]);
-        decoder->times_ns = tide__logs_times_read(input);
+        if (tide_slice_eq(tide_labels_get(stream, pair.name), pair.value))
+            continue;
+        if (!matches->is_known)
+            *matches = tide__logs_find_pair(&decoder->input, decoder->metadata, pair);
+        high = matches->count;
+        TIDE_SEARCH(low, high, mid, matches->rows[mid] < *first);
+        from = low;
+        high = matches->count;
+        TIDE_SEARCH(low, high, mid, matches->rows[mid] < *end);
+        *first = from < low ? matches->rows[from] : *end;
+        *end = from < low ? matches->rows[low - 1] + 1 : *end;
     }
-    return decoder->times_ns != NULL;
+}
+
+/* Returns false if no line of the chunk has all substrings, or if the reader has failed. */
+static bool may_have_substrings(struct tide_logs_decoder *decoder)
+{
+    const struct tide_logs_hints *hints = &decoder->hints;
+    const struct tide__logs_directory *directory = &decoder->input.directory;
+    const enum tide__logs_part last =
+        hints->needs_lines ? TIDE__LOGS_VARIABLES : TIDE__LOGS_LENGTHS;
+
+    if (decoder->substrings != SUBSTRINGS_UNTESTED)
+        return decoder->substrings == SUBSTRINGS_POSSIBLE;
+    decoder->substrings = SUBSTRINGS_ABSENT;
+    for (size_t i = 0; i < hints->substring_count; i++)
+        if (!tide__logs_ids_may_contain(&decoder->input, &decoder->lines, hints->substrings[i]))
+            return false;
+    /* All further steps need the timestamps and the lines, which are neighbours. */
+    tide__logs_prefetch(&decoder->input, &directory->times, &directory->lines.sections[last]);
+    for (size_t i = 0; i < hints->substring_count; i++)
+        if (!tide__logs_templates_may_contain(&decoder->input, &decoder->lines,
+                                              hints->substrings[i]))
+            return false;
+    decoder->substrings = SUBSTRINGS_POSSIBLE;
+    return true;
 }
 
 static bool read_metadata(struct tide_logs_decoder *decoder)
@@ -168,7 +211,7 @@ static bool read_metadata(struct tide_logs_decoder *decoder)
     if (count == 0)
         return true;
     tide__logs_prefetch(input, &columns[0]->column->sections[TIDE__LOGS_ROWS],
-                        &columns[count - 1]->column->sections[TIDE__LOGS_TEXT]);
+                        &columns[count - 1]->column->sections[TIDE__LOGS_VARIABLES]);
     for (size_t i = 0; i < count; i++)
         if (!tide__logs_column_read(input, columns[i]))
             return false;
@@ -193,12 +236,17 @@ enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t 
     first = decoder->run_rows[run_index];
     end = first + input->directory.runs[run_index].count;
 
-    if (!read_times(decoder))
+    narrow_by_pairs(decoder, stream, &first, &end);
+    if (first == end)
+        return result(decoder, "metadata");
+    if (!may_have_substrings(decoder))
+        return result(decoder, "lines");
+    if (!tide__logs_times_read(input))
         return result(decoder, "timestamps");
     high = end;
-    TIDE_SEARCH(first, high, mid, decoder->times_ns[mid] < min_ns);
+    TIDE_SEARCH(first, high, mid, input->times_ns[mid] < min_ns);
     low = first;
-    TIDE_SEARCH(low, end, mid, decoder->times_ns[mid] <= max_ns);
+    TIDE_SEARCH(low, end, mid, input->times_ns[mid] <= max_ns);
     if (first == end)
         return TIDE_OK;
 
@@ -208,7 +256,7 @@ enum tide_err tide_logs_decoder_batch(struct tide_logs_decoder *decoder, size_t 
     if (!read_metadata(decoder))
         return result(decoder, "metadata");
     out->count = end - first;
-    out->times_ns = decoder->times_ns + first;
+    out->times_ns = input->times_ns + first;
     out->lines = decoder->lines.text;
     out->line_offsets = decoder->lines.offsets + first;
     if (packed->bytes != NULL && packed->offsets[end] > packed->offsets[first]) {

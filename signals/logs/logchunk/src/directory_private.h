@@ -17,10 +17,11 @@ struct tide__logs_section {
 
 /* The sections of a column, in the order in which they are stored. */
 enum tide__logs_part {
-    TIDE__LOGS_ROWS,    /* The entries that have a value; empty if all do. */
-    TIDE__LOGS_LENGTHS, /* Suffices to compute the length of each value. */
-    TIDE__LOGS_IDS,     /* Hexadecimal ids; only with templates. */
-    TIDE__LOGS_TEXT,
+    TIDE__LOGS_ROWS,      /* The entries that have a value; empty if all do. */
+    TIDE__LOGS_LENGTHS,   /* Suffices to compute the length of each value. */
+    TIDE__LOGS_IDS,       /* Hexadecimal ids; only with templates. */
+    TIDE__LOGS_TEXT,      /* The templates, or the values if there are none. */
+    TIDE__LOGS_VARIABLES, /* All other variables; only with templates. */
     TIDE__LOGS_PARTS
 };
 
@@ -58,6 +59,7 @@ struct tide__logs_input {
     size_t sections_offset;
     struct tide_diag *diag; /* Of the current call. */
     struct tide__logs_directory directory;
+    const int64_t *times_ns; /* NULL until they are read. */
 };
 
 /* Reads and checks the directory. Returns false if the reader has failed. */

@@ -48,20 +48,22 @@ void tide__logs_times_write(struct tide__logs_writer *writer, const int64_t *tim
     directory->times = tide__logs_section_end(writer, start);
 }
 
-const int64_t *tide__logs_times_read(struct tide__logs_input *input)
+bool tide__logs_times_read(struct tide__logs_input *input)
 {
     const struct tide__logs_directory *directory = &input->directory;
     struct tide__logs_reader *reader = &input->reader;
     uint64_t min_ns, unit_ns, *values, *value;
     bool overflows = false;
 
+    if (input->times_ns != NULL)
+        return true;
     if (!tide__logs_section_open(input, &directory->times))
-        return NULL;
+        return false;
     min_ns = tide_get_u64(&reader->section);
     unit_ns = tide_get_uvarint(&reader->section);
     values = value = tide__logs_get_integers(reader, directory->lines.count);
     if (values == NULL || !tide__logs_expect(reader, min_ns <= INT64_MAX))
-        return NULL;
+        return false;
     for (size_t i = 0; i < directory->run_count; i++) {
         int64_t time_ns = (int64_t)min_ns, delta_ns;
 
@@ -71,7 +73,6 @@ const int64_t *tide__logs_times_read(struct tide__logs_input *input)
             *value = (uint64_t)time_ns;
         }
     }
-    return tide__logs_expect(reader, !overflows) && tide__logs_section_close(input)
-               ? (const int64_t *)values
-               : NULL;
+    input->times_ns = (const int64_t *)values;
+    return tide__logs_expect(reader, !overflows) && tide__logs_section_close(input);
 }

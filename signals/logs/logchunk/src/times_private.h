@@ -7,7 +7,7 @@
 /* Writes the timestamps of the directory's runs, and sets its section for them. */
 void tide__logs_times_write(struct tide__logs_writer *writer, const int64_t *times_ns,
                             struct tide__logs_directory *directory);
-/* Returns the timestamps of all entries, or NULL if the reader has failed. */
-const int64_t *tide__logs_times_read(struct tide__logs_input *input);
+/* Sets input->times_ns unless it is set. Returns false if the reader has failed. */
+bool tide__logs_times_read(struct tide__logs_input *input);
 
 #endif

@@ -66,7 +66,7 @@ static void add_token(struct tide_buf *out, uint64_t *random, int64_t time_ns)
         add_from(out, random, "0099.:", random_below(random, 24));
         break;
     case 6:
-        tide_buf_byte(out, (uint8_t)random_below(random, repeats < 3 ? 16 : 256));
+        tide_buf_byte(out, (uint8_t)random_below(random, repeats < 3 ? 16 : 0xf8));
         break;
     case 7:
         tide_buf_printf(out, "%019lld", (long long)time_ns / 2 * 2);
@@ -151,6 +151,8 @@ struct model *model_new(uint64_t seed, size_t count)
                                                   random, (size_t)(4 * NS_PER_S / unit_ns + 1));
         tide_buf_reset(&text);
         add_text(&text, random, entry->time_ns, 9);
+        if (random_below(random, 6 * count) == 0) /* A marker of templates. */
+            tide_buf_printf(&text, "%c ", (int)(0xf8 + random_below(random, 8)));
         entry->line = tide_arena_copy(model->arena, tide_buf_view(&text));
         tide_buf_reset(&text);
         add_metadata(&text, random, entry->time_ns, names);

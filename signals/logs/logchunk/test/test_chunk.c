@@ -3,10 +3,12 @@
 #include "support_logchunk.h"
 #include "support_random.h"
 
+#include "tide/base/file.h"
 #include "tide/base/mem.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <cmocka.h>
@@ -107,7 +109,7 @@ static void test_chunk__survives_each_failed_allocation(void **state)
     (void)state;
     tide_test_mem_fail_in_arenas(true);
     for (uint64_t seed = 0; seed < 6; seed++) {
-        struct model *model = model_new(seed, 4);
+        struct model *model = model_new(seed, 12);
 
         for (int nth = 1;; nth++) {
             enum tide_err err;
@@ -163,6 +165,311 @@ static void test_builder__rejects_invalid_and_oversized_entries(void **state)
     assert_int_equal(batch.count, 2);
     assert_int_equal(batch.times_ns[0], 1);
     free(zeroes);
+}
+
+/* ---- Hints ---- */
+
+/* A chunk in a file whose bytes are valid only until the next read. */
+struct file {
+    struct tide_slice chunk;
+    uint8_t *window;
+    size_t reads, bytes;
+    enum tide_err err;
+};
+
+static enum tide_err read_file(void *context, size_t offset, size_t len, struct tide_slice *out,
+                               struct tide_diag *diag)
+{
+    struct file *file = context;
+
+    (void)diag;
+    assert_true(offset + len <= file->chunk.len);
+    memset(file->window, 0xaa, file->chunk.len);
+    memcpy(file->window, file->chunk.ptr + offset, len);
+    *out = (struct tide_slice){file->window, len};
+    file->reads++;
+    file->bytes += len;
+    return file->err;
+}
+
+static void open_file(struct file *file, const struct tide_logs_hints *hints)
+{
+    const struct tide_logs_chunk_file source = {file, file->chunk.len, read_file};
+
+    file->reads = file->bytes = 0;
+    assert_int_equal(tide_logs_decoder_open_file(decoder, &source, hints, NULL), TIDE_OK);
+}
+
+/* Returns the value of a name, with a NULL pointer if there is none. */
+static struct tide_slice value_of(struct tide_slice packed, struct tide_slice name)
+{
+    struct tide_reader reader = tide_reader(packed);
+    struct tide_label pair;
+
+    while (tide_logs_metadata_next(&reader, &pair))
+        if (tide_slice_eq(pair.name, name))
+            return pair.value;
+    return (struct tide_slice){NULL, 0};
+}
+
+struct query {
+    struct tide_logs_hints hints;
+    struct tide_slice substring, name;
+    struct tide_label pair;
+    int64_t min_ns, max_ns;
+};
+
+/* Makes a query that one of the entries satisfies, unless the time range excludes it. */
+static void make_query(const struct model *model, uint64_t *random, struct query *query)
+{
+    const struct tide_logs_entry *entry =
+        &model->sorted[random_below(random, model->sorted_count)].entry;
+    const size_t start = random_below(random, entry->line.len);
+    struct tide_reader pairs = tide_reader(entry->metadata);
+
+    *query = (struct query){.hints = {.needs_lines = random_below(random, 4) > 0,
+                                      .metadata_names = &query->name,
+                                      .substrings = &query->substring,
+                                      .pairs = &query->pair},
+                            .max_ns = INT64_MAX};
+    if (entry->line.len > 0 && query->hints.needs_lines) {
+        query->substring = (struct tide_slice){entry->line.ptr + start,
+                                               1 + random_below(random, entry->line.len - start)};
+        query->hints.substring_count = 1;
+    }
+    while (tide_logs_metadata_next(&pairs, &query->pair) && random_below(random, 3) > 0)
+        continue;
+    query->name = query->pair.name;
+    query->hints.metadata_name_count = query->name.len > 0;
+    query->hints.pair_count = query->pair.value.len > 0 && random_below(random, 2) == 0;
+    if (random_below(random, 4) == 0)
+        query->min_ns = entry->time_ns;
+    if (random_below(random, 4) == 0)
+        query->max_ns = model->sorted[random_below(random, model->sorted_count)].entry.time_ns;
+}
+
+static bool satisfies(const struct query *query, uint32_t stream,
+                      const struct tide_logs_entry *entry)
+{
+    return tide_slice_find(entry->line, query->substring) != SIZE_MAX &&
+           (query->hints.pair_count == 0 || stream == 1 ||
+            tide_slice_eq(value_of(entry->metadata, query->pair.name), query->pair.value));
+}
+
+/* Asserts that the batch has exactly those entries of a stream that satisfy the query, and perhaps
+ * others in its time range. Stream 1 has the query's pair as a label. */
+static void check_run(const struct model *model, const struct query *query, uint32_t stream)
+{
+    const struct tide_labels labels = {&query->pair, stream == 1};
+    const size_t run = tide_logs_decoder_find(decoder, stream);
+    struct tide_logs_batch batch = {.count = 0};
+    size_t at = 0;
+
+    if (run != SIZE_MAX)
+        assert_int_equal(tide_logs_decoder_batch(decoder, run, labels, query->min_ns, query->max_ns,
+                                                 &batch, NULL),
+                         TIDE_OK);
+    if (batch.count > 0)
+        assert_true(batch.times_ns[0] >= query->min_ns &&
+                    batch.times_ns[batch.count - 1] <= query->max_ns);
+    for (size_t i = 0; i < model->sorted_count; i++) {
+        const struct tide_logs_entry *want = &model->sorted[i].entry;
+        struct tide_logs_entry got = {.time_ns = 0};
+
+        if (model->sorted[i].stream != stream || want->time_ns < query->min_ns ||
+            want->time_ns > query->max_ns || !satisfies(query, stream, want))
+            continue;
+        do {
+            assert_true(at < batch.count);
+            got = tide_logs_batch_entry(&batch, at++);
+        } while (!satisfies(query, stream, &got));
+        assert_int_equal(got.time_ns, want->time_ns);
+        assert_int_equal(tide_logs_line_bytes(&batch, at - 1), want->line.len);
+        assert_true(!query->hints.needs_lines || tide_slice_eq(got.line, want->line));
+        assert_true(tide_slice_eq(value_of(got.metadata, query->name),
+                                  value_of(want->metadata, query->name)));
+    }
+    for (; at < batch.count; at++) {
+        const struct tide_logs_entry got = tide_logs_batch_entry(&batch, at);
+
+        assert_false(satisfies(query, stream, &got));
+    }
+}
+
+static void test_hints__never_lose_an_entry(void **state)
+{
+    (void)state;
+    for (uint64_t seed = 0; seed < 120; seed++) {
+        struct model *model = model_new(seed, seed % 8 == 0 ? 150 : 16);
+        struct file file = {.chunk = encode(model, seed % 5 > 0 ? TIDE_LOGS_COMPRESSION_DENSE
+                                                                : TIDE_LOGS_COMPRESSION_FAST)};
+        uint64_t random = seed;
+
+        file.window = malloc(file.chunk.len);
+        for (size_t i = 0; i < 40; i++) {
+            struct query query;
+
+            make_query(model, &random, &query);
+            open_file(&file, &query.hints);
+            for (uint32_t stream = 8; stream-- > 0;)
+                check_run(model, &query, stream);
+        }
+        free(file.window);
+        model_free(model);
+    }
+}
+
+/* ---- Typical lines ---- */
+
+#define TYPICAL_COUNT 2000u
+
+/* Returns an entry whose random parts are 20 bits of time, 20 bits of a duration, and for each
+ * eighth entry an id of 16 bytes, which is also in the metadata. */
+static struct tide_logs_entry typical_entry(size_t index, struct tide_buf *text)
+{
+    uint64_t random = index, trace = index / 8 + 1000000;
+    const int64_t time_ns = INT64_C(1700000000000000000) + (int64_t)index * 1000000 +
+                            (int64_t)random_below(&random, 1000000);
+    const long long seconds = time_ns / 1000000000 % 60, ns = time_ns % 1000000000;
+    const unsigned long long high = random_next(&trace), low = random_next(&trace);
+    size_t line_len;
+
+    tide_buf_reset(text);
+    tide_buf_printf(text, "03:43:%02lld,%03lld at=2023-11-14T22:13:%02lld.%09lldZ unix=%lld ",
+                    seconds, ns / 1000000, seconds, ns, (long long)time_ns / 1000);
+    tide_buf_printf(text, "msg=%s trace=%016llx%016llx took=1.%06zums rate=0.123456789",
+                    index % 3 == 0 ? "accepted" : "done", high, low,
+                    random_below(&random, 1000000));
+    line_len = text->len;
+    tide_buf_printf(text, "\5level\4info\5trace\40%016llx%016llx", high, low);
+    return (struct tide_logs_entry){
+        time_ns, {text->ptr, line_len}, {text->ptr + line_len, text->len - line_len}};
+}
+
+static void add_typical(size_t count)
+{
+    struct tide_buf text = {0};
+
+    for (size_t i = 0; i < count; i++) {
+        const struct tide_logs_entry entry = typical_entry(i, &text);
+
+        assert_int_equal(tide_logs_builder_add(builder, 0, &entry), TIDE_OK);
+    }
+    tide_buf_deinit(&text);
+}
+
+static void test_chunk__stores_little_more_than_the_random_bits(void **state)
+{
+    (void)state;
+    add_typical(TYPICAL_COUNT);
+    assert_in_range(finish(TIDE_LOGS_COMPRESSION_DENSE).len, 9 * TYPICAL_COUNT, 10 * TYPICAL_COUNT);
+}
+
+static size_t count_in_file(struct file *file, struct tide_logs_hints hints)
+{
+    struct tide_logs_batch batch;
+
+    open_file(file, &hints);
+    assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 0, INT64_MAX, &batch, NULL),
+                     TIDE_OK);
+    return batch.count;
+}
+
+static void test_hints__skip_columns_and_chunks(void **state)
+{
+    struct tide_label pair = {TIDE_SLICE("trace"), TIDE_SLICE("0123456789abcdef0123456789abcdef")};
+    struct tide_slice text = pair.value;
+    const struct tide_logs_hints by_text = {true, true, .substrings = &text, .substring_count = 1};
+    const struct tide_logs_hints by_pair = {true, true, .pairs = &pair, .pair_count = 1};
+    struct file file = {.err = TIDE_OK};
+    struct tide_buf present = {0};
+    struct tide_logs_batch batch;
+
+    (void)state;
+    add_typical(TYPICAL_COUNT);
+    file.chunk = finish(TIDE_LOGS_COMPRESSION_DENSE);
+    file.window = malloc(file.chunk.len);
+    assert_int_equal(count_in_file(&file, TIDE_LOGS_HINTS_NONE), TYPICAL_COUNT);
+    assert_int_equal(file.reads, 3);
+    assert_int_equal(count_in_file(&file, (struct tide_logs_hints){.needs_lines = false}),
+                     TYPICAL_COUNT);
+    assert_true(file.reads == 2 && file.bytes < file.chunk.len * 6 / 10);
+    assert_int_equal(count_in_file(&file, by_text), 0);
+    assert_true(file.reads == 2 && file.bytes < file.chunk.len / 2);
+    assert_int_equal(count_in_file(&file, by_pair), 0);
+    assert_true(file.reads == 2 && file.bytes < file.chunk.len / 2);
+    text = TIDE_SLICE("msg=dead");
+    assert_int_equal(count_in_file(&file, by_text), 0);
+    pair.value = value_of(typical_entry(77, &present).metadata, pair.name);
+    assert_int_equal(count_in_file(&file, by_pair), 8);
+    pair.name = TIDE_SLICE("absent");
+    assert_int_equal(count_in_file(&file, by_pair), 0);
+    assert_int_equal(file.reads, 1);
+
+    open_file(&file, NULL);
+    file.err = TIDE_ERR_IO;
+    assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 0, INT64_MAX, &batch, NULL),
+                     TIDE_ERR_IO);
+    tide_buf_deinit(&present);
+    free(file.window);
+}
+
+/* Reads a golden file into `encoded`. If TIDE_GOLDEN_MAKE is set, it first writes `encoded` to the
+ * file. Other versions of zstd write other bytes, so only reading is tested. */
+static struct tide_slice read_golden(const char *path)
+{
+    FILE *file = getenv("TIDE_GOLDEN_MAKE") != NULL ? fopen(path, "wb") : NULL;
+
+    if (file != NULL) {
+        assert_int_equal(fwrite(encoded.ptr, 1, encoded.len, file), encoded.len);
+        assert_int_equal(fclose(file), 0);
+    }
+    tide_buf_reset(&encoded);
+    assert_int_equal(tide_file_read(path, 1 << 20, &encoded, NULL), TIDE_OK);
+    return tide_buf_view(&encoded);
+}
+
+static void assert_typical(struct tide_slice chunk, size_t count)
+{
+    struct tide_logs_batch batch;
+    struct tide_buf text = {0};
+
+    assert_int_equal(tide_logs_decoder_open(decoder, chunk, NULL, NULL), TIDE_OK);
+    assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 0, INT64_MAX, &batch, NULL),
+                     TIDE_OK);
+    assert_int_equal(batch.count, count);
+    for (size_t i = 0; i < count; i++) {
+        const struct tide_logs_entry got = tide_logs_batch_entry(&batch, i);
+        const struct tide_logs_entry want = typical_entry(i, &text);
+
+        assert_int_equal(got.time_ns, want.time_ns);
+        assert_true(tide_slice_eq(got.line, want.line));
+        assert_true(tide_slice_eq(got.metadata, want.metadata));
+    }
+    tide_buf_deinit(&text);
+}
+
+static void test_golden__files_are_read(void **state)
+{
+    const struct tide_logs_push_stream stream = {.key = 7, .labels = TIDE_SLICE("\1\3job\3api")};
+    struct tide_push_summary summary;
+    struct tide_logs_push header;
+
+    (void)state;
+    add_typical(20);
+    finish(TIDE_LOGS_COMPRESSION_DENSE);
+    assert_typical(read_golden("test/golden/chunk.bin"), 20);
+
+    add_typical(5);
+    tide_buf_reset(&encoded);
+    assert_int_equal(tide_logs_push_encode(TIDE_SLICE("team"), 77, &stream, builder, &encoded),
+                     TIDE_OK);
+    assert_int_equal(
+        tide_logs_push_check(decoder, read_golden("test/golden/push.bin"), &summary, NULL),
+        TIDE_OK);
+    assert_true(summary.clock_ms == 77 && summary.keys.first == 7);
+    assert_int_equal(tide_logs_push_read(tide_buf_view(&encoded), &header, NULL), TIDE_OK);
+    assert_typical(header.chunk, 5);
 }
 
 /* ---- Pushes ---- */
@@ -258,6 +565,10 @@ int main(void)
         TEST(test_chunk__detects_each_changed_or_missing_byte),
         TEST(test_chunk__survives_each_failed_allocation),
         TEST(test_builder__rejects_invalid_and_oversized_entries),
+        TEST(test_hints__never_lose_an_entry),
+        TEST(test_chunk__stores_little_more_than_the_random_bits),
+        TEST(test_hints__skip_columns_and_chunks),
+        TEST(test_golden__files_are_read),
         TEST(test_push__describes_its_streams),
         TEST(test_push__check_rejects_a_header_that_disagrees),
     };

@@ -1,0 +1,102 @@
+/* Property: reading any bytes as a push or a chunk stays within them, and gives ordered timestamps,
+ * terminated values and valid metadata, or an error. The checksums of a chunk are corrected first,
+ * as a hostile peer would. */
+#include "tide/logchunk/push.h"
+
+#include "metadata_private.h"
+#include "prefilter_private.h"
+#include "times_private.h"
+
+#include "tide/base/assert.h"
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static void correct_directory(uint8_t *chunk, size_t size)
+{
+    struct tide_reader reader = tide_reader((struct tide_slice){chunk, size});
+    uint32_t crc;
+
+    (void)tide_get_byte(&reader);
+    (void)tide_get_bytes(&reader);
+    if (reader.rest.len < sizeof(crc))
+        return;
+    crc = tide_crc32c(0, (struct tide_slice){chunk, size - reader.rest.len});
+    memcpy(chunk + size - reader.rest.len, &crc, sizeof(crc));
+}
+
+static void correct_sections(const struct tide__logs_input *input,
+                             struct tide__logs_section *sections, size_t count)
+{
+    for (size_t i = 0; i < count; i++)
+        sections[i].crc = tide_crc32c(
+            0, (struct tide_slice){input->window.ptr + input->sections_offset + sections[i].offset,
+                                   sections[i].len});
+}
+
+static bool read_column(struct tide__logs_input *input, struct tide__logs_column *column,
+                        struct tide__logs_decoded *out)
+{
+    *out = (struct tide__logs_decoded){.column = column};
+    correct_sections(input, column->sections, TIDE__LOGS_PARTS);
+    (void)tide__logs_ids_may_contain(input, out, TIDE_SLICE("0123456789abcdef"));
+    if (input->reader.err == TIDE_OK)
+        (void)tide__logs_templates_may_contain(input, out, TIDE_SLICE("1 b=2"));
+    if (input->reader.err != TIDE_OK || !tide__logs_column_read(input, out))
+        return false;
+    for (size_t i = 0; i < column->count; i++) {
+        TIDE_ASSERT(out->offsets[i] < out->offsets[i + 1]);
+        TIDE_ASSERT(out->text[out->offsets[i + 1] - 1] == '\n');
+        TIDE_ASSERT(tide__logs_row(out->rows, i) < input->directory.lines.count);
+    }
+    return true;
+}
+
+static void read_chunk(struct tide__logs_input *input)
+{
+    struct tide__logs_directory *directory = &input->directory;
+    struct tide__logs_decoded lines, metadata[TIDE__LOGS_COLUMNS_MAX];
+    struct tide__logs_decoded *columns[TIDE__LOGS_COLUMNS_MAX];
+    struct tide__logs_packed packed;
+
+    if (!tide__logs_directory_read(input))
+        return;
+    correct_sections(input, &directory->times, 1);
+    if (!tide__logs_times_read(input) || !read_column(input, &directory->lines, &lines))
+        return;
+    for (size_t run = 0, row = 0; run < directory->run_count; run++)
+        for (size_t i = 0; i < directory->runs[run].count; i++, row++)
+            TIDE_ASSERT(input->times_ns[row] >= (i == 0 ? 0 : input->times_ns[row - 1]));
+    for (size_t i = 0; i < directory->metadata_count; i++) {
+        columns[i] = &metadata[i];
+        if (!read_column(input, &directory->metadata[i], columns[i]))
+            return;
+    }
+    if (directory->metadata_count == 0 ||
+        !tide__logs_metadata_pack(input, columns, directory->metadata_count, &packed))
+        return;
+    for (size_t i = 0; i < directory->lines.count; i++)
+        TIDE_ASSERT(tide__logs_metadata_is_valid((struct tide_slice){
+            packed.bytes + packed.offsets[i], packed.offsets[i + 1] - packed.offsets[i]}));
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    struct tide__logs_input input = {.reader = {.arena = tide_arena_new(0)}};
+    struct tide_logs_push push = {.chunk = {data, size}};
+    struct tide_push_summary summary;
+    struct tide_buf copy = {0};
+
+    if (tide_logs_push_check(NULL, push.chunk, &summary, NULL) == TIDE_OK)
+        TIDE_ASSERT(summary.tenant.len > 0);
+    if (tide_logs_push_read(push.chunk, &push, NULL) == TIDE_OK)
+        TIDE_ASSERT(push.count >= push.stream_count);
+    tide_buf_slice(&copy, push.chunk);
+    correct_directory(copy.ptr, copy.len);
+    input.window = tide_buf_view(&copy);
+    input.file.bytes = copy.len;
+    read_chunk(&input);
+    TIDE_ASSERT(input.reader.err != TIDE_ERR_NO_MEMORY);
+    tide__logs_reader_deinit(&input.reader);
+    tide_buf_deinit(&copy);
+    return 0;
+}

@@ -1,0 +1,121 @@
+/* The tests of ids and templates follow from the two rules in template_private.h. */
+#include "prefilter_private.h"
+
+#include "metadata_private.h"
+#include "template_private.h"
+#include "vector_private.h"
+
+#include "tide/base/hex.h"
+
+/* Only so much of a text is compared at each position, which keeps the worst case linear. */
+#define COMPARED_BYTES_MAX 32u
+
+/* Returns the first run of digits in a text that can only be part of an id, or an empty slice. */
+static struct tide_slice find_id(struct tide_slice text)
+{
+    for (size_t start = 0, end = 0; start < text.len; start = ++end) {
+        while (end < text.len && tide__logs_is_hex(text.ptr[end]))
+            end++;
+        if (tide__logs_is_id(text.ptr + start, end - start))
+            return (struct tide_slice){text.ptr + start, end - start};
+    }
+    return (struct tide_slice){NULL, 0};
+}
+
+bool tide__logs_ids_may_contain(struct tide__logs_input *input, struct tide__logs_decoded *decoded,
+                                struct tide_slice text)
+{
+    const struct tide_slice id = find_id(text);
+    uint8_t packed[COMPARED_BYTES_MAX / 2];
+
+    if (!decoded->column->has_templates || id.len == 0)
+        return true;
+    if (!tide__logs_column_read_ids(input, decoded))
+        return false;
+    /* Either the first or the second digit begins a byte. */
+    for (size_t skipped = 0; skipped < 2; skipped++) {
+        const size_t len =
+            ((id.len < COMPARED_BYTES_MAX ? id.len : COMPARED_BYTES_MAX) - skipped) / 2;
+
+        if (tide_hex_decode((struct tide_slice){id.ptr + skipped, 2 * len}, packed, len) &&
+            tide_slice_find(decoded->ids, (struct tide_slice){packed, len}) != SIZE_MAX)
+            return true;
+    }
+    return false;
+}
+
+static bool may_be_equal(const uint8_t *template, struct tide_slice text)
+{
+    for (size_t i = 0; i < text.len; i++)
+        if (template[i] != text.ptr[i] &&
+            !(template[i] >= TIDE__LOGS_FILLER && tide__logs_is_hex(text.ptr[i])))
+            return false;
+    return true;
+}
+
+bool tide__logs_templates_may_contain(struct tide__logs_input *input,
+                                      struct tide__logs_decoded *decoded, struct tide_slice text)
+{
+    size_t first = 0, last, len;
+
+    if (text.len > COMPARED_BYTES_MAX)
+        text.len = COMPARED_BYTES_MAX;
+    /* The first and the last byte that no variable can have are searched together. */
+    while (first < text.len && tide__logs_is_hex(text.ptr[first]))
+        first++;
+    if (!decoded->column->has_templates || first == text.len)
+        return true;
+    for (last = text.len - 1; tide__logs_is_hex(text.ptr[last]);)
+        last--;
+    if (!tide__logs_column_read_templates(input, decoded))
+        return false;
+    len = decoded->template_offsets[decoded->template_count];
+    for (size_t at = 0; at < len; at += VECTOR_BYTES) {
+        const uint8_t *window = decoded->templates + at;
+        uint64_t starts = vector_equal(vector_load(window + first), text.ptr[first]) &
+                          vector_equal(vector_load(window + last), text.ptr[last]);
+
+        for (; starts != 0; starts &= starts - 1)
+            if (may_be_equal(window + __builtin_ctzll(starts), text))
+                return true;
+    }
+    return false;
+}
+
+_Static_assert(COMPARED_BYTES_MAX + VECTOR_BYTES <= TIDE_LOGS_PADDING, "reads end in the padding");
+
+static bool has_pair(struct tide_slice packed, struct tide_label wanted)
+{
+    struct tide_reader reader = tide_reader(packed);
+    struct tide_label pair;
+
+    while (tide_logs_metadata_next(&reader, &pair))
+        if (tide_slice_eq(pair.name, wanted.name))
+            return tide_slice_eq(pair.value, wanted.value);
+    return false;
+}
+
+struct tide__logs_matches tide__logs_find_pair(struct tide__logs_input *input,
+                                               struct tide__logs_decoded *metadata,
+                                               struct tide_label pair)
+{
+    const size_t index = tide__logs_metadata_find(&input->directory, pair.name);
+    struct tide__logs_matches matches = {.is_known = true};
+    struct tide__logs_decoded *decoded;
+
+    if (index == SIZE_MAX || !tide__logs_ids_may_contain(input, &metadata[index], pair.value))
+        return matches;
+    decoded = &metadata[index];
+    if (!tide__logs_column_read(input, decoded))
+        return matches;
+    matches.rows =
+        tide__logs_reader_array(&input->reader, decoded->column->count, sizeof(uint32_t));
+    for (size_t i = 0; i < decoded->column->count && matches.rows != NULL; i++) {
+        const struct tide_slice value = tide__logs_value(decoded, i);
+
+        if (decoded->column->name.len > 0 ? tide_slice_eq(value, pair.value)
+                                          : has_pair(value, pair))
+            matches.rows[matches.count++] = (uint32_t)tide__logs_row(decoded->rows, i);
+    }
+    return matches;
+}

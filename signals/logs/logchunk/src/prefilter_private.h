@@ -1,0 +1,26 @@
+/* Tests of the hints that rebuild no lines. They may let through what does not match. */
+#ifndef TIDE_LOGCHUNK_PREFILTER_PRIVATE_H
+#define TIDE_LOGCHUNK_PREFILTER_PRIVATE_H
+
+#include "column_private.h"
+
+/* Both return false if no value of a column contains the text, or if the reader has failed. The
+ * first reads only the column's ids, and the second only its templates. */
+bool tide__logs_ids_may_contain(struct tide__logs_input *input, struct tide__logs_decoded *decoded,
+                                struct tide_slice text);
+bool tide__logs_templates_may_contain(struct tide__logs_input *input,
+                                      struct tide__logs_decoded *decoded, struct tide_slice text);
+
+/* The entries that have a pair in their metadata. */
+struct tide__logs_matches {
+    bool is_known;
+    uint32_t *rows; /* Ascending. */
+    size_t count;
+};
+
+/* `metadata` has the directory's columns. If the reader fails, there are no matches. */
+struct tide__logs_matches tide__logs_find_pair(struct tide__logs_input *input,
+                                               struct tide__logs_decoded *metadata,
+                                               struct tide_label pair);
+
+#endif
