@@ -10,7 +10,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import wait_until
+from waiting import TIMEOUT_S, wait_until
 
 HOUR_MS = 3600 * 1000
 SERIES = 100
@@ -149,7 +149,7 @@ class OwnDisks(unittest.TestCase):
         before = self.listed()
         new = self.cluster.add("i4", "ingester").launch()
         new.wait_for("/-/healthy", 60)
-        self.cluster.cli("drain", str(self.cluster.number_of(old)), "--wait", "--timeout", "100s")
+        self.cluster.cli("drain", str(self.cluster.number_of(old)), "--wait", "--timeout", "%ds" % TIMEOUT_S)
         self.assertEqual(self.blocks(old) & before, set())
         old.kill()
         self.assertEqual(self.listed() - self.blocks(new), set())

@@ -17,7 +17,7 @@ from cluster import Cluster, mounts_allowed, namespaces_allowed
 from moving import AT, TIMES, compacting, deleting, hours_pass, until_answered
 from seed import SEED
 from steps import Load, Watcher
-from waiting import wait_until
+from waiting import TIMEOUT_S, wait_until
 
 SECONDS = float(os.environ.get("OWN_DISKS_SECONDS", "15"))
 SHARDS = 4
@@ -140,7 +140,7 @@ class Faults(unittest.TestCase):
         replicas = cluster.compare_digests()
         leaving = self.rng.choice(cluster.ingesters)
         cluster.cli("drain", leaving.rpc, "--wait", "--timeout", "110s")
-        cluster.cli("decommission", leaving.rpc, "--wait", "--timeout", "60s")
+        cluster.cli("decommission", leaving.rpc, "--wait", "--timeout", "%ds" % TIMEOUT_S)
         self.assertEqual(leaving.stop(), 0, leaving.log())
         cluster.nodes.pop(leaving.name).close()
         self.merge_all()

@@ -76,7 +76,7 @@ class Resize(unittest.TestCase):
                     node = cluster.nodes[name]
                     cluster.cli("drain", node.rpc, "--wait", "--timeout", "180s", timeout=200)
                     self.assertEqual(node.get("/-/ready").status, 200)
-                    cluster.cli("decommission", node.rpc, "--wait", "--timeout", "60s")
+                    cluster.cli("decommission", node.rpc, "--wait", "--timeout", "%ds" % TIMEOUT_S)
                     self.wait_decommissioned(node)
                     self.assertEqual(node.stop(), 0, node.log())
                     numbers.remove(number)

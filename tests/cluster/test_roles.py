@@ -92,14 +92,14 @@ class Roles(unittest.TestCase):
         self.assertEqual(leaders, [5, 5, 6])
 
     def test_the_command_line_shows_and_orders(self):
-        code, text = self.cluster.cli("status", "--wait", "--timeout", "60s")
+        code, text = self.cluster.cli("status", "--wait", "--timeout", "%ds" % TIMEOUT_S)
         self.assertIn("16 shards of 3 replicas", text)
         self.assertEqual(json.loads(self.cluster.cli("status", "--json", check=False)[1])["replicationFactor"], 3)
         # Leaders stay evenly distributed, so a command that changes this has no lasting effect.
         nodes = sorted(self.cluster.wait_settled()["nodes"], key=lambda node: node["leaders"])
         leader, other = nodes[-1]["id"], nodes[0]["id"]
         shard = next(shard for shard, node in self.cluster.leaders().items() if node == leader)
-        self.cluster.cli("transfer-leader", str(shard), str(other), "--wait", "--timeout", "60s")
+        self.cluster.cli("transfer-leader", str(shard), str(other), "--wait", "--timeout", "%ds" % TIMEOUT_S)
         self.assertEqual(self.cluster.leaders()[shard], other)
         for words in (("transfer-leader", "9999", "1"), ("transfer-leader", "0", "77"), ("drain", "77"), ("move", "0", "1", "2"),
                       ("decommission", "1")):

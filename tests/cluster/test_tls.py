@@ -10,7 +10,7 @@ from certificates import authority, certificate
 from cluster import Cluster
 from rpc import END_STREAM, Stream
 from tidemark import PROGRAM, v1_series
-from waiting import wait_until
+from waiting import TIMEOUT_S, wait_until
 
 AT_MS = 1_700_000_000_000
 # Certificate files are checked every ten seconds.
@@ -97,7 +97,7 @@ class Tls(unittest.TestCase):
             distributor, querier = cluster.nodes["d1"], cluster.nodes["q1"]
             self.assertEqual(distributor.write(body(1)).status, 204)
             self.assertEqual(querier.query("count(x)", "%.3f" % (AT_MS / 1000 + 1))[0]["value"][1], "50")
-            self.assertIn("control leader is node", cluster.cli("status", "--wait", "--timeout", "60s")[1])
+            self.assertIn("control leader is node", cluster.cli("status", "--wait", "--timeout", "%ds" % TIMEOUT_S)[1])
 
             self.assertEqual(self.cli(cluster).returncode, 1, "without TLS")
             for ca in (self.own, self.other):

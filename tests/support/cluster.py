@@ -267,7 +267,7 @@ class Cluster:
 
     # ---- Asking and ordering ----
 
-    def cli(self, *words, check=True, timeout=120):
+    def cli(self, *words, check=True, timeout=2 * TIMEOUT_S):
         """Runs `tidemark cluster …`. Returns (exit code, output)."""
         addresses = ",".join(node.rpc for node in self.ingesters if node.alive())
         command = [PROGRAM, "cluster", *words, "--address", addresses]

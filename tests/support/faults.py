@@ -114,8 +114,8 @@ def kill_leader_in_fetch(cluster, rng):
     node.kill()
     time.sleep(1)
     wait_ready(cluster, node.launch())
-    cluster.cli("drain", str(number), "--wait", "--timeout", "60s")
-    cluster.cli("activate", str(number), "--wait", "--timeout", "60s")
+    cluster.cli("drain", str(number), "--wait", "--timeout", "%ds" % TIMEOUT_S)
+    cluster.cli("activate", str(number), "--wait", "--timeout", "%ds" % TIMEOUT_S)
 
 
 def restart_all(cluster, rng, seconds=0.5):
