@@ -7,7 +7,7 @@
 #include "tide/model/concat.h"
 #include "tide/tenant/tenant.h"
 
-#define LABEL TIDE_SLICE("__tenant_id__")
+#define LABEL TIDE_SLICE(TIDE_LABEL_TENANT)
 /* The new name of such a label that a series has already. */
 #define ORIGINAL_LABEL TIDE_SLICE("original___tenant_id__")
 
@@ -76,9 +76,8 @@ struct tenants_set {
     struct tide_slice tenants[TIDE_TENANTS_MAX]; /* One for each part. Borrowed from the request. */
 };
 
-/* Adds the label to those of a series. */
-static enum tide_err add_tenant(struct tide_labels labels, struct tide_slice tenant,
-                                struct tide_arena *arena, struct tide_labels *out)
+enum tide_err tide_tenant_federation_labels(struct tide_labels labels, struct tide_slice tenant,
+                                            struct tide_arena *arena, struct tide_labels *out)
 {
     struct tide_label *pairs = tide_arena_new_array(arena, labels.count + 1, sizeof(*pairs));
 
@@ -103,7 +102,8 @@ static enum tide_err set_labels(struct tide_series_set *set, size_t i, struct ti
     struct tide_series_set *inner = tenants->joined.parts[part];
     enum tide_err err = inner->ops->labels(inner, i, arena, out);
 
-    return err == TIDE_OK ? add_tenant(*out, tenants->tenants[part], arena, out) : err;
+    return err == TIDE_OK ? tide_tenant_federation_labels(*out, tenants->tenants[part], arena, out)
+                          : err;
 }
 
 static enum tide_err set_label_values(struct tide_series_set *set, size_t first, size_t count,
@@ -230,8 +230,9 @@ static bool pass_exemplar(void *context, const union tide_source_response *respo
     struct relay *relay = context;
     union tide_source_response with_tenant = *response;
     struct tide_arena *arena = tide_arena_new(0); /* Several shards may respond concurrently. */
-    bool goes_on = arena != NULL && add_tenant(response->exemplar.series, relay->tenant, arena,
-                                               &with_tenant.exemplar.series) == TIDE_OK;
+    bool goes_on = arena != NULL &&
+                   tide_tenant_federation_labels(response->exemplar.series, relay->tenant, arena,
+                                                 &with_tenant.exemplar.series) == TIDE_OK;
 
     if (goes_on)
         goes_on = relay->sink->take(relay->sink->context, &with_tenant);

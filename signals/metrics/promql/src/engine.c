@@ -32,6 +32,7 @@ struct tide_engine {
     struct tide__results_cache *results; /* NULL: there is none. */
     void (*selects)(void *context, struct tide_slice tenant, const struct tide_selector *selector);
     void *selects_context;
+    struct tide_logql_evaluator logql;
 };
 
 /* After an ingester has reported that it does not support pushdown, the querier does not try it for
@@ -303,6 +304,7 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
         .slot_count = params->threads_max > 0 && params->threads_max < threads ? params->threads_max
                                                                                : threads,
         .source = source,
+        .logql = engine->logql,
         .tenant = params->tenant,
         .instant = params->instant,
         .lookback_ms = params->lookback_ms > 0 ? params->lookback_ms : engine->lookback_ms,
@@ -447,4 +449,83 @@ enum tide_err tide_engine_query(struct tide_engine *engine, const struct tide_en
     } else
         tide__engine_end(eval, err, diag);
     return err;
+}
+
+/* ---- Logs ---- */
+
+void tide_engine_set_logql(struct tide_engine *engine, struct tide_logql_evaluator evaluator)
+{
+    engine->logql = evaluator;
+}
+
+static void use_logql_division(struct tide_expr *expr)
+{
+    struct tide_expr *child;
+
+    if (expr->kind == TIDE_EXPR_BINARY && expr->u.binary.op == TIDE_OP_DIV)
+        expr->u.binary.op = TIDE_OP_DIV_OR_NAN;
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
+        use_logql_division(child);
+}
+
+enum tide_err tide_engine_query_logs(struct tide_engine *engine,
+                                     const struct tide_engine_params *params,
+                                     struct tide_logql_evaluator evaluator,
+                                     struct tide_query_limits *limits,
+                                     struct tide_engine_result **out, struct tide_diag *diag)
+{
+    static const struct tide_source no_source;
+    struct tide__eval *eval;
+    enum tide_err err = tide__engine_begin(engine, params, &no_source, limits, &eval, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    TIDE_ASSERT(eval->query.selector_count == 0);
+    eval->logql = evaluator;
+    use_logql_division(eval->query.root);
+    err = tide__engine_run(eval);
+    if (err == TIDE_OK)
+        *out = &tide__result_of(eval)->base;
+    else
+        tide__engine_end(eval, err, diag);
+    return err;
+}
+
+void tide_engine_run_job(struct tide_engine *engine, unsigned threads_max,
+                         void (*job)(void *context, unsigned slot), void *context)
+{
+    tide__pool_run(engine->pool, threads_max, job, context);
+}
+
+uint64_t tide_engine_cache_item_bytes_max(const struct tide_engine *engine)
+{
+    return engine->results == NULL ? 0 : tide__results_cache_item_bytes_max(engine->results);
+}
+
+bool tide_engine_cache_get(struct tide_engine *engine, struct tide_hash128 key,
+                           struct tide_buf *out, uint64_t *epoch)
+{
+    struct tide__cached_result *cached = tide__results_cache_get(engine->results, key);
+
+    if (cached == NULL)
+        return false;
+    tide_buf_slice(out, tide_buf_view(&cached->pieces));
+    *epoch = cached->epoch;
+    tide__cached_result_unref(cached);
+    return true;
+}
+
+void tide_engine_cache_put(struct tide_engine *engine, struct tide_hash128 key,
+                           struct tide_slice tenant, uint64_t epoch, struct tide_buf *result)
+{
+    struct tide__cached_result *cached = tide__cached_result_new();
+
+    if (cached == NULL)
+        return;
+    cached->key = key;
+    cached->tenant = tide_hash64(tenant, 0);
+    cached->epoch = epoch;
+    cached->pieces = *result;
+    *result = (struct tide_buf){0};
+    tide__results_cache_put(engine->results, cached);
 }

@@ -425,6 +425,8 @@ static enum tide_err eval_call(struct tide__eval *eval, const struct tide_expr *
         return tide__absent(eval, expr, out);
     case TIDE_FN_INFO:
         return tide__info(eval, expr, out);
+    case TIDE_FN_LOGQL:
+        return tide__logql(eval, expr, out);
     case TIDE_FN_SORT:
     case TIDE_FN_SORT_DESC:
     case TIDE_FN_SORT_BY_LABEL:

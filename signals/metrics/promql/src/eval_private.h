@@ -7,7 +7,7 @@
 #include "worker_pool_private.h"
 
 #include "tide/model/source.h"
-#include "tide/promql/engine.h"
+#include "tide/promql/logs.h"
 #include "tide/promql/parse.h"
 
 #include <pthread.h>
@@ -76,6 +76,7 @@ struct tide__eval {
     struct tide__pool *pool;
     unsigned slot_count;
     const struct tide_source *source;
+    struct tide_logql_evaluator logql;
     struct tide_query_limits *limits; /* Never NULL. */
     struct tide_slice tenant;
     struct tide_promql query;
@@ -393,5 +394,7 @@ TIDE_CHECK_RESULT enum tide_err tide__info(struct tide__eval *eval, const struct
 bool tide__info_shift(const struct tide_expr *expr, struct tide_shift *out);
 TIDE_CHECK_RESULT enum tide_err tide__absent(struct tide__eval *eval, const struct tide_expr *expr,
                                              struct tide__matrix **out);
+TIDE_CHECK_RESULT enum tide_err tide__logql(struct tide__eval *eval, const struct tide_expr *expr,
+                                            struct tide__matrix **out);
 
 #endif

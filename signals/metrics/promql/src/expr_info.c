@@ -30,6 +30,7 @@ static bool depends_on_time(enum tide_fn fn)
     case TIDE_FN_DAY_OF_WEEK:
     case TIDE_FN_DAY_OF_YEAR:
     case TIDE_FN_HOUR:
+    case TIDE_FN_LOGQL:
     case TIDE_FN_MINUTE:
     case TIDE_FN_MONTH:
     case TIDE_FN_YEAR:

@@ -201,27 +201,27 @@ static void shuffle(double *values, size_t count)
 
 /* Divides the values among several sums and merges these. The sums are at index 1 of 3. */
 static void add_up(struct tide_arena *arena, const double *values, size_t count,
-                   struct tide__exact *sum, struct tide__exact *squares)
+                   struct tide_exact *sum, struct tide_exact *squares)
 {
-    struct tide__exact pushdowns[PARTS_MAX][2];
+    struct tide_exact pushdowns[PARTS_MAX][2];
     const size_t pushdown_count = 1 + below(PARTS_MAX);
 
     for (size_t p = 0; p < pushdown_count; p++)
         for (size_t k = 0; k < 2; k++)
-            assert_true(tide__exact_init(&pushdowns[p][k], arena, 3));
+            assert_true(tide_exact_init(&pushdowns[p][k], arena, 3));
     for (size_t i = 0; i < count; i++) {
-        struct tide__exact *part = pushdowns[below(pushdown_count)];
+        struct tide_exact *part = pushdowns[below(pushdown_count)];
         double three[3] = {1, values[i], -0.5};
 
-        assert_true(below(2) == 0 ? tide__exact_add(&part[0], 1, values[i])
-                                  : tide__exact_add_each(&part[0], 0, three, 3));
-        assert_true(tide__exact_add_squares(&part[1], 1, &values[i], 1));
+        assert_true(below(2) == 0 ? tide_exact_add(&part[0], 1, values[i])
+                                  : tide_exact_add_each(&part[0], 0, three, 3));
+        assert_true(tide_exact_add_squares(&part[1], 1, &values[i], 1));
     }
-    assert_true(tide__exact_init(sum, arena, 3));
-    assert_true(tide__exact_init(squares, arena, 3));
+    assert_true(tide_exact_init(sum, arena, 3));
+    assert_true(tide_exact_init(squares, arena, 3));
     for (size_t p = 0; p < pushdown_count; p++) {
-        assert_true(tide__exact_merge(sum, 1, &pushdowns[p][0], 1, 1));
-        assert_true(tide__exact_merge(squares, 1, &pushdowns[p][1], 1, 1));
+        assert_true(tide_exact_merge(sum, 1, &pushdowns[p][0], 1, 1));
+        assert_true(tide_exact_merge(squares, 1, &pushdowns[p][1], 1, 1));
     }
 }
 
@@ -237,15 +237,15 @@ static void test_exact_sum__rounds_the_real_sum_once_in_any_order(void **state)
 
         some_values(values, count);
         for (int order = 0; order < 4; order++) {
-            struct tide__exact sums;
-            struct tide__exact squares;
+            struct tide_exact sums;
+            struct tide_exact squares;
             double again[3];
 
             tide_arena_reset(*state);
             add_up(*state, values, count, &sums, &squares);
-            again[0] = tide__exact_mean(&sums, 1, 1);
-            again[1] = tide__exact_mean(&sums, 1, (double)count);
-            again[2] = tide__exact_variance(&sums, &squares, 1, (double)count);
+            again[0] = tide_exact_mean(&sums, 1, 1);
+            again[1] = tide_exact_mean(&sums, 1, (double)count);
+            again[2] = tide_exact_variance(&sums, &squares, 1, (double)count);
             if (order == 0) {
                 sum = again[0];
                 mean = again[1];
@@ -280,8 +280,8 @@ static void test_exact_sum__adds_infinities_and_nan_in_any_order(void **state)
     static const double values[] = {1, INFINITY, 1e308, -INFINITY, NAN, 1e308, -1};
 
     for (size_t chosen = 0; chosen < 1U << 7; chosen++) {
-        struct tide__exact sums;
-        struct tide__exact squares;
+        struct tide_exact sums;
+        struct tide_exact squares;
         double some[7];
         double naive = 0;
         size_t count = 0;
@@ -296,9 +296,9 @@ static void test_exact_sum__adds_infinities_and_nan_in_any_order(void **state)
         add_up(*state, some, count, &sums, &squares);
         if (isfinite(naive))
             continue;
-        assert_true(isnan(naive) ? isnan(tide__exact_mean(&sums, 1, 1))
-                                 : tide__exact_mean(&sums, 1, 1) == naive);
-        assert_true(isnan(tide__exact_variance(&sums, &squares, 1, (double)count)));
+        assert_true(isnan(naive) ? isnan(tide_exact_mean(&sums, 1, 1))
+                                 : tide_exact_mean(&sums, 1, 1) == naive);
+        assert_true(isnan(tide_exact_variance(&sums, &squares, 1, (double)count)));
     }
 }
 

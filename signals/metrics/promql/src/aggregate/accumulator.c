@@ -33,9 +33,9 @@ bool tide__accumulator_new(enum tide_aggregate op, size_t step_count, struct tid
         return accumulator->ranked != NULL;
     }
     return (!tide__accumulator_has_sum(op) ||
-            tide__exact_init(&accumulator->sum, arena, step_count)) &&
+            tide_exact_init(&accumulator->sum, arena, step_count)) &&
            (!tide__accumulator_has_squares(op) ||
-            tide__exact_init(&accumulator->squares, arena, step_count));
+            tide_exact_init(&accumulator->squares, arena, step_count));
 }
 
 /* ---- Minimum and maximum ---- */
@@ -91,10 +91,10 @@ static bool add_each(enum tide_aggregate op, struct tide__accumulator *accumulat
     if (accumulator->extreme != NULL)
         extremes_add(op, accumulator->extreme + at, values, count);
     if (tide__accumulator_has_squares(op) &&
-        !tide__exact_add_squares(&accumulator->squares, at, values, count))
+        !tide_exact_add_squares(&accumulator->squares, at, values, count))
         return false;
     return !tide__accumulator_has_sum(op) ||
-           tide__exact_add_each(&accumulator->sum, at, values, count);
+           tide_exact_add_each(&accumulator->sum, at, values, count);
 }
 
 /* Adds the values at the steps that are present, one by one. */
@@ -104,7 +104,7 @@ static bool add_some(enum tide_aggregate op, struct tide__accumulator *accumulat
     for (; present != 0; present &= present - 1) {
         const size_t i = (size_t)__builtin_ctzll(present);
 
-        if (op == TIDE_AGG_SUM ? !tide__exact_add(&accumulator->sum, at + i, values[i])
+        if (op == TIDE_AGG_SUM ? !tide_exact_add(&accumulator->sum, at + i, values[i])
                                : !add_each(op, accumulator, at + i, values + i, 1))
             return false;
     }
@@ -181,9 +181,9 @@ bool tide__accumulator_merge(enum tide_aggregate op, struct tide__accumulator *a
             !tide__native_merge(accumulator, at + s, other->native[from + s]))
             return false;
     return (!tide__accumulator_has_sum(op) ||
-            tide__exact_merge(&accumulator->sum, at, &other->sum, from, count)) &&
+            tide_exact_merge(&accumulator->sum, at, &other->sum, from, count)) &&
            (!tide__accumulator_has_squares(op) ||
-            tide__exact_merge(&accumulator->squares, at, &other->squares, from, count));
+            tide_exact_merge(&accumulator->squares, at, &other->squares, from, count));
 }
 
 /* ---- Results ---- */
@@ -193,9 +193,9 @@ static double step_finish(enum tide_aggregate op, const struct tide__accumulator
 {
     switch (op) {
     case TIDE_AGG_SUM:
-        return tide__exact_mean(&accumulator->sum, s, 1);
+        return tide_exact_mean(&accumulator->sum, s, 1);
     case TIDE_AGG_AVG:
-        return tide__exact_mean(&accumulator->sum, s, accumulator->n[s]);
+        return tide_exact_mean(&accumulator->sum, s, accumulator->n[s]);
     case TIDE_AGG_COUNT:
         return accumulator->n[s];
     case TIDE_AGG_MIN:
@@ -205,10 +205,10 @@ static double step_finish(enum tide_aggregate op, const struct tide__accumulator
     case TIDE_AGG_GROUP:
         return 1;
     case TIDE_AGG_STDVAR:
-        return tide__exact_variance(&accumulator->sum, &accumulator->squares, s, accumulator->n[s]);
+        return tide_exact_variance(&accumulator->sum, &accumulator->squares, s, accumulator->n[s]);
     case TIDE_AGG_STDDEV:
         return sqrt(
-            tide__exact_variance(&accumulator->sum, &accumulator->squares, s, accumulator->n[s]));
+            tide_exact_variance(&accumulator->sum, &accumulator->squares, s, accumulator->n[s]));
     default:
         TIDE_ASSERT(false); /* Other operators do not use accumulators. */
     }

@@ -17,9 +17,9 @@ static void write_floats(enum tide_aggregate op, const struct tide__accumulator 
     if (accumulator->ranked != NULL)
         tide__rank_set_write(accumulator->ranked[s], out);
     if (tide__accumulator_has_sum(op))
-        tide__exact_write(&accumulator->sum, s, out);
+        tide_exact_write(&accumulator->sum, s, out);
     if (tide__accumulator_has_squares(op))
-        tide__exact_write(&accumulator->squares, s, out);
+        tide_exact_write(&accumulator->squares, s, out);
 }
 
 void tide__accumulator_write(enum tide_aggregate op, const struct tide__accumulator *accumulator,
@@ -65,9 +65,9 @@ static bool read_floats(enum tide_aggregate op, struct tide__accumulator *accumu
                    ? tide__rank_set_read(NULL, NULL, in)
                    : tide__rank_set_read(&accumulator->ranked[s], accumulator->arena, in);
     return (!tide__accumulator_has_sum(op) ||
-            tide__exact_read(accumulator == NULL ? NULL : &accumulator->sum, s, in)) &&
+            tide_exact_read(accumulator == NULL ? NULL : &accumulator->sum, s, in)) &&
            (!tide__accumulator_has_squares(op) ||
-            tide__exact_read(accumulator == NULL ? NULL : &accumulator->squares, s, in));
+            tide_exact_read(accumulator == NULL ? NULL : &accumulator->squares, s, in));
 }
 
 /* Does the same for native histograms. Creates or resets the scratch arena. */

@@ -19,11 +19,11 @@ struct tide__native {
  * neither their order matters nor how they were divided among accumulators. tide__accumulator_new()
  * creates the members that the operator needs. */
 struct tide__accumulator {
-    uint64_t *present;          /* One bit for each step. */
-    double *n;                  /* count, avg, stddev, stdvar: the number of values. */
-    double *extreme;            /* min, max. NaN at steps that are not present. */
-    struct tide__exact sum;     /* sum, avg, stddev, stdvar. */
-    struct tide__exact squares; /* stddev, stdvar: the sum of the squares. */
+    uint64_t *present;         /* One bit for each step. */
+    double *n;                 /* count, avg, stddev, stdvar: the number of values. */
+    double *extreme;           /* min, max. NaN at steps that are not present. */
+    struct tide_exact sum;     /* sum, avg, stddev, stdvar. */
+    struct tide_exact squares; /* stddev, stdvar: the sum of the squares. */
     /* sum, avg: NULL if there are no histograms. Otherwise one entry for each step, NULL where the
      * group has no histogram. The members above then cover the floats only. */
     struct tide__native **native;

@@ -30,11 +30,11 @@ static inline double two_sum(double *sum, double v)
     return (before - (after - part)) + (v - part);
 }
 
-bool tide__exact_init(struct tide__exact *sums, struct tide_arena *arena, size_t count)
+bool tide_exact_init(struct tide_exact *sums, struct tide_arena *arena, size_t count)
 {
     double *levels = tide_arena_new_array(arena, 2 * count, sizeof(*levels));
 
-    *sums = (struct tide__exact){.arena = arena, .count = count};
+    *sums = (struct tide_exact){.arena = arena, .count = count};
     if (levels == NULL)
         return false;
     sums->level[0] = levels;
@@ -42,9 +42,19 @@ bool tide__exact_init(struct tide__exact *sums, struct tide_arena *arena, size_t
     return true;
 }
 
+void tide_exact_clear(struct tide_exact *sums, size_t at)
+{
+    for (size_t level = 0; level < TIDE_EXACT_LEVELS && sums->level[level] != NULL; level++)
+        sums->level[level][at] = 0;
+    if (sums->wide != NULL && sums->wide[at] != NULL)
+        *sums->wide[at] = (struct tide__wide){0};
+    if (sums->special != NULL)
+        sums->special[at] = 0;
+}
+
 /* ---- Additions ---- */
 
-static struct tide__wide *wide_at(struct tide__exact *sums, size_t at)
+static struct tide__wide *wide_at(struct tide_exact *sums, size_t at)
 {
     if (sums->wide == NULL)
         sums->wide = tide_arena_new_array(sums->arena, sums->count, sizeof(struct tide__wide *));
@@ -55,7 +65,7 @@ static struct tide__wide *wide_at(struct tide__exact *sums, size_t at)
     return sums->wide[at];
 }
 
-static bool add_wide(struct tide__exact *sums, size_t at, double v)
+static bool add_wide(struct tide_exact *sums, size_t at, double v)
 {
     struct tide__wide *wide = wide_at(sums, at);
 
@@ -64,7 +74,7 @@ static bool add_wide(struct tide__exact *sums, size_t at, double v)
     return wide != NULL;
 }
 
-static bool add_special(struct tide__exact *sums, size_t at, uint8_t special)
+static bool add_special(struct tide_exact *sums, size_t at, uint8_t special)
 {
     if (sums->special == NULL)
         sums->special = tide_arena_new_array(sums->arena, sums->count, 1);
@@ -75,7 +85,7 @@ static bool add_special(struct tide__exact *sums, size_t at, uint8_t special)
 }
 
 /* Adds a value that is not below LARGE. */
-static bool add_large(struct tide__exact *sums, size_t at, double v)
+static bool add_large(struct tide_exact *sums, size_t at, double v)
 {
     if (isnan(v))
         return add_special(sums, at, SPECIAL_NAN);
@@ -105,12 +115,11 @@ TIDE__AVX2 static uint64_t add_level_avx2(double *restrict level, double *restri
 }
 
 /* Adds values to a level, their rounding errors to the next one, and so on. Changes the values. */
-static bool add_from(struct tide__exact *sums, size_t level, size_t at, double *values,
-                     size_t count)
+static bool add_from(struct tide_exact *sums, size_t level, size_t at, double *values, size_t count)
 {
     const bool has_avx2 = count > 1 && tide__has_avx2();
 
-    for (; level < TIDE__EXACT_LEVELS; level++) {
+    for (; level < TIDE_EXACT_LEVELS; level++) {
         if (sums->level[level] == NULL)
             sums->level[level] = tide_arena_new_array(sums->arena, sums->count, sizeof(*values));
         if (sums->level[level] == NULL)
@@ -148,7 +157,7 @@ TIDE__AVX2 static uint64_t add_piece_avx2(double *restrict high, double *restric
     return add_piece(high, low, values, rest, count);
 }
 
-bool tide__exact_add_each(struct tide__exact *sums, size_t at, const double *values, size_t count)
+bool tide_exact_add_each(struct tide_exact *sums, size_t at, const double *values, size_t count)
 {
     const bool has_avx2 = count > 1 && tide__has_avx2();
     double rest[PIECE];
@@ -172,7 +181,7 @@ bool tide__exact_add_each(struct tide__exact *sums, size_t at, const double *val
     return true;
 }
 
-bool tide__exact_add(struct tide__exact *sums, size_t at, double v)
+bool tide_exact_add(struct tide_exact *sums, size_t at, double v)
 {
     double rest;
 
@@ -210,8 +219,7 @@ TIDE__AVX2 static uint64_t square_piece_avx2(const double *restrict values,
     return square_piece(values, squares, errors, count);
 }
 
-bool tide__exact_add_squares(struct tide__exact *sums, size_t at, const double *values,
-                             size_t count)
+bool tide_exact_add_squares(struct tide_exact *sums, size_t at, const double *values, size_t count)
 {
     const bool has_avx2 = count > 1 && tide__has_avx2();
     double squares[PIECE];
@@ -242,12 +250,12 @@ bool tide__exact_add_squares(struct tide__exact *sums, size_t at, const double *
 
 /* ---- Sums into sums ---- */
 
-static bool merge_levels(struct tide__exact *sums, size_t at, const struct tide__exact *other,
+static bool merge_levels(struct tide_exact *sums, size_t at, const struct tide_exact *other,
                          size_t from, size_t count)
 {
     double values[PIECE];
 
-    for (size_t level = 0; level < TIDE__EXACT_LEVELS && other->level[level] != NULL; level++) {
+    for (size_t level = 0; level < TIDE_EXACT_LEVELS && other->level[level] != NULL; level++) {
         for (size_t done = 0; done < count; done += PIECE) {
             const size_t piece = count - done < PIECE ? count - done : PIECE;
 
@@ -259,8 +267,8 @@ static bool merge_levels(struct tide__exact *sums, size_t at, const struct tide_
     return true;
 }
 
-bool tide__exact_merge(struct tide__exact *sums, size_t at, const struct tide__exact *other,
-                       size_t from, size_t count)
+bool tide_exact_merge(struct tide_exact *sums, size_t at, const struct tide_exact *other,
+                      size_t from, size_t count)
 {
     TIDE_ASSERT(at + count <= sums->count);
     TIDE_ASSERT(from + count <= other->count);
@@ -286,19 +294,19 @@ bool tide__exact_merge(struct tide__exact *sums, size_t at, const struct tide__e
 
 /* A sum begins with a byte that has one bit for each level that is not 0, and this bit if a byte
  * with the special values and a wide sum follow the levels. */
-#define HAS_MORE ((uint8_t)(1U << TIDE__EXACT_LEVELS))
+#define HAS_MORE ((uint8_t)(1U << TIDE_EXACT_LEVELS))
 
-void tide__exact_write(const struct tide__exact *sums, size_t at, struct tide_buf *out)
+void tide_exact_write(const struct tide_exact *sums, size_t at, struct tide_buf *out)
 {
     const uint8_t special = sums->special == NULL ? 0 : sums->special[at];
     const struct tide__wide *wide = sums->wide == NULL ? NULL : sums->wide[at];
     uint8_t bits = special != 0 || wide != NULL ? HAS_MORE : 0;
 
-    for (size_t level = 0; level < TIDE__EXACT_LEVELS; level++)
+    for (size_t level = 0; level < TIDE_EXACT_LEVELS; level++)
         if (sums->level[level] != NULL && sums->level[level][at] != 0)
             bits |= (uint8_t)(1U << level);
     tide_buf_byte(out, bits);
-    for (size_t level = 0; level < TIDE__EXACT_LEVELS; level++)
+    for (size_t level = 0; level < TIDE_EXACT_LEVELS; level++)
         if ((bits >> level & 1) != 0)
             tide_buf_u64(out, tide_value_bits(sums->level[level][at]));
     if ((bits & HAS_MORE) == 0)
@@ -307,18 +315,18 @@ void tide__exact_write(const struct tide__exact *sums, size_t at, struct tide_bu
     tide__wide_write(wide == NULL ? &(struct tide__wide){0} : wide, out);
 }
 
-bool tide__exact_read(struct tide__exact *sums, size_t at, struct tide_reader *in)
+bool tide_exact_read(struct tide_exact *sums, size_t at, struct tide_reader *in)
 {
     const uint8_t bits = tide_get_kind(in, 2 * HAS_MORE - 1);
     struct tide__wide more;
     struct tide__wide *wide;
     uint8_t special;
 
-    for (size_t level = 0; level < TIDE__EXACT_LEVELS; level++)
+    for (size_t level = 0; level < TIDE_EXACT_LEVELS; level++)
         if ((bits >> level & 1) != 0) {
             double v = tide_value(tide_get_u64(in));
 
-            if (sums != NULL && !tide__exact_add(sums, at, v))
+            if (sums != NULL && !tide_exact_add(sums, at, v))
                 return false;
         }
     if ((bits & HAS_MORE) == 0)
@@ -347,26 +355,26 @@ static uint64_t any_value(const double *values, size_t count)
     return any;
 }
 
-void tide__exact_write_columns(const struct tide__exact *sums, size_t at, size_t count,
+void tide__exact_write_columns(const struct tide_exact *sums, size_t at, size_t count,
                                struct tide_buf *out)
 {
     uint8_t bits = 0;
 
-    for (size_t level = 0; level < TIDE__EXACT_LEVELS; level++)
+    for (size_t level = 0; level < TIDE_EXACT_LEVELS; level++)
         if (sums->level[level] != NULL && any_value(sums->level[level] + at, count) != 0)
             bits |= (uint8_t)(1U << level);
     tide_buf_byte(out, bits);
-    for (size_t level = 0; level < TIDE__EXACT_LEVELS; level++)
+    for (size_t level = 0; level < TIDE_EXACT_LEVELS; level++)
         if ((bits >> level & 1) != 0)
             tide_buf_add(out, sums->level[level] + at, count * sizeof(double));
 }
 
-bool tide__exact_read_columns(struct tide__exact *sums, const struct tide__column *column,
+bool tide__exact_read_columns(struct tide_exact *sums, const struct tide__column *column,
                               struct tide_reader *in)
 {
     const uint8_t bits = tide_get_kind(in, HAS_MORE - 1);
 
-    for (size_t level = 0; level < TIDE__EXACT_LEVELS; level++) {
+    for (size_t level = 0; level < TIDE_EXACT_LEVELS; level++) {
         struct tide_slice bytes;
 
         if ((bits >> level & 1) == 0)
@@ -377,7 +385,7 @@ bool tide__exact_read_columns(struct tide__exact *sums, const struct tide__colum
             double values[PIECE]; /* The doubles in the message may not be aligned. */
 
             memcpy(values, bytes.ptr + i * sizeof(double), piece * sizeof(double));
-            if (!tide__exact_add_each(sums, column->at + i - column->first, values, piece))
+            if (!tide_exact_add_each(sums, column->at + i - column->first, values, piece))
                 return false;
         }
     }
@@ -386,7 +394,7 @@ bool tide__exact_read_columns(struct tide__exact *sums, const struct tide__colum
 
 /* ---- Results ---- */
 
-static bool has_no_wide(const struct tide__exact *sums, size_t at)
+static bool has_no_wide(const struct tide_exact *sums, size_t at)
 {
     return sums->wide == NULL || sums->wide[at] == NULL;
 }
@@ -401,7 +409,7 @@ static double special_sum(uint8_t special)
 
 /* Divides the sum of all levels by n. Returns false if it is not certain how the result is
  * rounded. */
-static bool quick_mean(const struct tide__exact *sums, size_t at, double n, double *out)
+static bool quick_mean(const struct tide_exact *sums, size_t at, double n, double *out)
 {
     double sum = sums->level[0][at];
     double rest = two_sum(&sum, sums->level[1][at]);
@@ -410,7 +418,7 @@ static bool quick_mean(const struct tide__exact *sums, size_t at, double n, doub
     double mean = sum / n;
     double remainder;
 
-    for (size_t level = 2; level < TIDE__EXACT_LEVELS && sums->level[level] != NULL; level++) {
+    for (size_t level = 2; level < TIDE_EXACT_LEVELS && sums->level[level] != NULL; level++) {
         rest += sums->level[level][at];
         deeper += fabs(sums->level[level][at]);
     }
@@ -432,17 +440,17 @@ static uint32_t whole_count(double n)
     return n < UINT32_MAX ? (uint32_t)n : UINT32_MAX;
 }
 
-static void wide_of(const struct tide__exact *sums, size_t at, struct tide__wide *out)
+static void wide_of(const struct tide_exact *sums, size_t at, struct tide__wide *out)
 {
     *out = (struct tide__wide){0};
     if (sums->wide != NULL && sums->wide[at] != NULL)
         *out = *sums->wide[at];
-    for (size_t level = 0; level < TIDE__EXACT_LEVELS; level++)
+    for (size_t level = 0; level < TIDE_EXACT_LEVELS; level++)
         if (sums->level[level] != NULL)
             tide__wide_add(out, sums->level[level][at]);
 }
 
-double tide__exact_mean(const struct tide__exact *sums, size_t at, double n)
+double tide_exact_mean(const struct tide_exact *sums, size_t at, double n)
 {
     struct tide__wide wide;
     double mean;
@@ -456,7 +464,7 @@ double tide__exact_mean(const struct tide__exact *sums, size_t at, double n)
 }
 
 /* Does the same for the variance (n * squares - sum^2) / n^2. */
-static bool quick_variance(const struct tide__exact *sums, const struct tide__exact *squares,
+static bool quick_variance(const struct tide_exact *sums, const struct tide_exact *squares,
                            size_t at, double n, double *out)
 {
     double sum = sums->level[0][at];
@@ -465,9 +473,9 @@ static bool quick_variance(const struct tide__exact *sums, const struct tide__ex
     double square_rest = two_sum(&square, squares->level[1][at]);
     double left, right, rest, top, error, remainder;
 
-    for (size_t level = 2; level < TIDE__EXACT_LEVELS && sums->level[level] != NULL; level++)
+    for (size_t level = 2; level < TIDE_EXACT_LEVELS && sums->level[level] != NULL; level++)
         sum_rest += sums->level[level][at];
-    for (size_t level = 2; level < TIDE__EXACT_LEVELS && squares->level[level] != NULL; level++)
+    for (size_t level = 2; level < TIDE_EXACT_LEVELS && squares->level[level] != NULL; level++)
         square_rest += squares->level[level][at];
     left = n * square;
     right = sum * sum;
@@ -485,8 +493,8 @@ static bool quick_variance(const struct tide__exact *sums, const struct tide__ex
     return *out == top;
 }
 
-double tide__exact_variance(const struct tide__exact *sums, const struct tide__exact *squares,
-                            size_t at, double n)
+double tide_exact_variance(const struct tide_exact *sums, const struct tide_exact *squares,
+                           size_t at, double n)
 {
     struct tide__wide sum;
     struct tide__wide square;

@@ -17,7 +17,7 @@ struct buckets {
     int32_t *index; /* In increasing order. May have duplicates. */
     uint32_t count;
     const double *values;
-    const struct tide__exact *counts;
+    const struct tide_exact *counts;
 };
 
 /* Returns the number of buckets that the side would have if it also had all of `more`. */
@@ -49,14 +49,14 @@ static bool side_unite(struct tide__exact_side *side, struct tide_arena *arena,
     if (count == old_count)
         return true;
     united.index = tide_arena_alloc(arena, count * sizeof(*united.index));
-    if (united.index == NULL || !tide__exact_init(&united.counts, arena, count))
+    if (united.index == NULL || !tide_exact_init(&united.counts, arena, count))
         return false;
     for (size_t at = 0; at < count; at++) {
         const bool is_old =
             old < old_count && (i == more->count || side->index[old] <= more->index[i]);
 
         united.index[at] = is_old ? side->index[old] : more->index[i];
-        if (is_old && !tide__exact_merge(&united.counts, at, &side->counts, old, 1))
+        if (is_old && !tide_exact_merge(&united.counts, at, &side->counts, old, 1))
             return false;
         old += is_old;
         while (i < more->count && more->index[i] == united.index[at])
@@ -78,13 +78,13 @@ static bool side_add(struct tide__exact_side *side, struct tide_arena *arena,
     if (more->count == side->counts.count &&
         memcmp(side->index, more->index, more->count * sizeof(*more->index)) == 0)
         return more->values != NULL
-                   ? tide__exact_add_each(&side->counts, 0, more->values, more->count)
-                   : tide__exact_merge(&side->counts, 0, more->counts, 0, more->count);
+                   ? tide_exact_add_each(&side->counts, 0, more->values, more->count)
+                   : tide_exact_merge(&side->counts, 0, more->counts, 0, more->count);
     for (uint32_t i = 0; i < more->count; i++) {
         while (side->index[at] < more->index[i])
             at++;
-        if (!(more->values != NULL ? tide__exact_add(&side->counts, at, more->values[i])
-                                   : tide__exact_merge(&side->counts, at, more->counts, i, 1)))
+        if (!(more->values != NULL ? tide_exact_add(&side->counts, at, more->values[i])
+                                   : tide_exact_merge(&side->counts, at, more->counts, i, 1)))
             return false;
     }
     return true;
@@ -194,7 +194,7 @@ static bool prepare(struct tide__exact_hist *sum, uint8_t resets,
         sum->incompatible = true;
     if (sum->incompatible)
         return true;
-    return (sum->n > 0 || tide__exact_init(&sum->totals, sum->arena, TOTALS)) &&
+    return (sum->n > 0 || tide_exact_init(&sum->totals, sum->arena, TOTALS)) &&
            reconcile(sum, layout);
 }
 
@@ -232,7 +232,7 @@ bool tide__exact_hist_add(struct tide__exact_hist *sum, const struct tide_histog
         if (!side_add(&sum->sides[i], sum->arena, &buckets))
             return false;
     }
-    return sum->incompatible || tide__exact_add_each(&sum->totals, 0, totals, TOTALS);
+    return sum->incompatible || tide_exact_add_each(&sum->totals, 0, totals, TOTALS);
 }
 
 bool tide__exact_hist_merge(struct tide__exact_hist *sum, const struct tide__exact_hist *other,
@@ -257,7 +257,7 @@ bool tide__exact_hist_merge(struct tide__exact_hist *sum, const struct tide__exa
         if (!side_add(&sum->sides[i], sum->arena, &buckets))
             return false;
     }
-    return sum->incompatible || tide__exact_merge(&sum->totals, 0, &other->totals, 0, TOTALS);
+    return sum->incompatible || tide_exact_merge(&sum->totals, 0, &other->totals, 0, TOTALS);
 }
 
 /* ---- Bytes ---- */
@@ -285,14 +285,14 @@ void tide__exact_hist_write(const struct tide__exact_hist *sum, struct tide_buf 
     for (uint32_t i = 0; i < layout->bound_count; i++)
         tide_buf_u64(out, tide_value_bits(layout->bounds[i]));
     for (size_t i = 0; i < TOTALS; i++)
-        tide__exact_write(&sum->totals, i, out);
+        tide_exact_write(&sum->totals, i, out);
     for (size_t i = 0; i < 2; i++) {
         const struct tide__exact_side *side = &sum->sides[i];
 
         tide_buf_uvarint(out, side->counts.count);
         for (size_t at = 0; at < side->counts.count; at++) {
             tide_buf_varint(out, (int64_t)side->index[at] - (at == 0 ? 0 : side->index[at - 1]));
-            tide__exact_write(&side->counts, at, out);
+            tide_exact_write(&side->counts, at, out);
         }
     }
 }
@@ -333,7 +333,7 @@ static bool read_side(struct tide__exact_hist *sum, struct tide__exact_side *sid
     int64_t index = 0;
 
     side->index = tide_arena_alloc(sum->arena, count * sizeof(*side->index));
-    if (side->index == NULL || !tide__exact_init(&side->counts, sum->arena, count))
+    if (side->index == NULL || !tide_exact_init(&side->counts, sum->arena, count))
         return false;
     for (size_t at = 0; at < count; at++) {
         const int64_t step = tide_get_varint(in);
@@ -344,7 +344,7 @@ static bool read_side(struct tide__exact_hist *sum, struct tide__exact_side *sid
         else
             index += step;
         side->index[at] = (int32_t)index;
-        if (!tide__exact_read(&side->counts, at, in))
+        if (!tide_exact_read(&side->counts, at, in))
             return false;
     }
     return true;
@@ -366,10 +366,10 @@ bool tide__exact_hist_read(struct tide__exact_hist *out, struct tide_arena *aren
         tide_get_fail(in);
     if (out->incompatible)
         return true;
-    if (!read_layout(&out->layout, arena, in) || !tide__exact_init(&out->totals, arena, TOTALS))
+    if (!read_layout(&out->layout, arena, in) || !tide_exact_init(&out->totals, arena, TOTALS))
         return false;
     for (size_t i = 0; i < TOTALS; i++)
-        if (!tide__exact_read(&out->totals, i, in))
+        if (!tide_exact_read(&out->totals, i, in))
             return false;
     return read_side(out, &out->sides[0], in) && read_side(out, &out->sides[1], in);
 }
@@ -383,7 +383,7 @@ static bool side_finish(const struct tide__exact_side *side, double n, struct ti
         return false;
     for (; out->used < out->room; out->used++) {
         out->index[out->used] = side->index[out->used];
-        out->count[out->used] = tide__exact_mean(&side->counts, out->used, n);
+        out->count[out->used] = tide_exact_mean(&side->counts, out->used, n);
     }
     return true;
 }
@@ -408,9 +408,9 @@ const struct tide_histogram *tide__exact_hist_finish(const struct tide__exact_hi
         .reset = common_reset(sum->resets),
         .schema = sum->layout.schema,
         .zero_threshold = sum->layout.zero_min,
-        .zero_count = tide__exact_mean(&sum->totals, TOTAL_ZERO, n),
-        .count = tide__exact_mean(&sum->totals, TOTAL_COUNT, n),
-        .sum = tide__exact_mean(&sum->totals, TOTAL_SUM, n),
+        .zero_count = tide_exact_mean(&sum->totals, TOTAL_ZERO, n),
+        .count = tide_exact_mean(&sum->totals, TOTAL_COUNT, n),
+        .sum = tide_exact_mean(&sum->totals, TOTAL_SUM, n),
         .custom_values = sum->layout.bounds,
         .custom_count = sum->layout.bound_count,
     };

@@ -20,7 +20,7 @@ struct tide__exact_layout {
 /* The buckets of one side in increasing order of index, without duplicates. */
 struct tide__exact_side {
     int32_t *index;
-    struct tide__exact counts;
+    struct tide_exact counts;
 };
 
 /* The sum of n histograms. Zeroed, except for the arena, it is the sum of none. */
@@ -31,7 +31,7 @@ struct tide__exact_hist {
     bool incompatible; /* Exponential and custom buckets were mixed. There is no sum. */
     bool reconciled;   /* The custom bounds differed. Only the common ones were kept. */
     struct tide__exact_layout layout;
-    struct tide__exact totals;        /* The zero count, the count and the sum of observations. */
+    struct tide_exact totals;         /* The zero count, the count and the sum of observations. */
     struct tide__exact_side sides[2]; /* Negative and positive buckets. */
 };
 

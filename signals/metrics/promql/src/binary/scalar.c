@@ -17,6 +17,8 @@ double tide__binary_number(enum tide_binary_op op, double lhs, double rhs, bool 
         return lhs * rhs;
     case TIDE_OP_DIV:
         return lhs / rhs;
+    case TIDE_OP_DIV_OR_NAN:
+        return rhs == 0 ? NAN : lhs / rhs;
     case TIDE_OP_MOD:
         return fmod(lhs, rhs);
     case TIDE_OP_POW:

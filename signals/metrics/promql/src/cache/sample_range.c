@@ -43,7 +43,7 @@ bool tide_promql_sample_range(const struct tide_expr *expr, int64_t lookback_ms,
                                  expr->u.matrix.range_ms, out);
     if (expr->kind == TIDE_EXPR_CALL &&
         (expr->u.call.fn == TIDE_FN_START || expr->u.call.fn == TIDE_FN_END ||
-         expr->u.call.fn == TIDE_FN_RANGE))
+         expr->u.call.fn == TIDE_FN_RANGE || expr->u.call.fn == TIDE_FN_LOGQL))
         return false;
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
         struct tide_promql_sample_range needs;

@@ -12,7 +12,7 @@
 #define MIXED_ROW(id, name, kernel, flag)                                                          \
     [TIDE_FN_##id] = {.flags = (flag), .range = tide__fn_##name, .mixed = tide__mixed_##kernel}
 
-static const struct tide__function table[TIDE_FN_COUNT] = {
+static const struct tide__function table[TIDE_FN_LOGQL + 1] = {
     TIDE__FN_MATH_MAP(MATH_ROW) TIDE__FN_DATE_MAP(DATE_ROW)
 
         [TIDE_FN_RATE] = {.flags = TIDE__FN_COUNTER,

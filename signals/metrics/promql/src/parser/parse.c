@@ -58,6 +58,8 @@ static struct tide_expr *parse_binary(struct tide__parser *p, enum precedence le
 
 const char *tide_binary_op_text(enum tide_binary_op op)
 {
+    if (op == TIDE_OP_DIV_OR_NAN)
+        op = TIDE_OP_DIV;
     TIDE_ASSERT(op < TIDE_OP_COUNT);
     return operators[op].text;
 }

@@ -45,19 +45,19 @@ struct fn_row {
     bool experimental;
 };
 
-static const struct fn_row fn_rows[TIDE_FN_COUNT] = {
+static const struct fn_row fn_rows[] = {
 #define FN_ROW(id, name, args, variadic, result, experimental)                                     \
     {#name, args, variadic, result, experimental},
     TIDE_PROMQL_FUNCTION_MAP(FN_ROW)
 #undef FN_ROW
-};
+        [TIDE_FN_LOGQL] = {"logql", "t", 0, 'v', false}};
 
 struct tide_fn_signature tide_fn_signature(enum tide_fn fn)
 {
     const struct fn_row *row;
     struct tide_fn_signature signature = {0};
 
-    TIDE_ASSERT(fn < TIDE_FN_COUNT);
+    TIDE_ASSERT(fn < TIDE_FN_COUNT || fn == TIDE_FN_LOGQL);
     row = &fn_rows[fn];
     signature.name = row->name;
     signature.variadic = row->variadic;
@@ -76,6 +76,10 @@ bool tide_fn_find(struct tide_slice name, enum tide_fn *out)
     int low = 0;
     int high = TIDE_FN_COUNT;
 
+    if (tide_slice_eq(name, tide_slice_str(fn_rows[TIDE_FN_LOGQL].name))) {
+        *out = TIDE_FN_LOGQL;
+        return true;
+    }
     while (low < high) {
         int middle = low + (high - low) / 2;
         int order = tide_slice_cmp(name, tide_slice_str(fn_rows[middle].name));

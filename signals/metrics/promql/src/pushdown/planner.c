@@ -55,7 +55,9 @@ static void plan_call(const struct tide_expr *expr, struct tide__plan_node *node
     struct tide__plan_node *node = &nodes[expr->id];
 
     join_children(expr, nodes);
-    if (node->reach == TIDE__REACH_ROWS && !is_by_row(expr->u.call.fn))
+    if (expr->u.call.fn == TIDE_FN_LOGQL)
+        needs_all_series(node, "the function reads logs, with requests of its own");
+    else if (node->reach == TIDE__REACH_ROWS && !is_by_row(expr->u.call.fn))
         needs_all_series(node, "the function compares or joins series");
 }
 

@@ -25,7 +25,7 @@
 #define COUNT_STEP 24.0
 /* A step of an exact sum, and its rest, which only sums of many values have (exact_sum_private.h).
  */
-#define SUM_STEP (8.0 * TIDE__EXACT_LEVELS + 1)
+#define SUM_STEP (8.0 * TIDE_EXACT_LEVELS + 1)
 #define REST_STEP (8.0 + sizeof(struct tide__wide))
 
 /* Sizes are doubles, because products of rows and steps may exceed 64 bits. */
@@ -167,7 +167,7 @@ static double hold_groups(struct need *need, enum tide_aggregate op, double grou
     need->held += need->eval->plan != NULL && !need->is_remote ? 2 * ARENA : 0;
     /* Each thread has groups of its own, too. */
     need->held +=
-        2 * sums * smaller(groups, series / TIDE__EXACT_LEVELS) * REST_STEP * steps_of(need);
+        2 * sums * smaller(groups, series / TIDE_EXACT_LEVELS) * REST_STEP * steps_of(need);
     return hold(need, groups, STEP + 2 * (16 + sums * SUM_STEP));
 }
 
@@ -227,6 +227,7 @@ static double call_rows(struct need *need, const struct tide_expr *expr, size_t 
     case TIDE_FN_LABEL_REPLACE:
     case TIDE_FN_LABEL_JOIN:
     case TIDE_FN_INFO:
+    case TIDE_FN_LOGQL:
         need->is_unlimited = true; /* These functions make labels of any length. */
         break;
     case TIDE_FN_HISTOGRAM_QUANTILES:

@@ -66,7 +66,8 @@ enum tide_binary_op {
     TIDE_OP_AND,
     TIDE_OP_OR,
     TIDE_OP_UNLESS,
-    TIDE_OP_COUNT
+    TIDE_OP_COUNT,     /* The number of operators that the parser knows. */
+    TIDE_OP_DIV_OR_NAN /* The division of LogQL, which gives NaN if the divisor is 0. */
 };
 /* Returns the operator as queries write it, for example "+" or "unless". The text is static. */
 const char *tide_binary_op_text(enum tide_binary_op op);

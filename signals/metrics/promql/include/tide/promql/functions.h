@@ -121,7 +121,8 @@ enum tide_fn {
 #define TIDE_FN_ENUM(id, name, args, variadic, result, experimental) TIDE_FN_##id,
     TIDE_PROMQL_FUNCTION_MAP(TIDE_FN_ENUM)
 #undef TIDE_FN_ENUM
-        TIDE_FN_COUNT
+        TIDE_FN_COUNT, /* The number of Prometheus' functions. */
+    TIDE_FN_LOGQL      /* logql("query"), which only Tidemark has (logs.h). */
 };
 
 #define TIDE_FN_ARGS_LISTED_MAX 5
@@ -135,7 +136,7 @@ struct tide_fn_signature {
     bool experimental;
 };
 
-/* Returns the signature of a function. fn must be below TIDE_FN_COUNT. */
+/* Returns the signature of a function. fn must not be TIDE_FN_COUNT. */
 struct tide_fn_signature tide_fn_signature(enum tide_fn fn);
 /* Finds a function by its name, which is case-sensitive. Returns false if there is none. */
 bool tide_fn_find(struct tide_slice name, enum tide_fn *out);

@@ -9,7 +9,8 @@ struct tide_promql_sample_range {
     int64_t before_ms, after_ms;
 };
 /* Gets the range of a node after tide_promql_resolve(). Returns false if the value depends on other
- * things, too: on the start or the end of the query, or on samples of a fixed time (`@`). */
+ * things, too: on the start or the end of the query, on samples of a fixed time (`@`), or on logs.
+ */
 bool tide_promql_sample_range(const struct tide_expr *expr, int64_t lookback_ms,
                               struct tide_promql_sample_range *out);
 

@@ -1,0 +1,69 @@
+/* logql(), whose value comes from the engine for logs. */
+#include "eval_private.h"
+
+#include "tide/base/assert.h"
+
+/* Implements tide_logql_call.take; context is the matrix. */
+static enum tide_err add_row(void *context, const struct tide_result_series *series)
+{
+    struct tide__matrix *m = context;
+    struct tide__eval *eval = m->eval;
+    const struct tide__grid *grid = eval->grid;
+    struct tide__row row = {0};
+    void *memory = NULL;
+    enum tide_err err = tide_labels_copy(eval->arena, series->labels, &row.labels);
+
+    if (err == TIDE_OK)
+        err = tide__charge_arena(eval, eval->arena, &eval->arena_charged);
+    if (err == TIDE_OK)
+        err = tide__matrix_alloc(m, (m->word_count + m->step_count) * sizeof(double), &memory);
+    if (err != TIDE_OK)
+        return err;
+    memset(memory, 0, (m->word_count + m->step_count) * sizeof(double));
+    row.present = memory;
+    row.values = (double *)memory + m->word_count;
+    for (size_t i = 0; i < series->count; i++) {
+        size_t step;
+
+        if (!tide_result_has(series, i))
+            continue;
+        step = (size_t)((series->times_ms[i] - grid->start_ms) / grid->step_ms);
+        TIDE_ASSERT(step < m->step_count);
+        row.values[step] = series->values[i];
+        tide__bit_set(row.present, step);
+    }
+    return tide__matrix_append(m, &row, 1);
+}
+
+enum tide_err tide__logql(struct tide__eval *eval, const struct tide_expr *expr,
+                          struct tide__matrix **out)
+{
+    struct tide_logql_call call = {.expr = tide_expr_unparen(expr->u.call.args[0])->u.string,
+                                   .tenant = eval->tenant,
+                                   .start_ms = eval->grid->start_ms,
+                                   .step_ms = eval->grid->step_ms,
+                                   .step_count = eval->grid->step_count,
+                                   .threads_max = eval->slot_count,
+                                   .no_cache = eval->no_cache || eval->split_depth > 0,
+                                   .limits = eval->limits,
+                                   .take = add_row};
+    struct tide_diag diag = {""};
+    struct tide__matrix *m;
+    enum tide_err err;
+
+    if (eval->explains)
+        return tide__matrix_new(eval, 0, out);
+    if (eval->logql.evaluate == NULL)
+        return tide__eval_fail(eval, TIDE_ERR_UNSUPPORTED, "function logql is not available here");
+    err = tide__matrix_new(eval, 0, &m);
+    if (err != TIDE_OK)
+        return err;
+    call.context = m;
+    err = eval->logql.evaluate(eval->logql.context, &call, &diag);
+    if (err == TIDE_OK) {
+        *out = m;
+        return TIDE_OK;
+    }
+    tide__matrix_free(m);
+    return diag.text[0] == '\0' ? err : tide__eval_fail(eval, err, "%s", diag.text);
+}
