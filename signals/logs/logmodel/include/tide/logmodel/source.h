@@ -4,6 +4,7 @@
 
 #include "tide/labels/matcher.h"
 #include "tide/logmodel/entry.h"
+#include "tide/signal/changes.h"
 #include "tide/signal/query_limits.h"
 
 /* Everything is borrowed until the read ends. */
@@ -75,6 +76,11 @@ struct tide_logs_source {
     enum tide_err (*labels)(void *context, const struct tide_logs_select *select,
                             struct tide_slice name, tide_string_sink sink, void *sink_context,
                             struct tide_diag *diag);
+    /* Passes the time ranges whose entries may have changed after the epoch `since`. It uses the
+     * tenant, the shards, the times and the limits of the selection. NULL: the source does not
+     * track changes, and no result is cached. */
+    enum tide_err (*changes)(void *context, const struct tide_logs_select *select, uint64_t since,
+                             const struct tide_changes_sink *sink, struct tide_diag *diag);
 };
 
 #endif
