@@ -1,4 +1,4 @@
-tide_library(block DEPS base model chunk PACKAGES liblz4)
+tide_library(block DEPS base blockfile model chunk)
 
 # Loops over values are written for the vectoriser, which -O2 holds back.
 set_source_files_properties(src/encoding/kernels_scalar.c src/encoding/integers_decode.c src/encoding/values_decode.c src/query/sample_page.c src/encoding/random_access.c

@@ -22,18 +22,18 @@ static enum tide_err read_memory(void *context, uint64_t offset, size_t len, str
 
 static void checksums_correct(struct tide_buf *file)
 {
-    size_t at = TIDE__BLOCK_MAGIC_BYTES;
+    size_t at = TIDE_BLOCK_MAGIC_BYTES;
 
-    while (at + TIDE__PAGE_FRAME_HEAD_BYTES + TIDE__FOOTER_BYTES <= file->len) {
+    while (at + TIDE_PAGE_FRAME_HEAD_BYTES + TIDE_BLOCK_FOOTER_BYTES <= file->len) {
         uint32_t stored, crc;
 
         memcpy(&stored, file->ptr + at + 4, sizeof(stored));
-        if (stored > file->len - at - TIDE__PAGE_FRAME_HEAD_BYTES)
+        if (stored > file->len - at - TIDE_PAGE_FRAME_HEAD_BYTES)
             return;
         crc = tide_crc32c(0, (struct tide_slice){file->ptr + at + 4,
-                                                 TIDE__PAGE_FRAME_HEAD_BYTES - 4 + (size_t)stored});
+                                                 TIDE_PAGE_FRAME_HEAD_BYTES - 4 + (size_t)stored});
         memcpy(file->ptr + at, &crc, sizeof(crc));
-        at += TIDE__PAGE_FRAME_HEAD_BYTES + (size_t)stored;
+        at += TIDE_PAGE_FRAME_HEAD_BYTES + (size_t)stored;
     }
 }
 
@@ -81,7 +81,7 @@ static void queries(struct tide_block *block)
                  {TIDE_MATCH_NE, "code", "200"},  {TIDE_MATCH_RE, "uid", ".*7"},
                  {TIDE_MATCH_RE, "job", "j1|j3"}, {TIDE_MATCH_EQ, "Rare", ""}};
     enum { COUNT = sizeof(texts) / sizeof(*texts) };
-    const bool is_sound = tide__index_verify(block, NULL) == TIDE_OK;
+    const bool is_sound = tide_block_index_verify(&block->file, true, NULL) == TIDE_OK;
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher matchers[COUNT];
 

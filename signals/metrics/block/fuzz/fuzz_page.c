@@ -63,17 +63,17 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     uint8_t *padded = calloc(size + TIDE_VALUES_PAD, 1);
     const struct tide_slice raw = {padded, size};
     struct tide__table_node *node;
-    struct tide__cached *page;
+    struct tide_cached_page *page;
 
     if (padded == NULL)
         abort();
     if (size > 0)
         memcpy(padded, data, size);
-    if (tide__sample_page_type.parse(NULL, raw, &page) == TIDE_OK) {
+    if (tide__sample_page_type.parse(raw, &page) == TIDE_OK) {
         samples_check((struct tide__page *)page);
         tide_mem_free(page);
     }
-    if (tide__column_page_type.parse(NULL, raw, &page) == TIDE_OK) {
+    if (tide__column_page_type.parse(raw, &page) == TIDE_OK) {
         const struct tide__column_page *columns = (struct tide__column_page *)page;
 
         for (uint32_t i = 0; i < columns->count; i++)

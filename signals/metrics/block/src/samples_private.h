@@ -29,11 +29,11 @@ struct tide__column {
 };
 
 struct tide__column_page {
-    struct tide__cached base;
+    struct tide_cached_page base;
     uint32_t count;
     struct tide__column columns[];
 };
-extern const struct tide__page_type tide__column_page_type;
+extern const struct tide_page_type tide__column_page_type;
 
 /* Decodes the timestamps of a column, for which times_ms must have room. Cannot fail, because they
  * were decoded when their page was parsed. */
@@ -58,7 +58,7 @@ struct tide__chunk {
 
 /* A parsed page. It is a single allocation. */
 struct tide__page {
-    struct tide__cached base;
+    struct tide_cached_page base;
     uint32_t first_series;
     uint32_t series;
     uint32_t column_count;
@@ -69,7 +69,7 @@ struct tide__page {
     struct tide__column *columns;
     uint8_t *content; /* The bytes of the chunks: aligned, and followed by TIDE_VALUES_PAD. */
 };
-extern const struct tide__page_type tide__sample_page_type;
+extern const struct tide_page_type tide__sample_page_type;
 
 /* Allocates a page with the numbers of another one, and room for its arrays and content. Returns
  * NULL if there is no memory. */
@@ -134,7 +134,7 @@ struct tide__pins {
         uint32_t number;
     } * slots; /* Indexed by the low bits of the number. */
     size_t slot_count;
-    struct tide__cached **displaced; /* Pages that have lost their slot since the last seek. */
+    struct tide_cached_page **displaced; /* Pages that have lost their slot since the last seek. */
     size_t displaced_count, displaced_capacity;
 };
 
@@ -144,7 +144,7 @@ void tide__pins_init(struct tide__pins *pins, struct tide_block *block);
 void tide__pins_release(struct tide__pins *pins);
 void tide__pins_deinit(struct tide__pins *pins);
 /* Pins the group of a series. All pages and columns from earlier calls become invalid. Errors:
- * those of tide__page_load(). */
+ * those of tide_page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide__pins_seek(struct tide__pins *pins, uint32_t series,
                                                 struct tide_diag *diag);
 /* Returns whether tide__pins_seek() would have nothing to do. */
@@ -153,7 +153,7 @@ static inline bool tide__pins_are_at(const struct tide__pins *pins, uint32_t ser
     return series - pins->first_series < pins->series && pins->displaced_count == 0;
 }
 /* Gets the stored column that a column of a pinned page refers to. Errors: those of
- * tide__page_load(). */
+ * tide_page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide__pins_column(struct tide__pins *pins,
                                                   const struct tide__column *reference,
                                                   const struct tide__column **out,
@@ -165,8 +165,8 @@ TIDE_CHECK_RESULT enum tide_err tide__pins_column(struct tide__pins *pins,
 #define TIDE__PREFETCH_SERIES_MAX 16384u
 
 /* Prefetches the pages of samples and columns that the first of some series have in a time range:
- * about tide__prefetch_bytes() of each. Reduces *count to the number of these series, at least 1.
- * Errors: those of tide__page_load(). */
+ * about tide_page_prefetch_bytes() of each. Reduces *count to the number of these series, at
+ * least 1. Errors: those of tide_page_load(). */
 TIDE_CHECK_RESULT enum tide_err tide__samples_prefetch(struct tide_block *block,
                                                        const uint32_t *series, size_t *count,
                                                        int64_t mint_ms, int64_t maxt_ms,

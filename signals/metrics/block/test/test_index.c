@@ -428,7 +428,7 @@ static void test_index__deep_trees_equal_the_model(void **state)
     world_make(long_labels, 200);
     assert_int_equal(build(1u << 18, 0), TIDE_OK);
     block = block_open(NULL, false);
-    assert_true(block->index.pairs.root->level > 2 && block->index.names.root->level > 0);
+    assert_true(block->file.index.pairs.root->level > 2 && block->file.index.names.root->level > 0);
     tide_block_unref(block);
     verify();
     queries_check(1u << 26, true, 80);

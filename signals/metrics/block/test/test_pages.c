@@ -376,7 +376,7 @@ static void test_pages__version_1_is_refused(void **unused)
     tide_buf_add(&old, fleet.ptr, fleet.len - 16);
     tide_buf_u32(&old, 1);
     tide_buf_u32(&old, tide_crc32c(0, (struct tide_slice){old.ptr + old.len - 52, 52}));
-    tide_buf_str(&old, TIDE__BLOCK_MAGIC);
+    tide_buf_str(&old, "TIDEBLK1");
     assert_int_equal(tide_block_open(&blob, NULL, &block, &diag), TIDE_ERR_UNSUPPORTED);
     assert_non_null(strstr(diag.text, "version 1 "));
     tide_buf_deinit(&old);
@@ -453,30 +453,30 @@ static void test_pages__threads_read_a_page_once_and_need_no_cache(void **unused
 #define PAGE_BYTES 1000u
 #define CACHE_PAGES 100u
 
-static const struct tide__page_type any_type = {.name = "a page"};
+static const struct tide_page_type any_type = {.name = "a page"};
 
 /* Uses `count` pages, and returns how many were in the cache. */
-static unsigned pages_use(struct tide_block *block, uint64_t first, unsigned count)
+static unsigned pages_use(struct tide_blockfile *file, uint64_t first, unsigned count)
 {
     unsigned hits = 0;
 
     for (uint64_t offset = first; offset < first + count; offset++) {
-        struct tide__cached *page = tide__page_find(block, &any_type, offset);
+        struct tide_cached_page *page = tide_page_find(file, &any_type, offset);
 
         hits += page != NULL;
         if (page == NULL) {
             page = tide_mem_new(sizeof(*page));
             page->memory_bytes = PAGE_BYTES;
-            tide__cache_put(&block->owner, &any_type, offset, true, page);
+            tide_block_cache_put(&file->owner, &any_type, offset, true, page);
         }
-        tide__page_unref(page);
+        tide_page_unref(page);
     }
     return hits;
 }
 
 static void test_cache__resists_scans_and_follows_the_working_set(void **unused)
 {
-    struct tide_block a = {.owns_cache = false}, b = {.owns_cache = false};
+    struct tide_blockfile a = {.owns_cache = false}, b = {.owns_cache = false};
     unsigned hits = 0;
 
     (void)unused;
@@ -493,11 +493,11 @@ static void test_cache__resists_scans_and_follows_the_working_set(void **unused)
     assert_in_range(pages_use(&a, 0, 45), 0, CACHE_PAGES - 90);
 
     (void)pages_use(&b, 0, 10);
-    tide__cache_drop(&a.owner);
+    tide_block_cache_drop(&a.owner);
     assert_int_equal(pages_use(&b, 0, 10), 10);
     assert_int_equal(pages_use(&a, 0, 45), 0);
-    tide__cache_drop(&a.owner);
-    tide__cache_drop(&b.owner);
+    tide_block_cache_drop(&a.owner);
+    tide_block_cache_drop(&b.owner);
     tide_block_cache_free(a.owner.cache);
 }
 
@@ -507,13 +507,14 @@ static void test_cache__resists_scans_and_follows_the_working_set(void **unused)
 static uint32_t table_write(uint32_t groups, struct tide_buf *file, struct tide_block *block)
 {
     struct tide__table_writer table = {.node.len = 0};
-    struct tide__writer *writer;
+    struct tide_page_writer *writer;
     struct tide__roots roots = {.index.len = 0};
     struct tide_block_info info = {.slice_ms = 1};
     uint32_t key = 0;
     uint64_t offset = 0;
 
-    assert_int_equal(tide__writer_new(path, false, &writer, NULL), TIDE_OK);
+    assert_int_equal(tide_page_writer_new(&tide_metrics_block_format, path, false, &writer, NULL),
+                     TIDE_OK);
     for (uint32_t n = 0; n < groups; key += 1 + n++ % 3) {
         for (uint32_t i = 0; i <= n % 4; i++, offset += 100) {
             const struct tide__table_entry entry = {key, 1 + n % 3, {offset, 90}, n, n + i};
@@ -525,11 +526,13 @@ static uint32_t table_write(uint32_t groups, struct tide_buf *file, struct tide_
     assert_in_range(roots.samples.len, 1, 1024);
     tide_mem_free(block->samples);
     assert_int_equal(tide__table_parse(roots.samples, &block->samples), TIDE_OK);
-    block->footer.header.offset = tide__writer_bytes(writer);
-    assert_int_equal(tide__writer_finish(writer, &info, &roots, NULL), TIDE_OK);
+    block->file.footer.header.offset = tide_page_writer_bytes(writer);
+    assert_int_equal(
+        tide_page_writer_finish(writer, roots.samples, &info.bytes, &info.tail_hash, NULL),
+        TIDE_OK);
     assert_int_equal(tide_file_read(path, (size_t)1 << 30, file, NULL), TIDE_OK);
     tide__table_writer_deinit(&table);
-    tide__writer_free(writer);
+    tide_page_writer_free(writer);
     return key;
 }
 

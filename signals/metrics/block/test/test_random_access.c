@@ -176,13 +176,14 @@ struct tally {
 
 static enum tide_err page_check(void *context, const struct tide_block_page *entry)
 {
-    const struct tide__extent extent = {entry->offset, entry->stored_bytes};
+    const struct tide_extent extent = {entry->offset, entry->stored_bytes};
     struct tally *tally = context;
     struct tide__page *page, *once, *twice;
-    struct tide__cached *cached;
+    struct tide_cached_page *cached;
 
-    assert_int_equal(tide__page_load(tally->block, &tide__sample_page_type, extent, &cached, NULL),
-                     TIDE_OK);
+    assert_int_equal(
+        tide_page_load(&tally->block->file, &tide__sample_page_type, extent, &cached, NULL),
+        TIDE_OK);
     page = (struct tide__page *)cached;
     assert_int_equal(tide__page_convert(page, &once), TIDE_OK);
     assert_int_equal(tide__page_convert(once, &twice), TIDE_OK);
@@ -191,7 +192,7 @@ static enum tide_err page_check(void *context, const struct tide_block_page *ent
     tally->chunks += page->chunk_count;
     /* Even pages that consist of counters only must not take much more memory. */
     assert_in_range(once->base.memory_bytes, 1, 3 * page->base.memory_bytes);
-    tide__page_unref(cached);
+    tide_page_unref(cached);
     tide_mem_free(once);
     tide_mem_free(twice);
     return TIDE_OK;

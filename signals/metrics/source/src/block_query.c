@@ -2,12 +2,8 @@
  * remote and their pages are not cached. */
 #include "storage_private.h"
 
-#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
-
-/* How long a query retries if blocks are missing from the object store. */
-#define MISSED_MS_MAX 2000
 
 enum tide_err tide__block_query_begin(struct tide__block_query *a, struct tide_storage *storage,
                                       const struct tide_select *select,
@@ -27,26 +23,14 @@ void tide__block_query_end(struct tide__block_query *a)
     pthread_mutex_destroy(&a->lock);
 }
 
-/* Returns whether the block caused the error, not the call. */
-static bool is_of_block(enum tide_err err)
-{
-    return err != TIDE_ERR_NO_MEMORY && err != TIDE_ERR_LIMIT && err != TIDE_ERR_TIMEOUT &&
-           err != TIDE_ERR_CANCELED;
-}
-
 /* Makes the call fail because of block i, or reports its shard as missing. */
 static void block_failed(struct tide__block_query *a, size_t i, enum tide_err err, const char *why)
 {
-    const struct tide_block_entry *entry = &a->list.blocks[i];
     struct tide_diag diag = {""};
 
-    tide_diag_set(&diag, "block %s of tenant %.*s, shard %u: %s", (const char *)entry->name.ptr,
-                  TIDE_SLICE_ARGS(entry->tenant), (unsigned)entry->shard,
-                  why[0] != '\0' ? why : tide_err_text(err));
-    if (is_of_block(err) && a->limits != NULL && a->limits->missing != NULL) {
-        a->limits->missing(a->limits->missing_context, entry->shard, err, diag.text);
+    err = tide_block_failure(&a->list.blocks[i], err, why, a->limits, &diag);
+    if (err == TIDE_OK)
         return;
-    }
     pthread_mutex_lock(&a->lock);
     if (a->err == TIDE_OK || i < a->failed) {
         a->failed = i;
@@ -64,20 +48,6 @@ static bool has_failed(struct tide__block_query *a)
     failed = a->err != TIDE_OK;
     pthread_mutex_unlock(&a->lock);
     return failed;
-}
-
-/* Returns the error for a missing block. At first the query should retry, because the block may
- * have been replaced by now. Later the error says that blocks are lost or their folder is not
- * mounted, which further retries would not change. */
-static enum tide_err block_missed(struct tide_query_limits *limits)
-{
-    const int64_t now_ms = tide_clock_mono_ms();
-    int64_t first_ms = 0;
-
-    if (limits == NULL ||
-        atomic_compare_exchange_strong(&limits->block_missed_ms, &first_ms, now_ms))
-        return TIDE_ERR_UNAVAILABLE;
-    return now_ms - first_ms < MISSED_MS_MAX ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_IO;
 }
 
 static enum tide_err result(struct tide__block_query *a, struct tide_diag *diag)
@@ -100,6 +70,7 @@ static void job_run(void *context, size_t k)
     const struct job *job = context;
     struct tide__block_query *a = job->query;
     const size_t i = job->first + k;
+    struct tide_blockfile *opened = NULL;
     struct tide_diag diag;
     enum tide_err err;
 
@@ -110,9 +81,11 @@ static void job_run(void *context, size_t k)
     if (err == TIDE_OK && job->call != NULL)
         err = job->call(job->context, i);
     else if (err == TIDE_OK)
-        err = tide__open_blocks_get(a->storage->blocks, &a->list.blocks[i], &a->blocks[i], &diag);
+        err = tide_open_blocks_get(a->storage->blocks, &a->list.blocks[i], &opened, &diag);
+    if (opened != NULL)
+        a->blocks[i] = tide_block_of(opened);
     if (err != TIDE_OK)
-        block_failed(a, i, err == TIDE_ERR_NOT_FOUND ? block_missed(a->limits) : err, diag.text);
+        block_failed(a, i, err, diag.text);
 }
 
 static void jobs_run(struct job job)
@@ -141,7 +114,8 @@ enum tide_err tide__block_query_open(struct tide__block_query *a, struct tide_di
     if (a->blocks == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < a->list.block_count; i++) {
-        a->blocks[i] = tide__open_blocks_find(a->storage->blocks, a->list.blocks[i].name);
+        a->blocks[i] =
+            tide_block_of(tide_open_blocks_find(a->storage->blocks, a->list.blocks[i].name));
         closed += a->blocks[i] == NULL;
     }
     if (closed > 0) {
@@ -150,7 +124,7 @@ enum tide_err tide__block_query_open(struct tide__block_query *a, struct tide_di
         /* Some or all blocks of the peer store are on this node. */
         a->parallel = a->parallel && tide__block_query_remote(a) > 1;
     }
-    tide__open_blocks_trim(a->storage->blocks);
+    tide_open_blocks_trim(a->storage->blocks);
     return result(a, diag);
 }
 

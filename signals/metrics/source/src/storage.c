@@ -48,7 +48,8 @@ enum tide_err tide_storage_new(const struct tide_storage_options *options,
     storage->objects = options->objects;
     storage->cache_bytes_max = options->cache_bytes_max;
     storage->identity_seed = options->identity_seed;
-    err = tide__open_blocks_new(options->objects, options->cache_bytes_max, &storage->blocks);
+    err = tide_open_blocks_new(&tide_metrics_block_format, options->objects,
+                               options->cache_bytes_max, &storage->blocks);
     if (err != TIDE_OK) {
         tide_mem_free(storage);
         return err;
@@ -61,7 +62,7 @@ void tide_storage_free(struct tide_storage *storage)
 {
     if (storage == NULL)
         return;
-    tide__open_blocks_free(storage->blocks);
+    tide_open_blocks_free(storage->blocks);
     tide_mem_free(storage);
 }
 

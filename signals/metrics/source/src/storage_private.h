@@ -2,6 +2,7 @@
 #define TIDE_SOURCE_STORAGE_PRIVATE_H
 
 #include "tide/block/block.h"
+#include "tide/blockfile/open_blocks.h"
 #include "tide/source/downsampled.h"
 #include "tide/source/merge.h"
 #include "tide/source/storage.h"
@@ -70,31 +71,11 @@ TIDE_CHECK_RESULT enum tide_err tide__storage_pairs(struct tide_storage *storage
                                                     struct tide_response_sink sink,
                                                     struct tide_diag *diag);
 
-/* ---- Open blocks ---- */
-
-/* Open blocks by the names of their objects. Any number may be in use; the others are bounded. */
-struct tide__open_blocks;
-TIDE_CHECK_RESULT enum tide_err tide__open_blocks_new(struct tide_objects *objects,
-                                                      uint64_t cache_bytes_max,
-                                                      struct tide__open_blocks **out);
-void tide__open_blocks_free(struct tide__open_blocks *blocks); /* NULL is allowed. */
-/* Returns a reference to the block if it is open, else NULL. Threads: any. */
-struct tide_block *tide__open_blocks_find(struct tide__open_blocks *blocks, struct tide_slice name);
-/* Gets a reference to the block, and opens it if necessary, once for all concurrent callers. The
- * name of the entry is NUL-terminated. Errors: those of tide_objects_get(), tide_block_open_entry()
- * and tide_waiter_check(). Threads: any. */
-TIDE_CHECK_RESULT enum tide_err tide__open_blocks_get(struct tide__open_blocks *blocks,
-                                                      const struct tide_block_entry *entry,
-                                                      struct tide_block **out,
-                                                      struct tide_diag *diag);
-/* Closes unused blocks if there are too many, or if their files were deleted. Threads: any. */
-void tide__open_blocks_trim(struct tide__open_blocks *blocks);
-
 /* ---- The source ---- */
 
 struct tide_storage {
     const struct tide_source *recent;
-    struct tide__open_blocks *blocks;
+    struct tide_open_blocks *blocks;
     struct tide_objects *objects;
     uint64_t identity_seed;
     uint64_t cache_bytes_max;

@@ -22,10 +22,10 @@ enum tide_err tide_block_cursor_new(struct tide_block *block, const struct tide_
                                     struct tide_block_cursor **out)
 {
     struct tide_diag diag = {""};
-    const struct tide__index_reader reader = {block, limits, &diag};
+    const struct tide_block_index_reader reader = {&block->file, limits, &diag};
     struct tide_block_cursor *cursor = tide_mem_new(sizeof(*cursor));
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide__ranges series = {.limits = limits};
+    struct tide_ranges series = {.limits = limits};
     enum tide_err err = cursor == NULL || arena == NULL
                             ? TIDE_ERR_NO_MEMORY
                             : tide__index_candidates(&reader, select, &series);
@@ -33,7 +33,7 @@ enum tide_err tide_block_cursor_new(struct tide_block *block, const struct tide_
     if (err == TIDE_OK)
         err = tide__set_new(block, &series, &cursor->set);
     if (err != TIDE_OK) {
-        tide__ranges_deinit(&series);
+        tide_ranges_deinit(&series);
         tide_arena_free(arena);
         tide_mem_free(cursor);
         return tide__index_result(&reader, err);
@@ -52,7 +52,7 @@ void tide_block_cursor_free(struct tide_block_cursor *cursor)
         return;
     tide_batch_end(&cursor->batch);
     tide_arena_free(cursor->batch.arena);
-    tide__label_reader_deinit(&cursor->labels);
+    tide_block_labels_deinit(&cursor->labels.base);
     cursor->set->base.ops->free(&cursor->set->base);
     tide_mem_free(cursor);
 }
@@ -61,24 +61,24 @@ enum tide_err tide_block_cursor_next(struct tide_block_cursor *cursor, struct ti
                                      struct tide_block_series *series, struct tide_diag *diag)
 {
     struct tide__label_reader *lr = &cursor->labels;
-    struct tide__time_range times;
+    struct tide_block_time_range times;
     uint32_t row;
     enum tide_err err;
 
-    lr->reader.diag = diag;
+    lr->base.reader.diag = diag;
     do {
         if (cursor->next == cursor->set->base.count)
             return TIDE_END;
         err = tide__label_reader_seek(lr, cursor->next++, &row);
         if (err != TIDE_OK)
-            return tide__index_result(&lr->reader, err);
-    } while (tide__series_test(&cursor->times, cursor->hashes, lr->series.leaf, row) ==
+            return tide__index_result(&lr->base.reader, err);
+    } while (tide__series_test(&cursor->times, cursor->hashes, lr->base.series.leaf, row) ==
              TIDE__ABSENT);
-    times = tide__time_range_read(lr->series.leaf, row);
+    times = tide_block_time_range_read(lr->base.series.leaf, row);
     *series = (struct tide_block_series){
-        (uint32_t)tide__btree_get(lr->series.leaf, TIDE__SERIES_HASH, row), times.min_ms,
+        (uint32_t)tide_btree_get(lr->base.series.leaf, TIDE_BLOCK_SERIES_HASH, row), times.min_ms,
         times.max_ms};
-    return tide__index_result(&lr->reader, tide__label_reader_get(lr, row, labels));
+    return tide__index_result(&lr->base.reader, tide_block_labels_get(&lr->base, row, labels));
 }
 
 enum tide_err tide_block_cursor_read(struct tide_block_cursor *cursor, int64_t min_ms,

@@ -1,54 +1,26 @@
 /* Lists the label names and values of a block. */
 #include "block_private.h"
 
-/* Nanoseconds to find out whether a candidate has a pair, like tide__series_scan_cost(). */
+/* Nanoseconds to find out whether a candidate has a pair, like tide_block_series_scan_cost(). */
 #define PROBE_COST 200u
 /* The series of a pair are tested in batches of this many ranges. */
 #define PROBE_RANGES 64u
-#define CHECK_EVERY 1024u
 
 struct listing {
-    struct tide__index_reader reader;
+    struct tide_block_index_reader reader;
     const struct tide_select *select;
     struct tide__time_filter times;
-    struct tide__ranges candidates;
-    bool has_all;             /* Only the time range omits series. */
-    struct tide__ranges ids;  /* The symbols to visit. */
-    struct tide__ranges some; /* The pairs of the name that is probed. */
-    struct tide__ranges hits;
-    struct tide__postings_reader postings;
+    struct tide_ranges candidates;
+    bool has_all;            /* Only the time range omits series. */
+    struct tide_ranges ids;  /* The symbols to visit. */
+    struct tide_ranges some; /* The pairs of the name that is probed. */
+    struct tide_ranges hits;
+    struct tide_block_postings_reader postings;
     tide_string_sink sink;
     void *context;
 };
 
-/* Calls visit with symbols of a tree, until it returns TIDE_END or an error. Returns that. */
-static enum tide_err symbols_each(const struct tide__index_reader *reader,
-                                  const struct tide__btree *tree, const struct tide__ranges *ids,
-                                  enum tide_err (*visit)(void *, const struct tide__symbol *),
-                                  void *context)
-{
-    struct tide__btree_cursor cursor = {.reader = reader, .tree = tree, .wanted = ids};
-    size_t visits = 0;
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < ids->count; i++) {
-        const struct tide__range range = tide__ranges_at(ids, i);
-
-        for (uint32_t id = range.first; err == TIDE_OK && id < range.end; id++) {
-            struct tide__symbol symbol;
-
-            err = tide__symbol_read(&cursor, id, &symbol);
-            if (err == TIDE_OK)
-                err = visit(context, &symbol);
-            if (err == TIDE_OK && ++visits % CHECK_EVERY == 0)
-                err = tide_query_check(reader->limits);
-        }
-    }
-    tide__btree_release(&cursor);
-    return err;
-}
-
-static enum tide_err symbol_emit(void *context, const struct tide__symbol *symbol)
+static enum tide_err symbol_emit(void *context, const struct tide_block_symbol *symbol)
 {
     const struct listing *l = context;
 
@@ -56,7 +28,8 @@ static enum tide_err symbol_emit(void *context, const struct tide__symbol *symbo
 }
 
 /* Returns whether a selected series has a symbol, as far as its own row shows. */
-static enum tide__presence symbol_test(const struct listing *l, const struct tide__symbol *symbol)
+static enum tide__presence symbol_test(const struct listing *l,
+                                       const struct tide_block_symbol *symbol)
 {
     const enum tide__presence presence = tide__time_filter_test(&l->times, &symbol->times);
 
@@ -64,7 +37,7 @@ static enum tide__presence symbol_test(const struct listing *l, const struct tid
 }
 
 /* Returns TIDE_END if a selected series has a pair. */
-static enum tide_err pair_probe(void *context, const struct tide__symbol *pair)
+static enum tide_err pair_probe(void *context, const struct tide_block_symbol *pair)
 {
     struct listing *l = context;
     const enum tide__presence presence = symbol_test(l, pair);
@@ -74,11 +47,11 @@ static enum tide_err pair_probe(void *context, const struct tide__symbol *pair)
     if (presence != TIDE__UNCERTAIN)
         return presence == TIDE__PRESENT ? TIDE_END : TIDE_OK;
     for (uint32_t from = 0; err == TIDE_OK;) {
-        tide__ranges_clear(&l->hits);
-        err = tide__postings_intersect(&l->postings, pair, from, ranges_max, &l->hits);
+        tide_ranges_clear(&l->hits);
+        err = tide_block_postings_intersect(&l->postings, pair, from, ranges_max, &l->hits);
         if (err != TIDE_OK || l->hits.count == 0)
             break;
-        from = tide__ranges_at(&l->hits, l->hits.count - 1).end;
+        from = tide_ranges_at(&l->hits, l->hits.count - 1).end;
         err = tide__index_filter(&l->reader, l->select, 1, &l->hits);
         if (err == TIDE_OK && l->hits.count > 0)
             return TIDE_END;
@@ -86,14 +59,14 @@ static enum tide_err pair_probe(void *context, const struct tide__symbol *pair)
     return err;
 }
 
-static enum tide_err value_try(void *context, const struct tide__symbol *pair)
+static enum tide_err value_try(void *context, const struct tide_block_symbol *pair)
 {
     const enum tide_err err = pair_probe(context, pair);
 
     return err == TIDE_END ? symbol_emit(context, pair) : err;
 }
 
-static enum tide_err name_try(void *context, const struct tide__symbol *name)
+static enum tide_err name_try(void *context, const struct tide_block_symbol *name)
 {
     struct listing *l = context;
     const enum tide__presence presence = symbol_test(l, name);
@@ -101,36 +74,39 @@ static enum tide_err name_try(void *context, const struct tide__symbol *name)
 
     if (presence != TIDE__UNCERTAIN)
         return presence == TIDE__PRESENT ? symbol_emit(l, name) : TIDE_OK;
-    tide__ranges_clear(&l->some);
-    err = tide__ranges_add(&l->some, name->pairs.first, name->pairs.end);
+    tide_ranges_clear(&l->some);
+    err = tide_ranges_add(&l->some, name->pairs.first, name->pairs.end);
     if (err == TIDE_OK)
-        err = symbols_each(&l->reader, &l->reader.block->index.pairs, &l->some, pair_probe, l);
+        err = tide_block_symbols_each(&l->reader, &l->reader.block->index.pairs, &l->some,
+                                      pair_probe, l);
     return err == TIDE_END ? symbol_emit(l, name) : err;
 }
 
 /* Lists the values of a name, or the names if it is NULL: either those that the selected series
  * have, or each one for which such a series is found, whichever is cheaper. */
-static enum tide_err symbols_list(struct listing *l, const struct tide__symbol *name)
+static enum tide_err symbols_list(struct listing *l, const struct tide_block_symbol *name)
 {
-    const struct tide__block_index *index = &l->reader.block->index;
-    const struct tide__btree *tree = name == NULL ? &index->names : &index->pairs;
+    const struct tide_block_index *index = &l->reader.block->index;
+    const struct tide_btree *tree = name == NULL ? &index->names : &index->pairs;
     const uint64_t pairs = name == NULL ? index->pair_count : name->pairs.end - name->pairs.first;
     enum tide_err err;
 
     l->has_all = l->candidates.numbers == index->series_count && l->select->hashes == NULL;
-    if (!l->has_all && tide__series_scan_cost(&l->candidates) < pairs * PROBE_COST) {
+    if (!l->has_all && tide_block_series_scan_cost(&l->candidates) < pairs * PROBE_COST) {
         err = tide__index_filter(&l->reader, l->select, UINT64_MAX, &l->candidates);
         if (err == TIDE_OK)
-            err = tide__series_symbols(&l->reader, &l->candidates, name, &l->ids);
-        return err == TIDE_OK ? symbols_each(&l->reader, tree, &l->ids, symbol_emit, l) : err;
+            err = tide_block_series_symbols(&l->reader, &l->candidates, name, &l->ids);
+        return err == TIDE_OK ? tide_block_symbols_each(&l->reader, tree, &l->ids, symbol_emit, l)
+                              : err;
     }
-    tide__postings_begin(&l->postings, &l->reader, name == NULL ? &l->some : &l->ids,
-                         &l->candidates);
-    err = name == NULL ? tide__ranges_add(&l->ids, 0, index->name_count)
-                       : tide__ranges_add(&l->ids, name->pairs.first, name->pairs.end);
+    tide_block_postings_begin(&l->postings, &l->reader, name == NULL ? &l->some : &l->ids,
+                              &l->candidates);
+    err = name == NULL ? tide_ranges_add(&l->ids, 0, index->name_count)
+                       : tide_ranges_add(&l->ids, name->pairs.first, name->pairs.end);
     if (err == TIDE_OK)
-        err = symbols_each(&l->reader, tree, &l->ids, name == NULL ? name_try : value_try, l);
-    tide__btree_release(&l->postings.cursor);
+        err = tide_block_symbols_each(&l->reader, tree, &l->ids,
+                                      name == NULL ? name_try : value_try, l);
+    tide_btree_release(&l->postings.cursor);
     return err;
 }
 
@@ -139,7 +115,7 @@ enum tide_err tide_block_list(struct tide_block *block, const struct tide_select
                               tide_string_sink sink, void *sink_context)
 {
     struct tide_diag diag = {""};
-    struct listing l = {.reader = {block, limits, &diag},
+    struct listing l = {.reader = {&block->file, limits, &diag},
                         .select = select,
                         .times = tide__time_filter_of(&block->info, select),
                         .ids.limits = limits,
@@ -147,16 +123,16 @@ enum tide_err tide_block_list(struct tide_block *block, const struct tide_select
                         .hits.limits = limits,
                         .sink = sink,
                         .context = sink_context};
-    struct tide__symbol symbol = {.id = 0};
-    enum tide_err err = name.len == 0 ? TIDE_OK : tide__index_name(&l.reader, name, &symbol);
+    struct tide_block_symbol symbol = {.id = 0};
+    enum tide_err err = name.len == 0 ? TIDE_OK : tide_block_index_name(&l.reader, name, &symbol);
 
-    if (err == TIDE_OK && symbol.id != TIDE__INDEX_NONE)
+    if (err == TIDE_OK && symbol.id != TIDE_BLOCK_INDEX_NONE)
         err = tide__index_candidates(&l.reader, select, &l.candidates);
     if (err == TIDE_OK && l.candidates.count > 0)
         err = symbols_list(&l, name.len == 0 ? NULL : &symbol);
-    tide__ranges_deinit(&l.candidates);
-    tide__ranges_deinit(&l.ids);
-    tide__ranges_deinit(&l.some);
-    tide__ranges_deinit(&l.hits);
+    tide_ranges_deinit(&l.candidates);
+    tide_ranges_deinit(&l.ids);
+    tide_ranges_deinit(&l.some);
+    tide_ranges_deinit(&l.hits);
     return tide__index_result(&l.reader, err == TIDE_END ? TIDE_OK : err);
 }

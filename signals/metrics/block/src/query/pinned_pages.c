@@ -17,10 +17,10 @@ void tide__pins_init(struct tide__pins *pins, struct tide_block *block)
                                 .columns = {.block = block, .root = block->columns}};
 }
 
-static void unpin(struct tide__pins *pins, struct tide__cached *page)
+static void unpin(struct tide__pins *pins, struct tide_cached_page *page)
 {
     pins->bytes -= page->memory_bytes;
-    tide__page_unref(page);
+    tide_page_unref(page);
 }
 
 static void group_release(struct tide__pins *pins)
@@ -62,17 +62,18 @@ void tide__pins_deinit(struct tide__pins *pins)
     tide_mem_free(pins->displaced);
 }
 
-static enum tide_err load(struct tide__pins *pins, const struct tide__page_type *type,
-                          struct tide__extent extent, struct tide__cached **out,
+static enum tide_err load(struct tide__pins *pins, const struct tide_page_type *type,
+                          struct tide_extent extent, struct tide_cached_page **out,
                           struct tide_diag *diag)
 {
     enum tide_err err;
 
-    *out = tide__page_find(pins->samples.block, type, extent.offset);
+    *out = tide_page_find(&pins->samples.block->file, type, extent.offset);
     if (*out != NULL)
         return TIDE_OK;
     err = pins->missed == NULL ? TIDE_OK : pins->missed(pins->context, diag);
-    return err == TIDE_OK ? tide__page_load(pins->samples.block, type, extent, out, diag) : err;
+    return err == TIDE_OK ? tide_page_load(&pins->samples.block->file, type, extent, out, diag)
+                          : err;
 }
 
 /* ---- Samples ---- */
@@ -86,15 +87,15 @@ static struct tide__page *converted(struct tide_block *block, struct tide__page 
         atomic_load_explicit(&page->base.uses, memory_order_relaxed) < USES_TO_CONVERT ||
         tide__page_convert(page, &other) != TIDE_OK) /* Without memory, it stays as it is. */
         return page;
-    tide__page_replace(block, &page->base, &other->base);
-    tide__page_unref(&page->base);
+    tide_page_replace(&block->file, &page->base, &other->base);
+    tide_page_unref(&page->base);
     return other;
 }
 
 static enum tide_err page_pin(struct tide__pins *pins, const struct tide__table_entry *entry,
                               struct tide_diag *diag)
 {
-    struct tide__cached *cached;
+    struct tide_cached_page *cached;
     struct tide__page *page;
     enum tide_err err = load(pins, &tide__sample_page_type, entry->extent, &cached, diag);
 
@@ -157,9 +158,9 @@ enum tide_err tide__pins_seek(struct tide__pins *pins, uint32_t series, struct t
 static enum tide_err slot_fill(struct tide__pins *pins, struct tide__column_slot *slot,
                                uint32_t number, struct tide_diag *diag)
 {
-    struct tide__cached *page;
+    struct tide_cached_page *page;
     enum tide_err err = tide_mem_grow((void **)&pins->displaced, &pins->displaced_capacity,
-                                      pins->displaced_count + 1, sizeof(struct tide__cached *));
+                                      pins->displaced_count + 1, sizeof(struct tide_cached_page *));
 
     if (err == TIDE_OK)
         err = tide__table_seek(&pins->columns, number, diag);

@@ -86,12 +86,12 @@ void tide__set_begin(struct tide__block_set *set, struct tide_block *block,
     set->id = atomic_fetch_add_explicit(&sets, 1, memory_order_relaxed);
     set->block = tide_block_ref(block);
     set->limits = limits;
-    tide__cache_count_sets(block->owner.cache, 1);
+    tide_block_cache_count_sets(block->file.owner.cache, 1);
 }
 
 void tide__set_end(struct tide__block_set *set)
 {
-    tide__cache_count_sets(set->block->owner.cache, -1);
+    tide_block_cache_count_sets(set->block->file.owner.cache, -1);
     tide_block_unref(set->block);
 }
 

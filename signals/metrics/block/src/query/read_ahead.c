@@ -16,7 +16,7 @@ struct ahead {
     struct tide__table_cursor table;
     int64_t mint_ms, maxt_ms;
     uint64_t bytes_max;
-    struct tide__extent *extents;
+    struct tide_extent *extents;
     size_t extent_count, extent_capacity;
     uint32_t *numbers; /* Pages of columns. */
     size_t number_count, number_capacity;
@@ -24,7 +24,7 @@ struct ahead {
     struct tide_diag *diag;
 };
 
-static enum tide_err extent_add(struct ahead *a, struct tide__extent extent)
+static enum tide_err extent_add(struct ahead *a, struct tide_extent extent)
 {
     const enum tide_err err = tide_mem_grow((void **)&a->extents, &a->extent_capacity,
                                             a->extent_count + 1, sizeof(*a->extents));
@@ -70,8 +70,8 @@ static enum tide_err samples_prefetch(struct ahead *a, const uint32_t *series, s
     if (err != TIDE_OK)
         return err;
     *count = done;
-    return tide__pages_prefetch(a->block, &tide__sample_page_type, a->extents, a->extent_count,
-                                a->diag);
+    return tide_page_prefetch(&a->block->file, &tide__sample_page_type, a->extents, a->extent_count,
+                              a->diag);
 }
 
 /* Collects the pages of columns that a series needs for a page of samples. */
@@ -112,14 +112,14 @@ static enum tide_err columns_find(struct ahead *a, const uint32_t *series, size_
         err = group_seek(a, series + done, *count - done, &taken);
         for (size_t i = 0; err == TIDE_OK && i < a->table.group_count; i++) {
             const struct tide__table_entry *entry = &a->table.group[i];
-            struct tide__cached *page =
+            struct tide_cached_page *page =
                 in_range(a, entry)
-                    ? tide__page_peek(a->block, &tide__sample_page_type, entry->extent.offset)
+                    ? tide_page_peek(&a->block->file, &tide__sample_page_type, entry->extent.offset)
                     : NULL;
 
             for (size_t k = 0; err == TIDE_OK && page != NULL && k < taken; k++)
                 err = columns_collect(a, (const struct tide__page *)page, series[done + k]);
-            tide__page_unref(page);
+            tide_page_unref(page);
         }
     }
     *count = done;
@@ -149,8 +149,8 @@ static enum tide_err columns_prefetch(struct ahead *a)
     }
     if (err != TIDE_OK)
         return err;
-    return tide__pages_prefetch(a->block, &tide__column_page_type, a->extents, a->extent_count,
-                                a->diag);
+    return tide_page_prefetch(&a->block->file, &tide__column_page_type, a->extents, a->extent_count,
+                              a->diag);
 }
 
 enum tide_err tide__samples_prefetch(struct tide_block *block, const uint32_t *series,
@@ -161,7 +161,7 @@ enum tide_err tide__samples_prefetch(struct tide_block *block, const uint32_t *s
                       .table = {.block = block, .root = block->samples},
                       .mint_ms = mint_ms,
                       .maxt_ms = maxt_ms,
-                      .bytes_max = tide__prefetch_bytes(block),
+                      .bytes_max = tide_page_prefetch_bytes(&block->file),
                       .diag = diag};
     enum tide_err err = samples_prefetch(&a, series, count);
 

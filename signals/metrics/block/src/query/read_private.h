@@ -15,7 +15,7 @@ struct tide__block_set {
     /* Above 0 only for a cursor: reading a series that may take more is TIDE_ERR_TOO_LARGE. */
     uint64_t series_bytes_max;
     atomic_bool failed; /* Samples could not be read, and that has been logged. */
-    struct tide__ranges series;
+    struct tide_ranges series;
     uint64_t *sorted; /* Order key << 32 | series. NULL: the set has the order of the block. */
     _Atomic(struct tide__label_reader *) label_reader; /* Kept between calls, or NULL. */
     pthread_mutex_t lock;            /* Guards the next four. No other lock is taken under it. */

@@ -28,8 +28,7 @@ static enum tide_err column_read(struct tide_reader *r, struct tide__column *out
     return TIDE_OK;
 }
 
-static enum tide_err column_page_parse(const struct tide_block *block, struct tide_slice raw,
-                                       struct tide__cached **out)
+static enum tide_err column_page_parse(struct tide_slice raw, struct tide_cached_page **out)
 {
     struct tide__column columns[TIDE__PAGE_COLUMNS_MAX];
     struct tide_reader r = tide_reader(raw);
@@ -38,7 +37,6 @@ static enum tide_err column_page_parse(const struct tide_block *block, struct ti
     uint8_t *content;
     size_t bytes;
 
-    (void)block;
     do {
         if (count == TIDE__PAGE_COLUMNS_MAX || column_read(&r, &columns[count++]) != TIDE_OK)
             return TIDE_ERR_CORRUPT;
@@ -58,8 +56,8 @@ static enum tide_err column_page_parse(const struct tide_block *block, struct ti
     return TIDE_OK;
 }
 
-const struct tide__page_type tide__column_page_type = {.name = "a page of timestamps",
-                                                       .parse = column_page_parse};
+const struct tide_page_type tide__column_page_type = {.name = "a page of timestamps",
+                                                      .parse = column_page_parse};
 
 void tide__column_decode(const struct tide__column *c, int64_t *times_ms)
 {
@@ -189,14 +187,12 @@ static enum tide_err columns_read(struct tide_reader *r, struct tide__page *page
     return tide_get_ok(r);
 }
 
-static enum tide_err sample_page_parse(const struct tide_block *block, struct tide_slice raw,
-                                       struct tide__cached **out)
+static enum tide_err sample_page_parse(struct tide_slice raw, struct tide_cached_page **out)
 {
     struct tide_reader r = tide_reader(raw);
     struct tide__page head, *page;
     size_t content_bytes;
 
-    (void)block;
     /* Each series, chunk and column takes at least a byte of the page. */
     head.first_series = number(&r, UINT32_MAX);
     head.series = number(&r, raw.len);
@@ -221,8 +217,8 @@ static enum tide_err sample_page_parse(const struct tide_block *block, struct ti
     return TIDE_OK;
 }
 
-const struct tide__page_type tide__sample_page_type = {.name = "a page of samples",
-                                                       .parse = sample_page_parse};
+const struct tide_page_type tide__sample_page_type = {.name = "a page of samples",
+                                                      .parse = sample_page_parse};
 
 /* ---- Chunks ---- */
 

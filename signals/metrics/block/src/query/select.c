@@ -8,15 +8,15 @@
 #define UNCERTAIN_SERIES_MAX 65536u
 
 struct filtering {
-    const struct tide__index_reader *reader;
+    const struct tide_block_index_reader *reader;
     const struct tide_select *select;
     struct tide__time_filter times;
     uint64_t enough;
-    struct tide__ranges kept, uncertain;
+    struct tide_ranges kept, uncertain;
 };
 
-static enum tide_err rows_filter(void *context, const struct tide__btree_node *leaf, uint32_t row,
-                                 struct tide__range series)
+static enum tide_err rows_filter(void *context, const struct tide_btree_node *leaf, uint32_t row,
+                                 struct tide_range series)
 {
     struct filtering *f = context;
     const struct tide_hash_range *hashes = f->select->hashes;
@@ -26,19 +26,19 @@ static enum tide_err rows_filter(void *context, const struct tide__btree_node *l
         const enum tide__presence presence = tide__series_test(&f->times, hashes, leaf, row);
 
         if (presence != TIDE__ABSENT)
-            err = tide__ranges_add(presence == TIDE__PRESENT ? &f->kept : &f->uncertain, n, n + 1);
+            err = tide_ranges_add(presence == TIDE__PRESENT ? &f->kept : &f->uncertain, n, n + 1);
     }
     return err == TIDE_OK && f->kept.numbers >= f->enough ? TIDE_END : err;
 }
 
 /* Keeps those of some series that have a sample in the range. Empties `series`. */
-static enum tide_err samples_filter(struct filtering *f, struct tide__ranges *series)
+static enum tide_err samples_filter(struct filtering *f, struct tide_ranges *series)
 {
-    const struct tide_block_info *info = &f->reader->block->info;
+    const struct tide_block_info *info = &tide_block_of(f->reader->block)->info;
     const struct tide_select *select = f->select;
     struct tide__block_set *set;
     bool *present;
-    enum tide_err err = tide__set_new(f->reader->block, series, &set);
+    enum tide_err err = tide__set_new(tide_block_of(f->reader->block), series, &set);
 
     if (err != TIDE_OK)
         return err;
@@ -54,7 +54,7 @@ static enum tide_err samples_filter(struct filtering *f, struct tide__ranges *se
 
         tide__set_numbers(set, i, 1, &n);
         if (present[i])
-            err = tide__ranges_add(&f->kept, n, n + 1);
+            err = tide_ranges_add(&f->kept, n, n + 1);
     }
     tide_mem_free(present);
     set->base.ops->free(&set->base);
@@ -64,34 +64,35 @@ static enum tide_err samples_filter(struct filtering *f, struct tide__ranges *se
 /* Decides about the uncertain series in growing batches, since the first may be enough. */
 static enum tide_err uncertain_filter(struct filtering *f)
 {
-    struct tide__ranges batch = {.limits = f->reader->limits};
+    struct tide_ranges batch = {.limits = f->reader->limits};
     uint64_t size = f->enough < UNCERTAIN_SERIES_MAX ? f->enough : UNCERTAIN_SERIES_MAX;
     uint64_t left = f->uncertain.numbers;
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < f->uncertain.count; i++) {
-        const struct tide__range range = tide__ranges_at(&f->uncertain, i);
+        const struct tide_range range = tide_ranges_at(&f->uncertain, i);
 
         for (uint32_t n = range.first;
              err == TIDE_OK && n < range.end && f->kept.numbers < f->enough; n++) {
-            err = tide__ranges_add(&batch, n, n + 1);
+            err = tide_ranges_add(&batch, n, n + 1);
             if (err != TIDE_OK || (--left > 0 && batch.numbers < size))
                 continue;
             err = samples_filter(f, &batch);
             size = size < UNCERTAIN_SERIES_MAX / 2 ? 2 * size : UNCERTAIN_SERIES_MAX;
         }
     }
-    tide__ranges_deinit(&batch);
-    return err == TIDE_OK ? tide__ranges_sort(&f->kept) : err;
+    tide_ranges_deinit(&batch);
+    return err == TIDE_OK ? tide_ranges_sort(&f->kept) : err;
 }
 
-enum tide_err tide__index_filter(const struct tide__index_reader *reader,
+enum tide_err tide__index_filter(const struct tide_block_index_reader *reader,
                                  const struct tide_select *select, uint64_t enough,
-                                 struct tide__ranges *series)
+                                 struct tide_ranges *series)
 {
     struct filtering f = {.reader = reader,
                           .select = select,
-                          .times = tide__time_filter_of(&reader->block->info, select),
+                          .times =
+                              tide__time_filter_of(&tide_block_of(reader->block)->info, select),
                           .enough = enough,
                           .kept.limits = reader->limits,
                           .uncertain.limits = reader->limits};
@@ -99,43 +100,45 @@ enum tide_err tide__index_filter(const struct tide__index_reader *reader,
 
     if (f.times.takes_all && select->hashes == NULL)
         return TIDE_OK;
-    err = tide__series_scan(reader, series, rows_filter, &f);
+    err = tide_block_series_scan(reader, series, rows_filter, &f);
     if (err == TIDE_OK && f.uncertain.count > 0)
         err = uncertain_filter(&f);
-    tide__ranges_move(series, &f.kept);
-    tide__ranges_deinit(&f.uncertain);
+    tide_ranges_move(series, &f.kept);
+    tide_ranges_deinit(&f.uncertain);
     return err;
 }
 
-enum tide_err tide__index_candidates(const struct tide__index_reader *reader,
-                                     const struct tide_select *select, struct tide__ranges *out)
+enum tide_err tide__index_candidates(const struct tide_block_index_reader *reader,
+                                     const struct tide_select *select, struct tide_ranges *out)
 {
     enum tide_err err;
 
-    *out = (struct tide__ranges){.limits = reader->limits};
-    if (tide__time_filter_of(&reader->block->info, select).takes_none)
+    *out = (struct tide_ranges){.limits = reader->limits};
+    if (tide__time_filter_of(&tide_block_of(reader->block)->info, select).takes_none)
         return TIDE_OK;
-    err = tide__ranges_add(out, 0, reader->block->index.series_count);
-    return err == TIDE_OK ? tide__index_match(reader, select->matchers, select->matcher_count, out)
-                          : err;
+    err = tide_ranges_add(out, 0, reader->block->index.series_count);
+    return err == TIDE_OK
+               ? tide_block_index_match(reader, select->matchers, select->matcher_count, out)
+               : err;
 }
 
 /* Removes the series that a tombstone matches. */
-static enum tide_err tombstone_apply(const struct tide__index_reader *reader,
+static enum tide_err tombstone_apply(const struct tide_block_index_reader *reader,
                                      const struct tide_tombstone *tombstone,
-                                     struct tide__ranges *series)
+                                     struct tide_ranges *series)
 {
-    struct tide__ranges hidden = {.limits = reader->limits};
+    struct tide_ranges hidden = {.limits = reader->limits};
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < series->count; i++)
-        err = tide__ranges_add(&hidden, tide__ranges_at(series, i).first,
-                               tide__ranges_at(series, i).end);
+        err = tide_ranges_add(&hidden, tide_ranges_at(series, i).first,
+                              tide_ranges_at(series, i).end);
     if (err == TIDE_OK)
-        err = tide__index_match(reader, tombstone->matchers, tombstone->matcher_count, &hidden);
+        err =
+            tide_block_index_match(reader, tombstone->matchers, tombstone->matcher_count, &hidden);
     if (err == TIDE_OK)
-        err = tide__ranges_subtract(series, &hidden);
-    tide__ranges_deinit(&hidden);
+        err = tide_ranges_subtract(series, &hidden);
+    tide_ranges_deinit(&hidden);
     return err;
 }
 
@@ -146,9 +149,9 @@ enum tide_err tide_block_select_without(struct tide_block *block, const struct t
 {
     const uint64_t limit = select->limit > 0 ? select->limit : UINT64_MAX;
     struct tide_diag diag;
-    const struct tide__index_reader reader = {block, limits, &diag};
+    const struct tide_block_index_reader reader = {&block->file, limits, &diag};
     struct tide__block_set *set;
-    struct tide__ranges series;
+    struct tide_ranges series;
     enum tide_err err;
 
     diag.text[0] = '\0';
@@ -158,7 +161,7 @@ enum tide_err tide_block_select_without(struct tide_block *block, const struct t
     if (err == TIDE_OK)
         err = tide__index_filter(&reader, select, select->any_order ? limit : UINT64_MAX, &series);
     if (err != TIDE_OK) {
-        tide__ranges_deinit(&series);
+        tide_ranges_deinit(&series);
         return tide__index_result(&reader, err);
     }
     err = tide__set_new(block, &series, &set);

@@ -15,102 +15,73 @@ static size_t batch_count(size_t left)
 }
 
 /* Returns the series to read ahead. A sorted set jumps between pages, so it would not use them. */
-static const struct tide__ranges *series_ahead(const struct tide__block_set *set)
+static const struct tide_ranges *series_ahead(const struct tide__block_set *set)
 {
     return set->sorted == NULL ? &set->series : NULL;
 }
 
-static struct tide__btree_cursor series_cursor(const struct tide__block_set *set,
-                                               const struct tide__index_reader *reader)
+static struct tide_btree_cursor series_cursor(const struct tide__block_set *set,
+                                              const struct tide_block_index_reader *reader)
 {
-    return (struct tide__btree_cursor){
-        .reader = reader, .tree = &set->block->index.series, .wanted = series_ahead(set)};
+    return (struct tide_btree_cursor){
+        .reader = reader, .tree = &set->block->file.index.series, .wanted = series_ahead(set)};
 }
 
 /* ---- The reader ---- */
 
-/* Gets the pairs of a column's name, and leaves `names` on it. */
-static enum tide_err name_seek(struct tide__btree_cursor *names, const struct tide__packed *column,
-                               uint32_t *row, struct tide__range *pairs)
-{
-    const enum tide_err err = tide__btree_seek_row(names, column->tag, row);
-
-    *pairs = (struct tide__range){0, 0};
-    if (err != TIDE_OK)
-        return err;
-    pairs->first = (uint32_t)tide__btree_get(names->leaf, TIDE__NAME_FIRST_PAIR, *row);
-    pairs->end = pairs->first + (uint32_t)tide__btree_get(names->leaf, TIDE__NAME_PAIRS, *row);
-    return TIDE_OK;
-}
-
 /* Adds the pages with the values of the following series. Errors show when they are read. */
-static void values_ahead(void *context, struct tide__btree_prefetch *prefetch, uint64_t key)
+static void values_ahead(void *context, struct tide_btree_prefetch *prefetch, uint64_t key)
 {
     const struct tide__label_reader *lr = context;
-    const struct tide__index_reader quiet = {lr->reader.block, lr->reader.limits, NULL};
+    const struct tide_block_index_reader quiet = {lr->base.reader.block, lr->base.reader.limits,
+                                                  NULL};
     const size_t left = lr->set->base.count - lr->position;
     const size_t count = left < AHEAD_SERIES ? left : AHEAD_SERIES;
-    struct tide__btree_cursor series = series_cursor(lr->set, &quiet);
-    struct tide__btree_cursor names = {.reader = &quiet, .tree = lr->names.tree};
+    struct tide_btree_cursor series = series_cursor(lr->set, &quiet);
+    struct tide_btree_cursor names = {.reader = &quiet, .tree = lr->base.names.tree};
     uint32_t numbers[AHEAD_SERIES], row, name_row;
     enum tide_err err = TIDE_OK;
 
     (void)key;
     tide__set_numbers(lr->set, lr->position, count, numbers);
-    for (size_t i = 0; err == TIDE_OK && i < count && !tide__btree_prefetch_is_full(prefetch);
-         i++) {
+    for (size_t i = 0; err == TIDE_OK && i < count && !tide_btree_prefetch_is_full(prefetch); i++) {
         struct tide_reader inlined = {.failed = false};
 
-        err = tide__btree_seek_row(&series, numbers[i], &row);
-        if (err == TIDE_OK && lr->name == TIDE__INDEX_NONE)
-            inlined = tide_reader(tide__btree_text(series.leaf, row));
-        for (uint32_t c = TIDE__SERIES_LABELS; err == TIDE_OK && c < series.leaf->column_count;
+        err = tide_btree_seek_row(&series, numbers[i], &row);
+        if (err == TIDE_OK && lr->name == TIDE_BLOCK_INDEX_NONE)
+            inlined = tide_reader(tide_btree_text(series.leaf, row));
+        for (uint32_t c = TIDE_BLOCK_SERIES_LABELS; err == TIDE_OK && c < series.leaf->column_count;
              c++) {
-            const struct tide__packed *column = &series.leaf->columns[c];
-            const uint64_t value = tide__packed_get(column, row);
-            struct tide__range pairs;
+            const struct tide_packed *column = &series.leaf->columns[c];
+            const uint64_t value = tide_packed_get(column, row);
+            struct tide_range pairs;
 
-            if (value == 0 || (lr->name != TIDE__INDEX_NONE && lr->name != column->tag) ||
-                tide__inline_value(&inlined, column->tag).len > 0)
+            if (value == 0 || (lr->name != TIDE_BLOCK_INDEX_NONE && lr->name != column->tag) ||
+                tide_block_inline_value(&inlined, column->tag).len > 0)
                 continue;
-            err = name_seek(&names, column, &name_row, &pairs);
-            (void)tide__btree_prefetch_add(
-                prefetch, &(struct tide__btree_target){.first = pairs.first + value - 1});
+            err = tide_block_label_name_seek(&names, column, &name_row, &pairs);
+            (void)tide_btree_prefetch_add(
+                prefetch, &(struct tide_btree_target){.first = pairs.first + value - 1});
         }
     }
-    tide__btree_release(&series);
-    tide__btree_release(&names);
+    tide_btree_release(&series);
+    tide_btree_release(&names);
 }
 
 void tide__label_reader_init(struct tide__label_reader *lr, const struct tide__block_set *set,
                              struct tide_diag *diag)
 {
-    const struct tide__block_index *index = &set->block->index;
-
-    *lr = (struct tide__label_reader){.reader = {set->block, set->limits, diag},
-                                      .set = set,
-                                      .name = TIDE__INDEX_NONE,
-                                      .series = series_cursor(set, &lr->reader),
-                                      .names = {.reader = &lr->reader, .tree = &index->names}};
-    for (size_t i = 0; i < TIDE__LABEL_CURSORS; i++) {
-        lr->pairs[i].reader = &lr->reader;
-        lr->pairs[i].tree = &index->pairs;
+    tide_block_labels_init(&lr->base,
+                           (struct tide_block_index_reader){&set->block->file, set->limits, diag});
+    lr->set = set;
+    lr->position = 0;
+    lr->name = TIDE_BLOCK_INDEX_NONE;
+    lr->base.series.wanted = series_ahead(set);
+    for (size_t i = 0; i < TIDE_BLOCK_LABEL_CURSORS; i++) {
         /* Looking ahead takes longer than reading a page of a local file. */
-        lr->pairs[i].ahead = set->block->file.remote ? values_ahead : NULL;
-        lr->pairs[i].context = lr;
+        lr->base.pairs[i].ahead = set->block->file.blob.remote ? values_ahead : NULL;
+        lr->base.pairs[i].context = lr;
     }
-}
-
-void tide__label_reader_deinit(struct tide__label_reader *lr)
-{
-    tide__btree_release(&lr->series);
-    tide__btree_release(&lr->names);
-    for (size_t i = 0; i < TIDE__LABEL_CURSORS; i++)
-        tide__btree_release(&lr->pairs[i]);
-    for (size_t i = 0; i < lr->capacity; i++)
-        tide_buf_deinit(&lr->last[i].text);
-    tide_mem_free(lr->last);
-    tide_mem_free(lr->labels);
 }
 
 enum tide_err tide__label_reader_seek(struct tide__label_reader *lr, size_t position, uint32_t *row)
@@ -118,104 +89,9 @@ enum tide_err tide__label_reader_seek(struct tide__label_reader *lr, size_t posi
     uint32_t number;
 
     lr->position = position;
-    lr->series.wanted = series_ahead(lr->set);
+    lr->base.series.wanted = series_ahead(lr->set);
     tide__set_numbers(lr->set, position, 1, &number);
-    return tide__btree_seek_row(&lr->series, number, row);
-}
-
-/* Gets the value of a pair, which is valid while the cursor stays on its leaf. */
-static enum tide_err value_read(struct tide__btree_cursor *cursor, uint32_t pair,
-                                struct tide_slice *out)
-{
-    uint32_t row;
-    const enum tide_err err = tide__btree_seek_row(cursor, pair, &row);
-
-    *out = err == TIDE_OK ? tide__btree_text(cursor->leaf, row) : (struct tide_slice){NULL, 0};
-    return err != TIDE_OK || out->len > 0 ? err
-                                          : tide__index_corrupt(cursor->reader, "a value is empty");
-}
-
-/* Makes room for the labels of any series in lr->series. */
-static enum tide_err labels_reserve(struct tide__label_reader *lr)
-{
-    const size_t count = lr->series.leaf->column_count - TIDE__SERIES_LABELS;
-    struct tide_label *labels;
-    struct tide__last_label *last;
-
-    if (count <= lr->capacity)
-        return TIDE_OK;
-    labels = tide_mem_realloc(lr->labels, count * sizeof(*labels));
-    if (labels == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    lr->labels = labels;
-    last = tide_mem_realloc(lr->last, count * sizeof(*last));
-    if (last == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    lr->last = last;
-    memset(last + lr->capacity, 0, (count - lr->capacity) * sizeof(*last));
-    lr->capacity = count;
-    return TIDE_OK;
-}
-
-/* Makes label i that of a column with a value other than 0. text is its inline value, or empty. */
-static enum tide_err label_read(struct tide__label_reader *lr, size_t i,
-                                const struct tide__packed *column, uint64_t value,
-                                struct tide_slice text)
-{
-    struct tide__last_label *last = &lr->last[i];
-    size_t name_len;
-    uint32_t row, pair;
-    enum tide_err err = TIDE_OK;
-
-    if (last->value != 0 && last->name == column->tag) {
-        last->text.len = lr->labels[i].name.len;
-    } else {
-        tide_buf_reset(&last->text);
-        last->name = column->tag;
-        err = name_seek(&lr->names, column, &row, &last->pairs);
-        if (err == TIDE_OK)
-            tide_buf_slice(&last->text, tide__btree_text(lr->names.leaf, row));
-    }
-    last->value = last->fingerprint = 0;
-    name_len = last->text.len;
-    if (err == TIDE_OK)
-        err = tide__label_pair(&lr->reader, last->pairs, value, &pair);
-    if (err == TIDE_OK && text.len == 0)
-        err = value_read(&lr->pairs[i % TIDE__LABEL_CURSORS], pair, &text);
-    if (err != TIDE_OK)
-        return err;
-    tide_buf_slice(&last->text, text);
-    if (last->text.failed)
-        return TIDE_ERR_NO_MEMORY;
-    last->value = value;
-    lr->labels[i] =
-        (struct tide_label){{last->text.ptr, name_len}, {last->text.ptr + name_len, text.len}};
-    return TIDE_OK;
-}
-
-enum tide_err tide__label_reader_get(struct tide__label_reader *lr, uint32_t row,
-                                     struct tide_labels *out)
-{
-    const struct tide__btree_node *leaf = lr->series.leaf;
-    struct tide_reader inlined = tide_reader(tide__btree_text(leaf, row));
-    size_t count = 0;
-    enum tide_err err = labels_reserve(lr);
-
-    for (uint32_t c = TIDE__SERIES_LABELS; err == TIDE_OK && c < leaf->column_count; c++) {
-        const struct tide__packed *column = &leaf->columns[c];
-        const uint64_t value = tide__packed_get(column, row);
-        struct tide_slice text = {NULL, 0};
-
-        if (value == 0)
-            continue;
-        if (inlined.rest.len > 0)
-            text = tide__inline_value(&inlined, column->tag);
-        if (lr->last[count].value != value || lr->last[count].name != column->tag)
-            err = label_read(lr, count, column, value, text);
-        count++;
-    }
-    *out = (struct tide_labels){lr->labels, count};
-    return err;
+    return tide_btree_seek_row(&lr->base.series, number, row);
 }
 
 /* ---- All labels of a series ---- */
@@ -223,7 +99,7 @@ enum tide_err tide__label_reader_get(struct tide__label_reader *lr, uint32_t row
 static void reader_free(struct tide__label_reader *lr)
 {
     if (lr != NULL)
-        tide__label_reader_deinit(lr);
+        tide_block_labels_deinit(&lr->base);
     tide_mem_free(lr);
 }
 
@@ -236,15 +112,15 @@ static enum tide_err labels_copy(const struct tide__label_reader *lr, struct tid
     uint8_t *text;
 
     for (size_t i = 0; i < labels->count; i++)
-        bytes += lr->last[i].text.len;
+        bytes += lr->base.last[i].text.len;
     pairs = tide_arena_alloc(arena, bytes);
     if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
     text = (uint8_t *)(pairs + labels->count);
     for (size_t i = 0; i < labels->count; i++) {
-        const size_t name_len = lr->labels[i].name.len, len = lr->last[i].text.len;
+        const size_t name_len = lr->base.labels[i].name.len, len = lr->base.last[i].text.len;
 
-        memcpy(text, lr->last[i].text.ptr, len);
+        memcpy(text, lr->base.last[i].text.ptr, len);
         pairs[i] = (struct tide_label){{text, name_len}, {text + name_len, len - name_len}};
         text += len;
     }
@@ -269,14 +145,14 @@ enum tide_err tide__set_labels(struct tide_series_set *base, size_t i, struct ti
             return TIDE_ERR_NO_MEMORY;
         tide__label_reader_init(lr, set, NULL);
     }
-    lr->reader.diag = &diag;
+    lr->base.reader.diag = &diag;
     err = tide__label_reader_seek(lr, i, &row);
     if (err == TIDE_OK)
-        err = tide__label_reader_get(lr, row, out);
+        err = tide_block_labels_get(&lr->base, row, out);
     if (err == TIDE_OK)
         err = labels_copy(lr, arena, out);
-    err = tide__index_result(&lr->reader, err);
-    lr->reader.diag = NULL;
+    err = tide__index_result(&lr->base.reader, err);
+    lr->base.reader.diag = NULL;
     if (i + 1 < base->count) /* Its pages are probably needed again. */
         lr = atomic_exchange(&set->label_reader, lr);
     reader_free(lr);
@@ -342,7 +218,7 @@ static enum tide_err value_keep_locked(struct tide__block_set *set, struct tide_
         enum tide_err err;
 
         pthread_mutex_unlock(&set->lock);
-        err = value_read(&lr->pairs[0], pair, out);
+        err = tide_block_label_value_read(&lr->base.pairs[0], pair, out);
         pthread_mutex_lock(&set->lock);
         if (err == TIDE_OK && 2 * set->value_count >= set->value_slots)
             err = values_grow_locked(set);
@@ -364,24 +240,24 @@ static enum tide_err value_keep_locked(struct tide__block_set *set, struct tide_
 }
 
 /* Replaces the numbers of series by their pairs of a name. */
-static enum tide_err pairs_get(struct tide__label_reader *lr, const struct tide__symbol *name,
+static enum tide_err pairs_get(struct tide__label_reader *lr, const struct tide_block_symbol *name,
                                uint32_t *items, size_t count)
 {
-    const struct tide__packed *column = NULL;
+    const struct tide_packed *column = NULL;
     uint64_t end = 0; /* Of the leaf that `column` is in. */
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         uint32_t row;
 
-        err = tide__btree_seek_row(&lr->series, items[i], &row);
+        err = tide_btree_seek_row(&lr->base.series, items[i], &row);
         if (err != TIDE_OK)
             break;
-        if (lr->series.end != end)
-            column = tide__label_column(lr->series.leaf, name->id);
-        end = lr->series.end;
-        err = tide__label_pair(&lr->reader, name->pairs,
-                               column == NULL ? 0 : tide__packed_get(column, row), &items[i]);
+        if (lr->base.series.end != end)
+            column = tide_block_label_column(lr->base.series.leaf, name->id);
+        end = lr->base.series.end;
+        err = tide_block_label_pair(&lr->base.reader, name->pairs,
+                                    column == NULL ? 0 : tide_packed_get(column, row), &items[i]);
     }
     return err;
 }
@@ -391,13 +267,13 @@ enum tide_err tide__set_label_values(struct tide_series_set *base, size_t first,
 {
     struct tide__block_set *set = (struct tide__block_set *)base;
     struct tide__label_reader lr;
-    struct tide__symbol name;
+    struct tide_block_symbol name;
     struct tide_diag diag;
     enum tide_err err;
 
     diag.text[0] = '\0';
     tide__label_reader_init(&lr, set, &diag);
-    err = tide__index_name(&lr.reader, text, &name);
+    err = tide_block_index_name(&lr.base.reader, text, &name);
     lr.name = name.id;
     for (size_t done = 0, here; err == TIDE_OK && done < count; done += here) {
         uint32_t pairs[BATCH_SERIES];
@@ -408,7 +284,7 @@ enum tide_err tide__set_label_values(struct tide_series_set *base, size_t first,
         pthread_mutex_lock(&set->lock);
         for (size_t i = 0; err == TIDE_OK && i < here; i++) {
             lr.position = first + done + i;
-            if (pairs[i] == TIDE__INDEX_NONE)
+            if (pairs[i] == TIDE_BLOCK_INDEX_NONE)
                 out[done + i] = (struct tide_slice){NULL, 0};
             else if (i > 0 && pairs[i] == pairs[i - 1])
                 out[done + i] = out[done + i - 1];
@@ -417,8 +293,8 @@ enum tide_err tide__set_label_values(struct tide_series_set *base, size_t first,
         }
         pthread_mutex_unlock(&set->lock);
     }
-    tide__label_reader_deinit(&lr);
-    return tide__index_result(&lr.reader, err);
+    tide_block_labels_deinit(&lr.base);
+    return tide__index_result(&lr.base.reader, err);
 }
 
 void tide__set_labels_free(struct tide__block_set *set)
@@ -431,16 +307,16 @@ void tide__set_labels_free(struct tide__block_set *set)
 
 /* ---- Hashes ---- */
 
-/* Computes the fingerprint of a row of lr->series. The seed is the same in all calls. */
+/* Computes the fingerprint of a row of lr->base.series. The seed is the same in all calls. */
 static enum tide_err fingerprint_compute(struct tide__label_reader *lr, uint32_t row, uint64_t seed,
                                          uint64_t *out)
 {
     struct tide_labels labels;
-    const enum tide_err err = tide__label_reader_get(lr, row, &labels);
+    const enum tide_err err = tide_block_labels_get(&lr->base, row, &labels);
 
     *out = 0;
     for (size_t i = 0; err == TIDE_OK && i < labels.count; i++) {
-        struct tide__last_label *last = &lr->last[i];
+        struct tide_block_last_label *last = &lr->base.last[i];
 
         if (last->fingerprint == 0)
             last->fingerprint =
@@ -468,7 +344,7 @@ static enum tide_err fingerprints_compute(const struct tide__block_set *set, siz
         if (err == TIDE_OK)
             err = fingerprint_compute(&lr, row, seed, &out[i]);
     }
-    tide__label_reader_deinit(&lr);
+    tide_block_labels_deinit(&lr.base);
     return err;
 }
 
@@ -476,11 +352,11 @@ enum tide_err tide__set_hashes(struct tide_series_set *base, size_t first, size_
                                uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
     const struct tide__block_set *set = (const struct tide__block_set *)base;
-    const bool has_seed =
-        fingerprints != NULL && tide__index_seed_check(seed) == set->block->index.seed_check;
+    const bool has_seed = fingerprints != NULL &&
+                          tide_block_index_seed_check(seed) == set->block->file.index.seed_check;
     struct tide_diag diag;
-    const struct tide__index_reader reader = {set->block, set->limits, &diag};
-    struct tide__btree_cursor cursor = series_cursor(set, &reader);
+    const struct tide_block_index_reader reader = {&set->block->file, set->limits, &diag};
+    struct tide_btree_cursor cursor = series_cursor(set, &reader);
     bool are_stored = has_seed;
     enum tide_err err = TIDE_OK;
 
@@ -491,26 +367,26 @@ enum tide_err tide__set_hashes(struct tide_series_set *base, size_t first, size_
         here = batch_count(count - done);
         tide__set_numbers(set, first + done, here, numbers);
         for (size_t i = 0; i < here;) {
-            struct tide__packed key, fingerprint; /* Copies, which the stores cannot change. */
+            struct tide_packed key, fingerprint; /* Copies, which the stores cannot change. */
             uint32_t leaf_first, rows;
 
-            err = tide__btree_seek_row(&cursor, numbers[i], &row);
+            err = tide_btree_seek_row(&cursor, numbers[i], &row);
             if (err != TIDE_OK)
                 break;
-            key = cursor.leaf->columns[TIDE__SERIES_HASH];
-            fingerprint = cursor.leaf->columns[TIDE__SERIES_FINGERPRINT];
-            are_stored = are_stored && tide__has_fingerprints(cursor.leaf);
+            key = cursor.leaf->columns[TIDE_BLOCK_SERIES_HASH];
+            fingerprint = cursor.leaf->columns[TIDE_BLOCK_SERIES_FINGERPRINT];
+            are_stored = are_stored && tide_block_has_fingerprints(cursor.leaf);
             leaf_first = numbers[i] - row;
             rows = cursor.leaf->rows;
             for (; i < here && (row = numbers[i] - leaf_first) < rows; i++) {
                 if (keys != NULL)
-                    keys[done + i] = (uint32_t)tide__packed_get(&key, row);
+                    keys[done + i] = (uint32_t)tide_packed_get(&key, row);
                 if (fingerprints != NULL)
-                    fingerprints[done + i] = has_seed ? tide__packed_get(&fingerprint, row) : 0;
+                    fingerprints[done + i] = has_seed ? tide_packed_get(&fingerprint, row) : 0;
             }
         }
     }
-    tide__btree_release(&cursor);
+    tide_btree_release(&cursor);
     if (err == TIDE_OK && fingerprints != NULL && !are_stored)
         err = fingerprints_compute(set, first, count, seed, fingerprints, &diag);
     return tide__index_result(&reader, err);

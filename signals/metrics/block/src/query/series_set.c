@@ -28,7 +28,7 @@ void tide__set_numbers(const struct tide__block_set *set, size_t first, size_t c
     TIDE_SEARCH(at, high, mid, set->ends[mid] <= first);
     for (size_t i = first; i < first + count; at++) {
         const size_t end = set->ends[at] < first + count ? set->ends[at] : first + count;
-        const uint32_t distance = tide__ranges_at(&set->series, at).end - set->ends[at];
+        const uint32_t distance = tide_ranges_at(&set->series, at).end - set->ends[at];
 
         for (; i < end; i++)
             out[i - first] = (uint32_t)i + distance;
@@ -49,7 +49,7 @@ static enum tide_err fail(struct tide__block_set *s, enum tide_err err, const ch
                           struct tide_diag *out)
 {
     const struct tide_block_info *info = &s->block->info;
-    const char *name = s->block->file.name == NULL ? "?" : s->block->file.name;
+    const char *name = s->block->file.blob.name == NULL ? "?" : s->block->file.blob.name;
     struct tide_diag diag = {""};
 
     if (why[0] == '\0')
@@ -132,7 +132,7 @@ static void set_prefetch(struct tide_series_set *set, size_t first, size_t count
 {
     struct prefetching p = {set_of(set), first, count, mint_ms, maxt_ms};
 
-    if (count > 0 && p.set->block->file.remote)
+    if (count > 0 && p.set->block->file.blob.remote)
         tide_thread_parallel_for_io(2, prefetch_part, &p);
     else
         prefetch_part(&p, 0);
@@ -180,7 +180,7 @@ static enum tide_err items_sort(struct tide_series_set *set, uint64_t *items, vo
         return err;
     for (size_t i = 0; i < count; i++)
         items[i] = (uint64_t)words[i] << 32 | i;
-    tide__items_sort(items, spare, count);
+    tide_ranges_sort_items(items, spare, count);
     for (size_t first = 0, end; err == TIDE_OK && first < count; first = end) {
         for (end = first + 1; end < count && items[end] >> 32 == items[first] >> 32;)
             end++;
@@ -239,7 +239,7 @@ static void set_free(struct tide_series_set *base)
     if (set == NULL)
         return;
     tide__set_labels_free(set);
-    tide__ranges_deinit(&set->series);
+    tide_ranges_deinit(&set->series);
     if (set->charged_bytes > 0)
         (void)!tide_query_charge(set->limits, -(int64_t)set->charged_bytes);
     tide_mem_free(set->sorted);
@@ -256,7 +256,7 @@ static void set_free(struct tide_series_set *base)
 static const struct tide_series_set_ops unsorted_ops = {COMMON_OPS};
 static const struct tide_series_set_ops sorted_ops = {COMMON_OPS, .order_key = set_order_key};
 
-enum tide_err tide__set_new(struct tide_block *block, struct tide__ranges *series,
+enum tide_err tide__set_new(struct tide_block *block, struct tide_ranges *series,
                             struct tide__block_set **out)
 {
     const size_t bytes = sizeof(**out) + series->count * sizeof((*out)->ends[0]);
@@ -267,7 +267,7 @@ enum tide_err tide__set_new(struct tide_block *block, struct tide__ranges *serie
     if (err == TIDE_OK && charged > 0)
         err = tide_query_charge(series->limits, (int64_t)charged);
     if (err != TIDE_OK) {
-        tide__ranges_deinit(series);
+        tide_ranges_deinit(series);
         tide_mem_free(set);
         return err;
     }
@@ -275,9 +275,9 @@ enum tide_err tide__set_new(struct tide_block *block, struct tide__ranges *serie
     pthread_mutex_init(&set->lock, NULL);
     set->base.ops = &unsorted_ops;
     set->charged_bytes = charged;
-    tide__ranges_move(&set->series, series);
+    tide_ranges_move(&set->series, series);
     for (size_t i = 0; i < set->series.count; i++) {
-        const struct tide__range range = tide__ranges_at(&set->series, i);
+        const struct tide_range range = tide_ranges_at(&set->series, i);
 
         set->base.count += range.end - range.first;
         set->ends[i] = (uint32_t)set->base.count;

@@ -1,16 +1,16 @@
 /* Writes a block: passes series to the index and samples to their pages. */
 #include "builder_private.h"
-#include "index/index_write_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/blockfile/index_writer.h"
 
 #define SLICE_MS_MAX ((int64_t)1 << 40)
 
 struct tide_block_builder {
-    struct tide__writer *writer;
+    struct tide_page_writer *writer;
     struct tide__samples_writer *samples;
-    struct tide__index_writer *index;
+    struct tide_block_index_writer *index;
     struct tide_buf copy;   /* Holds the labels of the current series. */
     struct tide_buf metric; /* The metric name of the last series with samples. */
     uint32_t key;
@@ -27,8 +27,8 @@ void tide_block_builder_abort(struct tide_block_builder *b)
     if (b == NULL)
         return;
     tide__samples_writer_free(b->samples);
-    tide__writer_free(b->writer);
-    tide__index_writer_free(b->index);
+    tide_page_writer_free(b->writer);
+    tide_block_index_writer_free(b->index);
     tide_buf_deinit(&b->copy);
     tide_buf_deinit(&b->metric);
     tide_mem_free(b);
@@ -38,6 +38,10 @@ enum tide_err tide_block_builder_new(const struct tide_block_builder_options *op
                                      const char *path, struct tide_block_builder **out,
                                      struct tide_diag *diag)
 {
+    const struct tide_block_index_options index = {.format = &tide_metrics_block_format,
+                                                   .has_fingerprints = true,
+                                                   .seed = options->identity_seed,
+                                                   .memory_bytes_max = options->memory_bytes_max};
     struct tide_block_builder *b;
     enum tide_err err;
 
@@ -54,9 +58,10 @@ enum tide_err tide_block_builder_new(const struct tide_block_builder_options *op
     b->info.slice_ms = options->slice_ms;
     b->info.min_ms = INT64_MAX;
     b->info.max_ms = INT64_MIN;
-    err = tide__index_writer_new(options, path, &b->index);
+    err = tide_block_index_writer_new(&index, path, &b->index);
     if (err == TIDE_OK)
-        err = tide__writer_new(path, options->high_compression, &b->writer, diag);
+        err = tide_page_writer_new(&tide_metrics_block_format, path, options->high_compression,
+                                   &b->writer, diag);
     if (err == TIDE_OK)
         err = tide__samples_writer_new(b->writer, &b->info, &b->samples);
     if (err != TIDE_OK) {
@@ -80,7 +85,7 @@ void tide__builder_series_borrowed(struct tide_block_builder *b, struct tide_has
 
 void tide__builder_seed(struct tide_block_builder *b, uint64_t identity_seed)
 {
-    tide__index_writer_seed(b->index, identity_seed);
+    tide_block_index_writer_seed(b->index, identity_seed);
 }
 
 static struct tide_slice text_copy(struct tide_slice text, uint8_t **to)
@@ -128,6 +133,27 @@ static enum tide_err metric_track(struct tide_block_builder *b, struct tide_diag
     return b->metric.failed ? TIDE_ERR_NO_MEMORY : tide__samples_metric_ends(b->samples, diag);
 }
 
+static void times_index(struct tide_block_builder *b, const int64_t *times_ms, size_t count)
+{
+    struct tide_block_time_range times = {times_ms[0], times_ms[count - 1], 0};
+    uint64_t gaps = 0;
+
+    if (tide_level_resolution_ms(b->info.level) > 0) {
+        times = (struct tide_block_time_range){INT64_MAX, INT64_MIN, 64};
+        for (size_t i = 0; i < count; i++) {
+            const int64_t ts_ms = tide__time_unshifted(times_ms[i]);
+
+            times.min_ms = ts_ms < times.min_ms ? ts_ms : times.min_ms;
+            times.max_ms = ts_ms > times.max_ms ? ts_ms : times.max_ms;
+        }
+    } else {
+        for (size_t i = 1; i < count; i++)
+            gaps |= (uint64_t)times_ms[i] - (uint64_t)times_ms[i - 1];
+        times.gap_bits = gaps == 0 ? 0 : 64 - (uint32_t)__builtin_clzll(gaps);
+    }
+    tide_block_index_writer_times(b->index, &times);
+}
+
 enum tide_err tide__builder_add(struct tide_block_builder *b, const struct tide_series_samples *s,
                                 struct tide__source_chunks *sources, size_t source_count,
                                 struct tide_diag *diag)
@@ -140,7 +166,7 @@ enum tide_err tide__builder_add(struct tide_block_builder *b, const struct tide_
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "block: samples were added before the first series");
     if (!b->is_indexed) {
-        err = tide__index_writer_series(b->index, b->key, b->labels, diag);
+        err = tide_block_index_writer_series(b->index, b->key, b->labels, diag);
         if (err == TIDE_OK)
             err = metric_track(b, diag);
         if (err != TIDE_OK)
@@ -151,7 +177,7 @@ enum tide_err tide__builder_add(struct tide_block_builder *b, const struct tide_
     err =
         tide__samples_add(b->samples, (uint32_t)b->info.series - 1, s, sources, source_count, diag);
     if (err == TIDE_OK)
-        tide__index_writer_times(b->index, s->times_ms, s->count);
+        times_index(b, s->times_ms, s->count);
     return err;
 }
 
@@ -163,7 +189,7 @@ enum tide_err tide_block_builder_add(struct tide_block_builder *b,
 
 uint64_t tide_block_builder_sample_bytes(const struct tide_block_builder *b)
 {
-    return tide__writer_bytes(b->writer) + tide__samples_buffered_bytes(b->samples);
+    return tide_page_writer_bytes(b->writer) + tide__samples_buffered_bytes(b->samples);
 }
 
 /* ---- Finishing ---- */
@@ -171,22 +197,27 @@ uint64_t tide_block_builder_sample_bytes(const struct tide_block_builder *b)
 enum tide_err tide_block_builder_finish(struct tide_block_builder *b, struct tide_block_info *info,
                                         struct tide_diag *diag)
 {
-    struct tide_buf index_root = {0};
+    struct tide_buf index_root = {0}, header = {0};
     struct tide__roots roots;
     enum tide_err err =
         b->info.samples == 0 ? TIDE_END : tide__samples_finish(b->samples, &roots, diag);
 
     if (err == TIDE_OK)
-        err =
-            tide__index_writer_finish(b->index, b->writer, &index_root, &b->info.index_bytes, diag);
+        err = tide_block_index_writer_finish(b->index, b->writer, &index_root, &b->info.index_bytes,
+                                             diag);
     if (err == TIDE_OK) {
         TIDE_ASSERT(b->info.series <= b->info.chunks);
         roots.index = tide_buf_view(&index_root);
-        err = tide__writer_finish(b->writer, &b->info, &roots, diag);
+        tide__header_write(&b->info, &roots, &header);
+        err = tide_buf_ok(&header);
     }
+    if (err == TIDE_OK)
+        err = tide_page_writer_finish(b->writer, tide_buf_view(&header), &b->info.bytes,
+                                      &b->info.tail_hash, diag);
     if (err == TIDE_OK)
         *info = b->info;
     tide_buf_deinit(&index_root);
+    tide_buf_deinit(&header);
     tide_block_builder_abort(b);
     return err;
 }

@@ -24,7 +24,7 @@
 #define GROUP_PAGES_APART_MAX 2048u
 
 struct tide__samples_writer {
-    struct tide__writer *writer;
+    struct tide_page_writer *writer;
     struct tide_block_info *info;
     int64_t last_ms; /* Of the last series. */
 
@@ -40,7 +40,8 @@ struct tide__samples_writer {
     struct tide__table_writer table;
 };
 
-enum tide_err tide__samples_writer_new(struct tide__writer *writer, struct tide_block_info *info,
+enum tide_err tide__samples_writer_new(struct tide_page_writer *writer,
+                                       struct tide_block_info *info,
                                        struct tide__samples_writer **out)
 {
     struct tide__samples_writer *w = tide_mem_new(sizeof(*w));
@@ -124,7 +125,7 @@ static enum tide_err page_write(struct tide__samples_writer *w,
     err =
         tide__page_encode(&w->build, &entry, chunks, count, w->content.ptr, &w->info->times_bytes);
     if (err == TIDE_OK)
-        err = tide__writer_page(w->writer, tide_buf_view(&w->build.raw), &entry.extent, diag);
+        err = tide_page_writer_add(w->writer, tide_buf_view(&w->build.raw), &entry.extent, diag);
     if (err != TIDE_OK)
         return err;
     w->info->pages++;

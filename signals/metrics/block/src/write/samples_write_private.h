@@ -11,19 +11,19 @@ struct tide__samples_writer;
 
 /* Borrows writer and info. It reads slice_ms from info, and counts there all that is about samples.
  * Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__samples_writer_new(struct tide__writer *writer,
+TIDE_CHECK_RESULT enum tide_err tide__samples_writer_new(struct tide_page_writer *writer,
                                                          struct tide_block_info *info,
                                                          struct tide__samples_writer **out);
 void tide__samples_writer_free(struct tide__samples_writer *w); /* NULL is allowed. */
 /* Appends at least one sample to the series of the last call, or to the next one. The first is 0.
  * Values that equal a whole chunk of a source are copied in its encoding. The sources are used up.
- * Errors: TIDE_ERR_INVALID, timestamps do not increase; those of tide__writer_page(). */
+ * Errors: TIDE_ERR_INVALID, timestamps do not increase; those of tide_page_writer_add(). */
 TIDE_CHECK_RESULT enum tide_err tide__samples_add(struct tide__samples_writer *w, uint32_t series,
                                                   const struct tide_series_samples *samples,
                                                   struct tide__source_chunks *sources,
                                                   size_t source_count, struct tide_diag *diag);
 /* Says that the next series is of another metric, and so is rarely read with those before it.
- * Errors: those of tide__writer_page(). */
+ * Errors: those of tide_page_writer_add(). */
 TIDE_CHECK_RESULT enum tide_err tide__samples_metric_ends(struct tide__samples_writer *w,
                                                           struct tide_diag *diag);
 /* Returns the size of the chunks that are in no page yet. */
@@ -37,7 +37,7 @@ TIDE_CHECK_RESULT enum tide_err tide__samples_finish(struct tide__samples_writer
 
 /* Set writer and info, and zero the rest. */
 struct tide__columns_writer {
-    struct tide__writer *writer;
+    struct tide_page_writer *writer;
     struct tide_block_info *info;
     struct tide__known_column *known; /* A hash table of the columns that were stored. */
     size_t known_count, known_slots;
@@ -50,7 +50,7 @@ struct tide__columns_writer {
 };
 
 /* Gets the reference to a column, and stores the column unless it is known. Errors: TIDE_ERR_LIMIT,
- * the block has too many; those of tide__writer_page(). */
+ * the block has too many; those of tide_page_writer_add(). */
 TIDE_CHECK_RESULT enum tide_err tide__columns_intern(struct tide__columns_writer *w, int64_t slice,
                                                      const int64_t *times_ms, size_t count,
                                                      uint32_t *ref, struct tide_diag *diag);

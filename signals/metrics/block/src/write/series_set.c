@@ -1,10 +1,10 @@
 /* Adds a set of series to a block, in the order of tide_series_cmp(). It sorts them by the ranks of
  * their metrics and targets, and compares labels only among series that share both. */
 #include "builder_private.h"
-#include "index/dictionary_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
+#include "tide/blockfile/dictionary.h"
 
 #include <stdlib.h>
 
@@ -34,7 +34,7 @@ struct adding {
 
 /* Gets for each series the id of its values of two labels. The second name may be empty. */
 static enum tide_err ids_find(struct tide_series_set *set, const struct tide_slice names[2],
-                              struct tide__dictionary *dictionary, uint32_t *ids)
+                              struct tide_dictionary *dictionary, uint32_t *ids)
 {
     struct tide_slice values[2][LOOKUP_SERIES] = {{{NULL, 0}}};
     enum tide_err err = TIDE_OK;
@@ -46,10 +46,10 @@ static enum tide_err ids_find(struct tide_series_set *set, const struct tide_sli
         for (size_t i = first; err == TIDE_OK && i < first + count; i++) {
             const struct tide_label pair = {values[0][i - first], values[1][i - first]};
 
-            if (i > 0 && tide__pairs_eq(&pair, &dictionary->entries[ids[i - 1]].pair))
+            if (i > 0 && tide_label_pair_eq(&pair, &dictionary->entries[ids[i - 1]].pair))
                 ids[i] = ids[i - 1];
             else
-                err = tide__dictionary_add(dictionary, &pair, &ids[i]);
+                err = tide_dictionary_add(dictionary, &pair, &ids[i]);
         }
     }
     return err;
@@ -59,18 +59,18 @@ static enum tide_err ids_find(struct tide_series_set *set, const struct tide_sli
 static enum tide_err ranks_find(const struct adding *a, const struct tide_slice names[2],
                                 uint64_t *scratch, uint32_t *ranks)
 {
-    struct tide__dictionary dictionary = {.seed = a->options->identity_seed};
+    struct tide_dictionary dictionary = {.seed = a->options->identity_seed};
     uint32_t *sorted = NULL;
     enum tide_err err = ids_find(a->set, names, &dictionary, ranks);
 
     if (err == TIDE_OK)
-        err = tide__dictionary_sort(&dictionary, &sorted);
+        err = tide_dictionary_sort(&dictionary, &sorted);
     for (size_t rank = 0; err == TIDE_OK && rank < dictionary.count; rank++)
         scratch[sorted[rank]] = rank;
     for (size_t i = 0; err == TIDE_OK && i < a->set->count; i++)
         ranks[i] = (uint32_t)scratch[ranks[i]];
     tide_mem_free(sorted);
-    tide__dictionary_deinit(&dictionary);
+    tide_dictionary_deinit(&dictionary);
     return err;
 }
 

@@ -86,7 +86,7 @@ static enum tide_err pages_write(struct tide__columns_writer *w, struct tide_dia
         struct tide__table_entry entry = {
             .first = w->written++, .count = 1, .min_ms = page->min_ms, .max_ms = page->max_ms};
         enum tide_err err =
-            tide__writer_page(w->writer, tide_buf_view(&page->bytes), &entry.extent, diag);
+            tide_page_writer_add(w->writer, tide_buf_view(&page->bytes), &entry.extent, diag);
 
         if (err == TIDE_OK)
             err = tide__table_add(&w->table, w->writer, &entry, diag);

@@ -3,10 +3,8 @@
 #ifndef TIDE_BLOCK_BLOCK_H
 #define TIDE_BLOCK_BLOCK_H
 
-#include "tide/base/blob.h"
+#include "tide/blockfile/file.h"
 #include "tide/model/source.h"
-
-#define TIDE_BLOCK_TENANT_BYTES_MAX 150
 
 /* Properties of a block. */
 struct tide_block_info {
@@ -98,16 +96,14 @@ void tide_block_builder_abort(struct tide_block_builder *builder);
 
 /* ---- Reading ---- */
 
-/* A cache of pages that were read, shared by all blocks. When it exceeds bytes_max, pages
- * that were used only once are evicted first. A small cache makes reads slower, but fails none.
- * Threads: any. */
-struct tide_block_cache;
-TIDE_CHECK_RESULT enum tide_err tide_block_cache_new(uint64_t bytes_max,
-                                                     struct tide_block_cache **out);
-/* Free all blocks first. NULL is allowed. */
-void tide_block_cache_free(struct tide_block_cache *cache);
-
 struct tide_block;
+extern const struct tide_block_format tide_metrics_block_format;
+/* Returns the block of a file that was opened with this format. NULL is allowed. */
+static inline struct tide_block *tide_block_of(struct tide_blockfile *file)
+{
+    return (struct tide_block *)file;
+}
+
 /* Opens a block: reads its header. Takes ownership of file, also on failure. cache is borrowed; if
  * it is NULL, the block has its own of 8 MiB. Errors: TIDE_ERR_CORRUPT, with the corrupt part and
  * its offset in diag; TIDE_ERR_UNSUPPORTED, the block was written in another version of the format;
@@ -127,10 +123,6 @@ struct tide_block *tide_block_ref(struct tide_block *block);
 void tide_block_unref(struct tide_block *block); /* NULL is allowed. */
 /* Returns whether the block is read over a network (tide_blob.remote). */
 bool tide_block_is_remote(const struct tide_block *block);
-/* Returns whether anyone but the caller has a reference. */
-bool tide_block_is_shared(const struct tide_block *block);
-/* Returns whether the block's file was deleted and takes disk space until the block is freed. */
-bool tide_block_is_deleted(const struct tide_block *block);
 const struct tide_block_info *tide_block_info(const struct tide_block *block);
 /* Returns approximately how much memory the index takes. */
 uint64_t tide_block_memory_bytes(const struct tide_block *block);

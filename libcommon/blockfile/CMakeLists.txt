@@ -1,0 +1,1 @@
+tide_library(blockfile DEPS base labels object signal PACKAGES liblz4)

@@ -1,0 +1,164 @@
+#include "tide/blockfile/range_set.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/search.h"
+#include "tide/base/sort.h"
+
+#include <stdlib.h>
+
+#define CAPACITY_MIN 4u
+/* Below this, qsort() is faster than a radix sort. */
+#define RADIX_SORT_MIN 128u
+
+/* The smallest array is not charged, because that would take longer than using it. */
+static int64_t charge_of(size_t capacity)
+{
+    return capacity <= CAPACITY_MIN ? 0 : (int64_t)(capacity * sizeof(uint64_t));
+}
+
+void tide_ranges_deinit(struct tide_ranges *ranges)
+{
+    if (ranges->capacity > CAPACITY_MIN)
+        (void)!tide_query_charge(ranges->limits, -charge_of(ranges->capacity));
+    tide_mem_free(ranges->items);
+    *ranges = (struct tide_ranges){.limits = ranges->limits};
+}
+
+void tide_ranges_move(struct tide_ranges *to, struct tide_ranges *from)
+{
+    tide_ranges_deinit(to);
+    *to = *from;
+    *from = (struct tide_ranges){.limits = from->limits};
+}
+
+static enum tide_err reserve(struct tide_ranges *ranges, size_t capacity)
+{
+    int64_t bytes;
+    uint64_t *items;
+    enum tide_err err;
+
+    if (capacity <= ranges->capacity)
+        return TIDE_OK;
+    bytes = charge_of(capacity) - charge_of(ranges->capacity);
+    err = bytes == 0 ? TIDE_OK : tide_query_charge(ranges->limits, bytes);
+    if (err != TIDE_OK)
+        return err;
+    items = tide_mem_realloc(ranges->items, capacity * sizeof(*items));
+    if (items == NULL) {
+        (void)!tide_query_charge(ranges->limits, -bytes);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    ranges->items = items;
+    ranges->capacity = capacity;
+    return TIDE_OK;
+}
+
+enum tide_err tide_ranges_add(struct tide_ranges *ranges, uint32_t first, uint32_t end)
+{
+    if (first >= end)
+        return TIDE_OK;
+    if (ranges->count > 0 && (uint32_t)ranges->items[ranges->count - 1] == first) {
+        ranges->items[ranges->count - 1] += end - first;
+    } else {
+        if (ranges->count == ranges->capacity) {
+            const enum tide_err err =
+                reserve(ranges, ranges->count == 0 ? CAPACITY_MIN : 2 * ranges->count);
+
+            if (err != TIDE_OK)
+                return err;
+        }
+        ranges->items[ranges->count++] = (uint64_t)first << 32 | end;
+    }
+    ranges->numbers += end - first;
+    return TIDE_OK;
+}
+
+static int items_compare(const void *a, const void *b)
+{
+    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+void tide_ranges_sort_items(uint64_t *items, uint64_t *spare, size_t count)
+{
+    if (count < RADIX_SORT_MIN)
+        qsort(items, count, sizeof(*items), items_compare);
+    else
+        tide_sort_by_key(items, spare, count);
+}
+
+enum tide_err tide_ranges_sort(struct tide_ranges *ranges)
+{
+    const size_t count = ranges->count;
+    size_t sorted = 1;
+
+    while (sorted < count && ranges->items[sorted - 1] <= ranges->items[sorted])
+        sorted++;
+    if (sorted < count) {
+        const enum tide_err err = reserve(ranges, 2 * count);
+
+        if (err != TIDE_OK)
+            return err;
+        tide_ranges_sort_items(ranges->items, ranges->items + count, count);
+    }
+    tide_ranges_clear(ranges);
+    for (size_t i = 0; i < count;) {
+        struct tide_range range = tide_ranges_at(ranges, i);
+
+        for (i++; i < count && tide_ranges_at(ranges, i).first <= range.end; i++)
+            if (tide_ranges_at(ranges, i).end > range.end)
+                range.end = tide_ranges_at(ranges, i).end;
+        ranges->items[ranges->count++] = (uint64_t)range.first << 32 | range.end;
+        ranges->numbers += range.end - range.first;
+    }
+    return TIDE_OK;
+}
+
+size_t tide_ranges_find(const struct tide_ranges *ranges, size_t from, uint64_t number)
+{
+    size_t high = from;
+
+    /* Galloping search, because the result is usually near. */
+    for (size_t step = 1; high < ranges->count && (uint32_t)ranges->items[high] <= number;
+         step *= 2) {
+        from = high + 1;
+        high = ranges->count - high > step ? high + step : ranges->count;
+    }
+    TIDE_SEARCH(from, high, mid, (uint32_t)ranges->items[mid] <= number);
+    return from;
+}
+
+bool tide_ranges_contain(const struct tide_ranges *ranges, uint32_t number)
+{
+    const size_t i = tide_ranges_find(ranges, 0, number);
+
+    return i < ranges->count && tide_ranges_at(ranges, i).first <= number;
+}
+
+enum tide_err tide_ranges_subtract(struct tide_ranges *ranges, const struct tide_ranges *other)
+{
+    struct tide_ranges rest = {.limits = ranges->limits};
+    size_t k = 0;
+    enum tide_err err = TIDE_OK;
+
+    if (other->count == 0)
+        return TIDE_OK;
+    for (size_t i = 0; err == TIDE_OK && i < ranges->count; i++) {
+        struct tide_range range = tide_ranges_at(ranges, i);
+
+        while (err == TIDE_OK && range.first < range.end) {
+            struct tide_range hole = {range.end, range.end};
+
+            k = tide_ranges_find(other, k, range.first);
+            if (k < other->count && tide_ranges_at(other, k).first < range.end)
+                hole = tide_ranges_at(other, k);
+            err = tide_ranges_add(&rest, range.first, hole.first);
+            range.first = hole.end;
+        }
+    }
+    if (err == TIDE_OK)
+        tide_ranges_move(ranges, &rest);
+    tide_ranges_deinit(&rest);
+    return err;
+}

@@ -1,0 +1,284 @@
+/* Open blocks, by name. An open block is a small header. It stays open for later queries, because
+ * opening takes a request to the object store, and its cached pages go with it. */
+#include "tide/blockfile/open_blocks.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/cond.h"
+#include "tide/base/map.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/base/waiter.h"
+
+#include <pthread.h>
+
+/* Unused blocks are closed while more than this many are open, or while the open ones take more
+ * than the size of the page cache divided by this. */
+#define OPEN_MAX 16384u
+#define CACHE_PART 4u
+/* Open blocks are checked for deleted files this often. */
+#define DELETED_MS 1000
+/* How long a query retries if blocks are missing from the object store. */
+#define MISSED_MS_MAX 2000
+
+TIDE_GAUGE(open_count, "tide_blockstore_open_blocks", "", "Blocks currently open for queries.");
+TIDE_GAUGE(open_bytes, "tide_blockstore_open_bytes", "",
+           "Memory used by the headers of open blocks.");
+TIDE_COUNTER(opened, "tide_blockstore_blocks_opened_total", "", "Blocks opened for queries.");
+TIDE_COUNTER(failures, "tide_blockstore_open_failures_total", "",
+             "Failed attempts to open a block.");
+
+struct item {
+    struct tide_map_node node;
+    struct tide_blockfile *block; /* NULL: it is being opened. */
+    int64_t begun_ms;             /* When opening began, by tide_clock_mono_ms(). */
+    uint64_t bytes;
+    struct item *next_closed;
+};
+
+struct tide_open_blocks {
+    const struct tide_block_format *format;
+    struct tide_objects *objects;
+    struct tide_block_cache *cache;
+    uint64_t bytes_max;
+
+    pthread_mutex_t lock;  /* A leaf: guards all below. */
+    pthread_cond_t opened; /* Or failed. */
+    uint64_t bytes;
+    struct tide_map items; /* By name, least recently used first. */
+    int64_t deleted_ms;    /* The next check for deleted files. */
+};
+
+enum tide_err tide_open_blocks_new(const struct tide_block_format *format,
+                                   struct tide_objects *objects, uint64_t cache_bytes_max,
+                                   struct tide_open_blocks **out)
+{
+    struct tide_open_blocks *blocks = tide_mem_new(sizeof(*blocks));
+    enum tide_err err;
+
+    if (blocks == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    err = tide_block_cache_new(cache_bytes_max, &blocks->cache);
+    if (err != TIDE_OK) {
+        tide_mem_free(blocks);
+        return err;
+    }
+    blocks->format = format;
+    blocks->objects = objects;
+    blocks->bytes_max = cache_bytes_max / CACHE_PART;
+    pthread_mutex_init(&blocks->lock, NULL);
+    tide_cond_init(&blocks->opened);
+    tide_metrics_register("tide_blockstore_");
+    *out = blocks;
+    return TIDE_OK;
+}
+
+/* Removes an item. The caller frees it without the lock. */
+static void item_unlink_locked(struct tide_open_blocks *blocks, struct item *item)
+{
+    tide_map_remove(&blocks->items, &item->node);
+    blocks->bytes -= item->bytes;
+    tide_metric_add(&open_count, -1);
+    tide_metric_add(&open_bytes, -(int64_t)item->bytes);
+}
+
+static void item_free(void *entry)
+{
+    struct item *item = entry;
+
+    tide_blockfile_unref(item->block);
+    tide_mem_free(item);
+}
+
+void tide_open_blocks_free(struct tide_open_blocks *blocks)
+{
+    if (blocks == NULL)
+        return;
+    TIDE_MAP_EACH (struct item, item, &blocks->items) {
+        item_unlink_locked(blocks, item);
+        item_free(item);
+    }
+    tide_block_cache_free(blocks->cache);
+    pthread_cond_destroy(&blocks->opened);
+    pthread_mutex_destroy(&blocks->lock);
+    tide_mem_free(blocks);
+}
+
+static bool is_full(const struct tide_open_blocks *blocks)
+{
+    return blocks->bytes > blocks->bytes_max || blocks->items.count > OPEN_MAX;
+}
+
+/* Returns whether anyone but the cache has a reference. */
+static bool is_shared(const struct tide_blockfile *block)
+{
+    return atomic_load_explicit(&block->refs, memory_order_acquire) > 1;
+}
+
+static bool is_deleted(const struct tide_blockfile *block)
+{
+    return block->blob.is_deleted != NULL && block->blob.is_deleted(block->blob.context);
+}
+
+/* Closes the least recently used blocks first. Files that were deleted after a compaction take disk
+ * space until they are closed. */
+void tide_open_blocks_trim(struct tide_open_blocks *blocks)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct item *closed = NULL;
+    bool checks_deleted;
+
+    pthread_mutex_lock(&blocks->lock);
+    checks_deleted = now_ms >= blocks->deleted_ms;
+    if (checks_deleted)
+        blocks->deleted_ms = now_ms + DELETED_MS;
+    TIDE_MAP_EACH (struct item, item, &blocks->items) {
+        if (!checks_deleted && !is_full(blocks))
+            break;
+        if (item->block == NULL || is_shared(item->block) ||
+            (!is_full(blocks) && !is_deleted(item->block)))
+            continue;
+        item_unlink_locked(blocks, item);
+        item->next_closed = closed;
+        closed = item;
+    }
+    pthread_mutex_unlock(&blocks->lock);
+    for (struct item *next; closed != NULL; closed = next) {
+        next = closed->next_closed;
+        item_free(closed);
+    }
+}
+
+static enum tide_err open_one(struct tide_open_blocks *blocks, const struct tide_block_entry *entry,
+                              struct tide_blockfile **out, struct tide_diag *diag)
+{
+    struct tide_blob blob;
+    enum tide_err err = tide_objects_get_sized(blocks->objects, (const char *)entry->name.ptr,
+                                               entry->bytes, &blob, diag);
+
+    if (err == TIDE_OK)
+        err = tide_blockfile_open(blocks->format, &blob, entry, blocks->cache, out, diag);
+    tide_metric_add(err == TIDE_OK ? &opened : &failures, 1);
+    return err;
+}
+
+static struct tide_blockfile *item_use_locked(struct tide_open_blocks *blocks, struct item *item)
+{
+    tide_map_touch(&blocks->items, &item->node);
+    return tide_blockfile_ref(item->block);
+}
+
+struct tide_blockfile *tide_open_blocks_find(struct tide_open_blocks *blocks,
+                                             struct tide_slice name)
+{
+    struct tide_blockfile *found = NULL;
+    struct item *item;
+
+    pthread_mutex_lock(&blocks->lock);
+    item = tide_map_get(&blocks->items, name);
+    if (item != NULL && item->block != NULL)
+        found = item_use_locked(blocks, item);
+    pthread_mutex_unlock(&blocks->lock);
+    return found;
+}
+
+/* Opens the block of a new item. Removes the item if that fails. */
+static enum tide_err item_open(struct tide_open_blocks *blocks, struct item *item,
+                               const struct tide_block_entry *entry, struct tide_blockfile **out,
+                               struct tide_diag *diag)
+{
+    struct tide_blockfile *block = NULL;
+    enum tide_err err = open_one(blocks, entry, &block, diag);
+
+    pthread_mutex_lock(&blocks->lock);
+    if (err == TIDE_OK) {
+        item->bytes = block->memory_bytes;
+        blocks->bytes += item->bytes;
+        tide_metric_add(&open_bytes, (int64_t)item->bytes);
+        item->block = block;
+        *out = tide_blockfile_ref(block);
+    } else {
+        item_unlink_locked(blocks, item);
+    }
+    pthread_cond_broadcast(&blocks->opened);
+    pthread_mutex_unlock(&blocks->lock);
+    if (err != TIDE_OK)
+        tide_mem_free(item);
+    return err;
+}
+
+enum tide_err tide_open_blocks_get(struct tide_open_blocks *blocks,
+                                   const struct tide_block_entry *entry,
+                                   struct tide_blockfile **out, struct tide_diag *diag)
+{
+    const struct tide_slice name = entry->name;
+    struct item *item;
+
+    pthread_mutex_lock(&blocks->lock);
+    /* Another thread is opening it. */
+    while ((item = tide_map_get(&blocks->items, name)) != NULL && item->block == NULL) {
+        const bool stalled = tide_clock_mono_ms() - item->begun_ms >= TIDE_WAITER_STALL_MS;
+        enum tide_err err;
+
+        pthread_mutex_unlock(&blocks->lock);
+        err = tide_waiter_check(stalled);
+        if (err != TIDE_OK)
+            return tide_diag_err(diag, err, "still waiting for the object store");
+        pthread_mutex_lock(&blocks->lock);
+        item = tide_map_get(&blocks->items, name);
+        if (item != NULL && item->block == NULL)
+            tide_cond_wait_until(&blocks->opened, &blocks->lock,
+                                 tide_clock_mono_ms() + TIDE_WAITER_POLL_MS);
+    }
+    if (item != NULL) {
+        *out = item_use_locked(blocks, item);
+        pthread_mutex_unlock(&blocks->lock);
+        return TIDE_OK;
+    }
+    item = tide_map_add(&blocks->items, name, sizeof(*item));
+    if (item != NULL) {
+        item->begun_ms = tide_clock_mono_ms();
+        tide_metric_add(&open_count, 1);
+    }
+    pthread_mutex_unlock(&blocks->lock);
+    return item == NULL ? TIDE_ERR_NO_MEMORY : item_open(blocks, item, entry, out, diag);
+}
+
+/* ---- Failures ---- */
+
+/* Returns whether the block caused the error, not the call. */
+static bool is_of_block(enum tide_err err)
+{
+    return err != TIDE_ERR_NO_MEMORY && err != TIDE_ERR_LIMIT && err != TIDE_ERR_TIMEOUT &&
+           err != TIDE_ERR_CANCELED;
+}
+
+/* Returns the error for a missing block. At first the query should retry, because the block may
+ * have been replaced by now. Later the error says that blocks are lost or their folder is not
+ * mounted, which further retries would not change. */
+static enum tide_err block_missed(struct tide_query_limits *limits)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    int64_t first_ms = 0;
+
+    if (limits == NULL ||
+        atomic_compare_exchange_strong(&limits->block_missed_ms, &first_ms, now_ms))
+        return TIDE_ERR_UNAVAILABLE;
+    return now_ms - first_ms < MISSED_MS_MAX ? TIDE_ERR_UNAVAILABLE : TIDE_ERR_IO;
+}
+
+enum tide_err tide_block_failure(const struct tide_block_entry *entry, enum tide_err err,
+                                 const char *why, struct tide_query_limits *limits,
+                                 struct tide_diag *diag)
+{
+    struct tide_diag text = {""};
+
+    if (err == TIDE_ERR_NOT_FOUND)
+        err = block_missed(limits);
+    tide_diag_set(&text, "block %.*s of tenant %.*s, shard %u: %s", TIDE_SLICE_ARGS(entry->name),
+                  TIDE_SLICE_ARGS(entry->tenant), (unsigned)entry->shard,
+                  why[0] != '\0' ? why : tide_err_text(err));
+    if (!is_of_block(err) || limits == NULL || limits->missing == NULL)
+        return tide_diag_err(diag, err, "%s", text.text);
+    limits->missing(limits->missing_context, entry->shard, err, text.text);
+    return TIDE_OK;
+}
