@@ -405,6 +405,48 @@ static void test_policy__sparse_blocks_are_not_cut_again(void **state)
     test_free(s);
 }
 
+/* Flushes blocks of one size at a fixed interval for two days, and runs until all is merged. */
+static struct store *run_tiers(uint64_t bytes, int64_t interval_ms)
+{
+    struct store *s = store_new(1);
+
+    s->options.size_tiered = true;
+    for (int64_t at_ms = START_MS; at_ms < START_MS + 2 * TIDE__DAY_MS; at_ms += interval_ms) {
+        s->options.now_ms = at_ms + interval_ms;
+        bring(s, at_ms, at_ms + interval_ms - 1, bytes);
+        run(s);
+    }
+    s->options.now_ms += 3 * WEEKS_MS;
+    run(s);
+    for (size_t i = 0; i < s->count; i++) {
+        assert_int_equal(s->blocks[i].min_ms / TIDE__DAY_MS, s->blocks[i].max_ms / TIDE__DAY_MS);
+        assert_true(s->blocks[i].bytes <= 256u << 20);
+    }
+    return s;
+}
+
+static void test_policy__size_tiers_rewrite_little_and_stay_within_days(void **state)
+{
+    struct store *s = run_tiers(10000, HOUR_MS / 2);
+
+    (void)state;
+    assert_int_equal(s->count, 2);
+    assert_true(s->written <= 2 * s->brought);
+    test_free(s);
+
+    s = run_tiers(8u << 20,
+                  3 * HOUR_MS); /* A few large blocks stay as they are, also on request. */
+    s->options.all = true;
+    run(s);
+    assert_int_equal(s->written, 0);
+    test_free(s);
+
+    s = run_tiers(8u << 20, HOUR_MS / 15); /* 2.8 GiB a day. */
+    assert_true(s->written <= s->brought);
+    assert_true(s->blocks_most <= 2 * (360 / 8 + 8));
+    test_free(s);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -419,6 +461,7 @@ int main(void)
         cmocka_unit_test(test_policy__bounds_what_late_samples_cost),
         cmocka_unit_test(test_policy__erases_what_was_deleted_once),
         cmocka_unit_test(test_policy__sparse_blocks_are_not_cut_again),
+        cmocka_unit_test(test_policy__size_tiers_rewrite_little_and_stay_within_days),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
