@@ -320,7 +320,7 @@ static uint64_t back_up_and_restore(struct tide_slice as)
     struct tide_backup_result result;
     Backup__Backup *manifest;
     size_t count, bad;
-    uint64_t items;
+    uint64_t items[TIDE_SIGNALS];
 
     snprintf(dir, sizeof(dir), "%s/backups", t.dir);
     assert_int_equal(
@@ -334,10 +334,10 @@ static uint64_t back_up_and_restore(struct tide_slice as)
     assert_int_equal(tide_backup_verify(&options, manifest, &count, &bad, NULL), TIDE_OK);
     assert_int_equal(count, result.copied);
     assert_int_equal(bad, 0);
-    assert_int_equal(tide_backup_restore(&options, manifest, &sharding, as, &items, NULL), TIDE_OK);
+    assert_int_equal(tide_backup_restore(&options, manifest, &sharding, as, items, NULL), TIDE_OK);
     for (size_t i = 0; i < t.target.block_count; i++)
-        items -= t.target.blocks[i].samples;
-    assert_int_equal(items, 0);
+        items[TOY_SIGNAL] -= t.target.blocks[i].samples;
+    assert_int_equal(items[TOY_SIGNAL], 0);
     tide_repository_close(&repository);
     tide_arena_free(arena);
     return result.skipped;

@@ -284,7 +284,7 @@ static void node_back_up_and_restore(struct node *node)
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_backup_store *store;
     struct tide_backup_result backup;
-    uint64_t restored;
+    uint64_t restored[TIDE_SIGNALS];
     char dir[96];
 
     snprintf(dir, sizeof(dir), "%s/backups", node->dir);
@@ -296,9 +296,9 @@ static void node_back_up_and_restore(struct node *node)
     options.store = store;
     assert_int_equal(tide_backup_copy(&options, arena, &backup, NULL), TIDE_OK);
     assert_int_equal(tide_backup_restore(&options, backup.manifest, &store_options.sharding,
-                                         TIDE_SLICE("b"), &restored, NULL),
+                                         TIDE_SLICE("b"), restored, NULL),
                      TIDE_OK);
-    assert_int_equal(restored, model_count);
+    assert_int_equal(restored[TOY_SIGNAL], model_count);
     tide_backup_store_free(store);
     tide_repository_close(&repository);
     tide_arena_free(arena);

@@ -140,14 +140,14 @@ static void print_deleting(const char *title)
 static void print_summary(const struct backup *backup)
 {
     const Backup__Backup *manifest = backup->result.manifest;
-    uint64_t samples = 0;
+    uint64_t items[TIDE_SIGNALS];
+    char text[BACKUP_ITEMS_TEXT_BYTES];
 
-    for (size_t i = 0; i < manifest->n_blocks; i++)
-        samples += manifest->blocks[i]->samples;
-    printf("backup %s has %zu blocks with %" PRIu64 " samples, and %zu rule groups; %" PRIu64
-           " blocks with %" PRIu64 " bytes were copied\n",
-           tide_manifest_title(backup->name), manifest->n_blocks, samples, manifest->n_rules,
-           backup->result.copied, backup->result.copied_bytes);
+    backup_count_items(manifest, items);
+    printf("backup %s has %zu blocks with %s, and %zu rule groups; %" PRIu64 " blocks with %" PRIu64
+           " bytes were copied\n",
+           tide_manifest_title(backup->name), manifest->n_blocks, backup_items_text(items, text),
+           manifest->n_rules, backup->result.copied, backup->result.copied_bytes);
 }
 
 static enum tide_err make_backup(struct backup *backup, uint32_t keep, struct tide_diag *diag)

@@ -3,6 +3,9 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
+#include "backup.pb-c.h"
+#include "store.pb-c.h"
+
 #include <inttypes.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -189,4 +192,26 @@ void backup_progress_print(void *context, size_t done, size_t count)
     progress->printed_ms = now_ms;
     printf("  %s %zu of %zu blocks\n", progress->verb, done, count);
     fflush(stdout);
+}
+
+/* ---- Summaries ---- */
+
+void backup_count_items(const Backup__Backup *backup, uint64_t items[TIDE_SIGNALS])
+{
+    memset(items, 0, TIDE_SIGNALS * sizeof(*items));
+    for (size_t i = 0; i < backup->n_blocks; i++)
+        if (backup->blocks[i]->signal < TIDE_SIGNALS)
+            items[backup->blocks[i]->signal] += backup->blocks[i]->samples;
+}
+
+const char *backup_items_text(const uint64_t items[TIDE_SIGNALS],
+                              char text[BACKUP_ITEMS_TEXT_BYTES])
+{
+    const size_t len = (size_t)snprintf(text, BACKUP_ITEMS_TEXT_BYTES, "%" PRIu64 " samples",
+                                        items[TIDE_SIGNAL_METRICS]);
+
+    if (items[TIDE_SIGNAL_LOGS] > 0)
+        snprintf(text + len, BACKUP_ITEMS_TEXT_BYTES - len, ", %" PRIu64 " log lines",
+                 items[TIDE_SIGNAL_LOGS]);
+    return text;
 }

@@ -5,6 +5,8 @@
 #include "http_client.h"
 #include "tide/backup/store.h"
 
+struct Backup__Backup;
+
 /* Threads: any. */
 struct backup_client;
 
@@ -29,5 +31,12 @@ struct backup_progress {
     int64_t printed_ms; /* Monotonic. The caller sets it to the start time. */
 };
 void backup_progress_print(void *progress, size_t done, size_t count);
+
+/* Adds up the items of each signal in the blocks of a backup. */
+void backup_count_items(const struct Backup__Backup *backup, uint64_t items[TIDE_SIGNALS]);
+#define BACKUP_ITEMS_TEXT_BYTES 80u
+/* Returns "N samples" in `text`, followed by ", N log lines" if there are any. */
+const char *backup_items_text(const uint64_t items[TIDE_SIGNALS],
+                              char text[BACKUP_ITEMS_TEXT_BYTES]);
 
 #endif

@@ -70,15 +70,16 @@ struct restore {
 
 static void print_backup(const char *name, const Backup__Backup *backup)
 {
-    uint64_t samples = 0, bytes = 0;
+    uint64_t items[TIDE_SIGNALS], bytes = 0;
+    char text[BACKUP_ITEMS_TEXT_BYTES];
 
-    for (size_t i = 0; i < backup->n_blocks; i++) {
-        samples += backup->blocks[i]->samples;
+    backup_count_items(backup, items);
+    for (size_t i = 0; i < backup->n_blocks; i++)
         bytes += backup->blocks[i]->bytes;
-    }
-    printf("%s  %s%.*s: %zu blocks, %" PRIu64 " samples, %" PRIu64 " bytes\n",
-           tide_manifest_title(name), backup->tenant.len == 0 ? "all tenants" : "tenant ",
-           TIDE_SLICE_ARGS(tide_proto_slice(backup->tenant)), backup->n_blocks, samples, bytes);
+    printf("%s  %s%.*s: %zu blocks, %s, %" PRIu64 " bytes\n", tide_manifest_title(name),
+           backup->tenant.len == 0 ? "all tenants" : "tenant ",
+           TIDE_SLICE_ARGS(tide_proto_slice(backup->tenant)), backup->n_blocks,
+           backup_items_text(items, text), bytes);
 }
 
 /* Returns whether the backup has the wanted data at the wanted time. */
@@ -168,15 +169,14 @@ static enum tide_err list_store(struct restore *restore, struct tide_diag *diag)
                : err;
 }
 
-static enum tide_err restore_blocks(struct restore *restore, uint64_t *samples,
+static enum tide_err restore_blocks(struct restore *restore, uint64_t items[TIDE_SIGNALS],
                                     struct tide_diag *diag)
 {
     const struct tide_sharding sharding = {restore->store->identity_seed, restore->store->shards};
 
     restore->progress.verb = "restored";
     return tide_backup_restore(&restore->options, restore->backup, &sharding,
-                               tide_slice_str(restore->as == NULL ? "" : restore->as), samples,
-                               diag);
+                               tide_slice_str(restore->as == NULL ? "" : restore->as), items, diag);
 }
 
 /* ---- Metadata, exemplars and states of rules ---- */
@@ -321,7 +321,8 @@ static enum tide_err restore_all(struct restore *restore, const struct flags *fl
                                  struct tide_diag *diag)
 {
     size_t groups = 0;
-    uint64_t samples = 0;
+    uint64_t items[TIDE_SIGNALS] = {0};
+    char text[BACKUP_ITEMS_TEXT_BYTES];
     enum tide_err err = backup_client_new(&flags->client, &restore->client, diag);
 
     if (err == TIDE_OK) {
@@ -329,13 +330,13 @@ static enum tide_err restore_all(struct restore *restore, const struct flags *fl
         err = list_store(restore, diag);
     }
     if (err == TIDE_OK)
-        err = restore_blocks(restore, &samples, diag);
+        err = restore_blocks(restore, items, diag);
     /* Before the groups are created, so that their first evaluation finds their alerts. */
     if (err == TIDE_OK)
         err = restore_state(restore, diag);
     if (err == TIDE_OK && flags->as == NULL)
         err = restore_rules(restore, flags, &groups, diag);
-    printf("restored %" PRIu64 " samples and %zu rule groups\n", samples, groups);
+    printf("restored %s and %zu rule groups\n", backup_items_text(items, text), groups);
     return err;
 }
 

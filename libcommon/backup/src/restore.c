@@ -32,7 +32,7 @@ struct restore {
 
     pthread_mutex_t lock; /* Guards the rest. Only the progress callback is called under it. */
     size_t taken;         /* Blocks that threads have taken. */
-    uint64_t items;
+    uint64_t items[TIDE_SIGNALS];
     enum tide_err err; /* The first error, which stops all threads. */
     struct tide_diag diag;
 };
@@ -187,7 +187,7 @@ static enum tide_err upload(void *context, const struct tide_block_entry *entry,
     err = store->add(store->context, &upload, file.bytes, diag);
     tide_file_unmap(&file);
     pthread_mutex_lock(&restore->lock);
-    restore->items += err == TIDE_OK ? entry->samples : 0;
+    restore->items[entry->signal] += err == TIDE_OK ? entry->samples : 0;
     pthread_mutex_unlock(&restore->lock);
     return err;
 }
@@ -239,7 +239,7 @@ static void restore_groups(void *context, unsigned thread)
 enum tide_err tide_backup_restore(const struct tide_backup_options *options,
                                   const Backup__Backup *manifest,
                                   const struct tide_sharding *sharding, struct tide_slice as,
-                                  uint64_t *items, struct tide_diag *diag)
+                                  uint64_t items[TIDE_SIGNALS], struct tide_diag *diag)
 {
     struct restore restore = {.options = options, .sharding = *sharding, .as = as};
     enum tide_err err = restore_init(&restore, manifest, diag);
@@ -254,7 +254,7 @@ enum tide_err tide_backup_restore(const struct tide_backup_options *options,
         if (restore.err != TIDE_OK)
             err = tide_diag_err(diag, restore.err, "%s", restore.diag.text);
     }
-    *items = restore.items;
+    memcpy(items, restore.items, sizeof(restore.items));
     restore_deinit(&restore);
     return err;
 }

@@ -3,6 +3,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
+#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
@@ -168,6 +169,11 @@ static enum tide_err inspect(const struct store *store, const struct tide_backup
     struct tide_blob file;
     enum tide_err err = tide__backup_block_ops(&store->options.signals, upload->signal, &ops, diag);
 
+    if (err == TIDE_OK && tide_format() < store->options.signals.of[upload->signal]->format_level)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
+                             "%s cannot be restored until all processes have run this version for "
+                             "format_upgrade_delay",
+                             tide_signal_name(upload->signal));
     if (err == TIDE_OK)
         err = tide_blob_open_file(store->path, &file, diag);
     if (err == TIDE_OK)

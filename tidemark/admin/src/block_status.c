@@ -17,6 +17,7 @@
 
 struct sum {
     uint64_t blocks, bytes, samples;
+    uint64_t log_bytes, log_lines; /* `bytes` includes the first. */
     int64_t min_ms, max_ms;
 };
 
@@ -48,7 +49,12 @@ static void add(struct sum *sum, const struct tide_block_entry *block)
     sum->max_ms = sum->blocks == 0 || block->max_ms > sum->max_ms ? block->max_ms : sum->max_ms;
     sum->blocks++;
     sum->bytes += block->bytes;
-    sum->samples += tide_level_resolution_ms(block->level) == 0 ? block->samples : 0;
+    if (block->signal == TIDE_SIGNAL_LOGS) {
+        sum->log_bytes += block->bytes;
+        sum->log_lines += block->samples;
+    } else if (tide_level_resolution_ms(block->level) == 0) {
+        sum->samples += block->samples;
+    }
 }
 
 /* Sets last to the tenant, which is made if need be. */
@@ -124,6 +130,10 @@ static void json_sum(struct tide_json *json, const struct sum *sum)
     tide_json_field_u64(json, "blocks", sum->blocks);
     tide_json_field_u64(json, "bytes", sum->bytes);
     tide_json_field_u64(json, "samples", sum->samples);
+    if (sum->log_lines > 0) {
+        tide_json_field_u64(json, "logBytes", sum->log_bytes);
+        tide_json_field_u64(json, "logLines", sum->log_lines);
+    }
     if (sum->blocks > 0) {
         tide_json_field_i64(json, "minTimeMs", sum->min_ms);
         tide_json_field_i64(json, "maxTimeMs", sum->max_ms);

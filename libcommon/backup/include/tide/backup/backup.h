@@ -47,12 +47,11 @@ TIDE_CHECK_RESULT enum tide_err tide_backup_verify(const struct tide_backup_opti
 /* Rewrites the blocks of a backup for the sharding of the store, without deleted data, and adds
  * them to it. The store keeps what it has.
  * as     The tenant that gets the data. Empty: the same tenant.
- * items  Set to the number of items that were added, also after an error.
+ * items  Set to the number of items of each signal that were added, also after an error.
  * Errors with diag: those of the repository, of files and of the store. */
-TIDE_CHECK_RESULT enum tide_err tide_backup_restore(const struct tide_backup_options *options,
-                                                    const struct Backup__Backup *manifest,
-                                                    const struct tide_sharding *sharding,
-                                                    struct tide_slice as, uint64_t *items,
-                                                    struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err
+tide_backup_restore(const struct tide_backup_options *options,
+                    const struct Backup__Backup *manifest, const struct tide_sharding *sharding,
+                    struct tide_slice as, uint64_t items[TIDE_SIGNALS], struct tide_diag *diag);
 
 #endif
