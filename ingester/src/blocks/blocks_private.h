@@ -46,8 +46,10 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
 uint64_t tide__bulk_share(const struct tide_ingester *ingester);
 /* Returns the size at which the heads of a bulk signal in one shard are flushed. Threads: any. */
 uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester);
-/* Returns whether the heads of a bulk signal should be flushed now. */
-bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal);
+/* Returns whether heads of a bulk signal should be flushed now: those with at least
+ * *head_bytes_min. */
+bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal,
+                       uint64_t *head_bytes_min);
 
 /* ---- flush_upload.c ---- */
 
@@ -56,6 +58,8 @@ struct flush_job {
     const struct tide_signal *signal;
     struct shard_state *state; /* The state at the seal, or a later one. */
     int64_t cut_ms;            /* Samples before it go into blocks. */
+    uint64_t head_bytes_min;   /* Smaller heads are left out. Only for bulk signals. */
+    bool evicts;               /* See struct tide_flush_commit. */
     const char *dir;           /* The folder for blocks that are being written. */
     const _Atomic bool *stop;  /* Set to end early, with TIDE_ERR_CANCELED. */
 

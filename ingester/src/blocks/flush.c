@@ -110,8 +110,8 @@ static enum tide_err propose_seal(struct tide_shard *shard, enum tide_signal_id 
     return tide__shard_propose_wait(shard, &item, index);
 }
 
-static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, bool evicts,
-                                     int64_t started_ms, struct tide_diag *diag)
+static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, int64_t started_ms,
+                                     struct tide_diag *diag)
 {
     Store__Publish publish = STORE__PUBLISH__INIT;
     struct tide_buf item = {0};
@@ -120,7 +120,8 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, b
         return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "timed out uploading the blocks");
     TIDE_ASSERT(seal > 0);
     publish.seal = seal;
-    publish.evicts = evicts;
+    publish.evicts = m->evicts;
+    publish.is_partial = m->head_bytes_min > 0;
     publish.keeps_idle = true;
     tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));
@@ -135,33 +136,31 @@ static void end_seal(struct tide_shard *shard)
         tide_log(TIDE_LOG_DEBUG, "ingester", "failed to abort a flush", "shard=%u", shard->id);
 }
 
-/* Moves all samples before cut_ms from the heads of a shard into blocks. After a failure, the sweep
+/* Moves the items before m.cut_ms from the heads of a shard into blocks. After a failure, the sweep
  * removes blocks that were put into the store but not published. */
-static enum tide_err flush_shard(struct flusher *flusher, struct tide_shard *shard,
-                                 const struct tide_signal *signal, int64_t cut_ms, bool evicts,
+static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
                                  struct tide_diag *diag)
 {
-    struct flush_job m = {.shard = shard,
-                          .signal = signal,
-                          .cut_ms = cut_ms,
-                          .dir = flusher->dir,
-                          .stop = &flusher->stop};
+    struct tide_shard *shard = m.shard;
+    const struct tide_signal *signal = m.signal;
     const int64_t start_ns = tide_clock_mono_ns();
     uint64_t seal;
     enum tide_err err = check_object_store(flusher, diag);
 
+    m.dir = flusher->dir;
+    m.stop = &flusher->stop;
     if (err == TIDE_OK)
-        err = propose_seal(shard, signal->id, cut_ms, &seal);
+        err = propose_seal(shard, signal->id, m.cut_ms, &seal);
     if (err != TIDE_OK)
         return err;
-    TIDE_ASSERT(cut_ms != INT64_MIN); /* That would have ended the seal. */
+    TIDE_ASSERT(m.cut_ms != INT64_MIN); /* That would have ended the seal. */
     m.state = tide__shard_state(shard);
     pthread_rwlock_rdlock(&shard->ingester->publish_lock);
     err = tide__flush_upload(&m, diag);
     if (err == TIDE_OK && m.count > 0)
         err = check_object_store(flusher, diag);
     if (err == TIDE_OK)
-        err = propose_publish(&m, seal, evicts, start_ns / 1000000, diag);
+        err = propose_publish(&m, seal, start_ns / 1000000, diag);
     pthread_rwlock_unlock(&shard->ingester->publish_lock);
     if (err == TIDE_OK)
         shard->flushes[signal->id].flushed_ms = tide_clock_mono_ms();
@@ -190,14 +189,17 @@ static enum tide_err flush_signals(struct flusher *flusher, struct tide_shard *s
         end_seal(shard);
     *soon = false;
     for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SIGNALS; id++) {
-        const struct tide_signal *signal = tide__signal(flusher->ingester, id);
-        bool own_soon = false, evicts = false;
-        const int64_t cut_ms =
-            signal == NULL ? INT64_MIN : tide__flush_cut(shard, signal, &own_soon, &evicts);
+        struct flush_job job = {
+            .shard = shard, .signal = tide__signal(flusher->ingester, id), .cut_ms = INT64_MIN};
+        bool own_soon = false;
 
+        if (job.signal != NULL && !tide__is_bulk(job.signal))
+            job.cut_ms = tide__flush_cut(shard, job.signal, &own_soon, &job.evicts);
+        else if (job.signal != NULL && tide__bulk_is_due(shard, job.signal, &job.head_bytes_min))
+            job.cut_ms = INT64_MAX;
         *soon = *soon || own_soon;
-        if (cut_ms != INT64_MIN)
-            err = flush_shard(flusher, shard, signal, cut_ms, evicts, diag);
+        if (job.cut_ms != INT64_MIN)
+            err = flush_shard(flusher, job, diag);
     }
     return err;
 }
@@ -408,7 +410,10 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
     pthread_mutex_lock(&ingester->flusher->requests[id % REQUESTS_MAX]);
     for (uint32_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
         if (is_flushed(shard, tide__signal(ingester, i)))
-            err = flush_shard(ingester->flusher, shard, tide__signal(ingester, i), INT64_MAX, false,
+            err = flush_shard(ingester->flusher,
+                              (struct flush_job){.shard = shard,
+                                                 .signal = tide__signal(ingester, i),
+                                                 .cut_ms = INT64_MAX},
                               diag);
     ingester->flusher->sweep_ms = 0; /* The next turn also removes unused objects. */
     pthread_mutex_unlock(&ingester->flusher->requests[id % REQUESTS_MAX]);

@@ -250,15 +250,9 @@ bool tide__flush_is_near(struct tide_shard *shard)
 int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *signal, bool *soon,
                         bool *evicts)
 {
-    struct shard_state *state;
-    int64_t cut_ms;
+    struct shard_state *state = tide__shard_state(shard);
+    const int64_t cut_ms = due_before(shard, state, signal, soon, evicts);
 
-    if (tide__is_bulk(signal)) {
-        *soon = *evicts = false;
-        return tide__bulk_is_due(shard, signal) ? INT64_MAX : INT64_MIN;
-    }
-    state = tide__shard_state(shard);
-    cut_ms = due_before(shard, state, signal, soon, evicts);
     tide__state_unref(state);
     return cut_ms;
 }

@@ -1,6 +1,6 @@
 /* The flush policy for bulk signals, such as logs. Their heads hold pushes that nothing is appended
- * to, so waiting gains nothing but larger blocks. They are flushed whole: as soon as they have the
- * shard's part of the memory, or else at a fixed interval. */
+ * to, so waiting gains nothing but larger blocks. A head is flushed whole: the larger ones as soon
+ * as the shard has used its part of the memory, and all at a fixed interval. */
 #include "blocks_private.h"
 
 /* Heads are flushed when all shards together would take this part of the share. The rest is for
@@ -32,14 +32,15 @@ uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester)
     return tide__bulk_share(ingester) / FLUSH_DIVISOR / (shards == 0 ? 1 : shards);
 }
 
-bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal)
+bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal,
+                       uint64_t *head_bytes_min)
 {
     const int64_t wanted_ms = shard->ingester->options.bulk.flush_interval_ms;
     struct shard_state *state = tide__shard_state(shard);
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
     const int64_t published_ms =
         atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
-    uint64_t items = 0, bytes = 0;
+    uint64_t heads = 0, bytes = 0;
     bool has_room;
 
     pthread_rwlock_rdlock(&state->lock);
@@ -48,17 +49,21 @@ bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signa
         const struct tide_head_usage usage =
             head->signal == signal ? tide__state_head_usage(head) : (struct tide_head_usage){0};
 
-        items += usage.items;
+        heads += usage.items > 0;
         bytes += usage.bytes;
     }
     pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
-    if (items == 0 || !has_room)
+    *head_bytes_min = 0;
+    if (heads == 0 || !has_room)
         return false;
-    if (bytes >= tide__bulk_flush_bytes(shard->ingester))
-        return true;
     /* If the time was set back, the last flush counts as very long ago. */
-    return now_ms != INT64_MIN && published_ms != INT64_MIN &&
-           (published_ms > now_ms ||
-            now_ms - published_ms >= (wanted_ms > 0 ? wanted_ms : signal->partition_ms));
+    if (now_ms != INT64_MIN && published_ms != INT64_MIN &&
+        (published_ms > now_ms ||
+         now_ms - published_ms >= (wanted_ms > 0 ? wanted_ms : signal->partition_ms)))
+        return true;
+    /* One busy tenant must not cause a tiny block for each of the others every few seconds. The
+     * heads below half of the mean have less than half of the bytes together. */
+    *head_bytes_min = bytes / heads / 2;
+    return bytes >= tide__bulk_flush_bytes(shard->ingester);
 }

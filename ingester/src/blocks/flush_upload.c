@@ -107,6 +107,17 @@ static void flush_heads(void *context, unsigned thread)
     (void)unlink(path); /* A signal that fails may leave it behind. */
 }
 
+/* Adds a tenant to those of a partial flush. */
+static void name_tenant(struct flush_job *job, struct tide_slice tenant)
+{
+    Store__Publish publish = STORE__PUBLISH__INIT;
+    ProtobufCBinaryData name = tide_proto_bytes(tenant);
+
+    publish.n_tenants = 1;
+    publish.tenants = &name;
+    tide_proto_write(&publish, &job->blocks);
+}
+
 enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
 {
     struct shard_state *state = job->state;
@@ -115,7 +126,8 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
     pthread_rwlock_rdlock(&state->lock);
     work.heads = tide_mem_array(state->tenant_counts[job->signal->id], sizeof(struct head *));
     TIDE__EACH_HEAD (head, state)
-        if (work.heads != NULL && head->signal == job->signal)
+        if (work.heads != NULL && head->signal == job->signal &&
+            (job->head_bytes_min == 0 || tide__state_head_usage(head).bytes >= job->head_bytes_min))
             work.heads[work.count++] = tide__state_head_ref(head);
     pthread_rwlock_unlock(&state->lock);
     if (work.heads == NULL)
@@ -128,8 +140,11 @@ enum tide_err tide__flush_upload(struct flush_job *job, struct tide_diag *diag)
                              flush_heads, &work);
     pthread_mutex_destroy(&work.large);
     pthread_mutex_destroy(&work.lock);
-    for (size_t i = 0; i < work.count; i++)
+    for (size_t i = 0; i < work.count; i++) {
+        if (job->head_bytes_min > 0)
+            name_tenant(job, work.heads[i]->tenant);
         tide__state_head_unref(work.heads[i]);
+    }
     tide_mem_free(work.heads);
     return work.err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, work.err, "%s", work.diag.text);
 }

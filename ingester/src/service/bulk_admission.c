@@ -11,6 +11,9 @@
 #define RESERVE_DIVISOR 8u
 /* A head is small below this part of the size at which its shard is flushed. */
 #define SMALL_DIVISOR 8u
+/* By default, pushes leave this part of the disk to other signals, and to their own compactions. */
+#define DISK_DIVISOR 16u
+#define DISK_MARGIN_MAX ((uint64_t)1 << 30)
 
 #define HELP                                                                                       \
     "Pushes of logs delayed or rejected because logs have used up their share of a resource."
@@ -39,9 +42,15 @@ static bool is_small(struct tide_shard *shard, const struct tide_signal *signal,
 
 static bool has_disk_space(const struct tide_ingester *ingester)
 {
-    return atomic_load_explicit(&ingester->disk.bytes, memory_order_relaxed) == 0 || /* Unknown. */
+    const struct tide_ingester_options *options = &ingester->options;
+    const uint64_t size = atomic_load_explicit(&ingester->disk.bytes, memory_order_relaxed);
+    const uint64_t margin =
+        size / DISK_DIVISOR < DISK_MARGIN_MAX ? size / DISK_DIVISOR : DISK_MARGIN_MAX;
+
+    return size == 0 || /* Not known yet. */
            atomic_load_explicit(&ingester->disk.free_bytes, memory_order_relaxed) >=
-               ingester->options.bulk.disk_free_bytes_min;
+               (options->bulk.disk_free_bytes_min > 0 ? options->bulk.disk_free_bytes_min
+                                                      : options->disk_free_bytes_min + margin);
 }
 
 enum tide_err tide__admit_bulk(struct tide_shard *shard, const struct tide_signal *signal,

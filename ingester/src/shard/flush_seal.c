@@ -108,23 +108,35 @@ static enum tide_err check_blocks(Store__BlockEntry *const *blocks, size_t count
     return err;
 }
 
+static enum tide_err commit_head(const struct shard_state *state, const Store__Publish *publish,
+                                 const struct head *head)
+{
+    struct tide_flush_commit commit = {.cut_ms = state->seal.cut_ms,
+                                       .now_ms = state->time.now_ms,
+                                       .keeps_idle = publish->keeps_idle,
+                                       .evicts = publish->evicts};
+
+    if (head == NULL || head->signal->id != state->seal.signal)
+        return TIDE_OK;
+    commit.limits = tide_limits_find(&state->settings.series, head->tenant);
+    return head->signal->flush_commit(head->data, &commit);
+}
+
 static enum tide_err commit_heads(struct shard_state *state, const Store__Publish *publish)
 {
-    TIDE__EACH_HEAD (head, state) {
-        const struct tide_flush_commit commit = {
-            .cut_ms = state->seal.cut_ms,
-            .now_ms = state->time.now_ms,
-            .keeps_idle = publish->keeps_idle,
-            .evicts = publish->evicts,
-            .limits = tide_limits_find(&state->settings.series, head->tenant)};
-        const enum tide_err err = head->signal->id == state->seal.signal
-                                      ? head->signal->flush_commit(head->data, &commit)
-                                      : TIDE_OK;
+    enum tide_err err = TIDE_OK;
 
-        if (err != TIDE_OK)
-            return err;
+    if (publish->is_partial) {
+        for (size_t i = 0; err == TIDE_OK && i < publish->n_tenants; i++)
+            err = commit_head(state, publish,
+                              tide__state_head_find(state, state->seal.signal,
+                                                    tide_proto_slice(publish->tenants[i])));
+        return err;
     }
-    return TIDE_OK;
+    TIDE__EACH_HEAD (head, state)
+        if (err == TIDE_OK)
+            err = commit_head(state, publish, head);
+    return err;
 }
 
 enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish *publish,
@@ -152,8 +164,9 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
         err = commit_heads(state, publish);
     TIDE_ASSERT(state->seal.cut_ms != INT64_MIN);
     unseal(state);
-    atomic_store_explicit(&state->published_ms[state->seal.signal], state->time.now_ms,
-                          memory_order_relaxed);
+    if (!publish->is_partial)
+        atomic_store_explicit(&state->published_ms[state->seal.signal], state->time.now_ms,
+                              memory_order_relaxed);
     tide__retention_blocks(shard);
     if (err == TIDE_OK)
         tide__state_prune(state);

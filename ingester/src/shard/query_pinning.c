@@ -25,6 +25,12 @@ void tide_pinned_release(struct tide_pinned *pinned)
     *pinned = (struct tide_pinned){.count = 0};
 }
 
+static void pin_add(struct tide_pinned *pinned, struct tide_shard *shard)
+{
+    pinned->pins[pinned->count++] =
+        (struct tide_pin){.shard = shard->id, .state = tide__shard_state(shard)};
+}
+
 /* The proof of one shard. */
 struct confirmation {
     struct confirmations *confirmations;
@@ -114,7 +120,7 @@ static enum tide_err take(struct confirmations *confirmations,
         struct confirmation *confirmation = &confirmations->list[i];
 
         if (err == TIDE_OK && confirmation->err == TIDE_OK)
-            out->pins[out->count++].state = tide__shard_state(confirmation->shard);
+            pin_add(out, confirmation->shard);
         else if (err == TIDE_OK)
             err = not_answered(confirmation, limits, diag);
         if (confirmation->shard != NULL)
@@ -179,7 +185,7 @@ static enum tide_err pin_local(struct tide_ingester *ingester,
         }
         /* In a cluster another replica may go on, else it is read up to there. */
         if (ingester->replicas != NULL || !tide__shard_has_stopped(shard))
-            out->pins[out->count++].state = tide__shard_state(shard);
+            pin_add(out, shard);
         else
             err = missing(shard->id, TIDE_ERR_NEWER, /* Retrying does not help. */
                           "a newer version of Tidemark has written to it", limits, diag);
@@ -249,7 +255,7 @@ static enum tide_err take_fresh(struct tide_ingester *ingester,
                  limits->read_consistency->consistency == TIDE_CONSISTENCY_BOUNDED)
             led[(*led_count)++] = id;
         else if (err == TIDE_OK)
-            out->pins[out->count++].state = tide__shard_state(shard);
+            pin_add(out, shard);
         if (shard != NULL)
             tide__shard_release(shard);
     }
@@ -307,6 +313,12 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
 }
 
 /* ---- Reading pinned shards ---- */
+
+uint32_t tide_pinned_shard(const struct tide_pinned *pinned, size_t i)
+{
+    TIDE_ASSERT(i < pinned->count);
+    return pinned->pins[i].shard;
+}
 
 void *tide_pinned_head(const struct tide_pinned *pinned, size_t i)
 {

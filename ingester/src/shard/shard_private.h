@@ -723,6 +723,7 @@ void tide__checkpoint_cleanup(struct tide_shard *shard, bool fetched);
 
 /* One shard of a struct tide_pinned. */
 struct tide_pin {
+    uint32_t shard;
     struct shard_state *state;
     struct head *head; /* NULL: the tenant has none here. */
     struct catalog_read read;

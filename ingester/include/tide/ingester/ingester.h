@@ -114,7 +114,7 @@ struct tide_ingester_cluster {
 struct tide_bulk_options {
     /* Limit for its heads in all shards on this node, if there is an object store. 0: none. */
     uint64_t memory_bytes_max;
-    uint64_t disk_free_bytes_min; /* Its pushes are rejected while less is free. */
+    uint64_t disk_free_bytes_min; /* Its pushes are rejected while less is free. 0: a default. */
     int64_t flush_interval_ms;    /* Small heads are flushed this often. 0: once in a partition. */
 };
 

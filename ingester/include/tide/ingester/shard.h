@@ -89,6 +89,8 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_pin(struct tide_ingester *ingester
                                                   const struct tide_query_limits *limits,
                                                   struct tide_pinned *out, struct tide_diag *diag);
 void tide_pinned_release(struct tide_pinned *pinned);
+/* Returns the number of the i-th shard. */
+uint32_t tide_pinned_shard(const struct tide_pinned *pinned, size_t i);
 /* Returns the tenant's head in the i-th shard, or NULL if it has none. */
 void *tide_pinned_head(const struct tide_pinned *pinned, size_t i);
 /* Returns whether anything in the i-th shard may have changed after this epoch
