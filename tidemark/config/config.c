@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #define SELF_SCRAPE_MS_MIN 1000
+#define LOGS_HEAD_BYTES_MAX ((uint64_t)128 << 20)
 
 static uint32_t cores(void)
 {
@@ -43,6 +44,8 @@ static void set_computed_defaults(struct config *c)
     c->query_total_memory_bytes_max = memory / 4;
     c->query_cache_bytes_max = memory / 64;
     c->memory_bytes_max = memory / 100 * 85;
+    c->logs_share.memory_bytes_max =
+        memory / 16 < LOGS_HEAD_BYTES_MAX ? memory / 16 : LOGS_HEAD_BYTES_MAX;
     c->blocks_compaction_concurrency = compaction_cores();
 }
 

@@ -51,7 +51,8 @@ struct config_tenant {
     const char *name;
     struct tide_tenant_limits limits;
     struct tide_retention retention;
-    const struct config_value *retention_selectors, *blocked_queries, *relabel_configs;
+    const struct config_value *retention_selectors, *logs_retention_selectors, *blocked_queries,
+        *relabel_configs;
     const char *ha_replica_label, *ha_cluster_label;
 };
 
@@ -95,6 +96,8 @@ struct config {
     double tracing_sampling_fraction;
 
     uint64_t checkpoint_log_bytes, disk_free_bytes_min, memory_bytes_max, copy_bytes_per_s;
+
+    struct tide_bulk_options logs_share;
 
     const char *blocks_store; /* NULL: "none", or not given on a process of a cluster. */
     int64_t blocks_after_ms;

@@ -27,9 +27,9 @@
 
 static const struct config_key selector_keys[] = {
     {"match", CONFIG_STRING, IN(config_selector_item, match), NULL, CONFIG_REQUIRED,
-     .help = "A series selector, such as `{env=\"dev\"}`."},
+     .help = "A selector, such as `{env=\"dev\"}`."},
     {"retention", CONFIG_RETENTION, IN(config_selector_item, retention_ms), NULL, CONFIG_REQUIRED,
-     .help = "How long the matching series are kept. 0 keeps them forever."},
+     .help = "How long the matching series or streams are kept. 0 keeps them forever."},
 };
 
 static const struct config_key blocked_keys[] = {
@@ -337,6 +337,33 @@ static const struct config_key keys[] = {
     {"limits.tenants", CONFIG_LIST, LIST(tenant_overrides), NULL, SHARED,
      .help = "Per-tenant overrides.",
      .items = &config_tenant_table, .max = 10000, .also_known_as = "overrides"},
+
+    /* ---- logs: storage ---- */
+
+    {"logs.retention", CONFIG_RETENTION, AT(defaults.retention.logs.time_ms), NULL, SHARED,
+     .help = "Older log lines are rejected and deleted. 0 keeps them forever. `retention` does not "
+             "apply to logs. A shorter retention deletes only after a grace period of one hour.",
+     .tenant = "logs_retention", .default_help = "forever"},
+    {"logs.retention_size", CONFIG_SIZE, AT(defaults.retention.logs.bytes_max), NULL, SHARED,
+     .help = "If a tenant's blocks of logs exceed this size, the oldest are deleted. 0 means no "
+             "limit.",
+     .tenant = "logs_retention_size", .default_help = "no limit"},
+    {"logs.retention_selectors", CONFIG_LIST, LIST(defaults.logs_retention_selectors), NULL, SHARED,
+     .help = "Streams that are kept for a shorter or longer time than the others. A tenant's list "
+             "replaces the global one.",
+     .tenant = "logs_retention_selectors", .items = &selectors, .max = CONFIG_SELECTORS_MAX,
+     .also_known_as = "retention_stream"},
+    {"logs.head_memory_limit", CONFIG_SIZE, AT(logs_share.memory_bytes_max), NULL, 0,
+     .help = "The memory of an ingester for compressed log lines that are not in blocks yet. They "
+             "are flushed at half of it. At the limit, pushes of logs wait and are then rejected.",
+     .min = 64 * KIB, .default_help = "1/16 of the memory, at most 128MiB"},
+    {"logs.flush_interval", CONFIG_DURATION, AT(logs_share.flush_interval_ms), "30m", 0,
+     .help = "How often a shard flushes its log lines to blocks, unless their size requires it "
+             "earlier.",
+     .min = 60000, .also_known_as = "max_chunk_age chunk_idle_period"},
+    {"logs.min_free_disk_space", CONFIG_SIZE, AT(logs_share.disk_free_bytes_min), NULL, 0,
+     .help = "With less free disk space, pushes of logs get 503. Samples are still accepted.",
+     .min = MIB, .default_help = "`storage.min_free_disk_space` plus 1/16 of the disk, at most 1GiB"},
 
     /* ---- self_scrape, tracing ---- */
 

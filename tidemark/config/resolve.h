@@ -28,14 +28,13 @@ TIDE_CHECK_RESULT enum tide_err config_resolve_tenants(struct config *c, struct 
 /* tenants.c: HA deduplication and relabeling. They are never cluster-wide. */
 TIDE_CHECK_RESULT enum tide_err config_resolve_relabeling(struct config *c, struct tide_diag *diag);
 
-/* selectors.c: compiles the retention_selectors of owner, which is the root or a tenant. If some
+/* selectors.c: compiles the list `key` of owner, which is the root or a tenant. If some
  * series are kept longer than retention says, retention is raised to the longest time, and *out
  * gets selectors that limit all other series to the original time. */
-TIDE_CHECK_RESULT enum tide_err config_resolve_selectors(struct config *c,
-                                                         const struct config_values *owner,
-                                                         struct tide_retention *retention,
-                                                         struct tide_selectors *out,
-                                                         struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err
+config_resolve_selectors(struct config *c, const struct config_values *owner, const char *key,
+                         enum tide_signal_id signal, struct tide_retention *retention,
+                         struct tide_selectors *out, struct tide_diag *diag);
 void config_selectors_release(struct config_selector *first); /* NULL is allowed. */
 
 #endif

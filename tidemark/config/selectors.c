@@ -6,7 +6,6 @@
 
 #include "tide/promql/parse.h"
 
-#define KEY "retention_selectors"
 /* The maximum number of selectors for the series that are not kept longer. There is one for each
  * way to choose a label from each longer selector. */
 #define OTHERS_MAX 64u
@@ -79,7 +78,7 @@ static enum tide_err invert(struct tide_arena *arena, struct config_selector *p)
 /* Adds selectors for the series that match none of the longer ones. Each of them takes one inverse
  * matcher of each longer selector, and together they take all combinations. */
 static enum tide_err add_others(struct tide_arena *arena, struct config_selector *const *longer,
-                                size_t longer_count, int64_t time_ms,
+                                size_t longer_count, int64_t time_ms, enum tide_signal_id signal,
                                 struct tide_selector_retention *list, size_t *count)
 {
     size_t combinations = 1;
@@ -103,16 +102,17 @@ static enum tide_err add_others(struct tide_arena *arena, struct config_selector
             rest /= choices;
         }
         list[(*count)++] =
-            (struct tide_selector_retention){matchers, longer_count, time_ms, TIDE_SIGNAL_METRICS};
+            (struct tide_selector_retention){matchers, longer_count, time_ms, signal};
     }
     return TIDE_OK;
 }
 
 enum tide_err config_resolve_selectors(struct config *c, const struct config_values *owner,
+                                       const char *key, enum tide_signal_id signal,
                                        struct tide_retention *retention, struct tide_selectors *out,
                                        struct tide_diag *diag)
 {
-    const struct config_value *given = config_given(owner, KEY);
+    const struct config_value *given = config_given(owner, key);
     struct tide_selector_retention *list =
         tide_arena_new_array(c->arena, given->count + OTHERS_MAX, sizeof(*list));
     struct config_selector *longer[CONFIG_SELECTORS_MAX];
@@ -130,7 +130,7 @@ enum tide_err config_resolve_selectors(struct config *c, const struct config_val
         if (p->time_ms > 0)
             list[count++] = (struct tide_selector_retention){
                 p->query.root->u.selector.matchers, p->query.root->u.selector.matcher_count,
-                p->time_ms, TIDE_SIGNAL_METRICS};
+                p->time_ms, signal};
         if (!is_longer(p->time_ms, time_ms))
             continue;
         longer[longer_count++] = p;
@@ -141,13 +141,13 @@ enum tide_err config_resolve_selectors(struct config *c, const struct config_val
     /* Downsampled data that outlives the samples of its series would need selectors of its own. */
     for (size_t i = 0; err == TIDE_OK && longer_count > 0 && i < TIDE_RESOLUTIONS; i++)
         if (retention->rows_ms[i] > time_ms)
-            return config_fail(owner, KEY, diag,
+            return config_fail(owner, key, diag,
                                "a selector cannot extend the retention if downsampled data is kept "
                                "longer than samples");
     if (err == TIDE_OK && longer_count > 0)
-        err = add_others(c->arena, longer, longer_count, time_ms, list, &count);
+        err = add_others(c->arena, longer, longer_count, time_ms, signal, list, &count);
     if (err == TIDE_ERR_LIMIT)
-        return config_fail(owner, KEY, diag,
+        return config_fail(owner, key, diag,
                            "too many selectors with several labels extend the retention; use one "
                            "label in each");
     *out = (struct tide_selectors){list, count};

@@ -51,28 +51,64 @@ static enum tide_err check_retention(const struct config *c, const struct config
     if (retention->bytes_max > 0 && !has_blocks(c))
         return config_fail(values, "retention_size", diag,
                            "limits the size of blocks, but blocks.store is none");
+    if (retention->logs.bytes_max > 0 && !has_blocks(c))
+        return config_fail(values,
+                           values == c->values ? "logs.retention_size" : "logs_retention_size",
+                           diag, "limits the size of blocks, but blocks.store is none");
     return TIDE_OK;
 }
 
-static enum tide_err resolve_selectors(struct config *c, const struct config_values *owner,
-                                       struct tide_retention *retention, struct tide_selectors *out,
-                                       struct tide_diag *diag)
+static enum tide_err resolve_list(struct config *c, const struct config_values *owner,
+                                  const char *key, enum tide_signal_id signal,
+                                  struct tide_retention *retention, struct tide_selectors *out,
+                                  struct tide_diag *diag)
 {
-    const struct config_value *list = config_given(owner, "retention_selectors");
+    const struct config_value *list = config_given(owner, key);
 
     *out = (struct tide_selectors){NULL, 0};
     if (list == NULL || list->count == 0)
         return TIDE_OK;
     if (!has_blocks(c))
-        return config_fail(owner, "retention_selectors", diag,
+        return config_fail(owner, key, diag,
                            "samples are deleted when blocks are compacted, but blocks.store is "
                            "none");
-    return config_resolve_selectors(c, owner, retention, out, diag);
+    return config_resolve_selectors(c, owner, key, signal, retention, out, diag);
+}
+
+/* Resolves the selectors of metrics and of logs into one list. Each comes from the root or from a
+ * tenant. */
+static enum tide_err resolve_selectors(struct config *c, const struct config_values *of_metrics,
+                                       const struct config_values *of_logs,
+                                       struct tide_retention *retention, struct tide_selectors *out,
+                                       struct tide_diag *diag)
+{
+    struct tide_retention logs_retention = tide_retention_for(*retention, TIDE_SIGNAL_LOGS);
+    struct tide_selectors logs = {NULL, 0};
+    struct tide_selector_retention *both;
+    enum tide_err err = resolve_list(c, of_metrics, "retention_selectors", TIDE_SIGNAL_METRICS,
+                                     retention, out, diag);
+
+    if (err == TIDE_OK)
+        err = resolve_list(c, of_logs,
+                           of_logs == c->values ? "logs.retention_selectors"
+                                                : "logs_retention_selectors",
+                           TIDE_SIGNAL_LOGS, &logs_retention, &logs, diag);
+    retention->logs.time_ms = logs_retention.time_ms;
+    if (err != TIDE_OK || logs.count == 0)
+        return err;
+    both = tide_arena_new_array(c->arena, out->count + logs.count, sizeof(*both));
+    if (both == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < out->count + logs.count; i++)
+        both[i] = i < out->count ? out->list[i] : logs.list[i - out->count];
+    *out = (struct tide_selectors){both, out->count + logs.count};
+    return TIDE_OK;
 }
 
 static bool same_times(const struct tide_retention *a, const struct tide_retention *b)
 {
-    return a->time_ms == b->time_ms && memcmp(a->rows_ms, b->rows_ms, sizeof(a->rows_ms)) == 0;
+    return a->time_ms == b->time_ms && a->logs.time_ms == b->logs.time_ms &&
+           memcmp(a->rows_ms, b->rows_ms, sizeof(a->rows_ms)) == 0;
 }
 
 static enum tide_err resolve_retention(struct config *c, const struct config_values *values,
@@ -86,11 +122,13 @@ static enum tide_err resolve_retention(struct config *c, const struct config_val
     err = check_retention(c, values, &out->retention, diag);
     if (err != TIDE_OK)
         return err;
-    if (tenant->retention_selectors != NULL)
-        return resolve_selectors(c, values, &out->retention, &out->selectors, diag);
-    if (!same_times(&out->retention, &c->defaults.retention))
-        return resolve_selectors(c, c->values, &out->retention, &out->selectors, diag);
+    if (tenant->retention_selectors != NULL || tenant->logs_retention_selectors != NULL ||
+        !same_times(&out->retention, &c->defaults.retention))
+        return resolve_selectors(c, tenant->retention_selectors != NULL ? values : c->values,
+                                 tenant->logs_retention_selectors != NULL ? values : c->values,
+                                 &out->retention, &out->selectors, diag);
     out->retention.time_ms = c->retention.time_ms;
+    out->retention.logs.time_ms = c->retention.logs.time_ms;
     out->selectors = c->selectors;
     return TIDE_OK;
 }
@@ -225,7 +263,7 @@ enum tide_err config_resolve_tenants(struct config *c, struct tide_diag *diag)
     c->retention = c->defaults.retention;
     err = check_retention(c, c->values, &c->retention, diag);
     if (err == TIDE_OK)
-        err = resolve_selectors(c, c->values, &c->retention, &c->selectors, diag);
+        err = resolve_selectors(c, c->values, c->values, &c->retention, &c->selectors, diag);
     if (err == TIDE_OK)
         err = resolve_blocked(c, c->defaults.blocked_queries, &c->limits.blocked, diag);
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
