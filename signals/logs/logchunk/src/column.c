@@ -230,7 +230,8 @@ bool tide__logs_column_read_ids(struct tide__logs_input *input, struct tide__log
         return true;
     if (!tide__logs_section_open(input, &decoded->column->sections[TIDE__LOGS_IDS]))
         return false;
-    decoded->ids = tide__logs_get_frame(&input->reader, decoded->column->bytes);
+    /* At worst, 17 digits take 9 bytes. */
+    decoded->ids = tide__logs_get_frame(&input->reader, (size_t)decoded->column->bytes * 9 / 17);
     return tide__logs_section_close(input);
 }
 

@@ -1,5 +1,7 @@
 #include "frame_private.h"
 
+#include "tide/base/arena.h"
+
 #include <zstd.h>
 
 /* Shorter frames are stored. Compressing one line of a push would cost microseconds to save a few
@@ -158,14 +160,13 @@ struct tide_slice tide__logs_get_frame(struct tide__logs_reader *reader, size_t 
 
 uint64_t *tide__logs_get_integers(struct tide__logs_reader *reader, size_t count)
 {
+    uint64_t *values = tide__logs_reader_array(reader, count, sizeof(*values));
+    const void *mark = tide_arena_mark(reader->arena);
     const struct tide_slice symbols = tide__logs_get_frame(reader, count);
     const struct tide_slice bits = tide__logs_get_frame(reader, count * sizeof(uint64_t));
-    uint64_t *values = tide__logs_expect(reader, symbols.len == count)
-                           ? tide__logs_reader_array(reader, count, sizeof(*values))
-                           : NULL;
     size_t at = 0; /* In bits. */
 
-    if (values == NULL)
+    if (values == NULL || bits.ptr == NULL || !tide__logs_expect(reader, symbols.len == count))
         return NULL;
     for (size_t i = 0; i < count && at / 8 <= bits.len; i++) {
         const unsigned symbol = symbols.ptr[i];
@@ -181,5 +182,6 @@ uint64_t *tide__logs_get_integers(struct tide__logs_reader *reader, size_t count
         values[i] = high << width | (word & ((UINT64_C(1) << width) - 1));
         at += width;
     }
+    tide_arena_rewind(reader->arena, mark);
     return tide__logs_expect(reader, (at + 7) / 8 == bits.len) ? values : NULL;
 }

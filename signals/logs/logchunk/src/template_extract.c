@@ -13,7 +13,7 @@
 #define FRACTION_DIGITS_MIN 3u
 /* A number is a Unix time if it differs from the entry's by this fraction at most: 7 hours. */
 #define UNIX_TIME_TOLERANCE_BITS 16
-#define CACHE_SLOTS_MAX ((size_t)1 << 15)
+#define CACHE_SLOTS_MAX ((size_t)1 << 14)
 
 _Static_assert(WINDOW_BYTES <= TIDE_LOGS_PADDING, "the last window ends in the padding");
 
@@ -66,7 +66,7 @@ static void cache_init(struct tide__logs_writer *writer, size_t value_count, str
 {
     size_t count = 64;
 
-    while (count < 4 * value_count && count < CACHE_SLOTS_MAX)
+    while (count < 2 * value_count && count < CACHE_SLOTS_MAX)
         count *= 2;
     cache->mask = count - 1;
     cache->slots = tide__logs_writer_array(writer, count, sizeof(*cache->slots));

@@ -70,9 +70,18 @@ struct tide__logs_clocks {
 /* Converts a time of day to the unit of a clock with so many digits in its fraction. */
 static inline uint64_t tide__logs_clock_of(uint64_t day_ns, size_t digits)
 {
-    return digits == TIDE__LOGS_FRACTION_DIGITS_MAX
-               ? day_ns
-               : day_ns / tide__logs_powers_of_ten[TIDE__LOGS_FRACTION_DIGITS_MAX - digits];
+    switch (digits) { /* Dividing by a constant is ten times as fast. */
+    case 0:
+        return day_ns / 1000000000;
+    case 3:
+        return day_ns / 1000000;
+    case 6:
+        return day_ns / 1000;
+    case 9:
+        return day_ns;
+    default:
+        return day_ns / tide__logs_powers_of_ten[TIDE__LOGS_FRACTION_DIGITS_MAX - digits];
+    }
 }
 
 static inline void tide__logs_clocks_begin(struct tide__logs_clocks *clocks, int64_t time_ns)

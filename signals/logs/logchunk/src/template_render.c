@@ -102,6 +102,8 @@ static bool parse_templates(struct tide__logs_reader *reader, struct renderer *r
     if (renderer->first_fields == NULL)
         return false;
     renderer->first_fields[0] = 0;
+    reader->err = tide_mem_grow((void **)&renderer->fields, &renderer->field_capacity,
+                                decoded->template_count, sizeof(*renderer->fields));
     for (size_t i = 0; i < decoded->template_count && reader->err == TIDE_OK; i++) {
         reader->err = parse_template(renderer, decoded->templates + offsets[i],
                                      offsets[i + 1] - offsets[i] - 1);
@@ -256,15 +258,18 @@ const uint8_t *tide__logs_templates_render(struct tide__logs_reader *reader,
                                            const struct tide__logs_decoded *decoded,
                                            const int64_t *times_ns)
 {
-    const size_t bytes = decoded->column->bytes;
+    size_t room = decoded->column->bytes;
     struct renderer renderer = {.fields = NULL};
     uint8_t *text = tide__logs_reader_array(reader, decoded->offsets[decoded->column->count], 1);
     char *ids = tide__logs_reader_array(reader, 2 * decoded->ids.len + 1, 1);
 
-    read_array(reader, bytes / TIDE__LOGS_ID_DIGITS_MIN, &renderer.id_references);
-    read_array(reader, bytes / TIDE__LOGS_DECIMAL_BYTES_MIN, &renderer.decimal_references);
+    /* The variables must fit into the text, which bounds their number. */
+    read_array(reader, room / TIDE__LOGS_ID_DIGITS_MIN, &renderer.id_references);
+    room -= renderer.id_references.count * TIDE__LOGS_ID_DIGITS_MIN;
+    read_array(reader, room / TIDE__LOGS_DECIMAL_BYTES_MIN, &renderer.decimal_references);
+    room -= renderer.decimal_references.count * TIDE__LOGS_DECIMAL_BYTES_MIN;
     read_array(reader, renderer.decimal_references.count, &renderer.decimals);
-    read_array(reader, bytes / TIDE__LOGS_CLOCK_BYTES, &renderer.time_errors);
+    read_array(reader, room / TIDE__LOGS_CLOCK_BYTES, &renderer.time_errors);
     if (text != NULL && ids != NULL && parse_templates(reader, &renderer, decoded)) {
         tide_hex_encode(decoded->ids.ptr, decoded->ids.len, ids);
         renderer.ids = (struct tide_slice){(const uint8_t *)ids, 2 * decoded->ids.len};

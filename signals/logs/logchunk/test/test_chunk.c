@@ -1,7 +1,9 @@
 #include "tide/logchunk/push.h"
 
+#include "column_private.h"
 #include "support_logchunk.h"
 #include "support_random.h"
+#include "times_private.h"
 
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
@@ -131,6 +133,65 @@ static void test_chunk__survives_each_failed_allocation(void **state)
         model_free(model);
     }
     tide_test_mem_fail_in_arenas(false);
+}
+
+/* Lines that consist of the shortest variables come closest to the decoder's bounds. */
+static void test_chunk__reads_lines_that_are_only_a_variable(void **state)
+{
+    static const char *const formats[] = {"a%016d", "a%015d", "1.%03d", "12:00:%02d"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(formats) / sizeof(*formats); i++) {
+        struct model *model = model_new(0, 0);
+
+        for (int row = 0; row < 50; row++) {
+            model->added[row].entry = (struct tide_logs_entry){
+                .time_ns = row,
+                .line = tide_slice_str(tide_arena_printf(model->arena, formats[i], row))};
+            model->sorted[row] = model->added[row];
+        }
+        model->added_count = model->sorted_count = 50;
+        assert_int_equal(decode(model, encode(model, TIDE_LOGS_COMPRESSION_DENSE)), TIDE_OK);
+        model_free(model);
+    }
+}
+
+/* A few bytes of zstd can stand for megabytes. */
+static void test_chunk__rejects_sizes_beyond_its_directory(void **state)
+{
+    static const uint8_t zeroes[1 << 20];
+    const size_t claimed_bytes[] = {10, TIDE_LOGS_CHUNK_BYTES_MAX};
+
+    (void)state;
+    for (size_t i = 0; i < 2; i++) {
+        struct tide__logs_writer writer = {.arena = tide_arena_new(0)};
+        struct tide_logs_run run = {.stream = 0, .count = 1};
+        struct tide__logs_directory directory = {.runs = &run, .run_count = 1};
+        struct tide_slice line = {zeroes, 10};
+        const struct tide__logs_values values = {.count = 1, .texts = &line};
+        struct tide__logs_section *text = &directory.lines.sections[TIDE__LOGS_TEXT];
+        const int64_t time_ns = 0;
+        struct tide_logs_batch batch;
+        enum tide_err err;
+
+        tide__logs_times_write(&writer, &time_ns, &directory);
+        tide__logs_column_write(&writer, &values, &directory.lines);
+        writer.out.len = text->offset;
+        tide__logs_put_frame(&writer, (struct tide_slice){zeroes, sizeof(zeroes)});
+        *text = tide__logs_section_end(&writer, text->offset);
+        directory.lines.bytes = (uint32_t)claimed_bytes[i];
+        tide_buf_reset(&encoded);
+        assert_int_equal(tide__logs_chunk_write(&directory, &writer, &encoded), TIDE_OK);
+        tide__logs_writer_deinit(&writer);
+
+        err = tide_logs_decoder_open(decoder, tide_buf_view(&encoded), NULL, NULL);
+        if (i == 0) {
+            assert_int_equal(err, TIDE_OK);
+            err = tide_logs_decoder_batch(decoder, 0, NO_LABELS, 0, 0, &batch, NULL);
+        }
+        assert_int_equal(err, TIDE_ERR_CORRUPT);
+        assert_true(tide_logs_decoder_bytes(decoder) < sizeof(zeroes));
+    }
 }
 
 static void test_builder__rejects_invalid_and_oversized_entries(void **state)
@@ -564,6 +625,8 @@ int main(void)
         TEST(test_chunk__returns_hostile_entries_sorted_and_once),
         TEST(test_chunk__detects_each_changed_or_missing_byte),
         TEST(test_chunk__survives_each_failed_allocation),
+        TEST(test_chunk__reads_lines_that_are_only_a_variable),
+        TEST(test_chunk__rejects_sizes_beyond_its_directory),
         TEST(test_builder__rejects_invalid_and_oversized_entries),
         TEST(test_hints__never_lose_an_entry),
         TEST(test_chunk__stores_little_more_than_the_random_bits),

@@ -5,8 +5,9 @@
  * A run is the entries of one stream in a chunk. Runs are in ascending order of their stream
  * numbers. A run is sorted by time, and has no duplicates.
  *
- * Threads: one at a time for each builder and decoder. Both keep their buffers for the next chunk,
- * which are a few times the size of the largest chunk so far. */
+ * Threads: one at a time for each builder and decoder. Reuse them, because each has a context of
+ * zstd. A builder keeps memory for its largest chunk so far. A decoder holds two to three times the
+ * size of the open chunk, and about ten times at worst. */
 #ifndef TIDE_LOGCHUNK_CHUNK_H
 #define TIDE_LOGCHUNK_CHUNK_H
 
