@@ -25,5 +25,9 @@ void tide_unicode_lower(struct tide_slice text, struct tide_buf *out);
  * strconv.Quote() and strconv.QuoteRune() do. ascii_only: as their variants that end in ToASCII. */
 void tide_unicode_quote(struct tide_slice text, bool ascii_only, struct tide_buf *out);
 void tide_unicode_quote_rune(uint32_t rune, bool ascii_only, struct tide_buf *out);
+/* Gets the value of a string literal, into arena. `quoted` includes its quotes; text in backticks
+ * has no escapes. Errors: TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide_unicode_unquote(struct tide_slice quoted, struct tide_arena *arena, struct tide_slice *out);
 
 #endif

@@ -585,7 +585,8 @@ static struct tide_expr *parse_string_literal(struct tide__parser *p)
         return NULL;
     expr->type = TIDE_PROMQL_STRING;
     /* The only possible error, because the lexer has checked the escapes. */
-    if (tide__unquote(tide__parse_text(p, p->token.pos), p->arena, &expr->u.string) != TIDE_OK)
+    if (tide_unicode_unquote(tide__parse_text(p, p->token.pos), p->arena, &expr->u.string) !=
+        TIDE_OK)
         return tide__parse_no_memory(p);
     tide__parse_advance(p);
     return expr;

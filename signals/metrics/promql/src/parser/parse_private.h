@@ -9,10 +9,6 @@
 
 /* Formats a code point like Go's %q, for example 'x'. Writes at most 16 bytes and a NUL. */
 void tide__quote_rune(uint32_t rune, char *text, size_t text_bytes);
-/* Gets the value of a quoted literal that the lexer accepted. The quotes must be included. Errors:
- * TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__unquote(struct tide_slice quoted, struct tide_arena *arena,
-                                              struct tide_slice *out);
 /* Returns true if a label name needs no quotes, which means that it matches
  * [a-zA-Z_][a-zA-Z0-9_]*. */
 bool tide__is_plain_label(struct tide_slice name);

@@ -1,6 +1,8 @@
 /* Vector selectors and label lists. */
 #include "parse_private.h"
 
+#include "tide/base/unicode.h"
+
 bool tide__token_is_metric_name(const struct tide__token *token)
 {
     switch (token->kind) {
@@ -42,7 +44,7 @@ static bool parse_grouping_label(struct tide__parser *p, struct tide_slice *out)
         tide__parse_unexpected(p, "grouping opts", "label");
         return false;
     }
-    if (tide__unquote(tide__parse_text(p, p->token.pos), p->arena, out) != TIDE_OK) {
+    if (tide_unicode_unquote(tide__parse_text(p, p->token.pos), p->arena, out) != TIDE_OK) {
         tide__parse_no_memory(p);
         return false;
     }
@@ -181,7 +183,7 @@ static bool parse_matcher(struct tide__parser *p, struct tide__array *matchers)
         tide__parse_unexpected(p, "label matching", "identifier or \"}\"");
         return false;
     }
-    if (quoted && tide__unquote(name, p->arena, &name) != TIDE_OK) {
+    if (quoted && tide_unicode_unquote(name, p->arena, &name) != TIDE_OK) {
         tide__parse_no_memory(p);
         return false;
     }
@@ -198,7 +200,7 @@ static bool parse_matcher(struct tide__parser *p, struct tide__array *matchers)
         tide__parse_unexpected(p, "label matching", "string");
         return false;
     }
-    if (tide__unquote(tide__parse_text(p, p->token.pos), p->arena, &value) != TIDE_OK) {
+    if (tide_unicode_unquote(tide__parse_text(p, p->token.pos), p->arena, &value) != TIDE_OK) {
         tide__parse_no_memory(p);
         return false;
     }
