@@ -290,7 +290,8 @@ static enum tide_err check_rate(struct write_request *request)
     const int64_t now_ms = request->started_ns / 1000000;
     enum tide_err err;
 
-    if (tide_usage_admit(options->usage, tenant, &limits, request->body.bytes.len, now_ms))
+    if (tide_usage_admit(options->usage, tenant, TIDE_RATE_SAMPLES, &limits,
+                         request->body.bytes.len, now_ms))
         return TIDE_OK;
     tide_metric_add(&throttled_rate, 1);
     /* 503, not 429: Prometheus would drop the samples. */
@@ -312,7 +313,8 @@ static void count_samples(struct write_request *request)
         samples +=
             request->staged.pushes[i].sample_count + request->staged.pushes[i].histogram_count;
     if (!request->is_counted)
-        tide_usage_add(request->distributor->options.usage, request->body.tenant, samples);
+        tide_usage_add(request->distributor->options.usage, request->body.tenant, TIDE_RATE_SAMPLES,
+                       samples);
     request->is_counted = true;
 }
 

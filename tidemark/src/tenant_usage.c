@@ -59,8 +59,10 @@ static void gather(void *context, const struct tide_tenant_usage *of)
         return;
     shard__usage__init(out);
     out->tenant = tide_proto_bytes(tide_arena_copy(g->arena, of->tenant));
-    out->samples_per_s = (uint64_t)(of->samples_per_s + 0.5);
-    out->bytes_per_s = (uint64_t)(of->bytes_per_s + 0.5);
+    out->samples_per_s = (uint64_t)(of->per_s[TIDE_RATE_SAMPLES] + 0.5);
+    out->bytes_per_s = (uint64_t)(of->bytes_per_s[TIDE_RATE_SAMPLES] + 0.5);
+    out->log_bytes_per_s = (uint64_t)(of->per_s[TIDE_RATE_LOG_BYTES] + 0.5);
+    out->log_body_bytes_per_s = (uint64_t)(of->bytes_per_s[TIDE_RATE_LOG_BYTES] + 0.5);
     out->refusals =
         tide_arena_new_array(g->arena, of->refusal_count + 1, sizeof(Shard__Refusals *));
     g->failed = out->tenant.data == NULL || out->refusals == NULL;
@@ -110,17 +112,26 @@ static enum tide_err ask(const struct process *process, uint64_t id, Shard__Usag
 
 /* ---- The thread ---- */
 
+static double share_of(uint64_t here, uint64_t everywhere)
+{
+    const double part = everywhere > here ? (double)here / (double)everywhere : 1;
+
+    return part < SHARE_MIN ? SHARE_MIN : part;
+}
+
 /* Sets the part of each limit that this process may use: that of the bytes which it receives. */
 static void share(const struct process *process, const struct gathered *own,
                   const Shard__Response *all)
 {
     for (size_t i = 0; i < own->count && i < all->n_usage; i++) {
-        const double here = (double)own->list[i]->bytes_per_s,
-                     everywhere = (double)all->usage[i]->bytes_per_s;
-        const double part = everywhere > here ? here / everywhere : 1;
+        const Shard__Usage *here = own->list[i], *everywhere = all->usage[i];
+        const struct tide_slice tenant = tide_proto_slice(here->tenant);
 
-        tide_usage_share_set(process->tenant_usage, tide_proto_slice(own->list[i]->tenant),
-                             part < SHARE_MIN ? SHARE_MIN : part);
+        tide_usage_share_set(process->tenant_usage, tenant, TIDE_RATE_SAMPLES,
+                             share_of(here->bytes_per_s, everywhere->bytes_per_s));
+        tide_usage_share_set(
+            process->tenant_usage, tenant, TIDE_RATE_LOG_BYTES,
+            share_of(here->log_body_bytes_per_s, everywhere->log_body_bytes_per_s));
     }
 }
 
@@ -174,11 +185,15 @@ static void print_limits(void *context, const struct tide_tenant_usage *of)
 static void print_used(void *context, const struct tide_tenant_usage *of)
 {
     const struct printing *p = context;
+    const struct tide_tenant_limits own =
+        tide_limits_get(cluster_settings_limits(p->process->cluster_settings), of->tenant);
 
-    if (tide_limits_get(cluster_settings_limits(p->process->cluster_settings), of->tenant)
-            .samples_per_s_max != 0)
+    if (own.samples_per_s_max != 0)
         print_sample(p->out, "tide_tenant_limit_usage", of->tenant, "ingestion_rate",
-                     of->samples_per_s);
+                     of->per_s[TIDE_RATE_SAMPLES]);
+    if (own.logs_bytes_per_s_max != 0)
+        print_sample(p->out, "tide_tenant_limit_usage", of->tenant, "log_ingestion_rate",
+                     of->per_s[TIDE_RATE_LOG_BYTES]);
 }
 
 static void print_refused(void *context, const struct tide_tenant_usage *of)
@@ -296,6 +311,8 @@ enum tide_err process_limits_show(const struct process *process, struct tide_sli
             tide_json_field_bool(json, "applied", in_force);
         } else if (strcmp(limit.name, "ingestion_rate") == 0) {
             tide_json_field_u64(json, "used", usage.samples_per_s);
+        } else if (strcmp(limit.name, "log_ingestion_rate") == 0) {
+            tide_json_field_u64(json, "used", usage.log_bytes_per_s);
         }
         show_refusals(&usage, limit.name, json);
         tide_json_object_end(json);

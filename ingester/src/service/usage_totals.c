@@ -168,6 +168,8 @@ static enum tide_err sum_up(const struct tide__usage_totals *usages, struct tide
         if (now_ms - process_report->at_ms < VALID_MS) {
             out->samples_per_s += usage->samples_per_s;
             out->bytes_per_s += usage->bytes_per_s;
+            out->log_bytes_per_s += usage->log_bytes_per_s;
+            out->log_body_bytes_per_s += usage->log_body_bytes_per_s;
         }
         err = add_refusals(process_report, usage, arena, out);
     }

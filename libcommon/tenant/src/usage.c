@@ -12,15 +12,21 @@
 #define SILENT_MS 600000
 /* Over about this time rates are averages. */
 #define AVERAGE_MS 30000.0
-/* If no burst is configured, it is the samples of this time. */
+/* If no burst is configured, it is the rate limit for this time. */
 #define BURST_S 10
+
+/* A token bucket, with the averages of its rate. */
+struct bucket {
+    int64_t seen_ms; /* The averages and `left` are those of this time. */
+    double per_s, bytes_per_s;
+    double left;  /* So much the tenant may still send now. Below 0 if it has sent more. */
+    double share; /* The fraction of the limit that this process may use. */
+};
 
 struct entry {
     struct tide_map_node node; /* The key is the tenant. */
-    int64_t seen_ms;           /* The rates and `left` are those of this time. */
-    double samples_per_s, bytes_per_s;
-    double left;  /* So many samples the tenant may still send now. Below 0 if it has sent more. */
-    double share; /* The fraction of the limit that this process may use. */
+    int64_t seen_ms;
+    struct bucket buckets[TIDE_RATES];
     bool is_listed; /* It has one of the slots for tide_usage_list(). */
     uint32_t refusal_count;
     struct tide_rejections *refusals; /* NULL: none yet. */
@@ -97,40 +103,50 @@ static struct entry *find_or_add(struct tide_usage *usage, struct tide_slice ten
     if (entry == NULL)
         return NULL;
     entry->seen_ms = now_ms;
-    entry->left = INFINITY; /* A whole burst. */
-    entry->share = 1;
+    for (int i = 0; i < TIDE_RATES; i++) /* With a whole burst. */
+        entry->buckets[i] = (struct bucket){.seen_ms = now_ms, .left = INFINITY, .share = 1};
     return take_slot(usage, entry);
 }
 
 /* Returns the factor by which the averages have decayed. */
-static double decayed(const struct entry *entry, int64_t now_ms)
+static double decayed(const struct bucket *bucket, int64_t now_ms)
 {
-    return now_ms <= entry->seen_ms ? 1 : exp(-(double)(now_ms - entry->seen_ms) / AVERAGE_MS);
+    return now_ms <= bucket->seen_ms ? 1 : exp(-(double)(now_ms - bucket->seen_ms) / AVERAGE_MS);
 }
 
-bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant,
+/* Refills a bucket at `rate` up to `burst`, and counts the body of a request. */
+static void advance(struct bucket *bucket, double rate, double burst, size_t bytes, int64_t now_ms)
+{
+    const double passed_s = (double)(now_ms - bucket->seen_ms) / 1000;
+    const double fade = decayed(bucket, now_ms);
+
+    if (burst == 0)
+        burst = rate * BURST_S;
+    if (rate > 0 && passed_s > 0)
+        bucket->left += passed_s * rate * bucket->share;
+    if (bucket->left > burst * bucket->share || rate == 0)
+        bucket->left = rate == 0 ? INFINITY : burst * bucket->share;
+    bucket->per_s *= fade;
+    bucket->bytes_per_s = bucket->bytes_per_s * fade + (double)bytes * 1000 / AVERAGE_MS;
+    if (now_ms > bucket->seen_ms)
+        bucket->seen_ms = now_ms;
+}
+
+bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
                       const struct tide_tenant_limits *limits, size_t bytes, int64_t now_ms)
 {
-    const double rate = limits->samples_per_s_max;
-    const double burst =
-        limits->samples_burst_max != 0 ? limits->samples_burst_max : rate * BURST_S;
+    const bool is_logs = rate == TIDE_RATE_LOG_BYTES;
     struct entry *entry;
     bool admits = true;
 
     pthread_mutex_lock(&usage->lock);
     entry = find_or_add(usage, tenant, now_ms);
     if (entry != NULL) {
-        const double passed_s = (double)(now_ms - entry->seen_ms) / 1000;
-        double fade;
-
-        if (rate > 0 && passed_s > 0)
-            entry->left += passed_s * rate * entry->share;
-        if (entry->left > burst * entry->share || rate == 0)
-            entry->left = rate == 0 ? INFINITY : burst * entry->share;
-        admits = entry->left >= 1;
-        fade = decayed(entry, now_ms);
-        entry->samples_per_s *= fade;
-        entry->bytes_per_s = entry->bytes_per_s * fade + (double)bytes * 1000 / AVERAGE_MS;
+        advance(&entry->buckets[rate],
+                (double)(is_logs ? limits->logs_bytes_per_s_max : limits->samples_per_s_max),
+                (double)(is_logs ? limits->logs_burst_bytes_max : limits->samples_burst_max), bytes,
+                now_ms);
+        admits = entry->buckets[rate].left >= 1;
         if (now_ms > entry->seen_ms)
             entry->seen_ms = now_ms;
     }
@@ -138,15 +154,16 @@ bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant,
     return admits;
 }
 
-void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, uint64_t samples)
+void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
+                    uint64_t amount)
 {
     struct entry *entry;
 
     pthread_mutex_lock(&usage->lock);
     entry = tide_map_get(&usage->tenants, tenant);
     if (entry != NULL) {
-        entry->left -= (double)samples;
-        entry->samples_per_s += (double)samples * 1000 / AVERAGE_MS;
+        entry->buckets[rate].left -= (double)amount;
+        entry->buckets[rate].per_s += (double)amount * 1000 / AVERAGE_MS;
     }
     pthread_mutex_unlock(&usage->lock);
 }
@@ -188,26 +205,30 @@ void tide_usage_list(struct tide_usage *usage, struct tide_slice tenant, int64_t
 {
     pthread_mutex_lock(&usage->lock);
     TIDE_MAP_EACH (const struct entry, entry, &usage->tenants) {
-        const double fade = decayed(entry, now_ms);
-        const struct tide_tenant_usage of = {.tenant = entry->node.key,
-                                             .samples_per_s = entry->samples_per_s * fade,
-                                             .bytes_per_s = entry->bytes_per_s * fade,
-                                             .refusals = entry->refusals,
-                                             .refusal_count = entry->refusal_count};
+        struct tide_tenant_usage of = {.tenant = entry->node.key,
+                                       .refusals = entry->refusals,
+                                       .refusal_count = entry->refusal_count};
 
+        for (int i = 0; i < TIDE_RATES; i++) {
+            const double fade = decayed(&entry->buckets[i], now_ms);
+
+            of.per_s[i] = entry->buckets[i].per_s * fade;
+            of.bytes_per_s[i] = entry->buckets[i].bytes_per_s * fade;
+        }
         if (tenant.len == 0 ? entry->is_listed : tide_slice_eq(tenant, entry->node.key))
             sink(context, &of);
     }
     pthread_mutex_unlock(&usage->lock);
 }
 
-void tide_usage_share_set(struct tide_usage *usage, struct tide_slice tenant, double share)
+void tide_usage_share_set(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
+                          double share)
 {
     struct entry *entry;
 
     pthread_mutex_lock(&usage->lock);
     entry = tide_map_get(&usage->tenants, tenant);
     if (entry != NULL)
-        entry->share = share;
+        entry->buckets[rate].share = share;
     pthread_mutex_unlock(&usage->lock);
 }

@@ -20,9 +20,9 @@ static uint64_t send(struct tide_usage *usage, struct tide_slice tenant, int64_t
     uint64_t accepted = 0;
 
     for (int64_t ms = from_ms; ms < to_ms; ms += 10) {
-        if (!tide_usage_admit(usage, tenant, &hundred, 1000, ms))
+        if (!tide_usage_admit(usage, tenant, TIDE_RATE_SAMPLES, &hundred, 1000, ms))
             continue;
-        tide_usage_add(usage, tenant, 50);
+        tide_usage_add(usage, tenant, TIDE_RATE_SAMPLES, 50);
         accepted += 50;
     }
     return accepted;
@@ -47,7 +47,7 @@ static void test_usage__takes_its_share_if_others_receive_samples_too(void **sta
     struct tide_usage *usage = *state;
 
     (void)send(usage, A, 0, 10000);
-    tide_usage_share_set(usage, A, 0.25);
+    tide_usage_share_set(usage, A, TIDE_RATE_SAMPLES, 0.25);
     (void)send(usage, A, 10000, 20000);
     assert_in_range(send(usage, A, 20000, 80000), 60 * 25 - 50, 60 * 25 + 50);
 }
@@ -58,13 +58,26 @@ static void test_usage__without_a_limit_nothing_is_refused(void **state)
     struct tide_usage *usage = *state;
 
     for (int64_t ms = 0; ms < 100; ms++) {
-        assert_true(tide_usage_admit(usage, A, &none, 1, ms));
-        tide_usage_add(usage, A, 1000000);
+        assert_true(tide_usage_admit(usage, A, TIDE_RATE_SAMPLES, &none, 1, ms));
+        tide_usage_add(usage, A, TIDE_RATE_SAMPLES, 1000000);
     }
     /* A limit that comes later begins with a burst. */
-    assert_true(tide_usage_admit(usage, A, &hundred, 1, 100));
-    tide_usage_add(usage, A, 301);
-    assert_false(tide_usage_admit(usage, A, &hundred, 1, 101));
+    assert_true(tide_usage_admit(usage, A, TIDE_RATE_SAMPLES, &hundred, 1, 100));
+    tide_usage_add(usage, A, TIDE_RATE_SAMPLES, 301);
+    assert_false(tide_usage_admit(usage, A, TIDE_RATE_SAMPLES, &hundred, 1, 101));
+}
+
+static void test_usage__logs_have_their_own_rate(void **state)
+{
+    const struct tide_tenant_limits limits = {
+        .samples_per_s_max = 1, .logs_bytes_per_s_max = 1000, .logs_burst_bytes_max = 2000};
+    struct tide_usage *usage = *state;
+
+    assert_true(tide_usage_admit(usage, A, TIDE_RATE_LOG_BYTES, &limits, 1, 0));
+    tide_usage_add(usage, A, TIDE_RATE_LOG_BYTES, 3000);
+    assert_false(tide_usage_admit(usage, A, TIDE_RATE_LOG_BYTES, &limits, 1, 900));
+    assert_true(tide_usage_admit(usage, A, TIDE_RATE_SAMPLES, &limits, 1, 950));
+    assert_true(tide_usage_admit(usage, A, TIDE_RATE_LOG_BYTES, &limits, 1, 1010));
 }
 
 static void keep(void *context, const struct tide_tenant_usage *of)
@@ -78,21 +91,22 @@ static void test_usage__lists_rates_and_rejections(void **state)
     struct tide_tenant_usage of = {.refusal_count = 0};
 
     for (int64_t ms = 0; ms < 300000; ms += 1000) {
-        assert_true(tide_usage_admit(usage, A, &(struct tide_tenant_limits){0}, 5000, ms));
-        tide_usage_add(usage, A, 70);
+        assert_true(tide_usage_admit(usage, A, TIDE_RATE_SAMPLES, &(struct tide_tenant_limits){0},
+                                     5000, ms));
+        tide_usage_add(usage, A, TIDE_RATE_SAMPLES, 70);
     }
     tide_usage_reject(usage, A, "max_global_series_per_user", 3, "first", 300000);
     tide_usage_reject(usage, A, "max_global_series_per_user", 4, "second", 300001);
     tide_usage_list(usage, TIDE_SLICE("b"), 300001, keep, &of);
     assert_null(of.tenant.ptr);
     tide_usage_list(usage, A, 300001, keep, &of);
-    assert_in_range((uint64_t)of.samples_per_s, 65, 75);
-    assert_in_range((uint64_t)of.bytes_per_s, 4700, 5300);
+    assert_in_range((uint64_t)of.per_s[TIDE_RATE_SAMPLES], 65, 75);
+    assert_in_range((uint64_t)of.bytes_per_s[TIDE_RATE_SAMPLES], 4700, 5300);
     assert_int_equal(of.refusal_count, 1);
     assert_int_equal(of.refusals[0].count, 7);
     assert_string_equal(of.refusals[0].text, "second");
     tide_usage_list(usage, A, 600000, keep, &of);
-    assert_int_equal((uint64_t)of.samples_per_s, 0);
+    assert_int_equal((uint64_t)of.per_s[TIDE_RATE_SAMPLES], 0);
 }
 
 static void count(void *context, const struct tide_tenant_usage *of)
@@ -147,6 +161,7 @@ int main(void)
         TEST(keeps_a_tenant_to_its_rate_after_a_burst),
         TEST(takes_its_share_if_others_receive_samples_too),
         TEST(without_a_limit_nothing_is_refused),
+        TEST(logs_have_their_own_rate),
         TEST(lists_rates_and_rejections),
         TEST(lists_a_bounded_number_of_tenants),
     };

@@ -11,12 +11,16 @@ struct tide_usage;
 TIDE_CHECK_RESULT enum tide_err tide_usage_new(struct tide_usage **out);
 void tide_usage_free(struct tide_usage *usage); /* NULL is allowed. */
 
+/* The rates that have a limit. */
+enum tide_rate { TIDE_RATE_SAMPLES, TIDE_RATE_LOG_BYTES, TIDE_RATES };
+
 /* Counts a request with a body of `bytes`, and returns whether the tenant's rate limit admits it.
- * If so, pass the number of samples to tide_usage_add(). That may overdraw the limit; later
- * requests are then rejected until the debt is repaid. */
-bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant,
+ * If so, pass the number of samples or bytes of logs to tide_usage_add(). That may overdraw the
+ * limit; later requests are then rejected until the debt is repaid. */
+bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
                       const struct tide_tenant_limits *limits, size_t bytes, int64_t now_ms);
-void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, uint64_t samples);
+void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
+                    uint64_t amount);
 
 /* Counts a rejection.
  * limit  The configuration key of the limit. Static.
@@ -35,7 +39,8 @@ struct tide_rejections {
 };
 struct tide_tenant_usage {
     struct tide_slice tenant;
-    double samples_per_s, bytes_per_s; /* Averages over the last 30 seconds. */
+    /* Averages over the last 30 seconds: of what was added, and of the bodies of all requests. */
+    double per_s[TIDE_RATES], bytes_per_s[TIDE_RATES];
     const struct tide_rejections *refusals;
     size_t refusal_count;
 };
@@ -50,6 +55,7 @@ void tide_usage_list(struct tide_usage *usage, struct tide_slice tenant, int64_t
                      tide_usage_sink sink, void *context);
 /* Sets this process's share of the tenant's rate limit, which all distributors divide among them.
  * The initial share is 1. */
-void tide_usage_share_set(struct tide_usage *usage, struct tide_slice tenant, double share);
+void tide_usage_share_set(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
+                          double share);
 
 #endif
