@@ -27,7 +27,7 @@ for group in "$@"; do
     package) more="dpkg-dev" ;;
     format) more="clang-format" ;;
     unit) more="libcmocka-dev lld openssl" ;;
-    system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium" ;;
+    system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch" ;;
     clang) more="clang clang-tidy libclang-rt-14-dev" ;;
     *) echo "install-deps: unknown group \"$group\"" >&2; exit 2 ;;
     esac

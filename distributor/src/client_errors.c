@@ -99,7 +99,7 @@ void tide__client_errors_report(struct tide__client_error_log *log,
     if (agent.len > AGENT_BYTES_MAX)
         agent.len = AGENT_BYTES_MAX;
     tide_log(TIDE_LOG_WARN, "distributor",
-             "a remote_write request had errors; further errors of this sender are logged after a "
+             "a write request had errors; further errors of this sender are logged after a "
              "minute",
              "sender=%.*s agent=%.*s tenant=%.*s status=%d faults=%.*s first=%s unlogged=%llu",
              TIDE_SLICE_ARGS(sender->address), TIDE_SLICE_ARGS(agent),

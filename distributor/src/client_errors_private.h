@@ -1,4 +1,4 @@
-/* Counts what is wrong in remote_write requests, and logs it with the address of the sender, at
+/* Counts what is wrong in write requests, and logs it with the address of the sender, at
  * most once a minute for each. */
 #ifndef TIDE_DISTRIBUTOR_CLIENT_ERRORS_PRIVATE_H
 #define TIDE_DISTRIBUTOR_CLIENT_ERRORS_PRIVATE_H

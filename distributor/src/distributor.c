@@ -1,5 +1,7 @@
 #include "distributor_private.h"
 
+#include "logs/batch_private.h"
+
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -10,12 +12,14 @@
 #define EVICT_MS 1800000
 #define RECLAIM_MS 1000
 
-void tide__slow_add(struct tide_distributor *distributor, struct write_request *request)
+void tide__slow_add(struct tide__request *request)
 {
-    tide__write_slow(request)->next = NULL;
+    struct tide_distributor *distributor = request->distributor;
+
+    request->slow_next = NULL;
     pthread_mutex_lock(&distributor->lock);
     if (distributor->slow_last != NULL)
-        tide__write_slow(distributor->slow_last)->next = request;
+        distributor->slow_last->slow_next = request;
     else
         distributor->slow_first = request;
     distributor->slow_last = request;
@@ -25,16 +29,16 @@ void tide__slow_add(struct tide_distributor *distributor, struct write_request *
 
 /* Takes the first request out of the queue whose time has come. Otherwise returns NULL, and sets
  * *wait_ms to the time until then. */
-static struct write_request *slow_take(struct tide_distributor *distributor, int64_t *wait_ms)
+static struct tide__request *slow_take(struct tide_distributor *distributor, int64_t *wait_ms)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    struct write_request *before = NULL, *request;
+    struct tide__request *before = NULL, *request;
 
     *wait_ms = TIDE_WORKER_IDLE;
     pthread_mutex_lock(&distributor->lock);
     for (request = distributor->slow_first; request != NULL;
-         before = request, request = tide__write_slow(request)->next) {
-        const int64_t left_ms = tide__write_slow(request)->due_ms - now_ms;
+         before = request, request = request->slow_next) {
+        const int64_t left_ms = request->due_ms - now_ms;
 
         if (left_ms <= 0)
             break;
@@ -42,12 +46,12 @@ static struct write_request *slow_take(struct tide_distributor *distributor, int
             *wait_ms = left_ms;
     }
     if (request != NULL) {
-        struct write_request *next = tide__write_slow(request)->next;
+        struct tide__request *next = request->slow_next;
 
         if (before == NULL)
             distributor->slow_first = next;
         else
-            tide__write_slow(before)->next = next;
+            before->slow_next = next;
         if (next == NULL)
             distributor->slow_last = before;
     }
@@ -77,13 +81,13 @@ static int64_t cache_maintain(struct tide_distributor *distributor)
 static int64_t slow_turn(void *context)
 {
     int64_t wait_ms, cache_ms;
-    struct write_request *request = slow_take(context, &wait_ms);
+    struct tide__request *request = slow_take(context, &wait_ms);
 
     if (request == NULL) {
         cache_ms = cache_maintain(context);
         return cache_ms < wait_ms ? cache_ms : wait_ms;
     }
-    tide__write_finish_slow(request);
+    request->kind->resume(request);
     return 0;
 }
 
@@ -108,6 +112,9 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
         distributor->senders == NULL
             ? TIDE_ERR_NO_MEMORY
             : tide__inflight_new(distributor->options.in_flight_bytes_max, &distributor->inflight);
+    if (err == TIDE_OK)
+        err = tide__inflight_new(distributor->options.in_flight_bytes_max,
+                                 &distributor->logs_inflight);
     if (err == TIDE_OK)
         err = tide__ref_cache_new(options->cache_series_max, &distributor->cache);
     if (err == TIDE_OK)
@@ -152,6 +159,12 @@ void tide_distributor_free(struct tide_distributor *distributor)
     tide__stagers_free(distributor->stagers);
     tide__ref_cache_free(distributor->cache);
     tide__inflight_free(distributor->inflight);
+    tide__inflight_free(distributor->logs_inflight);
+    for (struct tide__logs_batch *batch = distributor->idle_batches, *next; batch != NULL;
+         batch = next) {
+        next = batch->next_idle;
+        tide__logs_batch_free(batch);
+    }
     pthread_mutex_destroy(&distributor->lock);
     tide__client_error_log_deinit(&distributor->error_log);
     tide__sender_stats_free(distributor->senders);

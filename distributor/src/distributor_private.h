@@ -1,44 +1,34 @@
-/* The parts of the distributor: set-up (distributor.c), one request (write_request.c), staging
- * (series/push_builder.c). */
+/* The parts of the distributor: set-up (distributor.c), requests (request.c, write_request.c,
+ * logs/log_request.c), staging (series/push_builder.c, logs/batch.c). */
 #ifndef TIDE_DISTRIBUTOR_PRIVATE_H
 #define TIDE_DISTRIBUTOR_PRIVATE_H
 
-#include "inflight_limits_private.h"
-#include "sender_stats_private.h"
+#include "request_private.h"
 #include "series/stage_private.h"
 #include "tide/base/worker.h"
 #include "tide/distributor/distributor.h"
 
 #include <pthread.h>
 
-struct write_request;
+struct tide__logs_batch;
 
 struct tide_distributor {
     struct tide_distributor_options options;
     struct tide_ref_cache *cache;
     struct tide__stagers *stagers;
-    struct tide__inflight *inflight;
+    struct tide__inflight *inflight, *logs_inflight;
     struct tide__client_error_log error_log;
     struct tide__sender_stats *senders;
+    _Atomic int64_t logs_arrival_ns; /* See tide__logs_rules. */
 
     pthread_mutex_t lock;             /* Guards the fields up to the blank line. */
-    struct write_request *slow_first; /* Requests that must be read again, for the slow worker. */
-    struct write_request *slow_last;
+    struct tide__request *slow_first; /* Requests that the slow worker continues. */
+    struct tide__request *slow_last;
+    struct tide__logs_batch
+        *idle_batches; /* No more than the threads that have used one at once. */
 
     struct tide_worker *slow_worker;
     int64_t evict_ms; /* When the slow worker removes unused series from the cache; 0: not set. */
 };
-
-/* Ends a request that must be read again: to name a rejected sample, or to send its labels. */
-void tide__write_finish_slow(struct write_request *request);
-
-/* The place of a request in the queue of the slow thread. */
-struct tide__slow {
-    struct write_request *next;
-    int64_t due_ms; /* It is processed at this time at the earliest (tide_clock_mono_ms()). */
-};
-/* Queues a request for tide__write_finish_slow() on the slow thread. */
-void tide__slow_add(struct tide_distributor *distributor, struct write_request *request);
-struct tide__slow *tide__write_slow(struct write_request *request);
 
 #endif

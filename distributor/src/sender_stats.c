@@ -25,6 +25,7 @@ struct record {
     uint64_t requests_failed;
     uint64_t samples_stored;
     uint64_t samples_refused;
+    uint64_t entries_stored, entries_refused;
     uint64_t bytes;
     int64_t last_ms;
     int64_t error_ms; /* 0: no request has failed. */
@@ -59,6 +60,8 @@ static void add(struct record *record, const struct tide__sent *sent, int64_t no
     record->requests++;
     record->samples_stored += sent->samples_stored;
     record->samples_refused += sent->samples_refused;
+    record->entries_stored += sent->entries_stored;
+    record->entries_refused += sent->entries_refused;
     record->bytes += sent->bytes;
     record->last_ms = now_ms;
     if (sent->status < 400)
@@ -82,7 +85,8 @@ void tide__sender_stats_add(struct tide__sender_stats *senders, const struct tid
                  (const char *)sender->agent.ptr);
     const struct tide_slice key = {(const uint8_t *)name, (size_t)len};
     /* A sender that is only rejected has a weight, too. */
-    const double weight = 1 + (double)(sent->samples_stored + sent->samples_refused);
+    const double weight = 1 + (double)(sent->samples_stored + sent->samples_refused +
+                                       sent->entries_stored + sent->entries_refused);
     struct record *record;
 
     if (len < 0 || (size_t)len >= sizeof(name))
@@ -109,6 +113,8 @@ static void write_record(struct tide_json *json, struct tide_slice key, const st
     tide_json_field_u64(json, "requestsFailed", record->requests_failed);
     tide_json_field_u64(json, "samplesStored", record->samples_stored);
     tide_json_field_u64(json, "samplesRefused", record->samples_refused);
+    tide_json_field_u64(json, "entriesStored", record->entries_stored);
+    tide_json_field_u64(json, "entriesRefused", record->entries_refused);
     tide_json_field_u64(json, "bytes", record->bytes);
     tide_json_key_str(json, "last");
     tide_json_timestamp(json, record->last_ms);

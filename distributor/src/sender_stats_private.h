@@ -13,7 +13,8 @@ struct tide__sent {
     const char *text; /* The text of the response, or NULL. */
     uint64_t samples_stored;
     uint64_t samples_refused;
-    uint64_t bytes; /* Size of the request's body as it was received. */
+    uint64_t entries_stored, entries_refused; /* Of logs. */
+    uint64_t bytes;                           /* Size of the request's body as it was received. */
 };
 
 /* Returns NULL if there is no memory. */

@@ -5,8 +5,6 @@
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
 #include "tide/base/mem.h"
-#include "tide/base/metrics.h"
-#include "tide/signal/consistency.h"
 
 #include <stdio.h>
 
@@ -37,9 +35,6 @@ TIDE_GAUGE(in_flight_bytes, "tide_distributor_in_flight_bytes", "",
 TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
                        "Duration of write requests, from the last byte received to the response.");
 
-/* A request is retried for this long while its samples have to wait. So senders are slowed down
- * before they are rejected. */
-#define RETRY_MS 8000
 /* Pauses while a limit of series is divided, which takes some milliseconds. */
 #define SCARCE_PAUSE_MS_MIN 30
 #define SCARCE_PAUSE_MS_MAX 500
@@ -48,17 +43,11 @@ TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
 #define BLOCKS_PAUSE_MS_MAX 2000
 
 struct write_request {
-    struct tide_distributor *distributor;
-    struct tide__slow slow;
-    struct tide__write_caller caller;
-    struct tide__write_body body;        /* Borrows from the caller. */
-    struct tide__inflight_tenant *share; /* NULL: the request has not been given room. */
-    uint64_t inflight_bytes;             /* The room that it has been given. */
-    int64_t started_ns;
-    struct tide_trace_span span;
-    struct tide__staged staged; /* The pushes of this pass. */
-    bool sends_rest;            /* Next, only the pushes that came back are sent again. */
-    bool is_counted;            /* The tenant's limit of samples per second knows them. */
+    struct tide__request base;
+    struct tide__write_body body; /* Borrows from the caller. */
+    struct tide__staged staged;   /* The pushes of this pass. */
+    bool sends_rest;              /* Next, only the pushes that came back are sent again. */
+    bool is_counted;              /* The tenant's limit of samples per second knows them. */
 
     pthread_mutex_t lock; /* Guards the fields below while pushes are out. */
     uint32_t pushes_out;
@@ -75,90 +64,36 @@ struct write_request {
     struct tide_buf refused_points; /* If parts may be stored: a bit for each item of the body. */
 };
 
-struct tide__slow *tide__write_slow(struct write_request *request)
-{
-    return &request->slow;
-}
-
 static void request_free(struct write_request *request)
 {
     tide__staged_free(&request->staged);
-    if (request->share != NULL) {
-        tide__inflight_release(request->distributor->inflight, request->share,
-                               request->inflight_bytes);
-        tide_metric_add(&in_flight_bytes, -(int64_t)request->inflight_bytes);
-    }
     tide_buf_deinit(&request->refused_points);
     pthread_mutex_destroy(&request->lock);
     tide_mem_free(request);
 }
 
-/* Counts what the sender has sent. Logs what was wrong with it, unless it will be sent again. */
-static void report(const struct write_request *request, int status, const char *text)
-{
-    const struct tide__write_outcome *outcome = &request->outcome;
-    const struct tide__sent sent = {.status = status,
-                                    .text = text,
-                                    .samples_stored =
-                                        outcome->samples_written + outcome->histograms_written,
-                                    .samples_refused = outcome->samples_refused,
-                                    .bytes = request->body.bytes.len};
-    const struct tide__sender sender = {.address = request->caller.address,
-                                        .agent = request->caller.agent,
-                                        .tenant = request->body.tenant};
-
-    tide__sender_stats_add(request->distributor->senders, &sender, &sent);
-    if (status < 500)
-        tide__client_errors_report(&request->distributor->error_log, &outcome->client_errors,
-                                   &sender, status, text);
-}
-
-/* Gives the caller the consistency token of its write: the positions of its samples in the Raft
- * logs of the shards. Older ingesters do not report them. */
 static void send_token(const struct write_request *request)
 {
-    const struct tide_distributor_options *options = &request->distributor->options;
-    const struct tide_token_cluster cluster = {options->identity_seed, options->sink->shard_count};
     const struct tide__staged *staged = &request->staged;
     struct tide_log_position places[TIDE_TOKEN_POSITIONS_MAX];
-    struct tide_buf text = {0};
 
-    if (request->caller.token == NULL || staged->count == 0 ||
-        staged->count > TIDE_TOKEN_POSITIONS_MAX)
+    if (staged->count == 0 || staged->count > TIDE_TOKEN_POSITIONS_MAX)
         return;
-    for (uint32_t i = 0; i < staged->count; i++) {
+    for (uint32_t i = 0; i < staged->count; i++)
         places[i] = (struct tide_log_position){staged->pushes[i].shard, staged->pushes[i].index};
-        if (places[i].index == 0)
-            return;
-    }
-    tide_token_write(&cluster, places, staged->count, &text);
-    tide_buf_byte(&text, 0);
-    if (tide_buf_ok(&text) == TIDE_OK)
-        request->caller.token(request->caller.context, (const char *)text.ptr);
-    tide_buf_deinit(&text);
-}
-
-/* Ends the span of the request. */
-static void end_span(const struct write_request *request, int status)
-{
-    const uint64_t stored = request->outcome.samples_written + request->outcome.histograms_written;
-    char code[16], samples[32];
-    struct tide_label pairs[3] = {{TIDE_SLICE("tenant"), request->body.tenant}};
-
-    if (!tide_trace_is_recorded(&request->span.trace))
-        return;
-    snprintf(code, sizeof(code), "%d", status);
-    snprintf(samples, sizeof(samples), "%llu", (unsigned long long)stored);
-    pairs[1] = (struct tide_label){TIDE_SLICE("status"), tide_slice_str(code)};
-    pairs[2] = (struct tide_label){TIDE_SLICE("samples"), tide_slice_str(samples)};
-    tide_trace_end(&request->span, "write", TIDE_TRACE_SERVER, status >= 500,
-                   (struct tide_labels){pairs, 3});
+    tide__request_token(&request->base, places, staged->count);
 }
 
 /* Responds and ends the request. */
 static void respond(struct write_request *request, int status, const char *text)
 {
-    const struct tide__write_caller caller = request->caller;
+    const struct tide__write_caller caller = request->base.caller;
+    const struct tide__sent sent = {.status = status,
+                                    .text = text,
+                                    .samples_stored = request->outcome.samples_written +
+                                                      request->outcome.histograms_written,
+                                    .samples_refused = request->outcome.samples_refused,
+                                    .bytes = request->body.bytes.len};
     struct tide_buf body = {0};
     const char *type =
         request->body.protocol->respond(caller.context, status, text, &request->outcome, &body);
@@ -167,14 +102,12 @@ static void respond(struct write_request *request, int status, const char *text)
                     : status < 500 ? &requests_bad
                                    : &requests_failed,
                     1);
-    tide_metric_add(&samples_ok, (int64_t)(request->outcome.samples_written +
-                                           request->outcome.histograms_written));
+    tide_metric_add(&samples_ok, (int64_t)sent.samples_stored);
     tide_metric_add(&samples_refused, (int64_t)request->outcome.samples_refused);
     tide_metric_add(&samples_dropped, (int64_t)(request->outcome.samples_dropped +
                                                 request->outcome.histograms_dropped));
-    tide_metric_observe(&latency, (double)(tide_clock_mono_ns() - request->started_ns) / 1e9);
-    report(request, status, text);
-    end_span(request, status);
+    tide_metric_observe(&latency, (double)(tide_clock_mono_ns() - request->base.started_ns) / 1e9);
+    tide__request_end(&request->base, &sent, &request->outcome.client_errors);
     if (status < 300)
         send_token(request);
     request_free(request);
@@ -236,58 +169,23 @@ static void respond_stored(struct write_request *request)
 
 /* ---- Room ---- */
 
-/* Explains why there is no room for the request, or no more of it. */
-static enum tide_err reject_inflight(struct write_request *request, enum tide_err err)
-{
-    request->outcome.diag.text[0] = '\0'; /* A bad series is not why. */
-    if (err != TIDE_ERR_LIMIT) {
-        tide_metric_add(&throttled_full, 1);
-        return tide_diag_err(&request->outcome.diag, err,
-                             "too many in-flight write requests: send again");
-    }
-    tide_metric_add(&throttled_share, 1);
-    /* 503, not 429: Prometheus drops samples after a 429, and these will be accepted soon. */
-    return tide_diag_err(&request->outcome.diag, TIDE_ERR_UNAVAILABLE,
-                         "this tenant has used its share of the in-flight write requests: send "
-                         "again, or send fewer requests at once");
-}
-
-/* Takes room for the body from what all tenants share. */
-static enum tide_err acquire_inflight(struct write_request *request)
-{
-    const size_t bytes = request->body.bytes.len;
-    enum tide_err err = tide__inflight_acquire(request->distributor->inflight, request->body.tenant,
-                                               bytes, &request->share);
-
-    if (err != TIDE_OK)
-        return reject_inflight(request, err);
-    request->inflight_bytes = bytes;
-    tide_metric_add(&in_flight_bytes, (int64_t)bytes);
-    return TIDE_OK;
-}
-
 /* Takes room for the staged pushes, if they need more than the body. */
 static enum tide_err grow_inflight(struct write_request *request)
 {
-    const uint64_t before = request->inflight_bytes;
     uint64_t bytes = 0;
-    enum tide_err err;
 
     for (uint32_t i = 0; i < request->staged.count; i++)
         bytes += request->staged.pushes[i].bytes.len;
-    err = tide__inflight_grow(request->distributor->inflight, request->share, bytes,
-                              &request->inflight_bytes);
-    tide_metric_add(&in_flight_bytes, (int64_t)(request->inflight_bytes - before));
-    return err == TIDE_OK ? TIDE_OK : reject_inflight(request, err);
+    return tide__request_grow(&request->base, bytes, &request->outcome.diag);
 }
 
 /* Rejects the request if its tenant has sent too many samples lately. */
 static enum tide_err check_rate(struct write_request *request)
 {
-    const struct tide_distributor_options *options = &request->distributor->options;
+    const struct tide_distributor_options *options = &request->base.distributor->options;
     const struct tide_slice tenant = request->body.tenant;
     const struct tide_tenant_limits limits = tide_limits_get(options->tenant_limits, tenant);
-    const int64_t now_ms = request->started_ns / 1000000;
+    const int64_t now_ms = request->base.started_ns / 1000000;
     enum tide_err err;
 
     if (tide_usage_admit(options->usage, tenant, TIDE_RATE_SAMPLES, &limits,
@@ -313,8 +211,8 @@ static void count_samples(struct write_request *request)
         samples +=
             request->staged.pushes[i].sample_count + request->staged.pushes[i].histogram_count;
     if (!request->is_counted)
-        tide_usage_add(request->distributor->options.usage, request->body.tenant, TIDE_RATE_SAMPLES,
-                       samples);
+        tide_usage_add(request->base.distributor->options.usage, request->body.tenant,
+                       TIDE_RATE_SAMPLES, samples);
     request->is_counted = true;
 }
 
@@ -324,7 +222,7 @@ static void finish(struct write_request *request);
 /* Sends the pushes that have their bytes, which are count: all, or those that came back. */
 static void send_pushes(struct write_request *request, uint32_t count)
 {
-    const struct tide_push_sink *sink = request->distributor->options.sink;
+    const struct tide_push_sink *sink = request->base.distributor->options.sink;
 
     request->pushes_out = count;
     request->pushes_failed = request->pushes_left = 0;
@@ -337,7 +235,7 @@ static void send_pushes(struct write_request *request, uint32_t count)
         count--;
         push->request = request;
         push->bytes = (struct tide_buf){0};
-        tide_trace_begin(&push->span, &request->span.trace);
+        tide_trace_begin(&push->span, &request->base.span.trace);
         tide_metric_add(&new_series, push->series_count);
         sink->push(sink->context, push->shard, &bytes, push_done, push);
     }
@@ -350,7 +248,7 @@ static void run(struct write_request *request)
 {
     struct tide__staged *staged = &request->staged;
     enum tide_err err =
-        tide__stage(request->distributor->stagers, &request->body, &request->outcome, staged);
+        tide__stage(request->base.distributor->stagers, &request->body, &request->outcome, staged);
 
     if (err == TIDE_ERR_NO_MEMORY)
         request->outcome.diag.text[0] = '\0'; /* It names a bad series at most. */
@@ -450,33 +348,20 @@ static void remember_stored(struct tide_ref_cache *cache, const struct tide__sta
     }
 }
 
-static void end_push_span(const struct tide__staged_push *push, enum tide_err err)
-{
-    char shard[16];
-    struct tide_label pair = {TIDE_SLICE("shard"), {NULL, 0}};
-
-    if (!tide_trace_is_recorded(&push->span.trace))
-        return;
-    snprintf(shard, sizeof(shard), "%u", push->shard);
-    pair.value = tide_slice_str(shard);
-    tide_trace_end(&push->span, "push", TIDE_TRACE_CLIENT, err != TIDE_OK,
-                   (struct tide_labels){&pair, 1});
-}
-
 static void push_done(void *context, const struct tide_push_result *result)
 {
     struct tide__staged_push *push = context;
     struct write_request *request = push->request;
     bool last;
 
-    end_push_span(push, result->err);
+    tide__push_span_end(&push->span, push->shard, result->err);
     for (uint32_t i = 0; i < result->new_ref_count; i++) {
         if (result->new_refs[i] != TIDE_PUSH_NEW)
-            tide__ref_cache_put(request->distributor->cache, push->keys[i], push->shard,
+            tide__ref_cache_put(request->base.distributor->cache, push->keys[i], push->shard,
                                 result->new_refs[i]);
     }
     if (result->err == TIDE_OK)
-        remember_stored(request->distributor->cache, push, result);
+        remember_stored(request->base.distributor->cache, push, result);
     push->index = result->index;
     if (result->rest != NULL) {
         push->bytes = *result->rest;
@@ -495,26 +380,16 @@ static void push_done(void *context, const struct tide_push_result *result)
         finish(request);
 }
 
-static int64_t within(int64_t value, int64_t low, int64_t high)
-{
-    return value < low ? low : value > high ? high : value;
-}
-
 /* Returns when to send the request again because it has to wait for its shards: they divide the
  * last places for new series, or cannot take more old samples until their blocks are written. 0:
  * its sender is to do so. */
 static int64_t retry_at(const struct write_request *request)
 {
-    const int64_t now_ms = tide_clock_mono_ms();
-    const int64_t waited_ms = now_ms - request->started_ns / 1000000;
-    const bool blocks = request->err == TIDE_ERR_BUSY;
-    const bool scarce = request->err == TIDE_OK && request->refused_why == TIDE_ERR_SERIES_SCARCE;
-
-    if ((!blocks && !scarce) || waited_ms >= RETRY_MS ||
-        !tide__inflight_may_wait(request->distributor->inflight))
-        return 0;
-    return now_ms + (blocks ? within(waited_ms, BLOCKS_PAUSE_MS_MIN, BLOCKS_PAUSE_MS_MAX)
-                            : within(waited_ms / 2, SCARCE_PAUSE_MS_MIN, SCARCE_PAUSE_MS_MAX));
+    if (request->err == TIDE_ERR_BUSY)
+        return tide__request_retry_at(&request->base, 1, BLOCKS_PAUSE_MS_MIN, BLOCKS_PAUSE_MS_MAX);
+    if (request->err == TIDE_OK && request->refused_why == TIDE_ERR_SERIES_SCARCE)
+        return tide__request_retry_at(&request->base, 2, SCARCE_PAUSE_MS_MIN, SCARCE_PAUSE_MS_MAX);
+    return 0;
 }
 
 /* Returns whether the request is to be sent again, to replace the values that it conflicts with.
@@ -533,9 +408,9 @@ static void finish(struct write_request *request)
 
     request->sends_rest =
         request->err == TIDE_ERR_BUSY && request->pushes_left == request->pushes_failed;
-    request->slow.due_ms = again ? 0 : retry_at(request);
-    if (request->sends_rest && request->slow.due_ms != 0) {
-        tide__slow_add(request->distributor, request);
+    request->base.due_ms = again ? 0 : retry_at(request);
+    if (request->sends_rest && request->base.due_ms != 0) {
+        tide__slow_add(&request->base);
         return;
     }
     if (request->err != TIDE_OK)
@@ -548,9 +423,9 @@ static void finish(struct write_request *request)
     if (request->err == TIDE_ERR_BUSY)
         tide_diag_set(&request->outcome.diag,
                       "old samples have to wait until blocks are written: send again");
-    if (again || request->slow.due_ms != 0 ||
+    if (again || request->base.due_ms != 0 ||
         (request->err == TIDE_OK && request->first_refused != UINT32_MAX)) {
-        tide__slow_add(request->distributor, request);
+        tide__slow_add(&request->base);
     } else if (request->err != TIDE_OK) {
         respond_error(request, request->err);
     } else if (request->outcome.series_refused > 0 || request->outcome.diag.text[0] != '\0') {
@@ -569,7 +444,8 @@ static void name_refused(struct write_request *request)
     const struct tide_diag before = outcome->diag;
     struct tide_buf name = {0};
 
-    tide__stage_print(request->distributor->stagers, &request->body, request->first_refused, &name);
+    tide__stage_print(request->base.distributor->stagers, &request->body, request->first_refused,
+                      &name);
     outcome->diag.text[0] = '\0';
     tide_diag_set(&outcome->diag, "%llu of %llu samples refused; first in %.*s: %s",
                   (unsigned long long)outcome->samples_refused, (unsigned long long)samples,
@@ -579,7 +455,7 @@ static void name_refused(struct write_request *request)
                       : tide_err_text(request->refused_why));
     if (request->refused_why == TIDE_ERR_SERIES_LIMIT ||
         request->refused_why == TIDE_ERR_METRIC_LIMIT)
-        tide_usage_reject(request->distributor->options.usage, request->body.tenant,
+        tide_usage_reject(request->base.distributor->options.usage, request->body.tenant,
                           request->refused_why == TIDE_ERR_SERIES_LIMIT
                               ? "max_global_series_per_user"
                               : "max_global_series_per_metric",
@@ -606,8 +482,10 @@ static void run_retry(struct write_request *request)
     run(request);
 }
 
-void tide__write_finish_slow(struct write_request *request)
+/* Ends a request that must be read again: to name a rejected sample, or to send its labels. */
+static void finish_slow(struct tide__request *base)
 {
+    struct write_request *request = (struct write_request *)base;
     const bool again = request->reference_lost && !request->body.with_labels;
     const bool replaces = must_replace(request);
 
@@ -620,7 +498,7 @@ void tide__write_finish_slow(struct write_request *request)
         request->body.with_labels = true;
     if (replaces)
         request->body.replaces = true;
-    if (again || replaces || request->slow.due_ms != 0) {
+    if (again || replaces || request->base.due_ms != 0) {
         run_retry(request);
         return;
     }
@@ -630,24 +508,26 @@ void tide__write_finish_slow(struct write_request *request)
 
 /* ---- Admission ---- */
 
-static void respond_http(void *context, int status, const char *content_type, struct tide_buf *body)
-{
-    tide_http_respond(context, status, content_type, body);
-}
+static const struct tide__request_kind kind = {.items = "samples",
+                                               .in_flight_bytes = &in_flight_bytes,
+                                               .throttled_share = &throttled_share,
+                                               .throttled_full = &throttled_full,
+                                               .resume = finish_slow};
 
-static void respond_token(void *context, const char *token)
+enum tide_err tide__next_extra_label(const struct tide_http_exchange *x, size_t *at,
+                                     struct tide_label *out, struct tide_diag *diag)
 {
-    tide_http_add_header(context, TIDE__TOKEN_HEADER, token);
-}
+    struct tide_slice text;
+    size_t sign;
 
-struct tide__write_caller tide__http_caller(struct tide_http_exchange *x)
-{
-    return (struct tide__write_caller){.context = x,
-                                       .respond = respond_http,
-                                       .token = respond_token,
-                                       .address = tide_http_peer(x),
-                                       .agent = tide_http_header(x, "User-Agent"),
-                                       .traceparent = tide_http_header(x, "traceparent")};
+    if (!tide_http_param_next(x, "extra_label", at, &text))
+        return TIDE_END;
+    sign = tide_slice_find(text, TIDE_SLICE("="));
+    if (sign == SIZE_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "extra_label has no =: %.*s",
+                             TIDE_SLICE_ARGS(text));
+    *out = (struct tide_label){{text.ptr, sign}, {text.ptr + sign + 1, text.len - sign - 1}};
+    return TIDE_OK;
 }
 
 enum tide_err tide__reject_extra_label(const struct tide_http_exchange *x, struct tide_diag *diag)
@@ -676,24 +556,21 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
         caller->respond(caller->context, 503, type, &text);
         return;
     }
-    request->distributor = distributor;
-    request->caller = *caller;
+    request->base = (struct tide__request){.kind = &kind,
+                                           .distributor = distributor,
+                                           .inflight = distributor->inflight,
+                                           .caller = *caller,
+                                           .tenant = body->tenant};
     request->body = *body;
     request->first_refused = UINT32_MAX;
-    request->started_ns = tide_clock_mono_ns();
-    tide_trace_begin_request(&request->span, caller->traceparent);
+    tide__request_begin(&request->base);
     pthread_mutex_init(&request->lock, NULL);
     tide_metric_add(&received_bytes, (int64_t)body->bytes.len);
 
     if (err != TIDE_OK)
         request->outcome.diag = *diag;
     else
-        err = tide_tenant_writable(body->tenant, &request->outcome.diag);
-    if (err == TIDE_OK)
-        err = acquire_inflight(request);
-    if (err == TIDE_OK && distributor->options.admit != NULL)
-        err =
-            distributor->options.admit(distributor->options.admit_context, &request->outcome.diag);
+        err = tide__request_admit(&request->base, body->bytes.len, &request->outcome.diag);
     if (err == TIDE_OK)
         err = check_rate(request);
     if (err != TIDE_OK) {

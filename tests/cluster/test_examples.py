@@ -28,6 +28,8 @@ NOT_RUN = {
     r"tidemark capacity .* --profile ": "needs a profile that was measured on a quiet machine; tests/api/test_capacity.py has one",
     r"helm |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; helm/test.sh tests the chart",
     r"mimirtool |exporters:|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",
+    r"loki\.write |pipeline:|sinks:|output\.elasticsearch:": "belongs to a sender of logs that Debian 12 does not have",
+    r"module\(load=": "is rsyslog's, which tests/api/test_log_senders.py runs with it",
     r"curl .*&token=": "has the token of an imaginary cluster",
 }
 # These commands would take minutes. The options are appended.

@@ -5,7 +5,7 @@
 
 #include "options.h"
 
-#include "tide/distributor/otlp.h"
+#include "tide/distributor/distributor.h"
 #include "tide/ingester/ingester.h"
 #include "tide/object/object.h"
 #include "tide/relabel/tenant_relabel.h"
@@ -80,6 +80,7 @@ struct config {
     struct tide_otlp_options otlp;
     struct config_strings otlp_promoted, otlp_ignored;
     const char *otlp_grpc_listen;
+    struct tide_logs_discovery logs_discovery;
 
     int64_t query_timeout_ms, query_lookback_ms, query_slow_ms;
     const char *query_max_source_resolution;

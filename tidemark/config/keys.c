@@ -295,6 +295,18 @@ static const struct config_key keys[] = {
      .help = "The number of samples that a tenant may send at once. 0 means ten times "
              "`ingestion_rate`.",
      .tenant = "ingestion_burst_size", .also_known_as = "samples_burst_max"},
+    {"limits.log_ingestion_rate", CONFIG_SIZE, LIMIT(logs_bytes_per_s_max), "0", SHARED,
+     .help = "The maximum size of the log entries of a tenant per second, uncompressed, over all "
+             "distributors. 0 means no limit.",
+     .tenant = "log_ingestion_rate", .also_known_as = "ingestion_rate_mb"},
+    {"limits.log_ingestion_burst_size", CONFIG_SIZE, LIMIT(logs_burst_bytes_max), "0", SHARED,
+     .help = "The size of the log entries that a tenant may send at once. 0 means ten times "
+             "`log_ingestion_rate`.",
+     .tenant = "log_ingestion_burst_size", .also_known_as = "ingestion_burst_size_mb"},
+    {"limits.max_log_entry_size", CONFIG_SIZE, LIMIT(logs_entry_bytes_max), "1MiB", SHARED,
+     .help = "The maximum size of a log line and its structured metadata together.",
+     .tenant = "max_log_entry_size", .min = KIB, .max = 4 * MIB,
+     .also_known_as = "max_line_size max_structured_metadata_size"},
     {NULL, CONFIG_INTEGER, LIMIT(labels_per_series_max), NULL, SHARED,
      .help = "Overrides `write.max_label_names_per_series`, unless it is 0.",
      .tenant = "max_label_names_per_series", .max = 1024,
@@ -446,6 +458,15 @@ static const struct config_key keys[] = {
      .help = "Puts the bucket name into the path instead of the host name, as many servers other "
              "than Amazon's require.",
      .also_known_as = "bucket_lookup_type force_path_style"},
+
+    /* ---- logs: ingestion ---- */
+
+    {"logs.discover_service_name", CONFIG_BOOL, AT(logs_discovery.service_name), "true", 0,
+     .help = "Gives each stream the label `service_name`, as Loki does. All distributors of a "
+             "cluster should agree."},
+    {"logs.discover_log_levels", CONFIG_BOOL, AT(logs_discovery.levels), "true", 0,
+     .help = "Gives each entry the structured metadata `detected_level`, as Loki does. All "
+             "distributors of a cluster should agree."},
 
     /* ---- ruler: tide_ruler_settings_load() reads these ---- */
 

@@ -197,7 +197,10 @@ static enum tide_err make_distributor(struct process *process)
         .cache_series_max = CACHE_SERIES_MAX,
         .admit = admit,
         .admit_context = process,
-        .otlp = &process->config->otlp};
+        .otlp = &process->config->otlp,
+        .logs_discovery = process->config->logs_discovery,
+        .logs_window = cluster_settings_logs_window,
+        .logs_window_context = process->cluster_settings};
 
     return tide_distributor_new(&options, &process->distributor);
 }

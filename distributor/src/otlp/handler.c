@@ -1,13 +1,11 @@
 /* OpenTelemetry metrics: reads the bodies, and responds as OTLP specifies. Source:
  * opentelemetry.io, "OTLP Specification 1.x". */
 #include "prometheus/content_negotiation_private.h"
+#include "response_private.h"
 #include "series/push_builder_private.h"
 #include "write_request_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/codec/json.h"
-
-#include <strings.h>
 
 /* State that a stager keeps for these requests. */
 struct tide__otlp_stage {
@@ -359,55 +357,6 @@ static bool print_json(struct tide__stager *s, struct tide_slice body, uint32_t 
 
 /* ---- Responses ---- */
 
-/* Returns the code of google.rpc.Code for an HTTP status. */
-static unsigned code_of(int status)
-{
-    return status == 429 ? 8 : status >= 500 ? 14 : 3; /* Exhausted, unavailable, invalid. */
-}
-
-static void add_message(struct tide_buf *out, uint8_t field, struct tide_slice message)
-{
-    tide_buf_byte(out, (uint8_t)(field << 3 | 2));
-    tide_buf_bytes(out, message);
-}
-
-/* Writes an ExportMetricsServiceResponse, or the Status of an error. */
-static void write_protobuf(int status, const char *text, uint64_t refused_points,
-                           struct tide_buf *body)
-{
-    struct tide_buf partial = {0};
-
-    if (status == 200 && text == NULL)
-        return;
-    tide_buf_byte(status == 200 ? &partial : body, 1 << 3);
-    tide_buf_uvarint(status == 200 ? &partial : body,
-                     status == 200 ? refused_points : code_of(status));
-    add_message(status == 200 ? &partial : body, 2, tide_slice_str(text != NULL ? text : ""));
-    if (status == 200)
-        add_message(body, 1, tide_buf_view(&partial));
-    tide_buf_deinit(&partial);
-}
-
-static void write_json(int status, const char *text, uint64_t refused_points, struct tide_buf *body)
-{
-    struct tide_json json = tide_json(body);
-    struct tide_buf count = {0};
-
-    tide_json_object_begin(&json);
-    if (status != 200) {
-        tide_json_field_u64(&json, "code", code_of(status));
-        tide_json_field_str(&json, "message", text != NULL ? text : "");
-    } else if (text != NULL) {
-        tide_buf_printf(&count, "%llu", (unsigned long long)refused_points);
-        tide_json_field_object(&json, "partialSuccess");
-        tide_json_field_string(&json, "rejectedDataPoints", tide_buf_view(&count));
-        tide_json_field_str(&json, "errorMessage", text);
-        tide_json_object_end(&json);
-    }
-    tide_json_object_end(&json);
-    tide_buf_deinit(&count);
-}
-
 static void add_retry_header(void *caller, int status)
 {
     if (status >= 500 || status == 429)
@@ -419,28 +368,22 @@ static const char *respond_protobuf(void *caller, int status, const char *text,
                                     struct tide_buf *body)
 {
     add_retry_header(caller, status);
-    write_protobuf(status, text, outcome->points_refused, body);
-    return "application/x-protobuf";
+    return tide__otlp_respond_protobuf(status, text, outcome->points_refused, body);
 }
 
 static const char *respond_json(void *caller, int status, const char *text,
                                 const struct tide__write_outcome *outcome, struct tide_buf *body)
 {
     add_retry_header(caller, status);
-    write_json(status, text, outcome->points_refused, body);
-    return "application/json";
+    return tide__otlp_respond_json(status, text, "rejectedDataPoints", outcome->points_refused,
+                                   body);
 }
 
-/* For gRPC an error is a plain text. */
 static const char *respond_grpc(void *caller, int status, const char *text,
                                 const struct tide__write_outcome *outcome, struct tide_buf *body)
 {
     (void)caller;
-    if (status == 200)
-        write_protobuf(status, text, outcome->points_refused, body);
-    else if (text != NULL)
-        tide_buf_str(body, text);
-    return "application/grpc";
+    return tide__otlp_respond_grpc(status, text, outcome->points_refused, body);
 }
 
 const struct tide__protocol tide__otlp = {.stage = stage_body,
@@ -460,29 +403,6 @@ const struct tide__protocol tide__otlp_json = {.stage = stage_json,
                                                .may_store_part = true};
 
 /* ---- Requests ---- */
-
-static bool is_type(struct tide_slice name, const char *known)
-{
-    return name.len == strlen(known) && strncasecmp((const char *)name.ptr, known, name.len) == 0;
-}
-
-/* Gets the protocol for a Content-Type. Parameters such as a charset are ignored. */
-static enum tide_err choose_protocol(struct tide_slice type, struct tide__write_body *body,
-                                     struct tide_diag *diag)
-{
-    const size_t end = tide_slice_find(type, TIDE_SLICE(";"));
-    const struct tide_slice name =
-        tide_slice_trim((struct tide_slice){type.ptr, end == SIZE_MAX ? type.len : end});
-
-    body->is_text = is_type(name, "application/json");
-    body->protocol = body->is_text ? &tide__otlp_json : &tide__otlp;
-    if (body->is_text || is_type(name, "application/x-protobuf"))
-        return TIDE_OK;
-    return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
-                         "Content-Type \"%.*s\" is not accepted: send application/x-protobuf or "
-                         "application/json",
-                         TIDE_SLICE_ARGS(tide_slice_cut_utf8(type, 100)));
-}
 
 /* Takes a request whose protocol is chosen, or which is rejected with err. */
 static void take(void *context, struct tide_http_exchange *x, struct tide__write_body *body,
@@ -505,8 +425,10 @@ void tide_distributor_otlp(void *context, struct tide_http_exchange *x)
 {
     struct tide__write_body body = {0};
     struct tide_diag diag = {{0}};
-    const enum tide_err err = choose_protocol(tide_http_header(x, "Content-Type"), &body, &diag);
+    const enum tide_err err =
+        tide__negotiate_otlp_type(tide_http_header(x, "Content-Type"), &body.is_text, &diag);
 
+    body.protocol = body.is_text ? &tide__otlp_json : &tide__otlp;
     take(context, x, &body, tide_http_header(x, "Content-Encoding"), err, &diag);
 }
 

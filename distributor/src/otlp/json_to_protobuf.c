@@ -9,15 +9,13 @@
 
 #include "tide/base/hex.h"
 #include "tide/base/number.h"
+#include "tide/base/utf8.h"
 
 #include <ctype.h>
-#include <jansson.h>
 #include <math.h>
 
-/* A JSON value takes this much memory, and ends with a comma, a colon or a bracket. So counting
- * these characters bounds the memory of one request. */
-#define VALUE_BYTES 96u
-#define VALUES_BYTES_MAX ((size_t)64 << 20)
+/* Limit for the JSON values of a request with metrics, whose threads all samples share. */
+#define METRIC_VALUES_MAX 700000u
 /* Every message starts with a length of this many bytes, because its length is known at its end
  * only. */
 #define LENGTH_BYTES 5u
@@ -31,7 +29,7 @@ enum type {
     /* Messages, by what an invalid value in them costs: */
     MESSAGE,  /* the same as in the message around it, or else the whole request; */
     OPTIONAL, /* this message, which is skipped; */
-    POINT,    /* this data point, which is rejected. */
+    POINT,    /* this data point or log record, which is rejected. */
     TEXT,
     BASE64,
     ID,
@@ -41,6 +39,7 @@ enum type {
     INT64,
     SINT32,
     TEMPORALITY,
+    SEVERITY,
     DOUBLE,
     BOOL
 };
@@ -169,6 +168,30 @@ static const struct field resource_metrics_fields[] = {
 static const struct field request_fields[] = {
     {"resourceMetrics", 1, MESSAGE, true, resource_metrics_fields}, END};
 
+static const struct field log_record_fields[] = {
+    {"timeUnixNano", 1, FIXED64, false, NULL},
+    {"severityNumber", 2, SEVERITY, false, NULL},
+    {"severityText", 3, TEXT, false, NULL},
+    {"body", 5, MESSAGE, false, any_fields},
+    {"attributes", 6, MESSAGE, true, key_value_fields},
+    {"droppedAttributesCount", 7, UINT64, false, NULL},
+    {"flags", 8, UINT64, false, NULL}, /* A fixed32, but its reader takes any integer. */
+    {"traceId", 9, ID, false, NULL},
+    {"spanId", 10, ID, false, NULL},
+    {"observedTimeUnixNano", 11, FIXED64, false, NULL},
+    {"eventName", 12, TEXT, false, NULL},
+    END};
+_Static_assert(sizeof(log_record_fields) <= sizeof(exponential_point_fields), "FIELDS_MAX holds");
+static const struct field scope_logs_fields[] = {{"scope", 1, MESSAGE, false, scope_fields},
+                                                 {"logRecords", 2, POINT, true, log_record_fields},
+                                                 END};
+static const struct field resource_logs_fields[] = {
+    {"resource", 1, MESSAGE, false, resource_fields},
+    {"scopeLogs", 2, MESSAGE, true, scope_logs_fields},
+    END};
+static const struct field logs_request_fields[] = {
+    {"resourceLogs", 1, MESSAGE, true, resource_logs_fields}, END};
+
 /* ---- Scalars ---- */
 
 static int base64_digit(uint32_t byte)
@@ -215,28 +238,29 @@ static bool put_id(const char *text, size_t len, struct tide_buf *out)
     return len % 2 == 0 && put_digits(text, len, 4, tide_hex_digit, out);
 }
 
-static struct tide_slice text_of(const json_t *value)
+/* Returns the text of a string, or an empty one. */
+static struct tide_slice text_of(const struct tide_json_value *value)
 {
-    return (struct tide_slice){(const uint8_t *)json_string_value(value),
-                               json_string_length(value)};
+    return value->type == TIDE_JSON_STRING ? value->as.text : TIDE_SLICE("");
 }
 
 /* Reads a number, which may be a string. JavaScript writes null for NaN and the infinities. */
-static bool get_double(const json_t *value, double *out)
+static bool get_double(const struct tide_json_value *value, double *out)
 {
-    *out = json_is_null(value) ? NAN : json_number_value(value);
-    return json_is_null(value) || json_is_number(value) ||
-           (json_is_string(value) && tide_number_parse(text_of(value), out));
+    *out = value->type == TIDE_JSON_INTEGER ? (double)value->as.integer
+           : value->type == TIDE_JSON_REAL  ? value->as.real
+                                            : NAN;
+    return value->type == TIDE_JSON_NULL || value->type == TIDE_JSON_INTEGER ||
+           value->type == TIDE_JSON_REAL || tide_number_parse(text_of(value), out);
 }
 
 /* Reads an integer from -2^63 to 2^63 - 1, in any form that a number may have. */
-static bool get_signed(const json_t *value, int64_t *out)
+static bool get_signed(const struct tide_json_value *value, int64_t *out)
 {
     double real;
 
-    *out = json_integer_value(value);
-    if (json_is_integer(value) ||
-        (json_is_string(value) && tide_number_parse_i64(text_of(value), out)))
+    *out = value->type == TIDE_JSON_INTEGER ? value->as.integer : 0;
+    if (value->type == TIDE_JSON_INTEGER || tide_number_parse_i64(text_of(value), out))
         return true;
     if (!get_double(value, &real) || !(fabs(real) < 0x1p63) || real != floor(real))
         return false;
@@ -246,7 +270,7 @@ static bool get_signed(const json_t *value, int64_t *out)
 
 /* Reads an integer from 0 to 2^64 - 1. From 2^63 on it has the precision of a float64, like the
  * sample that it becomes. */
-static bool get_unsigned(const json_t *value, uint64_t *out)
+static bool get_unsigned(const struct tide_json_value *value, uint64_t *out)
 {
     int64_t n;
     double real;
@@ -262,7 +286,7 @@ static bool get_unsigned(const json_t *value, uint64_t *out)
 }
 
 /* Returns an AggregationTemporality. For an unknown one that is 0, which costs only its metric. */
-static uint64_t temporality_of(const json_t *value)
+static uint64_t temporality_of(const struct tide_json_value *value)
 {
     uint64_t number;
 
@@ -273,8 +297,43 @@ static uint64_t temporality_of(const json_t *value)
     return tide_slice_eq(text_of(value), TIDE_SLICE("AGGREGATION_TEMPORALITY_CUMULATIVE")) ? 2 : 0;
 }
 
+/* Returns a SeverityNumber, or 0. Each level has four: SEVERITY_NUMBER_INFO, ..._INFO2 and so on.
+ */
+static uint64_t severity_of(const struct tide_json_value *value)
+{
+    static const char *const levels[] = {"_TRACE", "_DEBUG", "_INFO", "_WARN", "_ERROR", "_FATAL"};
+    struct tide_slice name = text_of(value);
+    uint64_t number = 1;
+
+    if (name.len > 1 && name.ptr[0] == 'S' && name.ptr[name.len - 1] >= '2' &&
+        name.ptr[name.len - 1] <= '4')
+        number = (uint64_t)(name.ptr[--name.len] - '0');
+    for (size_t i = 0; i < sizeof(levels) / sizeof(levels[0]); i++)
+        if (tide_slice_ends(name, tide_slice_str(levels[i])))
+            return 4 * i + number;
+    return get_unsigned(value, &number) ? number : 0;
+}
+
+/* Appends a text with one U+FFFD for each run of bytes that are not UTF-8. */
+static void put_utf8(struct tide_slice text, struct tide_buf *out)
+{
+    bool was_invalid = false;
+
+    for (size_t at = 0; at < text.len;) {
+        const size_t len =
+            tide_utf8_sequence_len((struct tide_slice){text.ptr + at, text.len - at});
+
+        if (len > 0)
+            tide_buf_add(out, text.ptr + at, len);
+        else if (!was_invalid)
+            tide_utf8_append(out, TIDE_RUNE_ERROR);
+        was_invalid = len == 0;
+        at += len > 0 ? len : 1;
+    }
+}
+
 /* Appends a value without its tag. Returns false if it has the wrong type or is out of range. */
-static bool put_scalar(enum type type, const json_t *value, struct tide_buf *out)
+static bool put_scalar(enum type type, const struct tide_json_value *value, struct tide_buf *out)
 {
     uint64_t bits = 0;
     int64_t n = 0;
@@ -283,14 +342,17 @@ static bool put_scalar(enum type type, const json_t *value, struct tide_buf *out
 
     switch (type) {
     case BOOL:
-        tide_buf_byte(out, json_is_true(value));
-        return json_is_boolean(value);
+        tide_buf_byte(out, value->type == TIDE_JSON_BOOL && value->as.boolean);
+        return value->type == TIDE_JSON_BOOL;
     case SINT32:
         ok = get_signed(value, &n) && n >= INT32_MIN && n <= INT32_MAX;
         tide_buf_varint(out, n);
         return ok;
     case TEMPORALITY:
         bits = temporality_of(value);
+        break;
+    case SEVERITY:
+        bits = severity_of(value);
         break;
     case DOUBLE:
         ok = get_double(value, &real);
@@ -317,10 +379,11 @@ struct writer {
     struct tide_buf *out;
     struct tide_diag fault;
     unsigned depth;
+    bool keeps_bytes; /* Texts may be invalid UTF-8. */
 };
 
 static enum tide_err put_message(struct writer *w, const struct field *fields,
-                                 const json_t *object);
+                                 const struct tide_json_value *object);
 
 static size_t begin_length(struct tide_buf *out)
 {
@@ -343,7 +406,8 @@ static void end_length(struct tide_buf *out, size_t start)
 
 /* Appends a message that is the value of a field. If it is invalid, the field's type says what
  * happens. */
-static enum tide_err put_nested(struct writer *w, const struct field *field, const json_t *object)
+static enum tide_err put_nested(struct writer *w, const struct field *field,
+                                const struct tide_json_value *object)
 {
     const size_t before = w->out->len;
     size_t start;
@@ -367,14 +431,16 @@ static enum tide_err put_nested(struct writer *w, const struct field *field, con
 }
 
 /* Appends a field with one value. */
-static enum tide_err put_value(struct writer *w, const struct field *field, const json_t *value)
+static enum tide_err put_value(struct writer *w, const struct field *field,
+                               const struct tide_json_value *value)
 {
     static const uint8_t wire_types[] = {
-        [TEXT] = 2,   [BASE64] = 2, [ID] = 2,     [FIXED64] = 1,     [SFIXED64] = 1, [DOUBLE] = 1,
-        [UINT64] = 0, [INT64] = 0,  [SINT32] = 0, [TEMPORALITY] = 0, [BOOL] = 0};
-    const char *text = json_string_value(value);
-    const size_t len = json_string_length(value);
-    bool ok = text != NULL;
+        [TEXT] = 2,     [BASE64] = 2,      [ID] = 2,     [FIXED64] = 1,
+        [SFIXED64] = 1, [DOUBLE] = 1,      [UINT64] = 0, [INT64] = 0,
+        [SINT32] = 0,   [TEMPORALITY] = 0, [BOOL] = 0,   [SEVERITY] = 0};
+    const char *text = (const char *)text_of(value).ptr;
+    const size_t len = text_of(value).len;
+    bool ok = value->type == TIDE_JSON_STRING;
     size_t start;
 
     if (field->message != NULL)
@@ -384,8 +450,10 @@ static enum tide_err put_value(struct writer *w, const struct field *field, cons
         ok = put_scalar(field->type, value, w->out);
     } else if (ok) {
         start = begin_length(w->out);
-        if (field->type == TEXT)
+        if (field->type == TEXT && (w->keeps_bytes || tide_slice_is_utf8(value->as.text)))
             tide_buf_add(w->out, text, len);
+        else if (field->type == TEXT)
+            put_utf8(value->as.text, w->out);
         else if (field->type == ID)
             ok = put_id(text, len, w->out);
         else
@@ -397,25 +465,28 @@ static enum tide_err put_value(struct writer *w, const struct field *field, cons
                               field->name);
 }
 
-static enum tide_err put_list(struct writer *w, const struct field *field, const json_t *list)
+static enum tide_err put_list(struct writer *w, const struct field *field,
+                              const struct tide_json_value *list)
 {
-    const size_t count = json_array_size(list);
     enum tide_err err = TIDE_OK;
     size_t start = 0;
 
-    if (!json_is_array(list))
+    if (list->type != TIDE_JSON_ARRAY)
         return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "\"%s\" is not a list", field->name);
     if (field->message == NULL) { /* Numbers are packed. */
         tide_buf_uvarint(w->out, field->number << 3 | 2);
         start = begin_length(w->out);
     }
-    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
-        const json_t *value = json_array_get(list, i);
+    TIDE_JSON_EACH_ITEM (value, list) {
+        const bool is_last = value + value->span == list + list->span;
 
+        if (err != TIDE_OK)
+            break;
         if (field->message != NULL)
-            err = json_is_null(value) ? TIDE_OK : put_nested(w, field, value);
-        else if (field->type == DOUBLE && json_is_null(value)) /* Only infinite bounds are null. */
-            tide_buf_u64(w->out, tide_value_bits(i + 1 < count ? -INFINITY : INFINITY));
+            err = value->type == TIDE_JSON_NULL ? TIDE_OK : put_nested(w, field, value);
+        else if (field->type == DOUBLE &&
+                 value->type == TIDE_JSON_NULL) /* Only infinite bounds are null. */
+            tide_buf_u64(w->out, tide_value_bits(is_last ? INFINITY : -INFINITY));
         else if (!put_scalar(field->type, value, w->out))
             err = tide_diag_err(&w->fault, TIDE_ERR_INVALID, "a value in \"%s\" is invalid",
                                 field->name);
@@ -426,42 +497,38 @@ static enum tide_err put_list(struct writer *w, const struct field *field, const
 }
 
 /* Returns whether a key is this name, apart from letter case and underscores. */
-static bool is_name(const char *key, const char *name)
+static bool is_name(struct tide_slice key, const char *name)
 {
-    for (; *key != '\0'; key++)
-        if (*key != '_' && tolower((unsigned char)*key) != tolower((unsigned char)*name++))
+    for (size_t i = 0; i < key.len; i++)
+        if (key.ptr[i] != '_' &&
+            (*name == '\0' || tolower(key.ptr[i]) != tolower((unsigned char)*name++)))
             return false;
     return *name == '\0';
 }
 
 /* Gets the value of each field that an object has. */
-static void find_values(const struct field *fields, const json_t *object,
-                        const json_t *values[FIELDS_MAX])
+static void find_values(const struct field *fields, const struct tide_json_value *object,
+                        const struct tide_json_value *values[FIELDS_MAX])
 {
-    json_t *members = (json_t *)(uintptr_t)object; /* Iterating does not change it. */
-    const char *key;
-    const json_t *value;
-
-    json_object_foreach(members, key, value)
-    {
+    TIDE_JSON_EACH_KEY (key, object) {
         size_t i = 0;
 
-        while (fields[i].name != NULL && !is_name(key, fields[i].name))
+        while (fields[i].name != NULL && !is_name(key->as.text, fields[i].name))
             i++;
         if (fields[i].name != NULL)
-            values[i] = value;
+            values[i] = key + 1;
     }
 }
 
 /* Returns the field that takes a value, or NULL if the value says that the field is not set. */
 static const struct field *field_for(const struct field *fields, const struct field *field,
-                                     const json_t *value)
+                                     const struct tide_json_value *value)
 {
     int64_t n;
     double real;
 
     /* An attribute may have null for the kinds of values that it is not. */
-    if (json_is_null(value))
+    if (value->type == TIDE_JSON_NULL)
         return field->type == DOUBLE && !field->is_list && fields != any_fields ? field : NULL;
     if ((field->type != INT64 && field->type != SFIXED64) || get_signed(value, &n) ||
         !get_double(value, &real))
@@ -473,12 +540,13 @@ static const struct field *field_for(const struct field *fields, const struct fi
     return fields;
 }
 
-static enum tide_err put_message(struct writer *w, const struct field *fields, const json_t *object)
+static enum tide_err put_message(struct writer *w, const struct field *fields,
+                                 const struct tide_json_value *object)
 {
-    const json_t *values[FIELDS_MAX] = {NULL};
+    const struct tide_json_value *values[FIELDS_MAX] = {NULL};
     enum tide_err err = TIDE_OK;
 
-    if (!json_is_object(object))
+    if (object->type != TIDE_JSON_OBJECT)
         return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "a value is not an object");
     if (w->depth == DEPTH_MAX)
         return tide_diag_err(&w->fault, TIDE_ERR_INVALID, "objects are nested too deeply");
@@ -495,7 +563,20 @@ static enum tide_err put_message(struct writer *w, const struct field *fields, c
     return err;
 }
 
-/* Returns whether the values of a text take more memory than one request may. */
+static enum tide_err translate(struct tide_json_reader *reader, const struct field *fields,
+                               struct tide_slice json, struct tide_buf *out, struct tide_diag *diag)
+{
+    struct writer w = {.out = out, .keeps_bytes = fields == logs_request_fields};
+    const struct tide_json_value *root;
+    enum tide_err err = tide_json_read(reader, json, &root, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = put_message(&w, fields, root);
+    return err == TIDE_OK ? tide_buf_ok(out) : tide_diag_err(diag, err, "%s", w.fault.text);
+}
+
+/* Returns whether a text may have too many values. Each goes with a comma, a colon or a bracket. */
 static bool is_too_large(struct tide_slice json)
 {
     size_t values = 0;
@@ -503,47 +584,27 @@ static bool is_too_large(struct tide_slice json)
     for (size_t i = 0; i < json.len; i++)
         values +=
             json.ptr[i] == ',' || json.ptr[i] == ':' || json.ptr[i] == '[' || json.ptr[i] == '{';
-    return values > VALUES_BYTES_MAX / VALUE_BYTES;
-}
-
-/* Parses a body. Few need a repair, so only those pay for the copy. */
-static enum tide_err parse(struct tide_slice json, json_t **out, struct tide_diag *diag)
-{
-    struct tide_buf repaired = {0};
-    json_error_t fault;
-    enum tide_err err;
-
-    *out = json_loadb((const char *)json.ptr, json.len, JSON_ALLOW_NUL, &fault);
-    if (*out != NULL)
-        return TIDE_OK;
-    tide__otlp_json_repair(json, &repaired);
-    err = tide_buf_ok(&repaired);
-    if (err == TIDE_OK && repaired.len > 0)
-        *out = json_loadb((const char *)repaired.ptr, repaired.len, JSON_ALLOW_NUL, &fault);
-    tide_buf_deinit(&repaired);
-    if (*out != NULL || err != TIDE_OK)
-        return err;
-    return json_error_code(&fault) == json_error_out_of_memory
-               ? TIDE_ERR_NO_MEMORY
-               : tide_diag_err(diag, TIDE_ERR_INVALID, "invalid JSON at byte %d: %s",
-                               fault.position, fault.text);
+    return values > METRIC_VALUES_MAX;
 }
 
 enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
                                   struct tide_diag *diag)
 {
-    struct writer w = {.out = out};
-    json_t *root;
+    struct tide_json_reader *reader;
     enum tide_err err;
 
     if (is_too_large(json))
         return tide_diag_err(diag, TIDE_ERR_TOO_LARGE,
                              "the JSON body has too many values: send fewer in one request, or "
                              "protobuf");
-    err = parse(json, &root, diag);
-    if (err != TIDE_OK)
-        return err;
-    err = put_message(&w, request_fields, root);
-    json_decref(root);
-    return err == TIDE_OK ? tide_buf_ok(out) : tide_diag_err(diag, err, "%s", w.fault.text);
+    reader = tide_json_reader_new();
+    err = reader == NULL ? TIDE_ERR_NO_MEMORY : translate(reader, request_fields, json, out, diag);
+    tide_json_reader_free(reader);
+    return err;
+}
+
+enum tide_err tide__otlp_logs_from_json(struct tide_json_reader *reader, struct tide_slice json,
+                                        struct tide_buf *out, struct tide_diag *diag)
+{
+    return translate(reader, logs_request_fields, json, out, diag);
 }

@@ -1,4 +1,4 @@
-/* Reads Content-Type and Content-Encoding of a remote_write request as RFC 9110 defines them: names
+/* Reads Content-Type and Content-Encoding of a write request as RFC 9110 defines them: names
  * of types, parameters and codings in any case, optional blanks, values with or without quotes. */
 #include "content_negotiation_private.h"
 
@@ -88,40 +88,58 @@ enum tide_err tide__negotiate_type(struct tide_slice type, enum tide_write_versi
     return TIDE_OK;
 }
 
-static bool find_coding(struct tide_slice name, enum tide_write_encoding *out)
+bool tide__is_media_type(struct tide_slice type, const char *name)
+{
+    return type.len > 0 && same_word(take(&type, ';'), name);
+}
+
+enum tide_err tide__negotiate_otlp_type(struct tide_slice type, bool *is_json,
+                                        struct tide_diag *diag)
+{
+    *is_json = tide__is_media_type(type, "application/json");
+    if (*is_json || tide__is_media_type(type, MEDIA_TYPE))
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
+                         "Content-Type \"%.*s\" is not accepted: send application/x-protobuf or "
+                         "application/json",
+                         TIDE_SLICE_ARGS(tide_slice_cut_utf8(type, 100)));
+}
+
+static bool find_coding(struct tide_slice name, bool for_logs, enum tide_write_encoding *out)
 {
     static const struct {
         const char *name;
         enum tide_write_encoding encoding;
-    } codings[] = {{"snappy", TIDE_ENCODING_SNAPPY},
-                   {"zstd", TIDE_ENCODING_ZSTD},
-                   {"gzip", TIDE_ENCODING_GZIP},
-                   {"x-gzip", TIDE_ENCODING_GZIP},
-                   {"identity", TIDE_ENCODING_IDENTITY}};
+        bool only_logs;
+    } codings[] = {
+        {"deflate", TIDE_ENCODING_DEFLATE, true},   {"lz4", TIDE_ENCODING_LZ4, true},
+        {"snappy", TIDE_ENCODING_SNAPPY, false},    {"zstd", TIDE_ENCODING_ZSTD, false},
+        {"gzip", TIDE_ENCODING_GZIP, false},        {"x-gzip", TIDE_ENCODING_GZIP, false},
+        {"identity", TIDE_ENCODING_IDENTITY, false}};
 
     for (size_t i = 0; i < sizeof(codings) / sizeof(codings[0]); i++)
-        if (same_word(name, codings[i].name)) {
+        if (same_word(name, codings[i].name) && (for_logs || !codings[i].only_logs)) {
             *out = codings[i].encoding;
             return true;
         }
     return false;
 }
 
-enum tide_err tide__negotiate_encoding(struct tide_slice encoding, enum tide_write_encoding *out,
-                                       struct tide_diag *diag)
+static enum tide_err negotiate(struct tide_slice encoding, bool for_logs,
+                               enum tide_write_encoding *out, struct tide_diag *diag)
 {
     struct tide_slice rest = encoding;
     bool named = false;
 
     /* Old senders send Snappy, as version 1.0 defines it, without this header. */
-    *out = TIDE_ENCODING_SNAPPY;
+    *out = for_logs ? TIDE_ENCODING_IDENTITY : TIDE_ENCODING_SNAPPY;
     while (rest.len > 0) {
         const struct tide_slice name = take(&rest, ',');
         enum tide_write_encoding coding;
 
         if (name.len == 0) /* Lists may have empty elements. */
             continue;
-        if (!find_coding(name, &coding))
+        if (!find_coding(name, for_logs, &coding))
             return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
                                  "Content-Encoding %.*s is not accepted: send snappy, zstd or gzip",
                                  TIDE_SLICE_ARGS(encoding));
@@ -136,4 +154,16 @@ enum tide_err tide__negotiate_encoding(struct tide_slice encoding, enum tide_wri
         named = true;
     }
     return TIDE_OK;
+}
+
+enum tide_err tide__negotiate_encoding(struct tide_slice encoding, enum tide_write_encoding *out,
+                                       struct tide_diag *diag)
+{
+    return negotiate(encoding, false, out, diag);
+}
+
+enum tide_err tide__negotiate_log_encoding(struct tide_slice encoding,
+                                           enum tide_write_encoding *out, struct tide_diag *diag)
+{
+    return negotiate(encoding, true, out, diag);
 }

@@ -1,4 +1,4 @@
-/* Reads the version and the compression of a remote_write body from the headers. Pure functions. */
+/* Reads the type and the compression of a body from the headers. Pure functions. */
 #ifndef TIDE_DISTRIBUTOR_PROMETHEUS_CONTENT_NEGOTIATION_PRIVATE_H
 #define TIDE_DISTRIBUTOR_PROMETHEUS_CONTENT_NEGOTIATION_PRIVATE_H
 
@@ -13,5 +13,16 @@ tide__negotiate_type(struct tide_slice type, enum tide_write_version *out, struc
 TIDE_CHECK_RESULT enum tide_err tide__negotiate_encoding(struct tide_slice encoding,
                                                          enum tide_write_encoding *out,
                                                          struct tide_diag *diag);
+/* Does the same for logs, where an empty header means no compression, and deflate and LZ4 are
+ * accepted, too. */
+TIDE_CHECK_RESULT enum tide_err tide__negotiate_log_encoding(struct tide_slice encoding,
+                                                             enum tide_write_encoding *out,
+                                                             struct tide_diag *diag);
+/* Returns whether a Content-Type is this media type. Parameters such as a charset are ignored. */
+bool tide__is_media_type(struct tide_slice type, const char *name);
+/* Gets whether an OTLP body is JSON or protobuf. *is_json is always set. Errors:
+ * TIDE_ERR_MEDIA_TYPE. */
+TIDE_CHECK_RESULT enum tide_err tide__negotiate_otlp_type(struct tide_slice type, bool *is_json,
+                                                          struct tide_diag *diag);
 
 #endif

@@ -153,6 +153,28 @@ void tide__stagers_limits_set(struct tide__stagers *all, const struct tide_write
     pthread_mutex_unlock(&all->lock);
 }
 
+struct tide_write_limits tide__stagers_limits(struct tide__stagers *all)
+{
+    struct tide_write_limits limits;
+
+    pthread_mutex_lock(&all->lock);
+    limits = all->options.limits;
+    pthread_mutex_unlock(&all->lock);
+    return limits;
+}
+
+struct tide_write_limits tide__tenant_write_limits(struct tide_write_limits limits,
+                                                   const struct tide_tenant_limits *own)
+{
+    if (own->labels_per_series_max != 0)
+        limits.labels_per_series_max = own->labels_per_series_max;
+    if (own->label_name_bytes_max != 0)
+        limits.label_name_bytes_max = own->label_name_bytes_max;
+    if (own->label_value_bytes_max != 0)
+        limits.label_value_bytes_max = own->label_value_bytes_max;
+    return limits;
+}
+
 void tide__stagers_relabel_set(struct tide__stagers *all,
                                struct tide_tenant_relabel *tenant_relabel)
 {
@@ -197,13 +219,7 @@ static void limits_begin(struct tide__stager *s)
     const struct tide_tenant_limits own =
         tide_limits_get(s->options.tenant_limits, s->body->tenant);
 
-    s->limits = s->options.limits;
-    if (own.labels_per_series_max != 0)
-        s->limits.labels_per_series_max = own.labels_per_series_max;
-    if (own.label_name_bytes_max != 0)
-        s->limits.label_name_bytes_max = own.label_name_bytes_max;
-    if (own.label_value_bytes_max != 0)
-        s->limits.label_value_bytes_max = own.label_value_bytes_max;
+    s->limits = tide__tenant_write_limits(s->options.limits, &own);
     s->stored_limits = s->limits;
     if (!changes_labels(s))
         return;

@@ -121,8 +121,14 @@ void tide__stagers_free(struct tide__stagers *stagers); /* NULL is allowed. */
 void tide__stagers_limits_set(struct tide__stagers *stagers,
                               const struct tide_write_limits *limits);
 
-/* Does the same for relabeling rules. Cache entries of the affected series are invalidated. The
- * rules may be NULL. */
+/* Returns the limits in effect. */
+struct tide_write_limits tide__stagers_limits(struct tide__stagers *stagers);
+/* Returns the limits of the process with the overrides of a tenant. */
+struct tide_write_limits tide__tenant_write_limits(struct tide_write_limits limits,
+                                                   const struct tide_tenant_limits *own);
+
+/* Does the same as tide__stagers_limits_set() for relabeling rules. Cache entries of the affected
+ * series are invalidated. The rules may be NULL. */
 void tide__stagers_relabel_set(struct tide__stagers *stagers,
                                struct tide_tenant_relabel *tenant_relabel);
 

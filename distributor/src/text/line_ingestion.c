@@ -241,21 +241,16 @@ enum tide_err tide__lines_label(struct tide__lines_params *head, struct tide_sli
 /* Reads the parameters extra_label, each with NAME=VALUE. */
 static enum tide_err read_extra_labels(struct tide__lines_params *head, struct tide_diag *diag)
 {
-    struct tide_slice text;
-    enum tide_err err = TIDE_OK;
+    struct tide_label label;
+    enum tide_err err;
     size_t at = 0;
 
-    while (err == TIDE_OK && tide_http_param_next(head->x, "extra_label", &at, &text)) {
-        const size_t sign = tide_slice_find(text, TIDE_SLICE("="));
-
-        if (sign == SIZE_MAX)
-            return tide_diag_err(diag, TIDE_ERR_INVALID, "extra_label has no =: %.*s",
-                                 TIDE_SLICE_ARGS(text));
-        err =
-            tide__lines_label(head, (struct tide_slice){text.ptr, sign},
-                              (struct tide_slice){text.ptr + sign + 1, text.len - sign - 1}, diag);
-    }
-    return err;
+    do {
+        err = tide__next_extra_label(head->x, &at, &label, diag);
+        if (err == TIDE_OK)
+            err = tide__lines_label(head, label.name, label.value, diag);
+    } while (err == TIDE_OK);
+    return err == TIDE_END ? TIDE_OK : err;
 }
 
 /* Responds, and frees the parsed headers and parameters. */

@@ -1,6 +1,6 @@
-/* The distributor: receives write requests, validates them, hashes each series to its shard and
- * responds when the shards have the samples on disk. Source: Prometheus Remote-Write 1.0 and 2.0
- * specifications. */
+/* The distributor: receives write requests, validates them, hashes each series or log stream to its
+ * shard and responds when the shards have the data on disk. Source: Prometheus Remote-Write 1.0
+ * and 2.0 specifications. */
 #ifndef TIDE_DISTRIBUTOR_DISTRIBUTOR_H
 #define TIDE_DISTRIBUTOR_DISTRIBUTOR_H
 
@@ -14,6 +14,17 @@
 #include "tide/tenant/usage.h"
 
 struct tide_distributor;
+
+/* What is added to logs that do not have it, as Loki adds it. */
+struct tide_logs_discovery {
+    bool service_name; /* The label service_name. */
+    bool levels;       /* The structured metadata detected_level. */
+};
+
+/* How far the timestamps of log entries may be behind and ahead of the clock. 0: no limit. */
+struct tide_logs_window {
+    int64_t age_ms_max, ahead_ms_max;
+};
 
 struct tide_distributor_options {
     const struct tide_push_sink *sink; /* Borrowed until free. */
@@ -30,7 +41,7 @@ struct tide_distributor_options {
     /* Limit for the bodies of all in-flight requests, as they were received. When
      * it is reached, requests are rejected with TIDE_ERR_UNAVAILABLE. While several tenants have
      * requests, one that has used its share is rejected with TIDE_ERR_LIMIT. The sender may try
-     * again at once in both cases. 0: 64 MiB. */
+     * again at once in both cases. Logs have as much again for themselves. 0: 64 MiB. */
     uint64_t in_flight_bytes_max;
     /* Called before a body is decoded, to reject requests while memory or disk space is short. Any
      * result but TIDE_OK rejects the request with this error, and diag says why. May be NULL. */
@@ -38,6 +49,10 @@ struct tide_distributor_options {
     void *admit_context;
     const struct tide_otlp_options
         *otlp; /* How OTLP is translated. Borrowed; NULL: the defaults. */
+    struct tide_logs_discovery logs_discovery;
+    /* Called for each request with logs. NULL: any timestamp is accepted. */
+    struct tide_logs_window (*logs_window)(void *context, struct tide_slice tenant);
+    void *logs_window_context;
 };
 
 TIDE_CHECK_RESULT enum tide_err tide_distributor_new(const struct tide_distributor_options *options,
@@ -70,6 +85,12 @@ void tide_distributor_otlp_grpc(void *context, struct tide_http_exchange *x);
 void tide_distributor_import(void *context, struct tide_http_exchange *x);
 void tide_distributor_push(void *context, struct tide_http_exchange *x);
 void tide_distributor_influx(void *context, struct tide_http_exchange *x);
+
+/* Writes the routes that receive logs, as docs/logs/sending.md describes them, and returns how many
+ * there are. with_grpc: the server has a port for gRPC. */
+#define TIDE_DISTRIBUTOR_LOG_ROUTES_MAX 16u
+size_t tide_distributor_log_routes(struct tide_distributor *distributor, size_t body_bytes_max,
+                                   bool with_grpc, struct tide_http_route *routes);
 
 /* Writes an array with what each sender of a tenant has sent, as docs/api.md describes it. Senders
  * are forgotten if there are too many. Threads: any. */

@@ -1,0 +1,83 @@
+/* Property: whatever the bytes, a decoder of logs ends with TIDE_OK, INVALID or TOO_LARGE, and says
+ * why. The pushes pass the check of the ingesters, go to the shard of their keys, and have no more
+ * entries than were accepted. The items of _bulk are JSON. The first byte chooses the decoder. */
+#include "logs/decoders_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/codec/compression.h"
+
+#define SHARDS 2u
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
+
+static enum tide_err check_push(void *context, uint32_t shard, struct tide_buf *bytes)
+{
+    struct tide_push_summary summary;
+    struct tide_logs_push push;
+
+    TIDE_ASSERT(tide_logs_push_check(NULL, tide_buf_view(bytes), &summary, NULL) == TIDE_OK);
+    TIDE_ASSERT(tide_key_shard(summary.keys.first, SHARDS) == shard);
+    TIDE_ASSERT(tide_key_shard(summary.keys.last, SHARDS) == shard);
+    TIDE_ASSERT(tide_logs_push_read(tide_buf_view(bytes), &push, NULL) == TIDE_OK);
+    *(uint64_t *)context += push.count;
+    return TIDE_OK;
+}
+
+static void check_items(struct tide__logs_batch *batch, struct tide_slice items)
+{
+    const struct tide_json_value *root;
+    struct tide_buf array = {0};
+
+    tide_buf_byte(&array, '[');
+    tide_buf_slice(&array, items);
+    tide_buf_byte(&array, ']');
+    TIDE_ASSERT(tide_json_read(batch->json, tide_buf_view(&array), &root, NULL) == TIDE_OK);
+    tide_buf_deinit(&array);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
+{
+    static const tide__logs_decoder decoders[] = {
+        tide__logs_decode_loki_json, tide__logs_decode_loki_protobuf,
+        tide__logs_decode_otlp_json, tide__logs_decode_otlp_protobuf,
+        tide__logs_decode_lines,     tide__logs_decode_bulk};
+    const uint8_t choice = size > 0 ? data[0] : 0;
+    const tide__logs_decoder decode = decoders[(choice & 7u) % 6];
+    const struct tide__logs_params params = {.label_fields = TIDE_SLICE("a,b.c")};
+    _Atomic int64_t arrival_ns = 0;
+    const struct tide__logs_rules rules = {.tenant = TIDE_SLICE("t"),
+                                           .shard_count = SHARDS,
+                                           .discovery = {(choice & 16) != 0, (choice & 32) != 0},
+                                           .limits = tide_write_limits_default,
+                                           .entry_bytes_max = 1000,
+                                           .now_ns = 1000000,
+                                           .arrival_ns = &arrival_ns,
+                                           .max_ns = INT64_MAX - 1};
+    struct tide_slice body = {size > 0 ? data + 1 : data, size - (size > 0)};
+    struct tide__logs_batch *batch = tide__logs_batch_new();
+    struct tide__logs_outcome outcome = {0};
+    struct tide_buf compressed = {0};
+    struct tide_diag diag = {{0}};
+    uint64_t pushed = 0;
+
+    if (decode == tide__logs_decode_loki_protobuf) {
+        TIDE_ASSERT(tide_write_compress(body, &compressed) == TIDE_OK);
+        body = tide_buf_view(&compressed);
+    }
+    tide__logs_batch_begin(batch, &rules, &outcome, &diag);
+    decode(batch, body, &params);
+    if (batch->err == TIDE_OK) {
+        TIDE_ASSERT(tide__logs_batch_encode(batch, check_push, &pushed) == TIDE_OK);
+        TIDE_ASSERT(pushed <= outcome.accepted && (pushed > 0) == (outcome.accepted > 0));
+        TIDE_ASSERT((outcome.rejected > 0) == (outcome.first.text[0] != '\0'));
+        check_items(batch, tide_buf_view(&outcome.items));
+    } else {
+        TIDE_ASSERT(batch->err == TIDE_ERR_INVALID || batch->err == TIDE_ERR_TOO_LARGE);
+        TIDE_ASSERT(diag.text[0] != '\0');
+    }
+    (void)tide__logs_batch_end(batch, body.len);
+    tide__logs_batch_free(batch);
+    tide_buf_deinit(&outcome.items);
+    tide_buf_deinit(&compressed);
+    return 0;
+}

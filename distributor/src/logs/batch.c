@@ -1,0 +1,539 @@
+#include "batch_private.h"
+
+#include "discovery_private.h"
+#include "otlp/name_translation_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/number.h"
+#include "tide/base/search.h"
+
+#include <stdlib.h>
+
+/* A request may stand for this many times the largest decompressed body. The attributes of an OTLP
+ * resource, for example, are repeated in each of its entries. */
+#define EXPANSION_MAX 2u
+/* A batch that has held more than this does not keep its memory. */
+#define KEEP_BYTES_MAX ((size_t)4 << 20)
+/* No request is decoded for this long. If a later time was given out, the clock was set back. */
+#define CLOCK_STEP_NS (60000 * TIDE_NS_PER_MS)
+/* Labels and names are cut to this length in messages. */
+#define SHOWN_BYTES_MAX 200u
+
+struct entry {
+    struct entry *next;
+    struct tide_logs_entry entry;
+};
+
+struct tide__logs_stream {
+    struct tide_map_node node; /* The key is the packed labels. */
+    struct tide_labels labels;
+    struct tide_slice level; /* From a label; empty if it has none. */
+    uint32_t key;
+    struct entry *first, *last;
+};
+
+/* ---- Lifecycle ---- */
+
+struct tide__logs_batch *tide__logs_batch_new(void)
+{
+    struct tide__logs_batch *batch = tide_mem_new(sizeof(*batch));
+
+    if (batch == NULL)
+        return NULL;
+    batch->arena = tide_arena_new(0);
+    batch->json = tide_json_reader_new();
+    batch->builder = tide_logs_builder_new();
+    if (batch->arena != NULL && batch->json != NULL && batch->builder != NULL)
+        return batch;
+    tide__logs_batch_free(batch);
+    return NULL;
+}
+
+void tide__logs_batch_free(struct tide__logs_batch *batch)
+{
+    if (batch == NULL)
+        return;
+    tide_arena_free(batch->arena);
+    tide_json_reader_free(batch->json);
+    tide_logs_builder_free(batch->builder);
+    tide_buf_deinit(&batch->bodies[0]);
+    tide_buf_deinit(&batch->bodies[1]);
+    tide_buf_deinit(&batch->scratch);
+    tide_mem_free(batch);
+}
+
+static void clear_pairs(struct tide__logs_batch *batch)
+{
+    batch->pairs = (struct tide__logs_pairs){.items = batch->pair_room};
+}
+
+void tide__logs_batch_begin(struct tide__logs_batch *batch, const struct tide__logs_rules *rules,
+                            struct tide__logs_outcome *outcome, struct tide_diag *diag)
+{
+    batch->rules = *rules;
+    batch->outcome = outcome;
+    batch->diag = diag;
+    batch->err = TIDE_OK;
+    batch->charged_bytes = 0;
+    batch->stream = NULL;
+    clear_pairs(batch);
+}
+
+bool tide__logs_batch_end(struct tide__logs_batch *batch, size_t body_bytes)
+{
+    const bool keep = batch->err == TIDE_OK && batch->charged_bytes <= KEEP_BYTES_MAX &&
+                      body_bytes + batch->bodies[1].len <= KEEP_BYTES_MAX;
+
+    tide_map_clear(&batch->streams, NULL);
+    tide_arena_reuse(batch->arena);
+    tide_logs_builder_reset(batch->builder);
+    tide_buf_reset(&batch->bodies[0]);
+    tide_buf_reset(&batch->bodies[1]);
+    return keep;
+}
+
+/* ---- Memory ---- */
+
+void tide__logs_fail(struct tide__logs_batch *batch, enum tide_err err)
+{
+    if (batch->err == TIDE_OK)
+        batch->err = err;
+}
+
+bool tide__logs_charge(struct tide__logs_batch *batch, size_t bytes)
+{
+    batch->charged_bytes += bytes;
+    if (batch->charged_bytes / EXPANSION_MAX > batch->rules.limits.decoded_bytes_max)
+        tide__logs_fail(batch, tide_diag_err(batch->diag, TIDE_ERR_TOO_LARGE,
+                                             "the entries of the request take more than twice "
+                                             "write.max_decompressed_size: send fewer at once"));
+    return batch->err == TIDE_OK;
+}
+
+/* Returns memory of the arena, or NULL if the request has failed. */
+static void *allocate(struct tide__logs_batch *batch, size_t bytes)
+{
+    void *memory =
+        tide__logs_charge(batch, bytes + 16) ? tide_arena_alloc(batch->arena, bytes + 1) : NULL;
+
+    if (memory == NULL)
+        tide__logs_fail(batch, TIDE_ERR_NO_MEMORY);
+    return memory;
+}
+
+struct tide_slice tide__logs_copy(struct tide__logs_batch *batch, struct tide_slice text)
+{
+    uint8_t *copy = text.len > 0 ? allocate(batch, text.len) : NULL;
+
+    if (copy == NULL)
+        return (struct tide_slice){NULL, 0};
+    memcpy(copy, text.ptr, text.len);
+    return (struct tide_slice){copy, text.len};
+}
+
+/* Returns what has been written to `scratch`, which is empty again for its next use. */
+static struct tide_slice take_scratch(struct tide__logs_batch *batch)
+{
+    const struct tide_slice text = tide_buf_view(&batch->scratch);
+
+    tide__logs_fail(batch, tide_buf_ok(&batch->scratch));
+    tide_buf_reset(&batch->scratch);
+    return text;
+}
+
+struct tide_slice tide__logs_json_text(struct tide__logs_batch *batch,
+                                       const struct tide_json_value *value, const char *problem)
+{
+    char number[TIDE_NUMBER_TEXT_MAX];
+
+    if (value->type == TIDE_JSON_STRING)
+        return value->as.text;
+    if (value->type == TIDE_JSON_BOOL)
+        return value->as.boolean ? TIDE_SLICE("true") : TIDE_SLICE("false");
+    if (value->type == TIDE_JSON_INTEGER)
+        tide_buf_printf(&batch->scratch, "%lld", (long long)value->as.integer);
+    else if (value->type == TIDE_JSON_REAL)
+        tide_buf_add(&batch->scratch, number, tide_number_format_api(value->as.real, number));
+    else if (value->type != TIDE_JSON_NULL)
+        tide__logs_problem(batch, problem);
+    return tide__logs_copy(batch, take_scratch(batch));
+}
+
+/* ---- Pairs ---- */
+
+void tide__logs_problem(struct tide__logs_batch *batch, const char *problem)
+{
+    if (batch->pairs.problem == NULL)
+        batch->pairs.problem = problem;
+}
+
+static bool is_valid_name(struct tide_slice name)
+{
+    for (size_t i = 0; i < name.len; i++) {
+        const uint8_t c = name.ptr[i];
+
+        if ((uint8_t)((c | 0x20) - 'a') >= 26 && c != '_' && (i == 0 || (uint8_t)(c - '0') >= 10))
+            return false;
+    }
+    return name.len > 0;
+}
+
+/* Sets a pair whose name is valid. There must be room for one more. */
+static void set_pair(struct tide__logs_pairs *pairs, struct tide_slice name,
+                     struct tide_slice value)
+{
+    size_t at = 0, end = pairs->count;
+
+    TIDE_SEARCH(at, end, mid, tide_slice_cmp(pairs->items[mid].name, name) < 0);
+    if (at == pairs->count || !tide_slice_eq(pairs->items[at].name, name)) {
+        memmove(&pairs->items[at + 1], &pairs->items[at],
+                (pairs->count - at) * sizeof(*pairs->items));
+        pairs->count++;
+    }
+    pairs->items[at] = (struct tide_label){name, value};
+}
+
+void tide__logs_pair(struct tide__logs_batch *batch, struct tide_slice name,
+                     struct tide_slice value)
+{
+    if (batch->pairs.count == TIDE__LOGS_PAIRS_MAX)
+        tide__logs_problem(batch, "there are more than 1024 labels or metadata pairs");
+    /* Keeping the order moves the other pairs. */
+    if (!tide__logs_charge(batch, batch->pairs.count / 8) || batch->pairs.problem != NULL)
+        return;
+    if (!is_valid_name(name)) {
+        if (tide__otlp_label_name(name, TIDE_OTLP_UNDERSCORES, &batch->scratch) != NULL)
+            tide__logs_problem(batch, "the name of a label or of metadata has no letter or digit");
+        name = tide__logs_copy(batch, take_scratch(batch));
+        if (!is_valid_name(name))
+            tide__logs_problem(batch, "the name of a label or of metadata is invalid");
+    }
+    set_pair(&batch->pairs, name, value);
+}
+
+struct tide__logs_pairs tide__logs_pairs_save(struct tide__logs_batch *batch)
+{
+    struct tide__logs_pairs saved = batch->pairs;
+
+    saved.items = allocate(batch, saved.count * sizeof(*saved.items));
+    if (saved.items == NULL)
+        saved.count = 0;
+    else
+        memcpy(saved.items, batch->pairs.items, saved.count * sizeof(*saved.items));
+    clear_pairs(batch);
+    return saved;
+}
+
+void tide__logs_pairs_load(struct tide__logs_batch *batch, const struct tide__logs_pairs *saved)
+{
+    if (!tide__logs_charge(batch, saved->count))
+        return;
+    memcpy(batch->pairs.items, saved->items, saved->count * sizeof(*saved->items));
+    batch->pairs.count = saved->count;
+    batch->pairs.problem = saved->problem;
+}
+
+static struct tide_labels labels_of(const struct tide__logs_pairs *pairs)
+{
+    return (struct tide_labels){pairs->items, pairs->count};
+}
+
+/* ---- Streams ---- */
+
+/* Says in diag what is wrong with the labels of a stream, if anything. */
+static void check_labels(const struct tide_write_limits *limits, struct tide_labels labels,
+                         struct tide_diag *diag)
+{
+    if (labels.count > limits->labels_per_series_max)
+        tide_diag_set(diag,
+                      "the stream has %zu labels, more than %u (write.max_label_names_per_series)",
+                      labels.count, limits->labels_per_series_max);
+    for (size_t i = 0; i < labels.count && diag->text[0] == '\0'; i++) {
+        const struct tide_label *pair = &labels.pairs[i];
+        const struct tide_slice name = tide_slice_cut_utf8(pair->name, SHOWN_BYTES_MAX);
+
+        if (pair->name.len > limits->label_name_bytes_max)
+            tide_diag_set(diag,
+                          "the name of the label %.*s is too long (write.max_label_name_length)",
+                          TIDE_SLICE_ARGS(name));
+        else if (pair->value.len > limits->label_value_bytes_max)
+            tide_diag_set(diag,
+                          "the value of the label %.*s is too long (write.max_label_value_length)",
+                          TIDE_SLICE_ARGS(name));
+        else if (!tide_slice_is_utf8(pair->value))
+            tide_diag_set(diag, "the value of the label %.*s is not UTF-8", TIDE_SLICE_ARGS(name));
+    }
+}
+
+/* Adds a stream. Returns NULL if the request has failed. */
+static struct tide__logs_stream *add_stream(struct tide__logs_batch *batch,
+                                            struct tide_slice packed)
+{
+    const struct tide__logs_rules *rules = &batch->rules;
+    const struct tide_slice key = tide__logs_copy(batch, packed);
+    struct tide__logs_stream *stream = allocate(batch, sizeof(*stream));
+    struct tide_reader reader = tide_reader(key);
+
+    if (stream == NULL || !tide__logs_charge(batch, batch->pairs.count * sizeof(struct tide_label)))
+        return NULL;
+    *stream = (struct tide__logs_stream){.first = NULL};
+    tide__logs_fail(batch, tide_labels_unpack(&reader, batch->arena, &stream->labels));
+    if (batch->err == TIDE_OK)
+        tide__logs_fail(batch, tide_map_insert(&batch->streams, &stream->node, key));
+    if (batch->err != TIDE_OK)
+        return NULL;
+    stream->key =
+        (uint32_t)(tide_labels_identity(rules->tenant, stream->labels, rules->identity_seed).hi >>
+                   32);
+    stream->level = tide__logs_level_of_pairs(stream->labels);
+    return stream;
+}
+
+void tide__logs_stream(struct tide__logs_batch *batch)
+{
+    struct tide__logs_pairs *pairs = &batch->pairs;
+    struct tide_diag *problem = &batch->stream_problem;
+    size_t kept = 0;
+
+    batch->stream = NULL;
+    problem->text[0] = '\0';
+    for (size_t i = 0; i < pairs->count; i++)
+        if (pairs->items[i].value.len > 0) /* A label without a value is none. */
+            pairs->items[kept++] = pairs->items[i];
+    pairs->count = kept;
+    if (pairs->problem != NULL)
+        tide_diag_set(problem, "%s", pairs->problem);
+    check_labels(&batch->rules.limits, labels_of(pairs), problem);
+    if (batch->rules.discovery.service_name)
+        set_pair(pairs, TIDE_SLICE("service_name"), tide__logs_service_name(labels_of(pairs)));
+    if (pairs->count == 0)
+        tide_diag_set(problem, "the stream has no labels");
+    if (problem->text[0] == '\0') {
+        struct tide_slice packed;
+
+        tide_labels_pack(labels_of(pairs), &batch->scratch);
+        packed = take_scratch(batch);
+        /* The labels of a request's parameters are packed again for each of its lines. */
+        if (tide__logs_charge(batch, packed.len / 8))
+            batch->stream = tide_map_get(&batch->streams, packed);
+        if (batch->stream == NULL)
+            batch->stream = add_stream(batch, packed);
+    }
+    clear_pairs(batch);
+}
+
+/* ---- Entries ---- */
+
+int64_t tide__logs_arrival_ns(const struct tide__logs_batch *batch)
+{
+    const int64_t now_ns = batch->rules.now_ns;
+    /* Relaxed: the value orders nothing else. */
+    int64_t last_ns = atomic_load_explicit(batch->rules.arrival_ns, memory_order_relaxed), next_ns;
+
+    do
+        next_ns = last_ns >= now_ns && last_ns - now_ns < CLOCK_STEP_NS ? last_ns + 1 : now_ns;
+    while (!atomic_compare_exchange_weak_explicit(batch->rules.arrival_ns, &last_ns, next_ns,
+                                                  memory_order_relaxed, memory_order_relaxed));
+    return next_ns;
+}
+
+/* Counts an entry that is rejected for the reason in batch->rejection. */
+static void count_rejection(struct tide__logs_batch *batch, enum tide__client_error kind)
+{
+    struct tide__logs_outcome *outcome = batch->outcome;
+    struct tide_slice stream;
+
+    outcome->client_errors.counts[kind]++;
+    if (outcome->rejected++ > 0)
+        return;
+    if (batch->stream != NULL) {
+        tide_buf_str(&batch->scratch, " in ");
+        tide_labels_print(batch->stream->labels, &batch->scratch);
+    }
+    tide_buf_byte(&batch->scratch, ':');
+    stream = tide_slice_cut_utf8(take_scratch(batch), SHOWN_BYTES_MAX);
+    tide_diag_set(&outcome->first, "entry %llu%.*s %s", (unsigned long long)outcome->accepted + 1,
+                  TIDE_SLICE_ARGS(stream), batch->rejection.text);
+}
+
+/* Returns the kind of error of an entry with the reason in batch->rejection, or
+ * TIDE__CLIENT_ERROR_COUNT if it has none. */
+static enum tide__client_error check_entry(struct tide__logs_batch *batch, int64_t time_ns,
+                                           size_t bytes)
+{
+    const struct tide__logs_rules *rules = &batch->rules;
+    struct tide_diag *why = &batch->rejection;
+
+    why->text[0] = '\0';
+    if (batch->pairs.problem != NULL) {
+        tide_diag_set(why, "%s", batch->pairs.problem);
+        return TIDE__CLIENT_ERROR_LINE_INVALID;
+    }
+    if (batch->stream == NULL) {
+        *why = batch->stream_problem;
+        return TIDE__CLIENT_ERROR_LABELS_INVALID;
+    }
+    if (time_ns < rules->min_ns) {
+        tide_diag_set(why, "the timestamp %lld ns is older than %s", (long long)time_ns,
+                      rules->min_ns > 0 ? "the retention (logs.retention)" : "1970");
+        return TIDE__CLIENT_ERROR_TOO_OLD;
+    }
+    if (time_ns > rules->max_ns) {
+        tide_diag_set(why,
+                      "the timestamp %lld ns is too far in the future (limits.max_future_skew)",
+                      (long long)time_ns);
+        return TIDE__CLIENT_ERROR_TOO_NEW;
+    }
+    if (bytes > rules->entry_bytes_max) {
+        tide_diag_set(why, "the entry has %zu bytes, more than %zu (limits.max_log_entry_size)",
+                      bytes, rules->entry_bytes_max);
+        batch->outcome->too_large++;
+        return TIDE__CLIENT_ERROR_LIMIT;
+    }
+    return TIDE__CLIENT_ERROR_COUNT;
+}
+
+/* Returns the size of the pairs when they are packed, or a little more. */
+static size_t pairs_bytes(const struct tide__logs_pairs *pairs)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < pairs->count; i++) {
+        const size_t text_bytes = pairs->items[i].name.len + pairs->items[i].value.len;
+
+        bytes += text_bytes + (text_bytes < 128 ? 2 : 8);
+    }
+    return bytes;
+}
+
+/* Returns the packed metadata of an entry of the current stream. */
+static struct tide_slice pack_metadata(struct tide__logs_batch *batch)
+{
+    const struct entry *last = batch->stream->last;
+    struct tide_slice packed;
+
+    for (size_t i = 0; i < batch->pairs.count; i++) {
+        tide_buf_bytes(&batch->scratch, batch->pairs.items[i].name);
+        tide_buf_bytes(&batch->scratch, batch->pairs.items[i].value);
+    }
+    packed = take_scratch(batch);
+    if (last == NULL || !tide_slice_eq(last->entry.metadata, packed))
+        return tide__logs_copy(batch, packed);
+    (void)tide__logs_charge(batch, packed.len);
+    return last->entry.metadata;
+}
+
+static void append_entry(struct tide__logs_batch *batch, int64_t time_ns, struct tide_slice line)
+{
+    struct tide__logs_stream *stream = batch->stream;
+    const struct tide_slice metadata = pack_metadata(batch);
+    struct entry *entry = allocate(batch, sizeof(*entry));
+
+    if (entry == NULL)
+        return;
+    *entry = (struct entry){.entry = {time_ns, line, metadata}};
+    *(stream->last != NULL ? &stream->last->next : &stream->first) = entry;
+    stream->last = entry;
+    batch->outcome->accepted++;
+    batch->outcome->bytes += line.len + metadata.len;
+}
+
+bool tide__logs_entry(struct tide__logs_batch *batch, int64_t time_ns, struct tide_slice line)
+{
+    struct tide__logs_pairs *pairs = &batch->pairs;
+    enum tide__client_error error = check_entry(batch, time_ns, line.len + pairs_bytes(pairs));
+
+    if (error == TIDE__CLIENT_ERROR_COUNT && batch->rules.discovery.levels) {
+        set_pair(pairs, TIDE_SLICE(TIDE__LOGS_LEVEL),
+                 tide__logs_level(batch->stream->level, labels_of(pairs), line));
+    }
+    if (error == TIDE__CLIENT_ERROR_COUNT)
+        append_entry(batch, time_ns, line);
+    else if (tide__logs_charge(batch, sizeof(batch->rejection) / 4))
+        count_rejection(batch, error);
+    clear_pairs(batch);
+    return error == TIDE__CLIENT_ERROR_COUNT;
+}
+
+/* ---- Pushes ---- */
+
+struct encoder {
+    struct tide__logs_batch *batch;
+    tide__logs_push_sink sink;
+    void *context;
+    /* The push that is being built. */
+    uint32_t shard;
+    struct tide_logs_push_stream *streams;
+    uint32_t stream_count;
+    size_t label_bytes;
+};
+
+static enum tide_err end_push(struct encoder *e)
+{
+    const struct tide__logs_rules *rules = &e->batch->rules;
+    struct tide_buf bytes = {0};
+    enum tide_err err;
+
+    if (e->stream_count == 0)
+        return TIDE_OK;
+    err = tide_logs_push_encode(rules->tenant, tide_logs_ms(rules->now_ns), e->streams,
+                                e->batch->builder, &bytes);
+    if (err == TIDE_OK)
+        err = e->sink(e->context, e->shard, &bytes);
+    tide_buf_deinit(&bytes);
+    e->stream_count = 0;
+    e->label_bytes = 0;
+    return err;
+}
+
+static enum tide_err encode_stream(struct encoder *e, const struct tide__logs_stream *stream)
+{
+    struct tide_logs_builder *builder = e->batch->builder;
+    const uint32_t shard = tide_key_shard(stream->key, e->batch->rules.shard_count);
+    enum tide_err err = shard != e->shard ? end_push(e) : TIDE_OK;
+
+    e->shard = shard;
+    for (const struct entry *entry = stream->first; err == TIDE_OK && entry != NULL;
+         entry = entry->next) {
+        if (entry == stream->first || e->stream_count == 0) {
+            e->streams[e->stream_count++] =
+                (struct tide_logs_push_stream){.key = stream->key, .labels = stream->node.key};
+            e->label_bytes += stream->node.key.len;
+        }
+        err = tide_logs_builder_add(builder, e->stream_count - 1, &entry->entry);
+        if (err == TIDE_OK &&
+            tide_logs_builder_bytes(builder) + e->label_bytes >= TIDE_LOGS_CHUNK_BYTES_TARGET)
+            err = end_push(e);
+    }
+    return err;
+}
+
+static int by_key(const void *a, const void *b)
+{
+    const struct tide__logs_stream *const *x = a, *const *y = b;
+
+    return ((*x)->key > (*y)->key) - ((*x)->key < (*y)->key);
+}
+
+enum tide_err tide__logs_batch_encode(struct tide__logs_batch *batch, tide__logs_push_sink sink,
+                                      void *context)
+{
+    const size_t room = batch->streams.count + 1;
+    const struct tide__logs_stream **sorted =
+        tide_arena_new_array(batch->arena, room, sizeof(struct tide__logs_stream *));
+    struct encoder e = {.batch = batch,
+                        .sink = sink,
+                        .context = context,
+                        .streams = tide_arena_new_array(batch->arena, room, sizeof(*e.streams))};
+    enum tide_err err = TIDE_OK;
+    size_t count = 0;
+
+    if (sorted == NULL || e.streams == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    TIDE_MAP_EACH (const struct tide__logs_stream, stream, &batch->streams)
+        sorted[count++] = stream;
+    qsort(sorted, count, sizeof(struct tide__logs_stream *), by_key);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        err = encode_stream(&e, sorted[i]);
+    return err == TIDE_OK ? end_push(&e) : err;
+}

@@ -1,0 +1,250 @@
+#include "discovery_private.h"
+
+#include "tide/base/number.h"
+
+#define TEXT(literal)                                                                              \
+    {                                                                                              \
+        (const uint8_t *)(literal), sizeof(literal) - 1                                            \
+    }
+#define COUNT(array) (sizeof(array) / sizeof((array)[0]))
+#define NONE ((struct tide_slice){NULL, 0})
+
+struct tide_slice tide__logs_service_name(struct tide_labels labels)
+{
+    static const struct tide_slice names[] = {TEXT("service_name"),
+                                              TEXT("service"),
+                                              TEXT("app"),
+                                              TEXT("application"),
+                                              TEXT("app_name"),
+                                              TEXT("name"),
+                                              TEXT("app_kubernetes_io_name"),
+                                              TEXT("container"),
+                                              TEXT("container_name"),
+                                              TEXT("k8s_container_name"),
+                                              TEXT("component"),
+                                              TEXT("workload"),
+                                              TEXT("job"),
+                                              TEXT("k8s_job_name")};
+
+    for (size_t i = 0; i < COUNT(names); i++) {
+        const struct tide_slice value = tide_labels_get(labels, names[i]);
+
+        if (value.len > 0)
+            return value;
+    }
+    return TIDE_SLICE("unknown_service");
+}
+
+/* ---- Words ---- */
+
+/* The names of the fields that hold a level, in the order of their precedence. */
+static const struct tide_slice fields[] = {
+    TEXT("level"),        TEXT("log.level"), TEXT("log_level"),    TEXT("severity"),
+    TEXT("severitytext"), TEXT("lvl"),       TEXT("severity_text")};
+
+static const struct spelling {
+    struct tide_slice word, level;
+    bool in_text; /* It also counts as a word of a line, outside of any field. */
+} spellings[] = {
+    {TEXT("info"), TEXT("info"), true},         {TEXT("debug"), TEXT("debug"), true},
+    {TEXT("warn"), TEXT("warn"), true},         {TEXT("error"), TEXT("error"), true},
+    {TEXT("warning"), TEXT("warn"), true},      {TEXT("err"), TEXT("error"), true},
+    {TEXT("trace"), TEXT("trace"), true},       {TEXT("fatal"), TEXT("fatal"), true},
+    {TEXT("critical"), TEXT("critical"), true}, {TEXT("information"), TEXT("info"), false},
+    {TEXT("inf"), TEXT("info"), false},         {TEXT("dbg"), TEXT("debug"), false},
+    {TEXT("wrn"), TEXT("warn"), false},         {TEXT("trc"), TEXT("trace"), false}};
+
+/* Returns whether a word equals one in lower case, apart from the case of ASCII letters. */
+static bool is_word(struct tide_slice word, struct tide_slice lower)
+{
+    if (word.len != lower.len)
+        return false;
+    for (size_t i = 0; i < word.len; i++)
+        if (word.ptr[i] + ((uint8_t)(word.ptr[i] - 'A') < 26 ? 'a' - 'A' : 0) != lower.ptr[i])
+            return false;
+    return true;
+}
+
+/* Returns the index of a name in `fields`, or their number. */
+static size_t field_index(struct tide_slice name)
+{
+    size_t i = 0;
+
+    while (i < COUNT(fields) && !is_word(name, fields[i]))
+        i++;
+    return i;
+}
+
+static const struct spelling *spelling_of(struct tide_slice word)
+{
+    for (size_t i = 0; i < COUNT(spellings); i++)
+        if (is_word(word, spellings[i].word))
+            return &spellings[i];
+    return NULL;
+}
+
+/* Returns the usual name of a level. A level that is not known stays as it is. */
+static struct tide_slice normalized(struct tide_slice level)
+{
+    const struct spelling *spelling = spelling_of(level);
+
+    return spelling != NULL ? spelling->level
+                            : tide_slice_cut_utf8(level, TIDE__LOGS_LEVEL_BYTES_MAX);
+}
+
+struct tide_slice tide__logs_level_of_pairs(struct tide_labels pairs)
+{
+    size_t best = COUNT(fields);
+    struct tide_slice level = NONE;
+
+    for (size_t i = 0; i < pairs.count; i++) {
+        const size_t index = field_index(pairs.pairs[i].name);
+
+        if (index < best && pairs.pairs[i].value.len > 0) {
+            best = index;
+            level = pairs.pairs[i].value;
+        }
+    }
+    return level.len > 0 ? normalized(level) : NONE;
+}
+
+/* ---- Lines ---- */
+
+/* A line is searched once, for the first three letters of the words that matter: the levels, and
+ * "lev", "log", "lvl" and "sev" of the fields. Each such prefix has a bit. The table gives for a
+ * letter the prefixes that have it in the first, second and third place, in 16 bits each. */
+enum {
+    CRI = 1,
+    DEB = 2,
+    ERR = 4,
+    FAT = 8,
+    INF = 16,
+    TRA = 32,
+    WAR = 64,
+    LEV = 128,
+    LOG = 256,
+    LVL = 512,
+    SEV = 1024
+};
+#define LETTER(c, first, second, third)                                                            \
+    [(c)&31] = (uint64_t)(first) | (uint64_t)(second) << 16 | (uint64_t)(third) << 32
+static const uint64_t prefixes[32] = {LETTER('a', 0, FAT | WAR, TRA),
+                                      LETTER('b', 0, 0, DEB),
+                                      LETTER('c', CRI, 0, 0),
+                                      LETTER('d', DEB, 0, 0),
+                                      LETTER('e', ERR, DEB | LEV | SEV, 0),
+                                      LETTER('f', FAT, 0, INF),
+                                      LETTER('g', 0, 0, LOG),
+                                      LETTER('i', INF, 0, CRI),
+                                      LETTER('l', LEV | LOG | LVL, 0, LVL),
+                                      LETTER('n', 0, INF, 0),
+                                      LETTER('o', 0, LOG, 0),
+                                      LETTER('r', 0, CRI | ERR | TRA, ERR | WAR),
+                                      LETTER('s', SEV, 0, 0),
+                                      LETTER('t', TRA, 0, FAT),
+                                      LETTER('v', 0, LVL, LEV | SEV),
+                                      LETTER('w', WAR, 0, 0)};
+
+/* Returns the first offset from `at` on at which such a prefix may begin, or the length. */
+static size_t find_prefix(struct tide_slice line, size_t at)
+{
+    uint64_t first = 0, second = 0; /* The prefixes of which one and two letters have been read. */
+
+    for (; at < line.len; at++) {
+        const uint64_t letter = prefixes[line.ptr[at] & 31];
+
+        if ((second & letter >> 32) != 0)
+            return at - 2;
+        second = first & letter >> 16;
+        first = letter;
+    }
+    return line.len;
+}
+
+/* Where a character may stand next to a word. A colon before one does not separate: "misc:error".
+ */
+enum { BEFORE = 1, AFTER = 2, BOTH = 3 };
+static const uint8_t separators[256] = {
+    [' '] = BOTH,  ['\t'] = BOTH, ['\n'] = BOTH, ['['] = BOTH, ['('] = BOTH,  ['{'] = BOTH,
+    ['"'] = BOTH,  ['\''] = BOTH, ['='] = BOTH,  ['|'] = BOTH, [']'] = AFTER, [')'] = AFTER,
+    ['}'] = AFTER, [':'] = AFTER, [','] = AFTER, ['!'] = AFTER};
+
+/* Returns the word that begins at an offset. A long one is cut, since it cannot matter. */
+static struct tide_slice word_at(struct tide_slice line, size_t at)
+{
+    struct tide_slice word = {line.ptr + at, 0};
+
+    while (at + word.len < line.len && word.len < 16 &&
+           (separators[word.ptr[word.len]] & AFTER) == 0)
+        word.len++;
+    return word;
+}
+
+/* Skips a character and returns true, if it is next. */
+static bool skip(struct tide_slice line, size_t *at, uint8_t c)
+{
+    if (*at == line.len || line.ptr[*at] != c)
+        return false;
+    ++*at;
+    return true;
+}
+
+/* Returns the level after the name of a field, in JSON or logfmt, or NULL. */
+static const struct spelling *value_at(struct tide_slice line, size_t at)
+{
+    if (skip(line, &at, '"') ? !skip(line, &at, ':') : !skip(line, &at, '='))
+        return NULL;
+    (void)skip(line, &at, ' ');
+    (void)skip(line, &at, '"');
+    return spelling_of(word_at(line, at));
+}
+
+/* Returns the level of the first field that has a known one, or else the first word that is one. */
+static struct tide_slice level_of_line(struct tide_slice line)
+{
+    const struct spelling *first_word = NULL;
+
+    for (size_t at = find_prefix(line, 0); at < line.len; at = find_prefix(line, at + 1)) {
+        const struct spelling *found;
+        struct tide_slice word;
+
+        if (at > 0 && (separators[line.ptr[at - 1]] & BEFORE) == 0)
+            continue;
+        word = word_at(line, at);
+        found = field_index(word) < COUNT(fields) ? value_at(line, at + word.len) : NULL;
+        if (found != NULL)
+            return found->level;
+        found = first_word == NULL ? spelling_of(word) : NULL;
+        if (found == NULL || !found->in_text)
+            continue;
+        first_word = found;
+        if (line.ptr[0] != '{' && memchr(word.ptr, '=', line.len - at) == NULL)
+            break; /* No field can follow. */
+    }
+    return first_word != NULL ? first_word->level : TIDE_SLICE("unknown");
+}
+
+/* Source: OpenTelemetry, "Logs Data Model", SeverityNumber. Each level has four numbers. */
+static struct tide_slice level_of_severity(struct tide_slice text)
+{
+    static const struct tide_slice levels[] = {TEXT("trace"), TEXT("debug"), TEXT("info"),
+                                               TEXT("warn"),  TEXT("error"), TEXT("fatal")};
+    int64_t number;
+
+    if (text.len == 0 || !tide_number_parse_i64(text, &number) || number < 1 || number > 24)
+        return NONE;
+    return levels[(number - 1) / 4];
+}
+
+struct tide_slice tide__logs_level(struct tide_slice stream_level, struct tide_labels metadata,
+                                   struct tide_slice line)
+{
+    struct tide_slice level = tide_labels_get(metadata, TIDE_SLICE(TIDE__LOGS_LEVEL));
+
+    level = level.len > 0 ? normalized(level) : stream_level;
+    if (level.len == 0)
+        level = tide__logs_level_of_pairs(metadata);
+    if (level.len == 0)
+        level = level_of_severity(tide_labels_get(metadata, TIDE_SLICE("severity_number")));
+    return level.len > 0 ? level : level_of_line(line);
+}

@@ -1,0 +1,162 @@
+#include "request_private.h"
+
+#include "distributor_private.h"
+
+#include "tide/base/clock.h"
+
+#include <stdio.h>
+
+/* A request is retried for this long while its shards have no room. So senders are slowed down
+ * before they are rejected. */
+#define RETRY_MS 8000
+
+static void respond_http(void *context, int status, const char *content_type, struct tide_buf *body)
+{
+    tide_http_respond(context, status, content_type, body);
+}
+
+static void respond_token(void *context, const char *token)
+{
+    tide_http_add_header(context, TIDE__TOKEN_HEADER, token);
+}
+
+struct tide__write_caller tide__http_caller(struct tide_http_exchange *x)
+{
+    return (struct tide__write_caller){.context = x,
+                                       .respond = respond_http,
+                                       .token = respond_token,
+                                       .address = tide_http_peer(x),
+                                       .agent = tide_http_header(x, "User-Agent"),
+                                       .traceparent = tide_http_header(x, "traceparent")};
+}
+
+void tide__request_begin(struct tide__request *request)
+{
+    request->started_ns = tide_clock_mono_ns();
+    tide_trace_begin_request(&request->span, request->caller.traceparent);
+}
+
+/* ---- Room ---- */
+
+/* Explains why there is no room for the request, or no more of it. */
+static enum tide_err reject_inflight(const struct tide__request *request, enum tide_err err,
+                                     struct tide_diag *diag)
+{
+    diag->text[0] = '\0'; /* A bad series is not why. */
+    if (err != TIDE_ERR_LIMIT) {
+        tide_metric_add(request->kind->throttled_full, 1);
+        return tide_diag_err(diag, err, "too many in-flight write requests: send again");
+    }
+    tide_metric_add(request->kind->throttled_share, 1);
+    /* 503, not 429: Prometheus drops samples after a 429, and these will be accepted soon. */
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                         "this tenant has used its share of the in-flight write requests: send "
+                         "again, or send fewer requests at once");
+}
+
+enum tide_err tide__request_admit(struct tide__request *request, uint64_t bytes,
+                                  struct tide_diag *diag)
+{
+    const struct tide_distributor_options *options = &request->distributor->options;
+    enum tide_err err = tide_tenant_writable(request->tenant, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide__inflight_acquire(request->inflight, request->tenant, bytes, &request->share);
+    if (err != TIDE_OK)
+        return reject_inflight(request, err, diag);
+    request->inflight_bytes = bytes;
+    tide_metric_add(request->kind->in_flight_bytes, (int64_t)bytes);
+    return options->admit != NULL ? options->admit(options->admit_context, diag) : TIDE_OK;
+}
+
+enum tide_err tide__request_grow(struct tide__request *request, uint64_t bytes,
+                                 struct tide_diag *diag)
+{
+    const uint64_t before = request->inflight_bytes;
+    const enum tide_err err =
+        tide__inflight_grow(request->inflight, request->share, bytes, &request->inflight_bytes);
+
+    tide_metric_add(request->kind->in_flight_bytes, (int64_t)(request->inflight_bytes - before));
+    return err == TIDE_OK ? TIDE_OK : reject_inflight(request, err, diag);
+}
+
+int64_t tide__request_retry_at(const struct tide__request *request, int64_t divisor,
+                               int64_t pause_ms_min, int64_t pause_ms_max)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+    const int64_t waited_ms = now_ms - request->started_ns / 1000000;
+    const int64_t pause_ms = waited_ms / divisor;
+
+    if (waited_ms >= RETRY_MS || !tide__inflight_may_wait(request->inflight))
+        return 0;
+    return now_ms + (pause_ms < pause_ms_min   ? pause_ms_min
+                     : pause_ms > pause_ms_max ? pause_ms_max
+                                               : pause_ms);
+}
+
+/* ---- The end ---- */
+
+void tide__request_token(const struct tide__request *request,
+                         const struct tide_log_position *positions, size_t count)
+{
+    const struct tide_distributor_options *options = &request->distributor->options;
+    const struct tide_token_cluster cluster = {options->identity_seed, options->sink->shard_count};
+    struct tide_buf text = {0};
+
+    if (request->caller.token == NULL || count == 0)
+        return;
+    for (size_t i = 0; i < count; i++)
+        if (positions[i].index == 0)
+            return;
+    tide_token_write(&cluster, positions, count, &text);
+    tide_buf_byte(&text, 0);
+    if (tide_buf_ok(&text) == TIDE_OK)
+        request->caller.token(request->caller.context, (const char *)text.ptr);
+    tide_buf_deinit(&text);
+}
+
+void tide__push_span_end(const struct tide_trace_span *span, uint32_t shard, enum tide_err err)
+{
+    char number[16];
+    struct tide_label pair = {TIDE_SLICE("shard"), {NULL, 0}};
+
+    if (!tide_trace_is_recorded(&span->trace))
+        return;
+    snprintf(number, sizeof(number), "%u", shard);
+    pair.value = tide_slice_str(number);
+    tide_trace_end(span, "push", TIDE_TRACE_CLIENT, err != TIDE_OK, (struct tide_labels){&pair, 1});
+}
+
+static void end_span(const struct tide__request *request, int status, uint64_t stored)
+{
+    char code[16], count[32];
+    struct tide_label pairs[3] = {{TIDE_SLICE("tenant"), request->tenant}};
+
+    if (!tide_trace_is_recorded(&request->span.trace))
+        return;
+    snprintf(code, sizeof(code), "%d", status);
+    snprintf(count, sizeof(count), "%llu", (unsigned long long)stored);
+    pairs[1] = (struct tide_label){TIDE_SLICE("status"), tide_slice_str(code)};
+    pairs[2] = (struct tide_label){tide_slice_str(request->kind->items), tide_slice_str(count)};
+    tide_trace_end(&request->span, "write", TIDE_TRACE_SERVER, status >= 500,
+                   (struct tide_labels){pairs, 3});
+}
+
+void tide__request_end(struct tide__request *request, const struct tide__sent *sent,
+                       const struct tide__client_errors *client_errors)
+{
+    const struct tide__sender sender = {.address = request->caller.address,
+                                        .agent = request->caller.agent,
+                                        .tenant = request->tenant};
+
+    tide__sender_stats_add(request->distributor->senders, &sender, sent);
+    if (sent->status < 500) /* Otherwise it will be sent again. */
+        tide__client_errors_report(&request->distributor->error_log, client_errors, &sender,
+                                   sent->status, sent->text);
+    end_span(request, sent->status, sent->samples_stored + sent->entries_stored);
+    if (request->share == NULL)
+        return;
+    tide__inflight_release(request->inflight, request->share, request->inflight_bytes);
+    tide_metric_add(request->kind->in_flight_bytes, -(int64_t)request->inflight_bytes);
+}

@@ -1,0 +1,85 @@
+/* What the write requests of all signals have in common: their sender, their room among the
+ * in-flight requests, their span, their token, and their place in the queue of the slow worker. */
+#ifndef TIDE_DISTRIBUTOR_REQUEST_PRIVATE_H
+#define TIDE_DISTRIBUTOR_REQUEST_PRIVATE_H
+
+#include "inflight_limits_private.h"
+#include "sender_stats_private.h"
+#include "tide/base/metrics.h"
+#include "tide/distributor/distributor.h"
+#include "tide/signal/consistency.h"
+#include "tide/tracing/trace.h"
+
+/* The sender of a request. Slices are borrowed until the response. */
+struct tide__write_caller {
+    void *context;
+    /* Sends the response. Takes over the content of body. */
+    void (*respond)(void *context, int status, const char *content_type, struct tide_buf *body);
+    /* Takes the token of the write before a successful response (tide/signal/consistency.h). NULL:
+     * the sender has no use for it. */
+    void (*token)(void *context, const char *token);
+    struct tide_slice address; /* For the log. */
+    struct tide_slice agent;
+    struct tide_slice traceparent; /* The header; may be empty. */
+};
+/* The header of an HTTP response that has the token. */
+#define TIDE__TOKEN_HEADER "X-Tidemark-Token"
+/* Returns the sender of an HTTP request, which is the context of its functions. */
+struct tide__write_caller tide__http_caller(struct tide_http_exchange *x);
+
+struct tide__request;
+
+/* What differs between the requests of signals. */
+struct tide__request_kind {
+    const char *items; /* "samples" or "entries", for spans. */
+    struct tide_metric *in_flight_bytes, *throttled_share, *throttled_full;
+    /* Continues a request on the slow worker. */
+    void (*resume)(struct tide__request *request);
+};
+
+/* The first member of the request of a signal, which sets the fields up to the blank line. */
+struct tide__request {
+    const struct tide__request_kind *kind;
+    struct tide_distributor *distributor;
+    struct tide__inflight *inflight; /* That of the signal. */
+    struct tide__write_caller caller;
+    struct tide_slice tenant;
+
+    int64_t started_ns;
+    struct tide_trace_span span;
+    struct tide__inflight_tenant *share; /* NULL: the request has not been given room. */
+    uint64_t inflight_bytes;             /* The room that it has been given. */
+    struct tide__request *slow_next;
+    int64_t due_ms; /* It is resumed at this time at the earliest (tide_clock_mono_ms()). */
+};
+
+/* Starts the clock and the span of a request. */
+void tide__request_begin(struct tide__request *request);
+/* Checks that the tenant may be written to and that writes are accepted, and takes room for a body
+ * of `bytes`. Errors with diag: TIDE_ERR_UNAVAILABLE, those of tide_tenant_writable() and of
+ * options.admit. */
+TIDE_CHECK_RESULT enum tide_err tide__request_admit(struct tide__request *request, uint64_t bytes,
+                                                    struct tide_diag *diag);
+/* Takes more room, if the request now needs `bytes`. Errors, which replace diag:
+ * TIDE_ERR_UNAVAILABLE. */
+TIDE_CHECK_RESULT enum tide_err tide__request_grow(struct tide__request *request, uint64_t bytes,
+                                                   struct tide_diag *diag);
+/* Returns when to send again what shards could not take yet. The pause is as long as the request
+ * has taken so far, divided by `divisor`, and within the bounds. 0: its sender is to try again. */
+int64_t tide__request_retry_at(const struct tide__request *request, int64_t divisor,
+                               int64_t pause_ms_min, int64_t pause_ms_max);
+/* Queues a request for kind->resume at due_ms. */
+void tide__slow_add(struct tide__request *request);
+
+/* Gives the caller the consistency token of its write: its positions in the Raft logs, sorted by
+ * shard. It gets none if an index is 0, because older ingesters do not report them. */
+void tide__request_token(const struct tide__request *request,
+                         const struct tide_log_position *positions, size_t count);
+/* Ends the span of a push to a shard. */
+void tide__push_span_end(const struct tide_trace_span *span, uint32_t shard, enum tide_err err);
+/* Ends a request, before its response: counts what the sender has sent, logs what was wrong with
+ * it, ends the span and releases the room. */
+void tide__request_end(struct tide__request *request, const struct tide__sent *sent,
+                       const struct tide__client_errors *client_errors);
+
+#endif
