@@ -350,6 +350,15 @@ static const struct config_key keys[] = {
      .help = "Per-tenant overrides.",
      .items = &config_tenant_table, .max = 10000, .also_known_as = "overrides"},
 
+    /* ---- logs: ingestion ---- */
+
+    {"logs.discover_service_name", CONFIG_BOOL, AT(logs_discovery.service_name), "true", 0,
+     .help = "Gives each stream the label `service_name`, as Loki does. All distributors of a "
+             "cluster should agree."},
+    {"logs.discover_log_levels", CONFIG_BOOL, AT(logs_discovery.levels), "true", 0,
+     .help = "Gives each entry the structured metadata `detected_level`, as Loki does. All "
+             "distributors of a cluster should agree."},
+
     /* ---- logs: storage ---- */
 
     {"logs.retention", CONFIG_RETENTION, AT(defaults.retention.logs.time_ms), NULL, SHARED,
@@ -458,15 +467,6 @@ static const struct config_key keys[] = {
      .help = "Puts the bucket name into the path instead of the host name, as many servers other "
              "than Amazon's require.",
      .also_known_as = "bucket_lookup_type force_path_style"},
-
-    /* ---- logs: ingestion ---- */
-
-    {"logs.discover_service_name", CONFIG_BOOL, AT(logs_discovery.service_name), "true", 0,
-     .help = "Gives each stream the label `service_name`, as Loki does. All distributors of a "
-             "cluster should agree."},
-    {"logs.discover_log_levels", CONFIG_BOOL, AT(logs_discovery.levels), "true", 0,
-     .help = "Gives each entry the structured metadata `detected_level`, as Loki does. All "
-             "distributors of a cluster should agree."},
 
     /* ---- ruler: tide_ruler_settings_load() reads these ---- */
 
