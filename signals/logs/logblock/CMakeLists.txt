@@ -1,0 +1,1 @@
+tide_library(logblock DEPS base blockfile logchunk)

@@ -1,0 +1,109 @@
+/* Immutable blocks of logs: one file with the entries of one tenant in one shard over a time range.
+ * It has chunks (tide/logchunk/chunk.h), a list of runs for each, Bloom filters of metadata, and an
+ * index of the streams' labels, all read in place. Layout: docs/format/log-block.md.
+ *
+ * A block has no duplicates. A stream may have any number of runs, also in one chunk, and they may
+ * overlap in time. Entries of a stream with equal times arrived in the order of their runs'
+ * sequences, which can be compared across blocks.
+ *
+ * Errors, unless stated otherwise: those of tide_page_load() and of the reader's limits. Threads:
+ * any. */
+#ifndef TIDE_LOGBLOCK_BLOCK_H
+#define TIDE_LOGBLOCK_BLOCK_H
+
+#include "tide/blockfile/label_reader.h"
+#include "tide/blockfile/open_blocks.h"
+#include "tide/logchunk/chunk.h"
+
+/* For tide_blockfile_open(). All blocks below were opened with it. In their catalog entries,
+ * `series` counts streams and `samples` entries. */
+extern const struct tide_block_format tide_logs_block_format;
+
+/* The Bloom filter of some neighbouring chunks: `pages` adjacent pages of the same size. */
+struct tide_logs_filter {
+    struct tide_extent first;
+    uint32_t pages; /* 0: the chunks have no metadata. */
+};
+
+struct tide_logs_chunk_info {
+    uint32_t number;
+    uint32_t bytes;            /* Its size, as tide/logchunk/chunk.h defines it. */
+    int64_t min_ns, max_ns;    /* Both inclusive. */
+    struct tide_range streams; /* Its runs belong to some of these. */
+    struct tide_extent chunk, runs;
+    struct tide_logs_filter filter;
+};
+
+/* ---- Selecting ---- */
+
+struct tide_logs_block_query {
+    const struct tide_matcher *matchers;
+    size_t matcher_count;
+    int64_t min_ns, max_ns;         /* Both inclusive. */
+    const struct tide_label *pairs; /* As in tide_logs_hints. */
+    size_t pair_count;
+};
+
+/* Its memory is charged to the reader's limits. */
+struct tide_logs_selection {
+    struct tide_ranges streams; /* Those that satisfy the matchers. */
+    struct tide_logs_chunk_info *chunks;
+    size_t chunk_count, chunk_capacity;
+};
+
+/* Gets the streams of a query. Deinit *out afterwards, also on failure. */
+TIDE_CHECK_RESULT enum tide_err
+tide_logs_select_streams(const struct tide_block_index_reader *reader,
+                         const struct tide_logs_block_query *query,
+                         struct tide_logs_selection *out);
+/* Adds the chunks that may have entries of these streams and of the query, in their order. */
+TIDE_CHECK_RESULT enum tide_err
+tide_logs_select_chunks(const struct tide_block_index_reader *reader,
+                        const struct tide_logs_block_query *query,
+                        struct tide_logs_selection *selection);
+void tide_logs_selection_deinit(struct tide_logs_selection *selection);
+
+/* ---- Pages. Release them with tide_page_unref(). ---- */
+
+struct tide_logs_block_run {
+    struct tide_logs_run_stats stats; /* `stream` is its number in the block. */
+    uint64_t sequence;
+};
+
+/* Item i describes run i of the chunk. */
+struct tide_logs_runs_page {
+    struct tide_cached_page base;
+    size_t count;
+    struct tide_logs_block_run runs[];
+};
+
+struct tide_logs_chunk_page {
+    struct tide_cached_page base;
+    struct tide_slice bytes;
+};
+
+TIDE_CHECK_RESULT enum tide_err tide_logs_runs_load(const struct tide_block_index_reader *reader,
+                                                    const struct tide_logs_chunk_info *chunk,
+                                                    struct tide_logs_runs_page **out);
+TIDE_CHECK_RESULT enum tide_err tide_logs_chunk_load(const struct tide_block_index_reader *reader,
+                                                     const struct tide_logs_chunk_info *chunk,
+                                                     struct tide_logs_chunk_page **out);
+/* For tide_page_prefetch(). */
+extern const struct tide_page_type tide_logs_runs_page_type, tide_logs_chunk_page_type;
+
+/* ---- Streams ---- */
+
+/* Gets the labels of a stream, which are valid until the next call, and its key. Both results may
+ * be NULL. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_stream_read(struct tide_block_labels *reader,
+                                                      uint32_t stream, struct tide_labels *labels,
+                                                      uint32_t *key);
+
+/* ---- Checking ---- */
+
+/* Reads and decodes the whole block, and checks that its parts agree. It does not search for
+ * duplicates. Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER, those of the blob. */
+TIDE_CHECK_RESULT enum tide_err tide_logs_block_verify(struct tide_blockfile *block,
+                                                       struct tide_diag *diag);
+
+#endif
