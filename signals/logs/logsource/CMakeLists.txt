@@ -1,0 +1,1 @@
+tide_library(logsource DEPS base blockfile logblock logchunk logmodel signal)

@@ -1,0 +1,131 @@
+/* Finds the duplicates among overlapping runs in two steps. Their timestamps are compared first.
+ * Only entries whose timestamp is in several runs are then compared, by a hash of 128 bits. */
+#include "scan_private.h"
+
+#include "tide/base/mem.h"
+
+struct tide__time_slot {
+    int64_t time_ns;
+    uint32_t key;
+    uint32_t first; /* 0: the slot is free. Else 1 + the first overlap that has it, or SHARED. */
+};
+#define SHARED UINT32_MAX
+
+struct entry_key {
+    struct tide_hash128 content;
+    uint64_t stream;
+    int64_t time_ns;
+};
+
+struct first_arrival {
+    struct tide_map_node node;
+    struct entry_key key;
+    uint64_t sequence;
+    size_t origin;
+};
+
+static enum tide_err charge(struct tide__duplicates *d)
+{
+    return tide__recharge(d->limits, &d->charged,
+                          d->slot_count * sizeof(*d->slots) + tide_map_bytes(&d->entries) +
+                              d->entries.count * sizeof(struct first_arrival));
+}
+
+enum tide_err tide__duplicates_init(struct tide__duplicates *d, const struct tide__part *part,
+                                    struct tide_query_limits *limits)
+{
+    size_t entries = 0;
+    enum tide_err err;
+
+    *d = (struct tide__duplicates){.limits = limits};
+    if (part->overlap_count == 0)
+        return TIDE_OK;
+    for (size_t i = 0; i < part->overlap_count; i++)
+        entries += part->overlaps[i].is_own ? part->overlaps[i].run->count : 0;
+    /* Senders choose the timestamps and lines, and must not be able to make them collide. */
+    d->seed = tide_hash_keyed(TIDE_SLICE("duplicates"));
+    for (d->slot_count = 2; d->slot_count < entries + entries / 2 + 1;)
+        d->slot_count *= 2;
+    err = charge(d);
+    if (err != TIDE_OK)
+        return err;
+    d->slots = tide_mem_array(d->slot_count, sizeof(*d->slots));
+    d->arena = tide_arena_new(0);
+    return d->slots == NULL || d->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+void tide__duplicates_deinit(struct tide__duplicates *d)
+{
+    tide_map_clear(&d->entries, NULL);
+    tide_arena_free(d->arena);
+    tide_mem_free(d->slots);
+    tide__discharge(d->limits, &d->charged);
+}
+
+static struct tide__time_slot *slot_of(const struct tide__duplicates *d, uint32_t key,
+                                       int64_t time_ns)
+{
+    uint64_t hash = ((uint64_t)time_ns ^ d->seed) * UINT64_C(0x9e3779b97f4a7c15);
+    size_t i;
+
+    hash = (hash ^ hash >> 32 ^ key) * UINT64_C(0xbf58476d1ce4e5b9);
+    i = (size_t)(hash >> 32) & (d->slot_count - 1);
+    while (d->slots[i].first != 0 && (d->slots[i].time_ns != time_ns || d->slots[i].key != key))
+        i = (i + 1) & (d->slot_count - 1);
+    return &d->slots[i];
+}
+
+void tide__duplicates_add_times(struct tide__duplicates *d, struct tide__part *part,
+                                struct tide__overlap *overlap, const struct tide_logs_batch *batch)
+{
+    const uint32_t key = overlap->run->key, number = (uint32_t)(overlap - part->overlaps) + 1;
+
+    for (size_t i = 0; i < batch->count; i++) {
+        struct tide__time_slot *slot = slot_of(d, key, batch->times_ns[i]);
+
+        if (slot->first == 0 && overlap->is_own)
+            *slot = (struct tide__time_slot){batch->times_ns[i], key, number};
+        if (slot->first == 0 || slot->first == number)
+            continue;
+        if (slot->first != SHARED)
+            part->overlaps[slot->first - 1].collides = true;
+        overlap->collides = true;
+        slot->first = SHARED;
+    }
+}
+
+enum tide_err tide__duplicates_add_entries(struct tide__duplicates *d,
+                                           const struct tide__overlap *overlap,
+                                           const struct tide_logs_batch *batch, bool *kept)
+{
+    const uint64_t stream = tide_labels_fingerprint(batch->stream, d->seed);
+    const uint64_t sequence = overlap->run->sequence;
+    const size_t origin = overlap->chunk->origin;
+
+    for (size_t i = 0; i < batch->count; i++) {
+        struct tide_logs_entry entry;
+        struct first_arrival *first;
+        struct entry_key key;
+
+        if (!kept[i] || slot_of(d, overlap->run->key, batch->times_ns[i])->first != SHARED)
+            continue;
+        entry = tide_logs_batch_entry(batch, i);
+        key = (struct entry_key){tide_hash128(entry.line, tide_hash64(entry.metadata, d->seed)),
+                                 stream, entry.time_ns};
+        first = tide_map_get(&d->entries, TIDE_MAP_KEY(key));
+        if (first == NULL) {
+            first = tide_arena_alloc(d->arena, sizeof(*first));
+            if (first == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            first->key = key;
+            if (tide_map_insert(&d->entries, &first->node, TIDE_MAP_KEY(first->key)) != TIDE_OK)
+                return TIDE_ERR_NO_MEMORY;
+        } else if (tide__arrived_before(first->sequence, first->origin, sequence, origin)) {
+            kept[i] = false;
+            continue;
+        }
+        first->sequence = sequence;
+        first->origin = origin;
+    }
+    return charge(d);
+}

@@ -1,0 +1,267 @@
+/* Flushes pushes and merges blocks: both scan a view, and write what they get. */
+#include "rewrite_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/mem.h"
+
+#include <stdio.h>
+
+#define DAY_MS INT64_C(86400000)
+#define DAY_NS (DAY_MS * TIDE_NS_PER_MS)
+#define FLUSH_MEMORY_BYTES ((size_t)32 << 20)
+/* A day gets a block of its own if it has this much before compression, and this part of all. */
+#define DAY_BYTES_MIN (4 * TIDE_BLOCK_SPARSE_BYTES)
+#define DAY_PART_MIN 32u
+/* A merge copies chunks of this size. Joining them would save little, and compression is what a
+ * merge costs. */
+#define DENSE_CHUNK_BYTES (TIDE_LOGS_CHUNK_BYTES_TARGET / 4)
+
+enum tide_err tide__view_each(struct tide_logs_view *view, struct tide__time_span span,
+                              const struct tide_logs_hints *hints,
+                              const struct tide__part_sink *sink, struct tide_diag *diag)
+{
+    const struct tide_waiter before = view->select.limits == NULL
+                                          ? tide_waiter_get()
+                                          : tide_waiter_set(tide_query_waiter(view->select.limits));
+    struct tide__part_reader *reader = NULL;
+    struct tide__scan *scan = NULL;
+    struct tide__part *part;
+    enum tide_err err = tide__scan_new(view, span, view->push_count > 0, &scan);
+
+    while (err == TIDE_OK && (err = tide__scan_next(scan, &part, diag)) == TIDE_OK) {
+        err = tide__part_read(tide__scan_read(scan), part, hints, &reader, sink, diag);
+        tide__part_free(tide__scan_read(scan), part);
+    }
+    tide__part_reader_free(reader);
+    tide__scan_free(scan);
+    tide_waiter_set(before);
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
+/* Returns a time range that has all entries of a view. */
+static struct tide__time_span content_span(const struct tide_logs_view *view)
+{
+    struct tide__time_span span = TIDE__SPAN_EMPTY;
+
+    for (size_t i = 0; i < view->push_count; i++)
+        span = tide__span_join(
+            span, (struct tide__time_span){view->pushes[i].min_ns, view->pushes[i].max_ns});
+    for (size_t i = 0; i < view->block_count; i++)
+        span =
+            tide__span_join(span, tide__span_of_ms(view->blocks[i].min_ms, view->blocks[i].max_ms));
+    return tide__span_intersect(span, tide__view_span(view));
+}
+
+/* ---- Counting ---- */
+
+/* The size of each day. It needs timestamps only of chunks that span days or lose entries. */
+struct histogram {
+    int64_t first_day;
+    size_t day_count;
+    uint64_t *day_bytes;
+    uint64_t bytes, entries;
+};
+
+static void histogram_add(struct histogram *h, int64_t time_ns, uint64_t bytes, uint64_t entries)
+{
+    const size_t day = (size_t)(time_ns / DAY_NS - h->first_day);
+
+    TIDE_ASSERT(day < h->day_count);
+    h->day_bytes[day] += bytes;
+    h->bytes += bytes;
+    h->entries += entries;
+}
+
+static enum tide_err batch_count(void *context, uint32_t key, const struct tide_logs_batch *batch)
+{
+    (void)key;
+    for (size_t i = 0; i < batch->count; i++)
+        histogram_add(context, batch->times_ns[i],
+                      tide_logs_line_bytes(batch, i) + TIDE_LOGS_ENTRY_OVERHEAD_BYTES, 1);
+    return TIDE_OK;
+}
+
+static enum tide_err chunk_count(void *context, const struct tide__chunk *chunk,
+                                 struct tide_diag *why)
+{
+    uint64_t entries = 0;
+
+    (void)why;
+    if (chunk->span.min_ns / DAY_NS != chunk->span.max_ns / DAY_NS)
+        return TIDE_END;
+    for (size_t i = 0; i < chunk->run_count; i++)
+        entries += chunk->runs[i].count;
+    histogram_add(context, chunk->span.min_ns, chunk->bytes, entries);
+    return TIDE_OK;
+}
+
+/* The span is not empty. The caller frees out->day_bytes, also on failure. */
+static enum tide_err histogram_compute(struct tide_logs_view *view, struct tide__time_span span,
+                                       struct histogram *out, struct tide_diag *diag)
+{
+    const struct tide_logs_hints lengths_only = {.needs_lines = false};
+    const struct tide__part_sink sink = {out, batch_count, chunk_count, true};
+
+    *out = (struct histogram){.first_day = span.min_ns / DAY_NS};
+    out->day_count = (size_t)(span.max_ns / DAY_NS - out->first_day + 1);
+    out->day_bytes = tide_mem_array(out->day_count, sizeof(*out->day_bytes));
+    return out->day_bytes == NULL ? TIDE_ERR_NO_MEMORY
+                                  : tide__view_each(view, span, &lengths_only, &sink, diag);
+}
+
+/* ---- Writing ---- */
+
+struct rewrite {
+    struct tide_logs_view *view;
+    struct tide_logs_writer_options options;
+    /* One of the two receives the blocks. */
+    const struct tide_flush *flush;
+    const struct tide_block_output *output;
+    size_t block_count;
+    struct tide_logs_writer *writer;
+    struct tide_diag *diag;
+};
+
+static enum tide_err batch_write(void *context, uint32_t key, const struct tide_logs_batch *batch)
+{
+    const struct rewrite *r = context;
+
+    return tide_logs_writer_add(r->writer, key, batch, r->diag);
+}
+
+static enum tide_err chunk_copy(void *context, const struct tide__chunk *chunk,
+                                struct tide_diag *why)
+{
+    const struct rewrite *r = context;
+
+    if (chunk->block == NULL || chunk->bytes < DENSE_CHUNK_BYTES)
+        return TIDE_END;
+    return tide_logs_writer_copy(
+        r->writer, &(struct tide_block_index_reader){chunk->block->file, chunk->limits, why},
+        chunk->info);
+}
+
+/* Writes the entries of a time range into one block, if there are any. */
+static enum tide_err block_write(struct rewrite *r, struct tide__time_span span)
+{
+    const struct tide__part_sink sink = {r, batch_write, chunk_copy, false};
+    char numbered[TIDE__PATH_BYTES];
+    const char *path = r->flush != NULL ? r->flush->path : numbered;
+    struct tide_block_entry entry;
+    enum tide_err err;
+
+    if (r->flush == NULL)
+        snprintf(numbered, sizeof(numbered), "%s-%zu", r->output->temp_prefix, r->block_count++);
+    err = tide_logs_writer_new(&r->options, path, &r->writer, r->diag);
+    if (err != TIDE_OK)
+        return err;
+    err = tide__view_each(r->view, span, &TIDE_LOGS_HINTS_NONE, &sink, r->diag);
+    if (err != TIDE_OK) {
+        tide_logs_writer_abort(r->writer);
+        return err;
+    }
+    err = tide_logs_writer_finish(r->writer, &entry, r->diag);
+    if (err != TIDE_OK)
+        return err == TIDE_END ? TIDE_OK : err;
+    return r->flush != NULL ? r->flush->upload(r->flush, &entry, r->diag)
+                            : r->output->add(r->output->context, &entry, path, r->diag);
+}
+
+/* Writes a block for each day, or for as many sparse days as make up a dense one. */
+static enum tide_err days_write(struct rewrite *r, struct tide__time_span span)
+{
+    struct histogram h;
+    uint64_t dense_bytes;
+    enum tide_err err;
+
+    if (span.min_ns / DAY_NS == span.max_ns / DAY_NS)
+        return block_write(r, span);
+    err = histogram_compute(r->view, span, &h, r->diag);
+    dense_bytes = h.bytes / DAY_PART_MIN > DAY_BYTES_MIN ? h.bytes / DAY_PART_MIN : DAY_BYTES_MIN;
+    for (size_t first = 0, end; err == TIDE_OK && first < h.day_count; first = end) {
+        uint64_t bytes = h.day_bytes[first];
+
+        for (end = first + 1;
+             end < h.day_count && bytes < dense_bytes && h.day_bytes[end] < dense_bytes; end++)
+            bytes += h.day_bytes[end];
+        if (bytes > 0)
+            err = block_write(
+                r, tide__span_intersect(
+                       span, tide__span_of_ms((h.first_day + (int64_t)first) * DAY_MS,
+                                              (h.first_day + (int64_t)end) * DAY_MS - 1)));
+    }
+    tide_mem_free(h.day_bytes);
+    return err;
+}
+
+enum tide_err tide_logs_view_flush(struct tide_logs_view *view, const struct tide_flush *flush,
+                                   struct tide_diag *diag)
+{
+    const struct tide__time_span span = content_span(view);
+    struct rewrite r = {.view = view,
+                        .options = {.tenant = view->select.tenant,
+                                    .shard = flush->shard,
+                                    .joins_batches = true,
+                                    .memory_bytes_max = FLUSH_MEMORY_BYTES},
+                        .flush = flush,
+                        .diag = diag};
+    enum tide_err err = view->err;
+
+    TIDE_ASSERT(view->block_count == 0);
+    view->stop = flush->stop;
+    if (err == TIDE_OK && span.min_ns <= span.max_ns)
+        err = days_write(&r, span);
+    tide_logs_view_free(view);
+    return err;
+}
+
+/* ---- Compaction ---- */
+
+/* Returns TIDE_END if the only block of a view has no deleted entries. */
+static enum tide_err deletions_find(struct tide_logs_view *view, struct tide__time_span span,
+                                    struct tide_diag *diag)
+{
+    struct histogram h;
+    const enum tide_err err = histogram_compute(view, span, &h, diag);
+
+    tide_mem_free(h.day_bytes);
+    return err == TIDE_OK && h.entries == view->blocks[0].samples ? TIDE_END : err;
+}
+
+enum tide_err tide__logs_compact(const struct tide_compaction *compaction,
+                                 const struct tide_block_entry **bad, struct tide_diag *diag)
+{
+    const struct tide_block_input *input = &compaction->input;
+    struct rewrite r = {.options = {.tenant = input->entries[0].tenant,
+                                    .shard = input->entries[0].shard,
+                                    .memory_bytes_max = (size_t)(compaction->memory_bytes / 2)},
+                        .output = &compaction->output,
+                        .diag = diag};
+    struct tide__time_span span;
+    bool cuts = false;
+    enum tide_err err;
+
+    TIDE_ASSERT(compaction->kind != TIDE_COMPACTION_DOWNSAMPLE);
+    for (size_t i = 0; i < input->count; i++) {
+        const struct tide_block_entry *entry = &input->entries[i];
+
+        if (entry->level >= r.options.level)
+            r.options.level = entry->level < UINT16_MAX ? entry->level + 1 : UINT16_MAX;
+        /* Only a first merge makes several blocks, so that merging comes to an end. */
+        cuts |= entry->level == 0 && entry->min_ms / DAY_MS != entry->max_ms / DAY_MS;
+    }
+    err = tide__view_of_input(input, compaction->memory_bytes / 4, compaction->limits, &r.view);
+    if (err != TIDE_OK)
+        return err;
+    span = content_span(r.view);
+    if (span.min_ns > span.max_ns)
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the blocks have an invalid time range");
+    if (err == TIDE_OK && compaction->kind == TIDE_COMPACTION_ERASE)
+        err = deletions_find(r.view, span, diag);
+    if (err == TIDE_OK)
+        err = cuts ? days_write(&r, span) : block_write(&r, span);
+    if (r.view->bad != NULL)
+        *bad = r.view->bad;
+    tide_logs_view_free(r.view);
+    return err;
+}

@@ -1,0 +1,263 @@
+/* Random pushes with retries, flushes, merges, deletions and reshards, against a plain list.
+ * TIDE_MODEL_SEEDS=N runs more of them. */
+#include "support_world.h"
+
+#include "support_labels.h"
+#include "support_random.h"
+#include "support_rounds.h"
+#include "tide/base/mem.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define STEPS 70
+#define STREAMS 12u
+#define PUSH_ENTRIES_MAX 24u
+/* A few of these fill a part or a dense chunk. */
+#define LONG_LINE_BYTES 90000u
+
+struct run {
+    struct world *world;
+    uint64_t random;
+    int64_t tick_ns; /* Timestamps are a few ticks from `now`, so that many are equal. */
+    int64_t now;
+    bool has_long_lines;
+    struct records sent;
+};
+
+static size_t below(struct run *r, size_t bound)
+{
+    return random_below(&r->random, bound);
+}
+
+static int64_t time_any(struct run *r)
+{
+    return (int64_t)below(r, (size_t)r->now + 8) * r->tick_ns;
+}
+
+static void push(struct run *r)
+{
+    static const char *const metadata[] = {"", "", "\4user\2u1", "\4user\2u2", "\1a\1b\4user\2u1"};
+    static uint8_t text[LONG_LINE_BYTES];
+    const size_t first = r->sent.count, count = 1 + below(r, PUSH_ENTRIES_MAX);
+    const size_t streams = 1 + below(r, STREAMS), kind = below(r, 8);
+
+    for (size_t i = 0; i < count; i++) {
+        const bool is_long = r->has_long_lines && below(r, 8) == 0;
+        const int64_t time_ns =
+            kind == 0 ? time_any(r) : (r->now + (int64_t)below(r, 3)) * r->tick_ns;
+
+        text[0] = (uint8_t)('a' + below(r, 4));
+        records_add(&r->sent,
+                    (struct record){.stream = (uint32_t)below(r, streams),
+                                    .entry = {time_ns,
+                                              {text, is_long ? sizeof(text) : below(r, 3)},
+                                              tide_slice_str(metadata[below(r, 5)])}});
+    }
+    r->now += (int64_t)below(r, 5);
+    world_push(r->world, r->sent.of + first, count);
+}
+
+/* Sends some earlier entries again, which need not have been one push. */
+static void retry(struct run *r)
+{
+    const size_t first = below(r, r->sent.count), left = r->sent.count - first;
+
+    if (left > 0)
+        world_push(r->world, r->sent.of + first,
+                   1 + below(r, left < PUSH_ENTRIES_MAX ? left : PUSH_ENTRIES_MAX));
+}
+
+static const struct tide_matcher *matcher_any(struct run *r)
+{
+    struct tide_matcher *matcher = tide_arena_alloc(r->world->arena, sizeof(*matcher));
+    const bool is_pod = below(r, 2) == 0;
+    char value[16];
+
+    snprintf(value, sizeof(value), is_pod ? "p%zu" : "s%zu", below(r, 5));
+    *matcher = world_matcher(r->world, below(r, 4) == 0 ? TIDE_MATCH_NE : TIDE_MATCH_EQ,
+                             is_pod ? "pod" : "service_name", value);
+    return matcher;
+}
+
+static void deletion(struct run *r)
+{
+    static const struct tide_line_filter filter = {TIDE_MATCH_EQ, {(const uint8_t *)"b", 1}, NULL};
+    const int64_t a = tide_logs_ms(time_any(r)), b = tide_logs_ms(time_any(r));
+    const bool is_all = below(r, 4) == 0;
+
+    world_delete(r->world, (struct tide_tombstone){.min_ms = is_all  ? INT64_MIN
+                                                             : a < b ? a
+                                                                     : b,
+                                                   .max_ms = is_all  ? INT64_MAX
+                                                             : a < b ? b
+                                                                     : a,
+                                                   .matchers = matcher_any(r),
+                                                   .matcher_count = 1,
+                                                   .line_filters = &filter,
+                                                   .line_filter_count = below(r, 2)});
+}
+
+static void compaction(struct run *r)
+{
+    static const uint64_t memories[] = {1u << 10, 600u << 10, 64u << 20};
+    struct world *world = r->world;
+    const size_t first = below(r, world->block_count < 64 ? world->block_count : 64);
+    const bool erases = below(r, 4) == 0;
+    uint64_t blocks = UINT64_C(1) << first;
+    enum tide_err err;
+
+    if (world->block_count == 0)
+        return;
+    for (size_t i = 0; !erases && i < world->block_count && i < 64; i++)
+        if (world->blocks[i].shard == world->blocks[first].shard && below(r, 3) > 0)
+            blocks |= UINT64_C(1) << i;
+    err = world_compact(world, blocks, erases ? TIDE_COMPACTION_ERASE : TIDE_COMPACTION_MERGE,
+                        memories[below(r, 3)], NULL);
+    if (erases && err == TIDE_END) /* The catalog then retires the tombstones. */
+        world->blocks[first].index = world->index;
+    else
+        assert_int_equal(err, TIDE_OK);
+}
+
+/* ---- Streams and labels ---- */
+
+struct listed {
+    uint64_t entries[STREAMS];
+    bool has_value[STREAMS];
+    const struct tide_logs_select *select;
+};
+
+static size_t pod_number(struct tide_slice pod)
+{
+    return pod.len == 2 ? (size_t)(pod.ptr[1] - '0') : 10 + (size_t)(pod.ptr[2] - '0');
+}
+
+static enum tide_err stream_take(void *context, const struct tide_logs_stream_stats *stats)
+{
+    struct listed *l = context;
+
+    assert_true(tide_matchers_match(l->select->matchers, l->select->matcher_count, stats->stream));
+    assert_true(stats->min_ns >= l->select->start_ns && stats->max_ns < l->select->end_ns);
+    assert_true(stats->chunks > 0 && stats->entries >= stats->chunks);
+    l->entries[pod_number(tide_labels_get(stats->stream, TIDE_SLICE("pod")))] += stats->entries;
+    return TIDE_OK;
+}
+
+static bool value_take(void *context, struct tide_slice value)
+{
+    ((struct listed *)context)->has_value[pod_number(value)] = true;
+    return true;
+}
+
+/* Both lists have the same streams, among them all with entries. */
+static void lists_expect(struct world *world, struct tide_logs_select select)
+{
+    struct tide_query_limits limits = {.memory_bytes_max = 0};
+    struct listed listed = {.select = &select};
+    struct records got = {.of = NULL};
+
+    select.limits = &limits;
+    select.hints = (struct tide_logs_hints){.needs_lines = false};
+    assert_int_equal(tide_logs_view_streams(world_view(world, &select), stream_take, &listed, NULL),
+                     TIDE_OK);
+    assert_int_equal(tide_logs_view_labels(world_view(world, &select), TIDE_SLICE("pod"),
+                                           value_take, &listed, NULL),
+                     TIDE_OK);
+    assert_int_equal(world_scan(world, select, &got, NULL), TIDE_OK);
+    assert_int_equal(limits.memory_bytes, 0);
+    for (size_t i = 0; i < STREAMS; i++)
+        assert_int_equal(listed.has_value[i], listed.entries[i] > 0);
+    for (size_t i = 0; i < got.count; i++)
+        assert_true(listed.entries[got.of[i].stream]-- > 0);
+    records_deinit(&got);
+}
+
+static void query(struct run *r)
+{
+    const struct tide_label pair = label_of("user", below(r, 2) == 0 ? "u1" : "u2");
+    const struct tide_slice substring = TIDE_SLICE("c");
+    struct tide_logs_select select = {.matchers = matcher_any(r),
+                                      .matcher_count = below(r, 2),
+                                      .end_ns = INT64_MAX,
+                                      .backward = below(r, 2) == 0,
+                                      .hints = TIDE_LOGS_HINTS_NONE};
+
+    if (below(r, 2) == 0) {
+        select.start_ns = time_any(r);
+        select.end_ns = select.start_ns + time_any(r) / 2;
+    }
+    if (below(r, 4) == 0) {
+        select.hints.needs_lines = select.hints.needs_all_metadata = false;
+    } else {
+        select.hints.pairs = &pair;
+        select.hints.pair_count = below(r, 3) == 0;
+        select.hints.substrings = &substring;
+        select.hints.substring_count = below(r, 4) == 0;
+    }
+    (void)world_expect(r->world, select);
+    if (below(r, 3) == 0)
+        lists_expect(r->world, select);
+}
+
+static void run(uint64_t seed)
+{
+    static const int64_t ticks_ns[] = {1, 400000, HOUR_NS, 40 * DAY_NS};
+    const struct tide_logs_select all = {.end_ns = INT64_MAX, .hints = TIDE_LOGS_HINTS_NONE};
+    struct run r = {.random = seed, .tick_ns = ticks_ns[seed % 4], .has_long_lines = seed % 5 == 2};
+
+    r.world = world_new(1 + (uint32_t)below(&r, 2));
+    r.world->is_remote = seed % 3 == 0;
+    r.world->key_mask = below(&r, 3) == 0 ? 1 : UINT32_MAX;
+    world_cool(r.world, below(&r, 4) == 0 ? 1 : 16u << 20);
+    for (int step = 0; step < STEPS; step++) {
+        const size_t kind = below(&r, 20);
+
+        if (kind < 7)
+            push(&r);
+        else if (kind < 10)
+            retry(&r);
+        else if (kind < 13)
+            assert_int_equal(world_flush(r.world,
+                                         (uint32_t)below(&r, r.world->sharding.shard_count),
+                                         1 + below(&r, 8)),
+                             TIDE_OK);
+        else if (kind < 15)
+            compaction(&r);
+        else if (kind < 16)
+            deletion(&r);
+        else
+            query(&r);
+    }
+    (void)world_expect(r.world, all);
+    world_reshard(r.world, (struct tide_sharding){seed, seed % 4 == 1 ? 20 : 3});
+    retry(&r);
+    (void)world_expect(r.world, all);
+    records_deinit(&r.sent);
+    world_free(r.world);
+}
+
+static void test_model__a_view_has_each_entry_once_and_in_order(void **unused)
+{
+    const char *seeds = getenv("TIDE_MODEL_SEEDS");
+    const uint64_t count = seeds != NULL ? strtoull(seeds, NULL, 10) : TEST_ROUNDS(24);
+
+    (void)unused;
+    for (uint64_t seed = 0; seed < count; seed++) {
+        const long live = tide_test_mem_live();
+
+        if (seeds != NULL)
+            print_message("seed %llu\n", (unsigned long long)seed);
+        run(seed);
+        assert_true(seed == 0 || tide_test_mem_live() == live);
+    }
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_model__a_view_has_each_entry_once_and_in_order),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
