@@ -23,6 +23,10 @@ static inline const struct tide__logs_block *tide__logs_block(const struct tide_
  */
 int tide__logs_stream_cmp(struct tide_labels a, struct tide_labels b);
 
+/* Does what tide_logs_block_verify() does after it has checked the checksums. */
+TIDE_CHECK_RESULT enum tide_err tide__logs_content_verify(struct tide_blockfile *block,
+                                                          struct tide_diag *diag);
+
 /* ---- The header, the table of chunks and the lists of runs (format.c) ---- */
 
 /* `chunks` is from tide__logs_chunks_write(), `index` from tide_block_index_writer_finish(). */

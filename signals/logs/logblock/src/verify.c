@@ -117,11 +117,16 @@ static enum tide_err chunks_verify(struct tide_blockfile *block, struct tide_dia
     return err;
 }
 
+enum tide_err tide__logs_content_verify(struct tide_blockfile *block, struct tide_diag *diag)
+{
+    const enum tide_err err = tide_block_index_verify(block, true, diag);
+
+    return err == TIDE_OK ? chunks_verify(block, diag) : err;
+}
+
 enum tide_err tide_logs_block_verify(struct tide_blockfile *block, struct tide_diag *diag)
 {
-    enum tide_err err = tide_blockfile_verify(block, diag);
+    const enum tide_err err = tide_blockfile_verify(block, diag);
 
-    if (err == TIDE_OK)
-        err = tide_block_index_verify(block, true, diag);
-    return err == TIDE_OK ? chunks_verify(block, diag) : err;
+    return err == TIDE_OK ? tide__logs_content_verify(block, diag) : err;
 }

@@ -1,0 +1,467 @@
+/* What reads cost, and how they fail. */
+#include "support_world.h"
+
+#include "support_labels.h"
+#include "tide/base/mem.h"
+#include "tide/base/thread.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define DAYS 12u
+#define LARGE_MEMORY (64u << 20)
+#define ALL ((struct tide_logs_select){.end_ns = INT64_MAX, .hints = TIDE_LOGS_HINTS_NONE})
+
+/* Pushes entries a microsecond apart, each with the metadata id=<its time>. The streams take turns.
+ */
+static void entries_push(struct world *world, int64_t start_ns, size_t count, uint32_t first_stream,
+                         uint32_t streams, size_t line_bytes)
+{
+    uint8_t *line = calloc(1, line_bytes + 1);
+    struct records records = {.of = NULL};
+
+    for (size_t i = 0; i < count; i++) {
+        const int64_t time_ns = start_ns + (int64_t)i * 1000;
+        char metadata[32];
+
+        snprintf(metadata, sizeof(metadata), "\2id\20%016llx", (unsigned long long)time_ns);
+        line[0] = (uint8_t)i;
+        records_add(
+            &records,
+            (struct record){.stream = first_stream + (uint32_t)i % streams,
+                            .entry = {time_ns, {line, line_bytes}, tide_slice_str(metadata)}});
+    }
+    world_push(world, records.of, count);
+    records_deinit(&records);
+    free(line);
+}
+
+/* A block with one dense chunk for each day, and five new streams in each. */
+static struct world *days_new(bool is_remote)
+{
+    struct world *world = world_new(1);
+
+    world->is_remote = is_remote;
+    for (uint32_t day = 0; day < DAYS; day++)
+        entries_push(world, day * DAY_NS, 60, 5 * day, 5, 10000);
+    assert_int_equal(world_flush(world, 0, SIZE_MAX), TIDE_OK);
+    assert_int_equal(world->block_count, DAYS);
+    world_cool(world, LARGE_MEMORY);
+    return world;
+}
+
+static size_t scan_count(struct world *world, struct tide_logs_select select, enum tide_err err,
+                         const char *message)
+{
+    struct records got = {.of = NULL};
+    struct tide_diag diag = {""};
+    size_t count;
+
+    assert_int_equal(world_scan(world, select, &got, &diag), err);
+    assert_non_null(strstr(diag.text, message));
+    count = got.count;
+    records_deinit(&got);
+    return count;
+}
+
+static bool text_append(void *context, struct tide_slice text)
+{
+    tide_buf_printf(context, "%.*s ", TIDE_SLICE_ARGS(text));
+    return true;
+}
+
+static void labels_expect(struct world *world, struct tide_logs_select select, const char *name,
+                          const char *wanted)
+{
+    struct tide_buf texts = {0};
+
+    assert_int_equal(tide_logs_view_labels(world_view(world, &select), tide_slice_str(name),
+                                           text_append, &texts, NULL),
+                     TIDE_OK);
+    tide_buf_byte(&texts, 0);
+    assert_string_equal((const char *)texts.ptr, wanted);
+    tide_buf_deinit(&texts);
+}
+
+struct readers {
+    struct tide_logs_scan scan;
+    pthread_mutex_t lock;
+    _Atomic size_t entries, failures;
+};
+
+static enum tide_err batch_count(void *context, const struct tide_logs_batch *batch)
+{
+    ((struct readers *)context)->entries += batch->count;
+    return TIDE_OK;
+}
+
+/* ---- Costs ---- */
+
+static void test_scan__opens_only_the_blocks_that_it_reaches(void **unused)
+{
+    struct world *world = days_new(false);
+    struct tide_logs_select select = ALL;
+    struct tide_logs_scan scan;
+    struct tide_logs_part part;
+    void *scratch = NULL;
+
+    (void)unused;
+    select.backward = true;
+    assert_int_equal(tide_logs_view_scan(world_view(world, &select), &scan, NULL), TIDE_OK);
+    assert_int_equal(world->opens, 0);
+    assert_int_equal(scan.next(scan.state, &part, NULL), TIDE_OK);
+    assert_int_equal(part.bound_ns, (DAYS - 1) * DAY_NS + 59000);
+    assert_int_equal(scan.read(scan.state, &part, &scratch, NULL, NULL, NULL), TIDE_OK);
+    scan.close(scan.state);
+    assert_int_equal(world->opens, 1);
+
+    select.received_from_ms = tide_logs_ms((DAYS - 2) * DAY_NS);
+    entries_push(world, 5, 1, 0, 1, 1);
+    assert_int_equal(scan_count(world, select, TIDE_OK, ""), 2 * 60 + 1);
+    assert_int_equal(world->opens, 2);
+    world_free(world);
+}
+
+/* A damaged chunk shows whether it is read. */
+static void test_scan__skips_chunks_by_metadata_and_streams(void **unused)
+{
+    struct world *world = days_new(true);
+    struct tide_logs_select select = ALL;
+    struct tide_matcher matcher = world_matcher(world, TIDE_MATCH_EQ, "pod", "p17");
+    struct tide_label pair;
+    char id[20];
+
+    (void)unused;
+    for (size_t i = 0; i < DAYS; i++)
+        world->stored[i].damaged_at = i == 3 ? 0 : 40;
+    snprintf(id, sizeof(id), "%016llx", (unsigned long long)(3 * DAY_NS + 7000));
+    pair = label_of("id", id);
+    select.hints.pairs = &pair;
+    select.hints.pair_count = 1;
+    assert_int_equal(world_expect(world, select), 1);
+    pair = label_of("pod", "p16");
+    assert_int_equal(world_expect(world, select), 12);
+    select = ALL;
+    select.matchers = &matcher;
+    select.matcher_count = 1;
+    assert_int_equal(world_expect(world, select), 12);
+    labels_expect(world, select, "service_name", "s2 ");
+    (void)scan_count(world, ALL, TIDE_ERR_CORRUPT, "block b0 of tenant t, shard 0: ");
+    world_free(world);
+}
+
+static void test_scan__reads_an_earlier_chunk_only_if_its_runs_overlap(void **unused)
+{
+    struct world *world = world_new(1);
+    struct tide_logs_select select = ALL;
+    struct readers r = {.entries = 0};
+    void *scratch = NULL;
+
+    (void)unused;
+    entries_push(world, 0, 60, 0, 5, 10000);
+    assert_int_equal(world_flush(world, 0, 1), TIDE_OK);
+    select.backward = true;
+    for (uint32_t stream = 5; stream >= 4; stream--) {
+        struct tide_logs_part part;
+
+        entries_push(world, 30000, 60, stream, 1, 10000);
+        world_cool(world, LARGE_MEMORY);
+        world->stored[0].damaged_at = 40;
+        assert_int_equal(tide_logs_view_scan(world_view(world, &select), &r.scan, NULL), TIDE_OK);
+        assert_int_equal(r.scan.next(r.scan.state, &part, NULL), TIDE_OK);
+        assert_int_equal(r.scan.read(r.scan.state, &part, &scratch, batch_count, &r, NULL),
+                         stream == 5 ? TIDE_OK : TIDE_ERR_CORRUPT);
+        r.scan.close(r.scan.state);
+        world->push_count = 0;
+    }
+    r.scan.scratch_free(scratch);
+    world_free(world);
+}
+
+static void test_labels__follow_time_ranges_and_tombstones(void **unused)
+{
+    struct world *world = days_new(false);
+    struct tide_matcher matcher = world_matcher(world, TIDE_MATCH_NE, "service_name", "s1");
+    struct tide_logs_select select = {.end_ns = DAY_NS};
+
+    (void)unused;
+    labels_expect(world, select, "", "pod service_name user ");
+    labels_expect(world, select, "none", "");
+    assert_int_equal(world_compact(world, 7, TIDE_COMPACTION_MERGE, LARGE_MEMORY, NULL), TIDE_OK);
+    select = (struct tide_logs_select){.start_ns = DAY_NS, .end_ns = 2 * DAY_NS};
+    labels_expect(world, select, "", "pod service_name ");
+    labels_expect(world, select, "pod", "p5 p6 p7 p8 p9 ");
+    world_delete(world, (struct tide_tombstone){
+                            .max_ms = INT64_MAX, .matchers = &matcher, .matcher_count = 1});
+    labels_expect(world, select, "pod", "p6 ");
+    select = (struct tide_logs_select){.start_ns = 3 * DAY_NS, .end_ns = 4 * DAY_NS};
+    labels_expect(world, select, "pod", "p16 ");
+    world_free(world);
+}
+
+/* ---- Flushes and compactions ---- */
+
+static void test_flush__gives_sparse_days_a_common_block(void **unused)
+{
+    struct world *world = world_new(1);
+
+    (void)unused;
+    for (int64_t day = 0; day < 100; day++)
+        entries_push(world, day * 99 * DAY_NS, day == 50 ? 40 : 1, 0, 1, day == 50 ? 10000 : 10);
+    world_push(world, &(struct record){.entry.time_ns = INT64_MAX}, 1);
+    assert_int_equal(world_flush(world, 0, SIZE_MAX), TIDE_OK);
+    assert_int_equal(world->block_count, 3);
+    assert_int_equal(world->blocks[1].samples, 40);
+    assert_int_equal(world->blocks[2].samples, 50);
+    assert_int_equal(world_compact(world, 7, TIDE_COMPACTION_MERGE, LARGE_MEMORY, NULL), TIDE_OK);
+    assert_int_equal(world->block_count, 3);
+    assert_int_equal(world_compact(world, 7, TIDE_COMPACTION_MERGE, LARGE_MEMORY, NULL), TIDE_OK);
+    assert_int_equal(world->block_count, 1);
+    assert_int_equal(world->blocks[0].level, 2);
+    assert_int_equal(world->blocks[0].samples, 140);
+    world_free(world);
+}
+
+/* Returns whether the last object contains the first frame of another. */
+static bool has_first_chunk(const struct world *world, size_t object)
+{
+    struct tide_slice chunk = tide_buf_view(&world->stored[object].bytes);
+    struct tide_reader r;
+
+    chunk.ptr += TIDE_BLOCK_MAGIC_BYTES;
+    r = tide_reader((struct tide_slice){chunk.ptr + 4, 4});
+    chunk.len = TIDE_PAGE_FRAME_HEAD_BYTES + tide_get_u32(&r);
+    return tide_slice_find(tide_buf_view(&world->stored[world->stored_count - 1].bytes), chunk) !=
+           SIZE_MAX;
+}
+
+static void test_compact__copies_dense_chunks_and_erases_only_what_matches(void **unused)
+{
+    struct world *world = days_new(false);
+    struct tide_matcher matcher = world_matcher(world, TIDE_MATCH_EQ, "pod", "p6");
+    const struct tide_line_filter filter = {TIDE_MATCH_EQ, TIDE_SLICE("absent"), NULL};
+    struct tide_tombstone t = {.max_ms = INT64_MAX,
+                               .matchers = &matcher,
+                               .matcher_count = 1,
+                               .line_filters = &filter,
+                               .line_filter_count = 1};
+
+    (void)unused;
+    world_delete(world, t);
+    assert_int_equal(world_compact(world, 2, TIDE_COMPACTION_ERASE, LARGE_MEMORY, NULL), TIDE_END);
+    t.line_filter_count = 0;
+    world_delete(world, t);
+    assert_int_equal(world_compact(world, 1, TIDE_COMPACTION_ERASE, LARGE_MEMORY, NULL), TIDE_END);
+    assert_int_equal(world_compact(world, 7, TIDE_COMPACTION_MERGE, LARGE_MEMORY, NULL), TIDE_OK);
+    assert_true(has_first_chunk(world, 0) && !has_first_chunk(world, 1) &&
+                has_first_chunk(world, 2));
+    assert_int_equal(world->blocks[world->block_count - 1].series, 14);
+
+    /* Retention applies to newer blocks and to pushes, too. */
+    entries_push(world, 0, 1, 0, 1, 1);
+    t.matcher_count = 0;
+    world_delete(world, t);
+    world->head_tombstone_count = 0;
+    world->tombstones[world->tombstone_count - 1].index = TIDE_TOMBSTONE_RETENTION;
+    world->blocks[0].index = world->index + 1;
+    assert_int_equal(world_expect(world, ALL), 0);
+    assert_int_equal(world_compact(world, 1, TIDE_COMPACTION_ERASE, LARGE_MEMORY, NULL), TIDE_OK);
+    assert_int_equal(world->block_count, DAYS - 3);
+    world_free(world);
+}
+
+static void test_inspect__checks_the_sharding(void **unused)
+{
+    struct world *world = world_new(1);
+    const struct tide_sharding others[] = {{8, 1}, {7, 2}};
+    struct tide_block_entry entry;
+    struct tide_blob blob;
+
+    (void)unused;
+    entries_push(world, 0, 30, 0, 30, 5);
+    assert_int_equal(world_flush(world, 0, 1), TIDE_OK);
+    for (size_t i = 0; i < 2; i++) {
+        blob = world_blob(world, &world->blocks[0]);
+        assert_int_equal(tide_logs_block_ops.inspect(&blob, &others[i], world->arena, &entry, NULL),
+                         TIDE_ERR_INVALID);
+    }
+    world_reshard(world, others[1]);
+    assert_int_equal(world->block_count, 2);
+    blob = world_blob(world, &world->blocks[1]);
+    assert_int_equal(tide_logs_block_ops.inspect(&blob, &others[1], world->arena, &entry, NULL),
+                     TIDE_OK);
+    assert_true(entry.shard == 1 && entry.signal == TIDE_SIGNAL_LOGS &&
+                entry.tail_hash == world->blocks[1].tail_hash &&
+                tide_slice_eq(entry.tenant, TENANT));
+    world_free(world);
+}
+
+/* ---- Failures ---- */
+
+static void missing_count(void *context, uint32_t shard, enum tide_err why, const char *detail)
+{
+    (void)shard;
+    (void)why;
+    assert_non_null(strstr(detail, "block b"));
+    ++*(int *)context;
+}
+
+static void test_scan__names_a_bad_block_or_uses_another_copy(void **unused)
+{
+    struct world *world = days_new(false);
+    struct tide_logs_select select = ALL;
+    struct tide_diag diag = {""};
+    int missing = 0;
+    struct tide_query_limits limits = {.missing = missing_count, .missing_context = &missing};
+
+    (void)unused;
+    world->stored[1].damaged_at = 40;
+    world->stored[2].is_missing = true;
+    (void)scan_count(world, ALL, TIDE_ERR_UNAVAILABLE, "block b2 ");
+    assert_int_equal(world_compact(world, 3, TIDE_COMPACTION_MERGE, LARGE_MEMORY, &diag),
+                     TIDE_ERR_CORRUPT);
+    assert_string_equal(diag.text, "b1: block: a chunk at offset 8 is corrupt");
+    assert_int_equal(world_compact(world, 5, TIDE_COMPACTION_MERGE, LARGE_MEMORY, NULL),
+                     TIDE_ERR_NOT_FOUND);
+    select.limits = &limits;
+    assert_int_equal(scan_count(world, select, TIDE_OK, ""), (DAYS - 2) * 60);
+    assert_int_equal(missing, 2);
+    world->stored[1].has_other_copy = true;
+    world->stored[2].is_missing = false;
+    assert_int_equal(world_expect(world, ALL), DAYS * 60);
+
+    limits.memory_bytes_max = 100000;
+    (void)scan_count(world, select, TIDE_ERR_LIMIT, "");
+    limits.canceled = true;
+    (void)scan_count(world, select, TIDE_ERR_CANCELED, "");
+    assert_int_equal(limits.memory_bytes, 0);
+    world_free(world);
+}
+
+static enum tide_err stream_ignore(void *context, const struct tide_logs_stream_stats *stats)
+{
+    (void)context;
+    (void)stats;
+    return TIDE_OK;
+}
+
+static enum tide_err operation_run(struct world *world, int operation,
+                                   struct tide_query_limits *limits)
+{
+    struct tide_logs_select select = ALL;
+    struct records got = {.of = NULL};
+    struct tide_logs_view *view;
+    enum tide_err err;
+
+    select.limits = limits;
+    if (operation == 0) {
+        err = world_scan(world, select, &got, NULL);
+        records_deinit(&got);
+        return err;
+    }
+    if (operation == 1) {
+        view = world_view(world, &select);
+        return view == NULL ? TIDE_ERR_NO_MEMORY
+                            : tide_logs_view_streams(view, stream_ignore, NULL, NULL);
+    }
+    return operation == 2 ? world_compact(world, 3, TIDE_COMPACTION_MERGE, LARGE_MEMORY, NULL)
+                          : world_flush(world, 0, SIZE_MAX);
+}
+
+static void test_view__survives_each_failed_allocation(void **unused)
+{
+    const long live = tide_test_mem_live();
+    struct world *world = world_new(1);
+    struct tide_matcher matcher = world_matcher(world, TIDE_MATCH_EQ, "pod", "p1");
+    struct tide_query_limits limits = {.memory_bytes_max = 0};
+    struct tide_block_entry blocks[2];
+
+    (void)unused;
+    for (int i = 0; i < 3; i++) {
+        entries_push(world, TIDE_NS_PER_MS - 3000, 6 + 2 * (size_t)i, 0, 2, 3);
+        assert_int_equal(world_flush(world, 0, i < 2), TIDE_OK);
+    }
+    world_delete(world, (struct tide_tombstone){.matchers = &matcher, .matcher_count = 1});
+    memcpy(blocks, world->blocks, sizeof(blocks));
+    for (int operation = 0; operation < 4; operation++) {
+        bool has_fired = true;
+
+        for (int nth = 1; has_fired; nth++) {
+            enum tide_err err;
+
+            world_cool(world, LARGE_MEMORY);
+            tide_test_mem_fail_nth(nth);
+            err = operation_run(world, operation, &limits);
+            has_fired = tide_test_mem_fired();
+            assert_true(err == TIDE_OK || (has_fired && err == TIDE_ERR_NO_MEMORY));
+            assert_int_equal(limits.memory_bytes, 0);
+            if (err == TIDE_OK) /* A cache can do without its memory. */
+                assert_int_equal(world_expect(world, ALL), 9);
+            memcpy(world->blocks, blocks, sizeof(blocks));
+            world->block_count = 2;
+            world->push_count = 1;
+        }
+    }
+    world_free(world);
+    assert_int_equal(tide_test_mem_live(), live);
+}
+
+/* ---- Threads ---- */
+
+static void reader_run(void *context, unsigned i)
+{
+    struct readers *r = context;
+    void *scratch = NULL;
+    enum tide_err err = TIDE_OK;
+
+    (void)i;
+    while (err == TIDE_OK) {
+        struct tide_logs_part part;
+
+        pthread_mutex_lock(&r->lock);
+        err = r->scan.next(r->scan.state, &part, NULL);
+        pthread_mutex_unlock(&r->lock);
+        if (err == TIDE_OK)
+            err = r->scan.read(r->scan.state, &part, &scratch, batch_count, r, NULL);
+    }
+    r->failures += err != TIDE_END;
+    r->scan.scratch_free(scratch);
+}
+
+static void test_scan__threads_share_parts_with_duplicates(void **unused)
+{
+    struct world *world = days_new(true);
+    struct tide_query_limits limits = {.memory_bytes_max = 0};
+    struct readers readers = {.lock = PTHREAD_MUTEX_INITIALIZER};
+    struct tide_logs_select select = ALL;
+
+    (void)unused;
+    for (uint32_t day = 0; day < DAYS; day++)
+        entries_push(world, day * DAY_NS, 70, 5 * day, 5, 10000);
+    select.limits = &limits;
+    assert_int_equal(tide_logs_view_scan(world_view(world, &select), &readers.scan, NULL), TIDE_OK);
+    tide_thread_parallel_for(4, reader_run, &readers);
+    readers.scan.close(readers.scan.state);
+    assert_int_equal(readers.failures, 0);
+    assert_int_equal(readers.entries, DAYS * 70);
+    assert_int_equal(limits.memory_bytes, 0);
+    world_free(world);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_scan__opens_only_the_blocks_that_it_reaches),
+        cmocka_unit_test(test_scan__skips_chunks_by_metadata_and_streams),
+        cmocka_unit_test(test_scan__reads_an_earlier_chunk_only_if_its_runs_overlap),
+        cmocka_unit_test(test_labels__follow_time_ranges_and_tombstones),
+        cmocka_unit_test(test_flush__gives_sparse_days_a_common_block),
+        cmocka_unit_test(test_compact__copies_dense_chunks_and_erases_only_what_matches),
+        cmocka_unit_test(test_inspect__checks_the_sharding),
+        cmocka_unit_test(test_scan__names_a_bad_block_or_uses_another_copy),
+        cmocka_unit_test(test_view__survives_each_failed_allocation),
+        cmocka_unit_test(test_scan__threads_share_parts_with_duplicates),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
