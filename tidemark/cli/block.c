@@ -7,6 +7,7 @@
 #include "tide/base/number.h"
 #include "tide/block/block.h"
 #include "tide/codec/json.h"
+#include "tide/logblock/block.h"
 #include "tide/source/block_merge.h"
 
 #include <inttypes.h>
@@ -28,10 +29,10 @@ static const char usage_text[] =
     "inspect prints the tenant, time range, sample counts and section sizes of block files.\n"
     "verify checks every checksum and decodes every sample. It exits with 1 if a file is "
     "corrupt,\n"
-    "and says where.\n"
+    "and says where. Both also read blocks of logs.\n"
     "\n"
     "Options of inspect:\n"
-    "  --series  Also list each series with its time range and number of samples.\n"
+    "  --series  Also list each series with its time range and number of samples, or each stream.\n"
     "  --json    Print one JSON object per file, each on one line.\n";
 
 /* ---- A file ---- */
@@ -189,17 +190,22 @@ static void flush_text(struct tide_buf *text)
     text->len = 0;
 }
 
+static void labels_json(struct tide_json *json, struct tide_labels labels)
+{
+    tide_json_field_object(json, "labels");
+    for (size_t k = 0; k < labels.count; k++) {
+        tide_json_key(json, labels.pairs[k].name);
+        tide_json_string(json, labels.pairs[k].value);
+    }
+    tide_json_object_end(json);
+}
+
 static void series_json(void *context, const struct listed *s)
 {
     struct tide_json *json = context;
 
     tide_json_object_begin(json);
-    tide_json_field_object(json, "labels");
-    for (size_t k = 0; k < s->labels.count; k++) {
-        tide_json_key(json, s->labels.pairs[k].name);
-        tide_json_string(json, s->labels.pairs[k].value);
-    }
-    tide_json_object_end(json);
+    labels_json(json, s->labels);
     pair_i64(json, "minTimeMs", s->min_ms);
     pair_i64(json, "maxTimeMs", s->max_ms);
     pair_u64(json, "samples", s->samples);
@@ -252,12 +258,122 @@ static enum tide_err print_json(const char *path, struct tide_block *block, bool
     return err;
 }
 
-/* ---- Commands ---- */
-
 struct inspect {
     struct tide_block_cache *cache;
     bool series, json;
 };
+
+/* ---- Blocks of logs ---- */
+
+static bool is_of_logs(const char *path)
+{
+    char magic[TIDE_BLOCK_MAGIC_BYTES];
+    FILE *file = fopen(path, "rb");
+    const bool is = file != NULL && fread(magic, sizeof(magic), 1, file) == 1 &&
+                    memcmp(magic, tide_logs_block_format.magic, sizeof(magic)) == 0;
+
+    if (file != NULL)
+        fclose(file);
+    return is;
+}
+
+/* Appends the labels of each stream to json->out: as JSON, or on lines of their own. */
+static enum tide_err print_streams(struct tide_blockfile *block, bool as_json,
+                                   struct tide_json *json, struct tide_diag *diag)
+{
+    struct tide_block_labels reader;
+    enum tide_err err = TIDE_OK;
+
+    tide_block_labels_init(&reader, (struct tide_block_index_reader){block, NULL, diag});
+    for (uint32_t n = 0; n < block->index.series_count; n++) {
+        struct tide_labels labels;
+
+        err = tide_logs_stream_read(&reader, n, &labels, NULL);
+        if (err != TIDE_OK)
+            break;
+        if (as_json) {
+            tide_json_object_begin(json);
+            labels_json(json, labels);
+            tide_json_object_end(json);
+        } else {
+            tide_buf_str(json->out, "  ");
+            tide_labels_print(labels, json->out);
+            tide_buf_byte(json->out, '\n');
+        }
+        if (json->out->len > TEXT_BYTES)
+            flush_text(json->out);
+    }
+    tide_block_labels_deinit(&reader);
+    return err;
+}
+
+static enum tide_err print_logs(const struct inspect *how, const char *path,
+                                struct tide_blockfile *block, struct tide_diag *diag)
+{
+    const struct tide_block_entry *entry = &block->entry;
+    struct tide_buf text = {0};
+    struct tide_json json = tide_json(&text);
+    char from[40], to[40];
+    enum tide_err err = TIDE_OK;
+
+    if (how->json) {
+        tide_json_object_begin(&json);
+        tide_json_field_str(&json, "file", path);
+        tide_json_field_string(&json, "tenant", entry->tenant);
+        pair_u64(&json, "shard", entry->shard);
+        pair_u64(&json, "level", entry->level);
+        pair_i64(&json, "minTimeMs", entry->min_ms);
+        pair_i64(&json, "maxTimeMs", entry->max_ms);
+        pair_u64(&json, "streams", entry->series);
+        pair_u64(&json, "lines", entry->samples);
+        pair_u64(&json, "bytes", entry->bytes);
+        if (how->series) {
+            tide_json_field_array(&json, "labelSets");
+            err = print_streams(block, true, &json, diag);
+            tide_json_array_end(&json);
+        }
+        tide_json_object_end(&json);
+        tide_buf_byte(&text, '\n');
+    } else {
+        tide_buf_printf(
+            &text, "%s\n  tenant      %.*s\n  shard       %" PRIu32 "\n  level       %" PRIu32 "\n",
+            path, TIDE_SLICE_ARGS(entry->tenant), entry->shard, entry->level);
+        tide_buf_printf(&text, "  times       %s to %s\n", time_text(entry->min_ms, from),
+                        time_text(entry->max_ms, to));
+        tide_buf_printf(&text, "  streams     %" PRIu64 "\n  lines       %" PRIu64 "\n",
+                        entry->series, entry->samples);
+        tide_buf_printf(&text, "  bytes       %" PRIu64 ", %.1f a line\n", entry->bytes,
+                        per(entry->bytes, entry->samples));
+        if (how->series)
+            err = print_streams(block, false, &json, diag);
+    }
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&text);
+    if (err == TIDE_OK)
+        flush_text(&text);
+    tide_buf_deinit(&text);
+    return err;
+}
+
+static int logs_file(const struct inspect *how, bool verify, const char *path)
+{
+    struct tide_diag diag = {""};
+    struct tide_blockfile *block = NULL;
+    struct tide_blob file;
+    enum tide_err err = tide_blob_open_file(path, &file, &diag);
+
+    if (err == TIDE_OK)
+        err = tide_blockfile_open(&tide_logs_block_format, &file, NULL, how->cache, &block, &diag);
+    if (err == TIDE_OK)
+        err = verify ? tide_logs_block_verify(block, &diag) : print_logs(how, path, block, &diag);
+    if (err == TIDE_OK && verify)
+        printf("%s: sound, %" PRIu64 " lines in %" PRIu64 " streams\n", path, block->entry.samples,
+               block->entry.series);
+    tide_blockfile_unref(block);
+    return err == TIDE_OK ? EXIT_GOOD : file_failure(path, err, &diag);
+}
+
+/* ---- Commands ---- */
 
 static int inspect_file(const struct inspect *how, const char *path)
 {
@@ -314,7 +430,9 @@ int block_cli(int argc, char **argv)
     if (tide_block_cache_new(CACHE_BYTES, &how.cache) != TIDE_OK)
         return file_failure(argv[1], TIDE_ERR_NO_MEMORY, &diag);
     for (int i = 1; i <= file_count; i++) {
-        const int one = verify ? verify_file(&how, argv[i]) : inspect_file(&how, argv[i]);
+        const int one = is_of_logs(argv[i]) ? logs_file(&how, verify, argv[i])
+                        : verify            ? verify_file(&how, argv[i])
+                                            : inspect_file(&how, argv[i]);
 
         status = one != EXIT_GOOD ? one : status;
     }

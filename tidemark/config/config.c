@@ -119,6 +119,7 @@ static enum tide_err resolve(struct config *c, struct tide_diag *diag)
 
     set_computed_defaults(c);
     config_values_store(c->values, 0, c);
+    c->logs_share.cache_bytes_max = c->blocks_cache_bytes_max / 4;
     err = config_resolve_cluster(c, diag);
     if (err == TIDE_OK)
         err = resolve_server(c, diag);

@@ -428,7 +428,8 @@ static const struct config_key keys[] = {
              "partition.",
      .also_known_as = "after"},
     {"blocks.cache_size", CONFIG_SIZE, AT(blocks_cache_bytes_max), "256MiB", 0,
-     .help = "The size of the cache for the pages of blocks that queries read.",
+     .help = "The size of the cache for the pages of blocks that queries read. Ingesters have another "
+             "quarter of it for logs.",
      .min = MIB, .also_known_as = "cache_bytes_max"},
     {"blocks.compaction_concurrency", CONFIG_INTEGER, AT(blocks_compaction_concurrency), NULL,
      CONFIG_ZERO_IS_DEFAULT,

@@ -1,10 +1,12 @@
 #include "supported_signals.h"
 
 #include "tide/ingest/ingest.h"
+#include "tide/logingest/logingest.h"
 
 const struct tide_signals *process_signals(void)
 {
-    static const struct tide_signals signals = {.of[TIDE_SIGNAL_METRICS] = &tide_metrics_signal};
+    static const struct tide_signals signals = {.of[TIDE_SIGNAL_METRICS] = &tide_metrics_signal,
+                                                .of[TIDE_SIGNAL_LOGS] = &tide_logs_signal};
 
     return &signals;
 }

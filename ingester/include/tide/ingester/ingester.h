@@ -116,6 +116,7 @@ struct tide_bulk_options {
     uint64_t memory_bytes_max;
     uint64_t disk_free_bytes_min; /* Its pushes are rejected while less is free. 0: a default. */
     int64_t flush_interval_ms;    /* Small heads are flushed this often. 0: once in a partition. */
+    uint64_t cache_bytes_max;     /* For the pages of its blocks that queries read on this node. */
 };
 
 struct tide_ingester_options {

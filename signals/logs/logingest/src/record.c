@@ -1,0 +1,110 @@
+/* The records of a head: pushes and tombstones, as bytes with a summary. */
+#include "logingest_private.h"
+
+#include "tide/base/mem.h"
+
+#define LAST_MS (INT64_MAX / TIDE_NS_PER_MS - 1)
+
+int64_t tide__first_ns(int64_t time_ms)
+{
+    return time_ms <= 0 ? 0 : time_ms > LAST_MS ? INT64_MAX : time_ms * TIDE_NS_PER_MS;
+}
+
+int64_t tide__last_ns(int64_t time_ms)
+{
+    return time_ms < 0 ? -1 : time_ms > LAST_MS ? INT64_MAX : (time_ms + 1) * TIDE_NS_PER_MS - 1;
+}
+
+static struct record *record_new(enum record_kind kind, struct tide_slice bytes)
+{
+    struct record *record = tide_mem_alloc(sizeof(*record) + bytes.len);
+
+    if (record == NULL)
+        return NULL;
+    memset(record, 0, sizeof(*record));
+    atomic_init(&record->refs, 1);
+    record->kind = kind;
+    record->len = bytes.len;
+    memcpy(record->bytes, bytes.ptr, bytes.len);
+    return record;
+}
+
+void tide__record_unref(struct record *record)
+{
+    /* acq_rel: the thread that drops the last reference comes after all readers. */
+    if (record != NULL && atomic_fetch_sub_explicit(&record->refs, 1, memory_order_acq_rel) == 1)
+        tide_mem_free(record);
+}
+
+struct record *tide__record_of_push(struct tide_slice bytes, const struct tide_logs_push *push)
+{
+    struct record *record = record_new(RECORD_PUSH, bytes);
+
+    if (record == NULL)
+        return NULL;
+    record->lines = push->count;
+    record->min_ns = push->min_ns;
+    record->max_ns = push->max_ns;
+    return record;
+}
+
+struct record *tide__record_of_tombstone(const struct tide_tombstone *tombstone)
+{
+    struct tide_buf bytes = {0};
+    const struct tide_catalog_sink encoder = tide_catalog_encoder(&bytes);
+    struct record *record;
+
+    encoder.tombstone(encoder.context, tombstone);
+    record = bytes.failed ? NULL : record_new(RECORD_TOMBSTONE, tide_buf_view(&bytes));
+    tide_buf_deinit(&bytes);
+    if (record == NULL)
+        return NULL;
+    record->min_ns = tide__first_ns(tombstone->min_ms);
+    record->max_ns = tide__last_ns(tombstone->max_ms);
+    return record;
+}
+
+/* The contents of a store.Catalog that should have one tombstone and nothing else. */
+struct decoded {
+    size_t blocks, tombstones;
+    struct record *record;
+};
+
+static void decoded_block(void *context, const struct tide_block_entry *block)
+{
+    (void)block;
+    ((struct decoded *)context)->blocks++;
+}
+
+static void decoded_tombstone(void *context, const struct tide_tombstone *tombstone)
+{
+    struct decoded *decoded = context;
+
+    if (decoded->tombstones++ == 0)
+        decoded->record = tide__record_of_tombstone(tombstone);
+}
+
+enum tide_err tide__record_read(enum record_kind kind, struct tide_slice bytes, struct record **out)
+{
+    struct decoded decoded = {.record = NULL};
+    struct tide_logs_push push;
+    enum tide_err err;
+
+    if (kind == RECORD_PUSH) {
+        if (tide_logs_push_read(bytes, &push, NULL) != TIDE_OK || push.count == 0)
+            return TIDE_ERR_CORRUPT;
+        *out = tide__record_of_push(bytes, &push);
+        return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    }
+    err = tide_catalog_decode(
+        bytes, &(struct tide_catalog_sink){&decoded, decoded_block, decoded_tombstone});
+    if (err == TIDE_OK && (decoded.blocks != 0 || decoded.tombstones != 1))
+        err = TIDE_ERR_CORRUPT;
+    if (err == TIDE_OK && decoded.record == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK)
+        *out = decoded.record;
+    else
+        tide__record_unref(decoded.record);
+    return err;
+}
