@@ -13,25 +13,57 @@ struct tide__template_result {
     size_t count;
 };
 
+/* Converts the buckets of one sign, and borrows their counts. Returns false if there is no memory.
+ */
+static bool buckets_of(const struct tide_bucket_span *spans, size_t span_count,
+                       const double *counts, size_t count, struct tide_arena *arena,
+                       struct tide_template_buckets *out)
+{
+    struct tide_template_span *made = tide_arena_new_array(arena, span_count, sizeof(*made));
+
+    for (size_t i = 0; made != NULL && i < span_count; i++)
+        made[i] = (struct tide_template_span){spans[i].offset, spans[i].length};
+    *out = (struct tide_template_buckets){made, span_count, counts, count};
+    return made != NULL;
+}
+
 enum tide_err tide__template_histogram_of(const struct tide_result_series *series,
                                           struct tide_arena *arena,
                                           const struct tide_template_histogram **out)
 {
-    const struct tide_histogram *h = series->histograms == NULL ? NULL : series->histograms[0];
     struct tide_template_histogram *made;
     struct tide_buf text = {0};
+    struct tide_histogram h;
 
     *out = NULL;
-    if (h == NULL)
+    if (series->histograms == NULL || series->histograms[0] == NULL)
         return TIDE_OK;
-    tide_promql_print_histogram(h, &text);
-    made = text.failed ? NULL : tide_arena_alloc(arena, sizeof(*made));
-    if (made != NULL)
+    made = tide_arena_alloc(arena, sizeof(*made));
+    if (made == NULL || tide_histogram_copy(arena, series->histograms[0], &h) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    *made = (struct tide_template_histogram){
+        .counter_reset_hint = (uint8_t)h.reset,
+        .schema = h.schema,
+        .uses_custom_buckets = h.schema == TIDE_HISTOGRAM_SCHEMA_CUSTOM,
+        .zero_threshold = h.zero_threshold,
+        .zero_count = h.zero_count,
+        .count = h.count,
+        .sum = h.sum,
+        .custom_values = h.custom_values,
+        .custom_count = h.custom_count,
+    };
+    tide_promql_print_histogram(&h, &text);
+    if (!text.failed)
         made->text = tide_arena_copy(arena, tide_buf_view(&text));
     tide_buf_deinit(&text);
+    if (made->text.ptr == NULL ||
+        !buckets_of(h.positive_spans, h.positive_span_count, h.positive, h.positive_count, arena,
+                    &made->positive) ||
+        !buckets_of(h.negative_spans, h.negative_span_count, h.negative, h.negative_count, arena,
+                    &made->negative))
+        return TIDE_ERR_NO_MEMORY;
     *out = made;
-    return made == NULL || made->text.ptr == NULL ? TIDE_ERR_NO_MEMORY
-                                                  : tide_histogram_copy(arena, h, &made->value);
+    return TIDE_OK;
 }
 
 static enum tide_err copy_samples(const struct tide_engine_result *result, struct tide_arena *arena,

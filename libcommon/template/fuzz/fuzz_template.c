@@ -20,13 +20,10 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
 static void check(struct tide_slice text)
 {
     const struct tide_label pair = {TIDE_SLICE("job"), TIDE_SLICE("node")};
-    const struct tide_bucket_span span = {1, 2};
+    const struct tide_template_span span = {1, 2};
     const double buckets[] = {0, 0};
     const struct tide_template_histogram histogram = {.text = TIDE_SLICE("{count:0, sum:0}"),
-                                                      .value = {.positive_spans = &span,
-                                                                .positive_span_count = 1,
-                                                                .positive = buckets,
-                                                                .positive_count = 2}};
+                                                      .positive = {&span, 1, buckets, 2}};
     struct tide_template_sample samples[] = {{{&pair, 1}, 2, NULL}, {.histogram = &histogram}};
     const struct tide_template_data with = {.labels = {&pair, 1},
                                             .external_url = TIDE_SLICE("http://host/path"),

@@ -61,9 +61,9 @@ struct tide__value {
             const double *items;
             size_t count;
         } floats;
-        const struct tide_bucket_span *span;
+        const struct tide_template_span *span;
         struct {
-            const struct tide_bucket_span *items;
+            const struct tide_template_span *items;
             size_t count;
         } spans;
         struct tide__time time;

@@ -5,7 +5,6 @@
 #define TIDE_TEMPLATE_TEMPLATE_H
 
 #include "tide/labels/labels.h"
-#include "tide/model/histogram.h"
 
 /* Longest text of a template, and longest text that one may write, in bytes. */
 #define TIDE_TEMPLATE_BYTES_MAX (256u << 10)
@@ -14,10 +13,29 @@
 /* A parsed template. Threads: any number may run it at once. */
 struct tide_template;
 
-/* What a template sees of a native histogram. */
+struct tide_template_span {
+    int32_t offset;
+    uint32_t length;
+};
+
+/* The positive or the negative buckets of a native histogram. */
+struct tide_template_buckets {
+    const struct tide_template_span *spans;
+    size_t span_count;
+    const double *counts;
+    size_t count;
+};
+
+/* What a template sees of a native histogram: the fields of Prometheus' FloatHistogram. */
 struct tide_template_histogram {
     struct tide_slice text; /* How it is printed. */
-    struct tide_histogram value;
+    uint8_t counter_reset_hint;
+    int32_t schema;
+    bool uses_custom_buckets;
+    double zero_threshold, zero_count, count, sum;
+    struct tide_template_buckets positive, negative;
+    const double *custom_values;
+    size_t custom_count;
 };
 
 /* One element of the result of query(). */

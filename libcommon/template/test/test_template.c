@@ -27,16 +27,13 @@ static const struct tide_label pairs[] = {
 };
 static const struct tide_label a_pairs[] = {{TEXT("instance"), TEXT("b")}};
 static const struct tide_label b_pairs[] = {{TEXT("instance"), TEXT("a")}};
-static const struct tide_bucket_span spans[] = {{0, 1}, {2, 1}};
+static const struct tide_template_span spans[] = {{0, 1}, {2, 1}};
 static const double buckets[] = {3, 0};
 static const struct tide_template_histogram histogram = {.text =
                                                              TEXT("{count:3, sum:4.5, (0.5,1]:3}"),
-                                                         .value = {.count = 3,
-                                                                   .sum = 4.5,
-                                                                   .positive_spans = spans,
-                                                                   .positive_span_count = 2,
-                                                                   .positive = buckets,
-                                                                   .positive_count = 2}};
+                                                         .count = 3,
+                                                         .sum = 4.5,
+                                                         .positive = {spans, 2, buckets, 2}};
 static const struct tide_template_sample samples[] = {
     {{a_pairs, 1}, 11, NULL}, {{b_pairs, 1}, 21.5, NULL}, {.histogram = &histogram}};
 

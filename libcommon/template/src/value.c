@@ -105,12 +105,12 @@ static struct tide__value floats_value(const double *items, size_t count)
     return (struct tide__value){.kind = TIDE__VALUE_FLOATS, .u.floats = {items, count}};
 }
 
-static struct tide__value spans_value(const struct tide_bucket_span *items, size_t count)
+static struct tide__value spans_value(const struct tide_template_span *items, size_t count)
 {
     return (struct tide__value){.kind = TIDE__VALUE_SPANS, .u.spans = {items, count}};
 }
 
-static const char *span_field(const struct tide_bucket_span *span, size_t i,
+static const char *span_field(const struct tide_template_span *span, size_t i,
                               struct tide__value *out)
 {
     const struct field fields[] = {{"Offset", tide__int(TIDE__INT, span->offset)},
@@ -121,22 +121,22 @@ static const char *span_field(const struct tide_bucket_span *span, size_t i,
 }
 
 /* A histogram is printed by its method String, so a method without arguments can be among these. */
-static const char *histogram_field(const struct tide_histogram *h, size_t i,
+static const char *histogram_field(const struct tide_template_histogram *h, size_t i,
                                    struct tide__value *out)
 {
     const struct field fields[] = {
-        {"CounterResetHint", tide__int(TIDE__INT_BYTE, h->reset)},
+        {"CounterResetHint", tide__int(TIDE__INT_BYTE, h->counter_reset_hint)},
         {"Schema", tide__int(TIDE__INT, h->schema)},
         {"ZeroThreshold", tide__float(h->zero_threshold)},
         {"ZeroCount", tide__float(h->zero_count)},
         {"Count", tide__float(h->count)},
         {"Sum", tide__float(h->sum)},
-        {"PositiveSpans", spans_value(h->positive_spans, h->positive_span_count)},
-        {"NegativeSpans", spans_value(h->negative_spans, h->negative_span_count)},
-        {"PositiveBuckets", floats_value(h->positive, h->positive_count)},
-        {"NegativeBuckets", floats_value(h->negative, h->negative_count)},
+        {"PositiveSpans", spans_value(h->positive.spans, h->positive.span_count)},
+        {"NegativeSpans", spans_value(h->negative.spans, h->negative.span_count)},
+        {"PositiveBuckets", floats_value(h->positive.counts, h->positive.count)},
+        {"NegativeBuckets", floats_value(h->negative.counts, h->negative.count)},
         {"CustomValues", floats_value(h->custom_values, h->custom_count)},
-        {"UsesCustomBuckets", tide__bool(h->schema == TIDE_HISTOGRAM_SCHEMA_CUSTOM)},
+        {"UsesCustomBuckets", tide__bool(h->uses_custom_buckets)},
         {.name = NULL}};
 
     return pick(fields, i, out);
@@ -150,7 +150,7 @@ const char *tide__value_field(const struct tide__value *v, size_t i, struct tide
     case TIDE__VALUE_SAMPLE:
         return sample_field(v->u.sample, i, out);
     case TIDE__VALUE_HISTOGRAM:
-        return histogram_field(&v->u.histogram->value, i, out);
+        return histogram_field(v->u.histogram, i, out);
     case TIDE__VALUE_SPAN:
         return span_field(v->u.span, i, out);
     default:

@@ -1,0 +1,1 @@
+tide_library(template DEPS base codec labels PACKAGES libcrypto)

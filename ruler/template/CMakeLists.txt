@@ -1,1 +1,0 @@
-tide_library(template DEPS base labels model)
