@@ -93,14 +93,15 @@ static bool match_from(const void *re2, const char *text, size_t len, size_t sta
 {
     try {
         const MayFail here;
-        std::vector<re2::StringPiece> pieces(static_cast<size_t>(group_max));
+        re2::StringPiece few[TIDE__RE2_GROUPS_FEW];
+        std::vector<re2::StringPiece> many(
+            group_max > TIDE__RE2_GROUPS_FEW ? static_cast<size_t>(group_max) : 0);
+        re2::StringPiece *pieces = many.empty() ? few : many.data();
 
-        if (!cast(re2)->Match(re2::StringPiece(text, len), start, len, anchor, pieces.data(),
-                              group_max))
+        if (!cast(re2)->Match(re2::StringPiece(text, len), start, len, anchor, pieces, group_max))
             return false;
         for (int i = 0; i < group_max; i++)
-            groups[i] = {pieces[static_cast<size_t>(i)].data(),
-                         pieces[static_cast<size_t>(i)].size()};
+            groups[i] = {pieces[i].data(), pieces[i].size()};
         return true;
     } catch (...) {
         return false;
@@ -122,6 +123,21 @@ bool tide__re2_find(const void *re2, const char *text, size_t len, size_t start,
 int tide__re2_group_count(const void *re2)
 {
     return cast(re2)->NumberOfCapturingGroups();
+}
+
+tide__re2_text tide__re2_group_name(const void *re2, int group)
+{
+    try {
+        const MayFail here;
+        const auto &names = cast(re2)->CapturingGroupNames();
+        const auto name = names.find(group);
+
+        if (name != names.end())
+            return {name->second.data(), name->second.size()};
+    } catch (...) {
+        return {nullptr, 0};
+    }
+    return {nullptr, 0};
 }
 
 int tide__re2_group_named(const void *re2, const char *name, size_t len,

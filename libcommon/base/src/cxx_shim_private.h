@@ -22,6 +22,8 @@ void tide__cxx_nofail(void);
 /* RE2 reports at most this many bytes of each bound. */
 #define TIDE__RE2_RANGE_BYTES_MAX 32
 #define TIDE__RE2_ERROR_BYTES 256
+/* A match with up to this many groups allocates no memory for them. */
+#define TIDE__RE2_GROUPS_FEW 16
 
 enum tide__re2_result { TIDE__RE2_OK, TIDE__RE2_BAD_PATTERN, TIDE__RE2_NO_MEMORY };
 
@@ -44,6 +46,8 @@ bool tide__re2_match_groups(const void *re2, const char *text, size_t len,
 bool tide__re2_find(const void *re2, const char *text, size_t len, size_t start,
                     struct tide__re2_text *groups, int group_max);
 int tide__re2_group_count(const void *re2); /* Without group 0. */
+/* Returns the name of a group, which is empty if it has none. */
+struct tide__re2_text tide__re2_group_name(const void *re2, int group);
 /* Returns the index of the first group with this name that has matched, or -1. Several groups may
  * have the same name. `groups` has all groups of the match. */
 int tide__re2_group_named(const void *re2, const char *name, size_t len,

@@ -1,6 +1,7 @@
 #include "tide/base/regex.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/regex_groups.h"
 #include "tide/base/utf8.h"
 
 #include "cxx_shim_private.h"
@@ -296,13 +297,12 @@ static void expand(const struct tide_regex *regex, const struct tide__re2_text *
 
 /* Returns room for all groups of a match: `few` if that is enough, or else memory that
  * groups_free() frees. Returns NULL and sets out->failed if there is none. */
-#define GROUPS_FEW 16
 static struct tide__re2_text *groups_new(const struct tide_regex *regex, struct tide__re2_text *few,
                                          struct tide_buf *out)
 {
     size_t count = (size_t)regex->group_count + 1;
     struct tide__re2_text *groups =
-        count <= GROUPS_FEW ? few : tide_mem_array(count, sizeof(*groups));
+        count <= TIDE__RE2_GROUPS_FEW ? few : tide_mem_array(count, sizeof(*groups));
 
     if (groups == NULL)
         out->failed = true;
@@ -320,7 +320,7 @@ bool tide_regex_expand(const struct tide_regex *regex, struct tide_slice text,
 {
     const size_t len_max = bytes_max > SIZE_MAX - out->len ? SIZE_MAX : out->len + bytes_max;
     size_t count = (size_t)regex->group_count + 1;
-    struct tide__re2_text few[GROUPS_FEW];
+    struct tide__re2_text few[TIDE__RE2_GROUPS_FEW];
     struct tide__re2_text *groups = groups_new(regex, few, out);
     bool matched;
 
@@ -339,6 +339,36 @@ bool tide_regex_expand(const struct tide_regex *regex, struct tide_slice text,
 bool tide_regex_found(const struct tide_regex *regex, struct tide_slice text)
 {
     return tide__re2_find(regex->re2, (const char *)text.ptr, text.len, 0, NULL, 0);
+}
+
+size_t tide_regex_group_count(const struct tide_regex *regex)
+{
+    return (size_t)regex->group_count + 1;
+}
+
+struct tide_slice tide_regex_group_name(const struct tide_regex *regex, size_t group)
+{
+    const struct tide__re2_text name = tide__re2_group_name(regex->re2, (int)group);
+
+    return (struct tide_slice){(const uint8_t *)name.ptr, name.len};
+}
+
+enum tide_err tide_regex_find_groups(const struct tide_regex *regex, struct tide_slice text,
+                                     struct tide_slice *out)
+{
+    struct tide__re2_text few[TIDE__RE2_GROUPS_FEW];
+    struct tide_buf status = {0};
+    struct tide__re2_text *groups = groups_new(regex, few, &status);
+    bool found;
+
+    if (groups == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    found = tide__re2_find(regex->re2, (const char *)text.ptr, text.len, 0, groups,
+                           regex->group_count + 1);
+    for (int i = 0; found && i <= regex->group_count; i++)
+        out[i] = (struct tide_slice){(const uint8_t *)groups[i].ptr, groups[i].len};
+    groups_free(groups, few);
+    return found ? TIDE_OK : TIDE_END;
 }
 
 /* Returns the position where the next search begins, after a match that ended at `end`. An empty
@@ -364,7 +394,7 @@ void tide_regex_replace(const struct tide_regex *regex, struct tide_slice text,
                         struct tide_slice template_text, const struct tide_regex_limits *limits,
                         struct tide_buf *out)
 {
-    struct tide__re2_text few[GROUPS_FEW];
+    struct tide__re2_text few[TIDE__RE2_GROUPS_FEW];
     struct tide__re2_text *groups = groups_new(regex, few, out);
     const size_t len_max = out->len + limits->bytes_max;
     size_t copied = 0; /* The text up to here has been appended. */

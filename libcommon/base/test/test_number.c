@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "tide/base/number.h"
+#include "tide/base/units.h"
 
 static uint64_t seed = 987654321;
 
@@ -364,6 +365,48 @@ static void test_duration__prints_what_it_parses(void **state)
     assert_in_range(tide_duration_format(INT64_MAX, text), 1, 64);
 }
 
+/* Checks which of the three forms a text has. NaN stands for one that it does not have. */
+static void check_units(const char *text, double number, double ns, double bytes)
+{
+    const struct tide_slice s = tide_slice_str(text);
+    const double wanted[] = {number, ns, bytes};
+    double got[] = {NAN, NAN, NAN};
+    uint64_t size;
+    int64_t duration;
+
+    if (!tide_units_parse_number(s, &got[0]))
+        got[0] = NAN;
+    if (tide_units_parse_duration(s, &duration))
+        got[1] = (double)duration;
+    if (tide_units_parse_bytes(s, &size))
+        got[2] = (double)size;
+    for (size_t i = 0; i < 3; i++)
+        if (got[i] != wanted[i] && !(isnan(got[i]) && isnan(wanted[i])))
+            fail_msg("form %zu of \"%s\" is %g, not %g", i, text, got[i], wanted[i]);
+}
+
+static void test_units__reads_numbers_durations_and_sizes(void **state)
+{
+    static const char *const invalid[] = {"",         "-",    ".",     "s",    "1e999",  "0x1A",
+                                          "_1",       "1__0", "1_.5",  "1d",   "1s ",    "1s2",
+                                          "3000000h", "1XB",  "16EiB", "-1kB", "1.2.3k", "1kib2"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(invalid) / sizeof(invalid[0]); i++)
+        check_units(invalid[i], NAN, NAN, NAN);
+    check_units("0", 0, 0, 0);
+    check_units("2.5", 2.5, NAN, 2);
+    check_units("-Inf", -INFINITY, NAN, NAN);
+    check_units("1_000.2_5", 1000.25, NAN, NAN);
+    check_units("-0x1.8p1", -3, NAN, NAN);
+    check_units("5m", NAN, 300e9, 5e6);
+    check_units("-1h.5s3ns", NAN, -3600500000003, NAN);
+    check_units("318.316530ms", NAN, 318316530, NAN);
+    check_units("1\xc2\xb5s2\xce\xbcs3us", NAN, 6000, NAN);
+    check_units("1.5 kB", NAN, NAN, 1500);
+    check_units("1,024mib", NAN, NAN, 0x1p30);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -374,6 +417,7 @@ int main(void)
         cmocka_unit_test(test_duration__parses_falling_units),
         cmocka_unit_test(test_duration__has_months_only_in_settings),
         cmocka_unit_test(test_duration__prints_what_it_parses),
+        cmocka_unit_test(test_units__reads_numbers_durations_and_sizes),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
