@@ -181,8 +181,7 @@ static enum tide_err index_one(struct tide__run *run, const struct tide__value *
     size_t len = v->kind == TIDE__VALUE_STRING ? v->u.text.len : tide__value_count(v);
     int64_t at = key->u.integer;
 
-    if ((v->kind == TIDE__VALUE_LABELS || v->kind == TIDE__VALUE_ARGS) &&
-        key->kind == TIDE__VALUE_STRING) {
+    if (tide__value_is_map(v) && key->kind == TIDE__VALUE_STRING) {
         *v = tide__value_lookup(v, key->u.text);
         return TIDE_OK;
     }
@@ -259,7 +258,7 @@ static void print_all(const struct tide__value *args, size_t count,
 static enum tide_err call_print(struct tide__run *run, const struct tide__value *args, size_t count,
                                 struct tide__value *out)
 {
-    struct tide_buf text = {0};
+    struct tide_buf text = tide__run_buffer(run);
 
     print_all(args, count, tide__value_print, &text);
     return tide__run_text(run, &text, out);
@@ -282,12 +281,13 @@ static enum tide_err call_println(struct tide__run *run, const struct tide__valu
 static enum tide_err call_printf(struct tide__run *run, const struct tide__value *args,
                                  size_t count, struct tide__value *out)
 {
-    struct tide_buf text = {0};
+    struct tide_buf text;
     struct tide_slice format;
     enum tide_err err = tide__arg_text(run, &args[0], &format);
 
     if (err != TIDE_OK)
         return err;
+    text = tide__run_buffer(run);
     tide__value_printf(format, args + 1, count - 1, &text);
     return tide__run_text(run, &text, out);
 }

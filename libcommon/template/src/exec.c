@@ -9,12 +9,9 @@
 
 /* Limits of one run. Templates come from users, and loops multiply. */
 #define STEPS_MAX 1000000
-#define MEMORY_BYTES_MAX (32u << 20)
 /* Maximum number of lists and pipes in each other, through all calls of templates. It bounds the
  * stack. */
 #define DEPTH_MAX 200
-/* The clock is read once in this many steps. */
-#define CLOCK_STEPS 256
 
 struct tide__variable {
     struct tide_slice name;
@@ -41,12 +38,28 @@ enum tide_err tide__run_fail(struct tide__run *run, const char *format, ...)
     return tide_diag_err(run->diag, TIDE_ERR_EXECUTION, "%s", text);
 }
 
+struct tide_buf tide__run_buffer(struct tide__run *run)
+{
+    struct tide_buf buffer = run->runner->spare;
+
+    run->runner->spare = (struct tide_buf){0};
+    tide_buf_reset(&buffer);
+    return buffer;
+}
+
+static void keep_buffer(struct tide__run *run, struct tide_buf *buffer)
+{
+    tide_buf_deinit(&run->runner->spare);
+    run->runner->spare = *buffer;
+    *buffer = (struct tide_buf){0};
+}
+
 enum tide_err tide__run_text(struct tide__run *run, struct tide_buf *from, struct tide__value *out)
 {
     struct tide_slice text = tide_arena_copy(run->arena, tide_buf_view(from));
     bool failed = tide__text_is_full(from) || (text.ptr == NULL && from->len > 0);
 
-    tide_buf_deinit(from);
+    keep_buffer(run, from);
     *out = (struct tide__value){.kind = TIDE__VALUE_STRING, .u.text = text};
     return failed ? tide__run_fail(run, "the template needs too much memory") : TIDE_OK;
 }
@@ -65,7 +78,7 @@ enum tide_err tide__run_count(struct tide__run *run, size_t steps)
                               TIDE_TEMPLATE_OUTPUT_BYTES_MAX);
     if (data->deadline_mono_ms == 0 || run->steps < run->clock_steps)
         return TIDE_OK;
-    run->clock_steps = run->steps + CLOCK_STEPS;
+    run->clock_steps = run->steps + TIDE__CLOCK_STEPS;
     if (tide_clock_mono_ms() >= data->deadline_mono_ms)
         return tide_diag_err(run->diag, TIDE_ERR_TIMEOUT, "the time for templates is over");
     return TIDE_OK;
@@ -79,6 +92,14 @@ static enum tide_err descend(struct tide__run *run)
     return TIDE_OK;
 }
 
+/* Returns the steps that it counts to read a value once. */
+static size_t steps_of(const struct tide__value *v)
+{
+    if (v->kind == TIDE__VALUE_LABELS)
+        return 1 + v->u.labels.count * sizeof(struct tide_slice) / TIDE__STEP_BYTES;
+    return v->kind == TIDE__VALUE_STRING ? 1 + v->u.text.len / TIDE__STEP_BYTES : 1;
+}
+
 /* ---- Fields ---- */
 
 /* Replaces a value by one of its fields, or by the result of a method without arguments. */
@@ -90,7 +111,8 @@ static enum tide_err take_field(struct tide__run *run, struct tide_slice name,
 
     if (v->kind == TIDE__VALUE_NIL)
         return tide__run_fail(run, "nil data; no entry for key \"%.*s\"", TIDE_SLICE_ARGS(name));
-    if (v->kind == TIDE__VALUE_LABELS || v->kind == TIDE__VALUE_ARGS) {
+    if (tide__value_is_map(v)) {
+        run->steps += steps_of(v) - 1;
         *v = tide__value_lookup(v, name);
         return TIDE_OK;
     }
@@ -166,6 +188,7 @@ static enum tide_err run_operand(struct tide__run *run, const struct tide__opera
         if (operand->function->args_min > 0)
             return tide__run_fail(run, "wrong number of args for %s: want at least %zu got 0",
                                   operand->function->name, operand->function->args_min);
+        run->function = operand->function;
         err = operand->function->call(run, NULL, 0, out);
         break;
     }
@@ -210,9 +233,7 @@ static enum tide_err run_arguments(struct tide__run *run, const struct tide__com
     if (last != NULL)
         args[(*count)++] = *last;
     for (size_t i = 0; i < *count && err == TIDE_OK; i++)
-        err = tide__run_count(run, args[i].kind == TIDE__VALUE_STRING
-                                       ? 1 + args[i].u.text.len / TIDE__STEP_BYTES
-                                       : 1);
+        err = tide__run_count(run, steps_of(&args[i]));
     return err;
 }
 
@@ -253,6 +274,7 @@ static enum tide_err run_command(struct tide__run *run, const struct tide__comma
         return run_method(run, *first, dot, args, count, out);
     if (count < function->args_min || count > function->args_max)
         return tide__run_fail(run, "wrong number of args for %s: got %zu", function->name, count);
+    run->function = function;
     return function->call(run, args, count, out);
 }
 
@@ -294,13 +316,16 @@ static enum tide_err run_pipe(struct tide__run *run, const struct tide__pipe *pi
 
 static enum tide_err print_action(struct tide__run *run, const struct tide__value *value)
 {
-    struct tide_buf text = {0};
+    struct tide_buf text = tide__run_buffer(run);
     bool failed;
 
-    tide__value_show(value, &text);
+    if (value->kind == TIDE__VALUE_STRING)
+        tide_buf_slice(&text, value->u.text);
+    else
+        tide__value_show(value, &text);
     failed = tide__text_is_full(&text);
     tide_buf_slice(run->out, tide_buf_view(&text));
-    tide_buf_deinit(&text);
+    keep_buffer(run, &text);
     return failed ? tide__run_fail(run, "the template needs too much memory") : TIDE_OK;
 }
 
@@ -457,56 +482,18 @@ static enum tide_err run_list(struct tide__run *run, const struct tide__node *no
     return err;
 }
 
-/* ---- The whole ---- */
-
-enum tide_err tide_template_new(struct tide_slice text, struct tide_arena *arena,
-                                struct tide_template **out, struct tide_diag *diag)
+enum tide_err tide__run_template(struct tide__run *run, const struct tide__value *dot)
 {
-    const size_t len = text.len;
-    struct tide_template *t;
-    enum tide_err err;
-
-    if (text.len > TIDE_TEMPLATE_BYTES_MAX)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "the template has %zu bytes, at most %u are accepted", text.len,
-                             TIDE_TEMPLATE_BYTES_MAX);
-    t = tide_arena_new_array(arena, 1, sizeof(*t));
-    text = tide_arena_copy(arena, text);
-    if (t == NULL || text.len != len)
-        return TIDE_ERR_NO_MEMORY;
-    t->arena = arena;
-    err = tide__template_parse(text, t, diag);
-    if (err == TIDE_OK)
-        *out = t;
-    return err;
-}
-
-enum tide_err tide_template_run(const struct tide_template *t,
-                                const struct tide_template_data *data, struct tide_buf *out,
-                                struct tide_diag *diag)
-{
-    /* The fields of the data, in their order. */
+    /* The fields of an alert's data, in their order. */
     static const char *const names[] = {"$labels", "$externalLabels", "$externalURL", "$value"};
-    const struct tide__value dot = {.kind = TIDE__VALUE_DATA, .u.data = data};
-    struct tide__run run = {.t = t,
-                            .data = data,
-                            .arena = tide_arena_new(MEMORY_BYTES_MAX),
-                            .out = out,
-                            .out_start = out->len,
-                            .diag = diag};
     struct tide__value value = {0};
     enum flow flow = FLOW_ON;
-    enum tide_err err;
+    enum tide_err err = set_variable(run, TIDE_SLICE("$"), dot);
 
-    if (run.arena == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    err = set_variable(&run, TIDE_SLICE("$"), &dot);
-    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]) && err == TIDE_OK; i++) {
-        (void)tide__value_field(&dot, i, &value);
-        err = set_variable(&run, tide_slice_str(names[i]), &value);
-    }
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]) && err == TIDE_OK; i++)
+        if (tide__value_field(dot, i, &value) != NULL)
+            err = set_variable(run, tide_slice_str(names[i]), &value);
     if (err == TIDE_OK)
-        err = run_list(&run, t->root, &dot, &flow);
-    tide_arena_free(run.arena);
-    return err == TIDE_OK ? tide_buf_ok(out) : err;
+        err = run_list(run, run->t->root, dot, &flow);
+    return err == TIDE_OK ? tide_buf_ok(run->out) : err;
 }

@@ -136,11 +136,33 @@ static enum tide_err parse_word(struct parser *p, struct tide__operand *out)
     *out = (struct tide__operand){.kind = TIDE__OPERAND_FUNCTION,
                                   .function = tide__template_builtin(p->token.text)};
     if (out->function == NULL)
-        out->function = tide__template_function(p->token.text);
+        out->function = p->out->is_for_logs ? tide__loki_function(p->token.text)
+                                            : tide__template_function(p->token.text);
+    p->out->inputs.line = p->out->inputs.line || is_word(p, "__line__");
     if (out->function == NULL)
         return tide__template_fail(&p->lexer, "function \"%.*s\" not defined",
                                    TIDE_SLICE_ARGS(p->token.text));
     return next(p);
+}
+
+/* Notes which labels an operand that begins with this token may read. */
+static enum tide_err note_input(struct parser *p, const struct tide__token *token)
+{
+    struct tide_template_inputs *inputs = &p->out->inputs;
+    void *labels = inputs->labels;
+    struct tide_slice *label;
+
+    if (token->kind == TIDE__TOKEN_DOT ||
+        (token->kind == TIDE__TOKEN_VARIABLE && tide_slice_eq(token->text, TIDE_SLICE("$"))))
+        inputs->all_labels = true;
+    if (token->kind != TIDE__TOKEN_FIELD || !p->out->is_for_logs)
+        return TIDE_OK;
+    label = append(p, &labels, &inputs->label_count, sizeof(*label));
+    if (label == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    inputs->labels = labels;
+    *label = token->text;
+    return TIDE_OK;
 }
 
 /* Parses an operand, whose first token is the current one. *found is false if there is none. */
@@ -148,8 +170,10 @@ static enum tide_err parse_operand(struct parser *p, struct tide__operand *out, 
 {
     struct tide__token token = p->token;
     struct tide__pipe *pipe = NULL;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err = note_input(p, &token);
 
+    if (err != TIDE_OK)
+        return err;
     *found = true;
     *out = (struct tide__operand){
         .integer = token.integer, .number = token.number, .text = token.text};
@@ -561,10 +585,11 @@ enum tide_err tide__template_parse(struct tide_slice text, struct tide_template 
                                             "$value"};
     struct parser p = {.lexer = {.text = text, .line = 1, .arena = out->arena, .diag = diag},
                        .out = out};
+    const size_t count = out->is_for_logs ? 1 : sizeof(variables) / sizeof(variables[0]);
     enum list_end end;
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; i < sizeof(variables) / sizeof(variables[0]) && err == TIDE_OK; i++)
+    for (size_t i = 0; i < count && err == TIDE_OK; i++)
         err = declare(&p, tide_slice_str(variables[i]));
     if (err == TIDE_OK)
         err = parse_list(&p, &out->root, &end);

@@ -3,7 +3,6 @@
 #include "exec_private.h"
 
 #include "tide/base/number.h"
-#include "tide/base/regex.h"
 #include "tide/base/unicode.h"
 
 #include <arpa/inet.h>
@@ -18,10 +17,6 @@
 #define ARGS_DEPTH_MAX 20
 /* Steps that a query counts as, so that the deadline is checked after each. */
 #define QUERY_STEPS 256
-/* Longest regular expression, and of work of one search, which cannot be interrupted: see
- * tide_regex_cost(). That takes about a second. */
-#define PATTERN_BYTES_MAX (64u << 10)
-#define SEARCH_COST_MAX (UINT64_C(1) << 26)
 
 enum tide_err tide__arg_text(struct tide__run *run, const struct tide__value *arg,
                              struct tide_slice *out)
@@ -407,11 +402,11 @@ static enum tide_err call_parse_duration(struct tide__run *run, const struct tid
 
 /* ---- Text ---- */
 
-static enum tide_err change_case(struct tide__run *run, const struct tide__value *arg,
-                                 void (*change)(struct tide_slice text, struct tide_buf *out),
-                                 struct tide__value *out)
+enum tide_err tide__change_case(struct tide__run *run, const struct tide__value *arg,
+                                void (*change)(struct tide_slice text, struct tide_buf *out),
+                                struct tide__value *out)
 {
-    struct tide_buf made = {0};
+    struct tide_buf made;
     struct tide_slice text = {0};
     enum tide_err err = tide__arg_text(run, arg, &text);
 
@@ -419,6 +414,7 @@ static enum tide_err change_case(struct tide__run *run, const struct tide__value
         err = tide__run_count(run, text.len / 4);
     if (err != TIDE_OK)
         return err;
+    made = tide__run_buffer(run);
     change(text, &made);
     return tide__run_text(run, &made, out);
 }
@@ -427,106 +423,50 @@ static enum tide_err call_title(struct tide__run *run, const struct tide__value 
                                 struct tide__value *out)
 {
     (void)count;
-    return change_case(run, &args[0], tide__append_title, out);
+    return tide__change_case(run, &args[0], tide__append_title, out);
 }
 
 static enum tide_err call_to_upper(struct tide__run *run, const struct tide__value *args,
                                    size_t count, struct tide__value *out)
 {
     (void)count;
-    return change_case(run, &args[0], tide_unicode_upper, out);
+    return tide__change_case(run, &args[0], tide_unicode_upper, out);
 }
 
 static enum tide_err call_to_lower(struct tide__run *run, const struct tide__value *args,
                                    size_t count, struct tide__value *out)
 {
     (void)count;
-    return change_case(run, &args[0], tide_unicode_lower, out);
+    return tide__change_case(run, &args[0], tide_unicode_lower, out);
 }
 
-/* Checks that all arguments are texts, and compiles the first one if searching the others with it
- * cannot take long. On TIDE_OK the caller frees *out. */
-static enum tide_err compile(struct tide__run *run, const struct tide__value *args, size_t count,
-                             struct tide_regex **out)
+static enum tide_err check_texts(struct tide__run *run, const struct tide__value *args,
+                                 size_t count)
 {
     struct tide_slice text = {0};
-    size_t bytes = 0;
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; i < count && err == TIDE_OK; i++) {
+    for (size_t i = 0; i < count && err == TIDE_OK; i++)
         err = tide__arg_text(run, &args[i], &text);
-        bytes += i > 0 ? text.len : 0;
-    }
-    if (err != TIDE_OK)
-        return err;
-    if (args[0].u.text.len > PATTERN_BYTES_MAX)
-        return tide__run_fail(run, "the regular expression is longer than %u bytes",
-                              PATTERN_BYTES_MAX);
-    err = tide_regex_new_search(args[0].u.text, out, run->diag);
-    if (err != TIDE_OK)
-        return err == TIDE_ERR_INVALID ? TIDE_ERR_EXECUTION : err;
-    if (tide_regex_cost(*out, bytes) > SEARCH_COST_MAX)
-        err = tide__run_fail(run, "the regular expression is too complex for a text of %zu bytes",
-                             bytes);
-    else
-        err = tide__run_count(run, 4 * args[0].u.text.len + tide_regex_instructions(*out));
-    if (err != TIDE_OK)
-        tide_regex_free(*out);
     return err;
-}
-
-/* Counts a search in this many bytes. Most need far less than their cost, so they count less. */
-static enum tide_err count_search(struct tide__run *run, const struct tide_regex *regex,
-                                  size_t bytes)
-{
-    return tide__run_count(run, 1 + (size_t)(tide_regex_cost(regex, bytes) / 1024));
 }
 
 static enum tide_err call_match(struct tide__run *run, const struct tide__value *args, size_t count,
                                 struct tide__value *out)
 {
-    struct tide_regex *regex = NULL;
-    enum tide_err err = compile(run, args, count, &regex);
+    const enum tide_err err = check_texts(run, args, count);
 
-    if (err != TIDE_OK)
-        return err;
-    err = count_search(run, regex, args[1].u.text.len);
-    *out = tide__bool(err == TIDE_OK && tide_regex_found(regex, args[1].u.text));
-    tide_regex_free(regex);
-    return err;
+    return err != TIDE_OK ? err : tide__regex_match(run, args[0].u.text, args[1].u.text, out);
 }
 
-struct replacing {
-    struct tide__run *run;
-    struct tide_regex *regex;
-    enum tide_err err;
-};
-
-static bool may_search(void *context, size_t bytes)
-{
-    struct replacing *r = context;
-
-    r->err = count_search(r->run, r->regex, bytes);
-    return r->err == TIDE_OK;
-}
-
-/* The arguments are the pattern, the replacement and the text. */
 static enum tide_err call_re_replace_all(struct tide__run *run, const struct tide__value *args,
                                          size_t count, struct tide__value *out)
 {
-    struct replacing r = {.run = run};
-    const struct tide_regex_limits limits = {TIDE_TEMPLATE_OUTPUT_BYTES_MAX, may_search, &r};
-    struct tide_buf made = {0};
-    const enum tide_err err = compile(run, args, count, &r.regex);
+    const enum tide_err err = check_texts(run, args, count);
 
-    if (err != TIDE_OK)
-        return err;
-    tide_regex_replace(r.regex, args[2].u.text, args[1].u.text, &limits, &made);
-    tide_regex_free(r.regex);
-    if (r.err == TIDE_OK)
-        return tide__run_text(run, &made, out);
-    tide_buf_deinit(&made);
-    return r.err;
+    return err != TIDE_OK
+               ? err
+               : tide__regex_replace(run, args[0].u.text, args[1].u.text, args[2].u.text, out);
 }
 
 static enum tide_err call_safe_html(struct tide__run *run, const struct tide__value *args,

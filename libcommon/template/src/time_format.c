@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <strings.h>
 #include <time.h>
 
 static const char *const months[] = {"January",   "February", "March",    "April",
@@ -197,6 +198,15 @@ static bool begins_with(struct tide_slice layout, const struct piece *piece)
            layout.ptr[3] < 'a' || layout.ptr[3] > 'z';
 }
 
+/* Returns the piece that a layout begins with, or NULL. The layout is not empty. */
+static const struct piece *piece_at(struct tide_slice layout)
+{
+    for (size_t i = 0; i < sizeof(pieces) / sizeof(pieces[0]); i++)
+        if (layout.ptr[0] == (uint8_t)pieces[i].text[0] && begins_with(layout, &pieces[i]))
+            return &pieces[i];
+    return NULL;
+}
+
 void tide__time_format(struct tide__time time, struct tide_slice layout, struct tide_buf *out)
 {
     const time_t seconds = (time_t)time.s;
@@ -204,23 +214,206 @@ void tide__time_format(struct tide__time time, struct tide_slice layout, struct 
 
     (void)gmtime_r(&seconds, &tm);
     while (layout.len > 0 && !tide__text_is_full(out)) {
+        const struct piece *piece = piece_at(layout);
         size_t used = decimals_at(layout);
 
-        if (used > 0)
+        if (used > 0) {
             put_decimals(time.ns, (struct tide_slice){layout.ptr, used}, out);
-        for (size_t i = 0; i < sizeof(pieces) / sizeof(pieces[0]) && used == 0; i++) {
-            if (layout.ptr[0] != (uint8_t)pieces[i].text[0] || !begins_with(layout, &pieces[i]))
-                continue;
-            put_piece(&pieces[i], &tm, out);
-            used = strlen(pieces[i].text);
-        }
-        if (used == 0) {
+        } else if (piece != NULL) {
+            put_piece(piece, &tm, out);
+            used = strlen(piece->text);
+        } else {
             tide_buf_byte(out, layout.ptr[0]);
             used = 1;
         }
         layout = (struct tide_slice){layout.ptr + used, layout.len - used};
     }
 }
+
+/* ---- Reading times ---- */
+
+struct reading {
+    struct tide_reader text;
+    int64_t year, month, day, year_day, hour, minute, second, ns, offset_s;
+    int noon; /* 1 for AM, 2 for PM, 0 if the time has neither. */
+};
+
+static bool next_is(const struct reading *r, uint8_t low, uint8_t high)
+{
+    return r->text.rest.len > 0 && r->text.rest.ptr[0] >= low && r->text.rest.ptr[0] <= high;
+}
+
+static bool take(struct reading *r, uint8_t c)
+{
+    return next_is(r, c, c) && tide_get_byte(&r->text) == c;
+}
+
+static void expect(struct reading *r, bool condition)
+{
+    if (!condition)
+        tide_get_fail(&r->text);
+}
+
+static int64_t read_number(struct reading *r, size_t digits_min, size_t digits_max, int64_t max)
+{
+    int64_t number = 0;
+    size_t digits = 0;
+
+    for (; digits < digits_max && next_is(r, '0', '9'); digits++)
+        number = number * 10 + (tide_get_byte(&r->text) - '0');
+    expect(r, digits >= digits_min && number <= max);
+    return number;
+}
+
+/* Reads one of the names in any case, or its first three letters. Returns its index. */
+static int64_t read_name(struct reading *r, const char *const *names, size_t count, bool is_short)
+{
+    for (size_t i = 0; i < count; i++) {
+        const size_t len = is_short ? 3 : strlen(names[i]);
+
+        if (r->text.rest.len >= len &&
+            strncasecmp((const char *)r->text.rest.ptr, names[i], len) == 0) {
+            (void)tide_get_slice(&r->text, len);
+            return (int64_t)i;
+        }
+    }
+    expect(r, false);
+    return 0;
+}
+
+/* Reads the fraction of a second, if there is one. */
+static void read_decimals(struct reading *r)
+{
+    const struct tide_slice rest = r->text.rest;
+
+    if (rest.len < 2 || rest.ptr[1] < '0' || rest.ptr[1] > '9' || (!take(r, '.') && !take(r, ',')))
+        return;
+    r->ns = 0;
+    for (int64_t unit = 100000000; next_is(r, '0', '9'); unit /= 10)
+        r->ns += unit * (tide_get_byte(&r->text) - '0');
+}
+
+/* Reads an offset in the form of a piece such as "-07:00". */
+static void read_offset(struct reading *r, const char *form)
+{
+    const bool negative = take(r, '-');
+    int64_t unit_s = 3600;
+
+    expect(r, negative || take(r, '+'));
+    r->offset_s = 0;
+    for (form++; *form != '\0'; form += 2, unit_s /= 60) {
+        if (*form == ':')
+            expect(r, take(r, (uint8_t)*form++));
+        r->offset_s += (negative ? -unit_s : unit_s) * read_number(r, 2, 2, 60);
+    }
+}
+
+static void read_piece(struct reading *r, const struct piece *piece)
+{
+    static const char *const halves[] = {"AM", "PM"};
+    const size_t digits_min = piece->text[0] == '0' ? 2 : 1;
+
+    switch (piece->kind) {
+    case MONTH_NAME:
+    case MONTH_SHORT:
+        r->month = 1 + read_name(r, months, 12, piece->kind == MONTH_SHORT);
+        break;
+    case DAY_NAME:
+    case DAY_SHORT:
+        (void)read_name(r, days, 7, piece->kind == DAY_SHORT);
+        break;
+    case MONTH:
+    case MONTH_2:
+        r->month = read_number(r, digits_min, 2, 12);
+        break;
+    case DAY:
+    case DAY_2:
+    case DAY_BLANK:
+        (void)(piece->kind == DAY_BLANK && take(r, ' '));
+        r->day = read_number(r, digits_min, 2, 31);
+        break;
+    case YEAR_DAY:
+    case YEAR_DAY_BLANK:
+        (void)(piece->kind == YEAR_DAY_BLANK && take(r, ' ') && take(r, ' '));
+        r->year_day = read_number(r, 1, 3, 366);
+        break;
+    case YEAR:
+    case UNDERSCORE_YEAR:
+        expect(r, piece->kind == YEAR || take(r, '_'));
+        r->year = read_number(r, 4, 4, 9999);
+        break;
+    case YEAR_2:
+        r->year = read_number(r, 2, 2, 99);
+        r->year += r->year >= 69 ? 1900 : 2000;
+        break;
+    case HOUR_24:
+    case HOUR:
+    case HOUR_2:
+        r->hour = read_number(r, digits_min, 2, piece->kind == HOUR_24 ? 23 : 12);
+        break;
+    case MINUTE:
+    case MINUTE_2:
+        r->minute = read_number(r, digits_min, 2, 59);
+        break;
+    case SECOND:
+    case SECOND_2:
+        r->second = read_number(r, digits_min, 2, 59);
+        read_decimals(r);
+        break;
+    case NOON:
+    case NOON_SMALL:
+        r->noon = 1 + (int)read_name(r, halves, 2, false);
+        break;
+    case ZONE_NAME: /* An abbreviation does not determine the offset. Go takes it as 0, too. */
+        expect(r, next_is(r, 'A', 'Z'));
+        while (next_is(r, 'A', 'Z'))
+            (void)tide_get_byte(&r->text);
+        break;
+    case ZONE_Z:
+    case ZONE_OFFSET:
+        if (piece->kind == ZONE_OFFSET || !take(r, 'Z'))
+            read_offset(r, piece->text);
+        break;
+    }
+}
+
+bool tide__time_parse(struct tide_slice layout, struct tide_slice text, struct tide__time *out)
+{
+    struct reading r = {.text = tide_reader(text), .month = 1, .day = 1};
+    int64_t month, day;
+
+    while (layout.len > 0 && !r.text.failed) {
+        const struct piece *piece = piece_at(layout);
+        size_t used = decimals_at(layout);
+
+        if (used > 0) {
+            read_decimals(&r);
+        } else if (piece != NULL) {
+            read_piece(&r, piece);
+            used = strlen(piece->text);
+        } else {
+            expect(&r, take(&r, layout.ptr[0]));
+            while (layout.ptr[0] == ' ' && (layout.len == 1 || layout.ptr[1] != ' ') &&
+                   take(&r, ' '))
+                continue;
+            used = 1;
+        }
+        layout = (struct tide_slice){layout.ptr + used, layout.len - used};
+    }
+    month = r.year * 12 + r.month - 1;
+    day = r.year_day > 0 ? tide__days_until(r.year * 12) + r.year_day - 1
+                         : tide__days_until(month) + r.day - 1;
+    if (tide_get_end(&r.text) != TIDE_OK || r.month == 0 || r.day == 0 ||
+        day >= tide__days_until(r.year_day > 0 ? (r.year + 1) * 12 : month + 1))
+        return false;
+    if (r.noon != 0)
+        r.hour = r.hour % 12 + (r.noon == 2 ? 12 : 0);
+    *out = (struct tide__time){day * 86400 + r.hour * 3600 + r.minute * 60 + r.second - r.offset_s,
+                               r.ns};
+    return true;
+}
+
+/* ---- Durations ---- */
 
 /* Appends a number of units of `unit_ns`, a power of ten up to a second, with its decimals. */
 static void put_units(uint64_t ns, uint64_t unit_ns, const char *unit, struct tide_buf *out)

@@ -7,8 +7,6 @@
 
 #define NS_S INT64_C(1000000000)
 #define DAY_S 86400
-/* The beginning of the year 1, in seconds since 1970. Go rounds times from there. */
-#define YEAR_1_S INT64_C(-62135596800)
 /* About a million years, so that the year of any time fits into an int. */
 #define TIME_S_MAX (INT64_C(1) << 45)
 
@@ -92,7 +90,7 @@ static enum tide_err time_part(const struct call *c)
         [MINUTE] = tide__int(TIDE__INT, tm.tm_min),
         [SECOND] = tide__int(TIDE__INT, tm.tm_sec),
         [NANOSECOND] = tide__int(TIDE__INT, c->self.u.time.ns),
-        [IS_ZERO] = tide__bool(ns_of(&c->self) == (wide)YEAR_1_S * NS_S),
+        [IS_ZERO] = tide__bool(ns_of(&c->self) == (wide)TIDE__YEAR_1_S * NS_S),
         [IS_DST] = tide__bool(false),
     };
 
@@ -124,6 +122,11 @@ static wide days_until(wide month)
 
     return (year - of_era) / 400 * 146097 + of_era * 365 + of_era / 4 - of_era / 100 +
            (153 * of_year + 2) / 5;
+}
+
+int64_t tide__days_until(int64_t month)
+{
+    return (int64_t)(days_until(month) - days_until((wide)1970 * 12));
 }
 
 /* A day that the new month lacks runs over into the next one. */
@@ -174,7 +177,7 @@ static wide round_to(const struct call *c, wide ns)
 
 static enum tide_err time_round(const struct call *c)
 {
-    const wide origin = (wide)YEAR_1_S * NS_S;
+    const wide origin = (wide)TIDE__YEAR_1_S * NS_S;
 
     return return_time(c, origin + round_to(c, ns_of(&c->self) - origin));
 }

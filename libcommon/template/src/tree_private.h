@@ -2,7 +2,7 @@
 #ifndef TIDE_TEMPLATE_TREE_PRIVATE_H
 #define TIDE_TEMPLATE_TREE_PRIVATE_H
 
-#include "tide/template/template.h"
+#include "tide/template/log_template.h"
 
 /* Maximum number of levels of nested blocks and parentheses. */
 #define TIDE__TEMPLATE_DEPTH_MAX 50
@@ -82,6 +82,8 @@ struct tide_template {
     struct tide__node *root;
     struct tide__named *named;
     size_t named_count;
+    bool is_for_logs;                   /* It has the functions of Loki, not those of Prometheus. */
+    struct tide_template_inputs inputs; /* Only if it is for logs. */
 };
 
 /* parse.c. Parses `text`, which lives as long as the template. */

@@ -1,6 +1,7 @@
 #include "value_private.h"
 
 #include "tide/base/number.h"
+#include "tide/base/search.h"
 
 #include <stdio.h>
 
@@ -21,6 +22,8 @@ const char *tide__value_type(const struct tide__value *v)
         [TIDE__VALUE_STRING] = "string",
         [TIDE__VALUE_LABELS] = "map[string]string",
         [TIDE__VALUE_ARGS] = "map[string]interface {}",
+        [TIDE__VALUE_OBJECT] = "map[string]interface {}",
+        [TIDE__VALUE_ARRAY] = "[]interface {}",
         [TIDE__VALUE_SAMPLE] = "*template.sample",
         [TIDE__VALUE_SAMPLES] = "template.queryResult",
         [TIDE__VALUE_HISTOGRAM] = "*histogram.FloatHistogram",
@@ -160,6 +163,17 @@ const char *tide__value_field(const struct tide__value *v, size_t i, struct tide
 
 /* ---- Maps and lists ---- */
 
+static struct tide__value object_lookup(const struct tide__value *object, struct tide_slice key)
+{
+    const struct tide__member *members = object->u.members.items;
+    size_t low = 0, high = object->u.members.count;
+
+    TIDE_SEARCH(low, high, mid, tide_slice_cmp(members[mid].key, key) < 0);
+    if (low == object->u.members.count || !tide_slice_eq(members[low].key, key))
+        return (struct tide__value){0};
+    return members[low].value;
+}
+
 struct tide__value tide__value_lookup(const struct tide__value *map, struct tide_slice key)
 {
     const struct tide_slice prefix = TIDE_SLICE("arg");
@@ -167,6 +181,8 @@ struct tide__value tide__value_lookup(const struct tide__value *map, struct tide
 
     if (map->kind == TIDE__VALUE_LABELS)
         return tide__string(tide_labels_get(map->u.labels, key));
+    if (map->kind == TIDE__VALUE_OBJECT)
+        return object_lookup(map, key);
     if (key.len <= prefix.len || !tide_slice_starts(key, prefix))
         return (struct tide__value){0};
     key = (struct tide_slice){key.ptr + prefix.len, key.len - prefix.len};
@@ -183,6 +199,9 @@ size_t tide__value_count(const struct tide__value *v)
         return v->u.labels.count;
     case TIDE__VALUE_ARGS:
         return v->u.args.count;
+    case TIDE__VALUE_OBJECT:
+    case TIDE__VALUE_ARRAY:
+        return v->u.members.count;
     case TIDE__VALUE_SAMPLES:
         return v->u.samples.count;
     case TIDE__VALUE_FLOATS:
@@ -194,14 +213,22 @@ size_t tide__value_count(const struct tide__value *v)
     }
 }
 
+bool tide__value_is_map(const struct tide__value *v)
+{
+    return v->kind == TIDE__VALUE_LABELS || v->kind == TIDE__VALUE_ARGS ||
+           v->kind == TIDE__VALUE_OBJECT;
+}
+
 bool tide__value_is_list(const struct tide__value *v)
 {
     return v->kind == TIDE__VALUE_SAMPLES || v->kind == TIDE__VALUE_FLOATS ||
-           v->kind == TIDE__VALUE_SPANS;
+           v->kind == TIDE__VALUE_SPANS || v->kind == TIDE__VALUE_ARRAY;
 }
 
 struct tide__value tide__list_item(const struct tide__value *list, size_t i)
 {
+    if (list->kind == TIDE__VALUE_ARRAY)
+        return list->u.members.items[i].value;
     if (list->kind == TIDE__VALUE_FLOATS)
         return tide__float(list->u.floats.items[i]);
     if (list->kind == TIDE__VALUE_SPANS)
@@ -211,6 +238,9 @@ struct tide__value tide__list_item(const struct tide__value *list, size_t i)
 
 struct tide__value tide__list_slice(const struct tide__value *list, size_t first, size_t end)
 {
+    if (list->kind == TIDE__VALUE_ARRAY)
+        return (struct tide__value){.kind = TIDE__VALUE_ARRAY,
+                                    .u.members = {list->u.members.items + first, end - first}};
     if (list->kind == TIDE__VALUE_FLOATS)
         return floats_value(list->u.floats.items + first, end - first);
     if (list->kind == TIDE__VALUE_SPANS)
@@ -239,6 +269,9 @@ bool tide__value_next(const struct tide__value *v, struct tide__element *element
     if (v->kind == TIDE__VALUE_LABELS) {
         element->key = tide__string(v->u.labels.pairs[i].name);
         element->value = tide__string(v->u.labels.pairs[i].value);
+    } else if (v->kind == TIDE__VALUE_OBJECT) {
+        element->key = tide__string(v->u.members.items[i].key);
+        element->value = v->u.members.items[i].value;
     } else if (v->kind == TIDE__VALUE_ARGS) {
         element->arg = i == 0 ? 0 : next_as_text(element->arg, v->u.args.count);
         (void)snprintf(element->name, sizeof(element->name), "arg%zu", element->arg);

@@ -318,6 +318,8 @@ static bool format_kind(const struct verb *verb, const struct tide__value *v, st
         return format_text(verb, v->u.text, out);
     case TIDE__VALUE_LABELS:
     case TIDE__VALUE_ARGS:
+    case TIDE__VALUE_OBJECT:
+    case TIDE__VALUE_ARRAY:
     case TIDE__VALUE_SAMPLES:
     case TIDE__VALUE_FLOATS:
     case TIDE__VALUE_SPANS:

@@ -12,6 +12,8 @@ enum tide__value_kind {
     TIDE__VALUE_STRING,
     TIDE__VALUE_LABELS, /* A map from label names to texts. */
     TIDE__VALUE_ARGS,   /* A map from arg0, arg1, … to values. */
+    TIDE__VALUE_OBJECT, /* From JSON: a map from texts to values, */
+    TIDE__VALUE_ARRAY,  /* and a list of values. */
     TIDE__VALUE_SAMPLE,
     TIDE__VALUE_SAMPLES,
     TIDE__VALUE_HISTOGRAM,
@@ -38,6 +40,8 @@ struct tide__time {
     int64_t ns; /* 0 to 999,999,999. */
 };
 
+struct tide__member;
+
 struct tide__value {
     enum tide__value_kind kind;
     enum tide__int_type int_type; /* TIDE__INT for other kinds. */
@@ -51,6 +55,10 @@ struct tide__value {
             size_t count;
             uint32_t depth; /* Nesting depth of maps, including this one. */
         } args;
+        struct {
+            const struct tide__member *items; /* An OBJECT's are sorted by key. */
+            size_t count;
+        } members;
         const struct tide_template_sample *sample;
         struct {
             const struct tide_template_sample *items;
@@ -69,6 +77,12 @@ struct tide__value {
         struct tide__time time;
         const struct tide_template_data *data;
     } u;
+};
+
+struct tide__member {
+    struct tide_slice key;
+    struct tide__value value;
+    size_t position; /* In the JSON text. */
 };
 
 static inline struct tide__value tide__bool(bool v)
@@ -105,7 +119,9 @@ struct tide__value tide__value_lookup(const struct tide__value *map, struct tide
 /* Returns the number of elements of a map or list, or SIZE_MAX if the value is neither. */
 size_t tide__value_count(const struct tide__value *v);
 
-/* Returns whether the value is a list: of samples, floats or spans. */
+/* Returns whether the value is a map with texts as keys. */
+bool tide__value_is_map(const struct tide__value *v);
+/* Returns whether the value is a list: of samples, floats, spans or any values. */
 bool tide__value_is_list(const struct tide__value *v);
 /* Returns element i of a list, which must have it. */
 struct tide__value tide__list_item(const struct tide__value *list, size_t i);
@@ -143,10 +159,21 @@ void tide__value_show(const struct tide__value *v, struct tide_buf *out);
 void tide__value_printf(struct tide_slice format, const struct tide__value *args, size_t count,
                         struct tide_buf *out);
 
+/* ---- time_methods.c ---- */
+
+/* The beginning of the year 1, in seconds since 1970: Go's zero time. */
+#define TIDE__YEAR_1_S INT64_C(-62135596800)
+/* Returns the days from 1970 to the first of a month, which is counted from January of the year 0.
+ */
+int64_t tide__days_until(int64_t month);
+
 /* ---- time_format.c ---- */
 
 /* Appends a time in a layout of Go's Time.Format(), such as "2006-01-02". */
 void tide__time_format(struct tide__time time, struct tide_slice layout, struct tide_buf *out);
+/* Reads a time in such a layout, as Go's time.Parse() does. A time without an offset is in UTC.
+ * Returns false if the text does not fit the layout. */
+bool tide__time_parse(struct tide_slice layout, struct tide_slice text, struct tide__time *out);
 /* Appends a duration as Go's Duration.String() does: "1h2m3.5s", "1.5ms". */
 void tide__duration_format(int64_t ns, struct tide_buf *out);
 const char *tide__month_name(int64_t month);
