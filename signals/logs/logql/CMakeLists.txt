@@ -1,0 +1,1 @@
+tide_library(logql DEPS base labels signal template promql logmodel)
