@@ -198,6 +198,7 @@ static struct tide__token quoted(struct tide__scan *lexer, uint8_t quote)
     struct tide__token token = {.kind = TIDE__TOKEN_STRING};
     size_t len = 0;
 
+    lexer->no_memory = text == NULL;
     if (text == NULL)
         return error_token(lexer, "out of memory");
     rest = (struct tide_slice){rest.ptr + 1, rest.len - 1};

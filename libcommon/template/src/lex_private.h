@@ -29,8 +29,9 @@ struct tide__token {
 struct tide__scan {
     struct tide_slice text; /* The whole template. */
     size_t at;
-    unsigned line; /* From 1. */
-    bool trims;    /* Set by the end of an action that had `-}}`. */
+    unsigned line;  /* From 1. */
+    bool trims;     /* Set by the end of an action that had `-}}`. */
+    bool no_memory; /* The reason for a TIDE__TOKEN_ERROR. */
     struct tide_arena *arena;
     struct tide_diag *diag;
 };

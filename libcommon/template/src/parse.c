@@ -34,7 +34,9 @@ static enum tide_err parse_pipe(struct parser *p, char close, struct tide__pipe 
 static enum tide_err next(struct parser *p)
 {
     p->token = tide__template_token(&p->lexer);
-    return p->token.kind == TIDE__TOKEN_ERROR ? TIDE_ERR_INVALID : TIDE_OK;
+    if (p->token.kind != TIDE__TOKEN_ERROR)
+        return TIDE_OK;
+    return p->lexer.no_memory ? TIDE_ERR_NO_MEMORY : TIDE_ERR_INVALID;
 }
 
 static bool is_sign(const struct parser *p, char sign)
