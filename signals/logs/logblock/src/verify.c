@@ -15,8 +15,8 @@ struct check {
 static enum tide_err mismatch(const struct check *c, const struct tide_logs_chunk_info *chunk,
                               const char *what)
 {
-    return tide_diag_err(c->streams.reader.diag, TIDE_ERR_CORRUPT,
-                         "block: chunk %u does not match %s", chunk->number, what);
+    tide_diag_set(c->streams.reader.diag, "block: chunk %u does not match %s", chunk->number, what);
+    return TIDE_ERR_CORRUPT;
 }
 
 static uint64_t batch_bytes(const struct tide_logs_batch *batch)

@@ -169,10 +169,10 @@ void tide_logs_view_free(struct tide_logs_view *view)
 {
     if (view == NULL)
         return;
-    if (view->options.release != NULL)
-        view->options.release(view->options.context);
     if (view->options.blocks != NULL)
         tide_open_blocks_trim(view->options.blocks);
+    if (view->options.release != NULL)
+        view->options.release(view->options.context);
     for (size_t i = 0; i < view->tombstone_count; i++)
         tide_tombstone_release(&view->tombstones[i].tombstone);
     tide_block_cache_free(view->cache);
