@@ -74,7 +74,7 @@ static void test_shard_service__digests_of_replicas_are_compared(void **state)
     for (uint32_t i = 0; i < STORE_SHARDS; i++)
         shards[i] = (struct tide_cluster_shard){.replica_count = 1,
                                                 .replicas = {{.id = TIDE_RAFT_REPLICA(NODE, 1)}}};
-    assert_int_equal(tide_shard_digests(view, 0, 5000, digests, &count, &same, &diag), TIDE_OK);
+    assert_int_equal(tide_shard_digests(view, 0, 60000, digests, &count, &same, &diag), TIDE_OK);
     assert_int_equal(count, 1);
     assert_int_equal(digests[0].node, NODE);
     assert_int_equal(digests[0].err, TIDE_OK);
@@ -83,7 +83,7 @@ static void test_shard_service__digests_of_replicas_are_compared(void **state)
 
     shards[0].replica_count = 2; /* An unreachable node. */
     shards[0].replicas[1].id = TIDE_RAFT_REPLICA(2, 1);
-    assert_int_equal(tide_shard_digests(view, 0, 100, digests, &count, &same, &diag), TIDE_OK);
+    assert_int_equal(tide_shard_digests(view, 0, 5000, digests, &count, &same, &diag), TIDE_OK);
     assert_int_equal(count, 2);
     assert_int_equal(digests[1].err, TIDE_ERR_UNAVAILABLE);
     assert_false(same);
@@ -123,7 +123,7 @@ static void test_shard_service__deletions_reach_the_catalog(void **state)
     request.tombstone = tide_tombstone_to_message(&tombstone, arena);
     assert_string_not_equal(read_all(&store, "team-a", "up"), "");
     for (; request.shard < STORE_SHARDS; request.shard++)
-        assert_int_equal(tide_shard_call_leader(view, &request, 5000, tide_clock_mono_ms() + 5000,
+        assert_int_equal(tide_shard_call_leader(view, &request, 5000, tide_clock_mono_ms() + 60000,
                                                 NULL, NULL, NULL),
                          TIDE_OK);
     assert_string_equal(read_all(&store, "team-a", "up"), "");

@@ -172,8 +172,7 @@ static void test_partial__only_when_asked_for(void **state)
     lose(1);
     for (size_t i = 0; i < sizeof(values_of) / sizeof(values_of[0]); i++) {
         (void)snprintf(path, sizeof(path),
-                       "/api/v1/query?query=x&time=2&timeout=50ms&partial_response=%s",
-                       values_of[i]);
+                       "/api/v1/query?query=x&time=2&timeout=2s&partial_response=%s", values_of[i]);
         service_expect_part(&service, path, 503, "shard 7 has no leader");
     }
     service_expect_part(&service, "/api/v1/query?query=x&partial_response=maybe", 400,

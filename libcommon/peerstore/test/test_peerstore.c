@@ -344,6 +344,7 @@ static void test_peerstore__a_damaged_copy_is_passed_over_and_told(void **state)
     uint64_t size = 0;
 
     (void)state;
+    be_patient(outside);
     assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
     for (uint32_t i = 1; i <= REPLICAS; i++)
         tide_peerstore_suspect_handler_set(nodes[i].blocks, hear, &heard[i]);
@@ -375,6 +376,7 @@ static void test_peerstore__a_full_disk_hinders_no_other(void **state)
     struct tide_diag diag = {{0}};
 
     (void)state;
+    be_patient(outside);
     node_stop(1);
     node_start(1, UINT64_MAX / 2);
     assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
@@ -459,6 +461,7 @@ static void test_peerstore__a_busy_node_is_asked_again_before_a_damaged_copy_is_
     uint64_t size;
 
     (void)state;
+    be_patient(outside);
     assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
     damage(1);
     damage(3);

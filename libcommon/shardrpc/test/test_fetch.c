@@ -370,7 +370,10 @@ static void lie(void *context, struct tide_rpc_stream *stream, struct tide_buf *
 
     assert_int_equal(tide__fetch_request_read(tide_buf_view(message), &request), TIDE_OK);
     tide__fetch_size_write(&size, 1000);
-    assert_int_equal(tide_rpc_stream_send(stream, &size, SIZE_MAX), TIDE_OK);
+    if (tide_rpc_stream_send(stream, &size, SIZE_MAX) != TIDE_OK) { /* The client gave up. */
+        tide_buf_deinit(&size);
+        return;
+    }
     bytes = tide__fetch_piece_begin(&piece, 600);
     memset(bytes, 'x', 600);
     tide__fetch_piece_end(&piece, strcmp(liar->what, "offset") == 0 ? 7 : 0, 600);
@@ -425,6 +428,7 @@ static void test_fetch__takes_nothing_that_is_wrong(void **state)
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
         struct liar liar = {cases[i].what};
+        const bool silent = strcmp(liar.what, "silence") == 0;
         const struct tide_rpc_streaming streaming = {
             .method = "/tide.Files/Fetch", .open = open_lie, .context = &liar};
         struct tide_rpc_server *server;
@@ -437,9 +441,9 @@ static void test_fetch__takes_nothing_that_is_wrong(void **state)
         tide_rpc_channel_free(view->channels[2]);
         view->channels[2] = NULL;
         fake_view_address(view, 2, tide_rpc_server_port(server));
-        assert_int_equal(
-            tide__fetch(view, 2, SHARD, "file", at(path, "copy"), &short_patience, &never, &diag),
-            cases[i].err);
+        assert_int_equal(tide__fetch(view, 2, SHARD, "file", at(path, "copy"),
+                                     silent ? &short_patience : &limits, &never, &diag),
+                         cases[i].err);
         assert_non_null(strstr(diag.text, cases[i].says));
         expect_no_file("copy");
         tide_rpc_server_stop(server, 0);
