@@ -109,8 +109,8 @@ static int ask_and_not_read(const char *headers, int timeout_ms)
 
 static void test_server__a_stalled_reader_holds_no_writer(void **state)
 {
-    int fd = ask_and_not_read("", 300);
     const int64_t start_ms = tide_clock_mono_ms();
+    int fd = ask_and_not_read("", 300);
 
     (void)state;
     assert_true(reaches(&stream_late, 1));
@@ -433,11 +433,14 @@ static void test_server__stop_does_not_wait_for_half_a_body(void **state)
     struct tide_http_server *stopping = server;
     int64_t start_ms = tide_clock_mono_ms();
     int fd = client_connect(port);
+    char go_on[sizeof("HTTP/1.1 100 Continue\r\n\r\n") - 1];
 
     (void)state;
-    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\nContent-Length: 9\r\n\r\nx");
-    /* Its head has to be read before the end begins; if it is not, it is cut, too. */
-    sleep_ms(100);
+    client_send_str(fd, "POST /echo HTTP/1.1\r\nHost: t\r\nContent-Length: 9\r\n"
+                        "Expect: 100-continue\r\n\r\n");
+    /* Its head has to be read before the end begins; if it is not, it gets no response. */
+    assert_int_equal(recv(fd, go_on, sizeof(go_on), MSG_WAITALL), sizeof(go_on));
+    client_send_str(fd, "x");
     server = NULL;
     tide_http_server_stop(stopping, 120000);
     assert_true(tide_clock_mono_ms() - start_ms < 30000); /* Before any timeout. */

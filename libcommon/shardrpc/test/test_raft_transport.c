@@ -32,13 +32,14 @@ static void receive(void *context, uint32_t from, struct tide_buf *frame)
     struct node *node = context;
     struct tide_reader reader = tide_reader(tide_buf_view(frame));
     const uint64_t number = tide_get_u64(&reader);
+    const bool wrong =
+        from != atomic_load(&node->expects) || reader.failed || number < atomic_load(&node->next);
 
-    if (from != atomic_load(&node->expects) || reader.failed || number < atomic_load(&node->next))
-        atomic_fetch_add(&node->wrong, 1);
-    else
-        atomic_store(&node->next, number + 1);
+    atomic_fetch_add(&node->wrong, wrong);
     atomic_fetch_add(&node->bytes, frame->len);
     atomic_fetch_add(&node->received, 1);
+    if (!wrong) /* Last: who sees it also sees the counts. */
+        atomic_store(&node->next, number + 1);
 }
 
 static void listen_on(struct node *node, struct tide_cluster_view *of)
@@ -173,7 +174,8 @@ static void test_raft_transport__carry_large_frames_whole(void **state)
     node_start(&a, view, 1, 2);
     node_start(&b, view, 2, 1);
     send_until_received(&a, &b, 0);
-    sleep_ms(50);
+    send_frame(&a, 2, 100000, 8); /* Behind all that are still on their way. */
+    wait_count(&b.next, 100001);
     atomic_store(&b.received, 0);
     atomic_store(&b.bytes, 0);
     send_frame(&a, 2, 100001, 3 << 20);
@@ -223,17 +225,18 @@ static void test_raft_transport__drop_what_is_for_a_node_without_an_address(void
     assert_true(metric("tide_replication_frames_dropped_total") - before == 100);
 }
 
-/* Sends for half a second; nothing may come. */
+/* Sends for half a second, and until a stream was refused; nothing may come. */
 static void expect_refused(struct node *from, struct node *to, uint32_t id)
 {
     double before = metric("tide_replication_streams_refused_total");
 
-    for (uint64_t i = 0; i < 50; i++) {
+    for (uint64_t i = 0; i < 50 || metric("tide_replication_streams_refused_total") <= before;
+         i++) {
+        assert_in_range(i, 0, 6000);
         send_frame(from, id, i, 8);
         sleep_ms(10);
     }
     assert_int_equal(atomic_load(&to->received), 0);
-    assert_true(metric("tide_replication_streams_refused_total") > before);
 }
 
 static void test_raft_transport__refuse_nodes_of_another_cluster(void **state)
@@ -281,7 +284,7 @@ static void test_raft_transport__refuse_a_node_that_was_removed(void **state)
     node_start(&b, view, 2, 1);
     expect_refused(&a, &b, 2);
     fake_view_show(view, &hedge);
-    send_until_received(&a, &b, 0);
+    send_until_received(&a, &b, 10000);
     node_stop(&a);
     node_stop(&b);
     fake_view_show(view, NULL);
