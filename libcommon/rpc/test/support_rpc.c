@@ -69,7 +69,10 @@ static void hold(void *context, struct tide_rpc_call *call, struct tide_buf *req
     (void)request;
     pthread_mutex_lock(&rig->gate.lock);
     TIDE_ASSERT(rig->held_count < 64);
-    rig->held[rig->held_count++] = call;
+    if (rig->stopping)
+        tide_rpc_reply(call, TIDE_OK, NULL, NULL);
+    else
+        rig->held[rig->held_count++] = call;
     pthread_cond_broadcast(&rig->gate.cond);
     pthread_mutex_unlock(&rig->gate.lock);
 }
@@ -285,6 +288,10 @@ void rig_start(struct rig *rig, const struct tide_rpc_options *options)
 
 void rig_stop(struct rig *rig)
 {
+    pthread_mutex_lock(&rig->gate.lock);
+    rig->stopping = true;
+    pthread_mutex_unlock(&rig->gate.lock);
+    rig_release(rig);
     tide_rpc_channel_free(rig->channel);
     tide_rpc_server_stop(rig->server, 0);
     tide_rpc_env_free(rig->env);

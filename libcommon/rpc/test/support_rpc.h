@@ -29,6 +29,7 @@ struct rig {
     struct rig_gate gate; /* Guards what follows. */
     struct tide_rpc_call *held[64];
     int held_count;
+    bool stopping;                /* No more calls are held. */
     struct tide_rpc_stream *sink; /* The last one opened. */
     bool sink_starts_paused;
     int sink_open;

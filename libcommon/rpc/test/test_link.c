@@ -76,6 +76,7 @@ static void test_link__sends_in_order_and_opens_anew(void **state)
 {
     struct sender s = {.upto = 20};
     struct rig rig;
+    int64_t stop_ms;
 
     (void)state;
     rig_start(&rig, &(struct tide_rpc_options){.pollers = 2});
@@ -95,12 +96,15 @@ static void test_link__sends_in_order_and_opens_anew(void **state)
     assert_true(tide_slice_starts(tide_buf_view(&s.echoes), TIDE_SLICE("hello 1 2 3 4 5 6 7 8 ")));
 
     /* The server ends the stream with an error, and is left alone for a while. */
+    stop_ms = tide_clock_mono_ms();
     s.say = "stop";
     tide_rpc_link_flush(&s.link);
     while (s.closed < 1)
         rig_gate_wait(&s.gate);
     assert_int_equal(s.err, TIDE_ERR_NOT_LEADER);
     assert_int_equal(s.opened, 1);
+    assert_true(s.link.retry_ms >= stop_ms + 100);
+    s.link.retry_ms += 3600000; /* The pause may be over before this thread runs again. */
     assert_false(tide_rpc_link_open(&s.link));
     assert_int_equal(s.opened, 1);
     tide_rpc_link_wake(&s.link);

@@ -166,7 +166,6 @@ static void test_stream__is_held_up_by_a_peer_that_pauses(void **state)
 {
     struct rig_client client;
     uint64_t sent = 0;
-    int64_t since;
 
     (void)state;
     rig_pause_sinks(&rig, true);
@@ -174,12 +173,12 @@ static void test_stream__is_held_up_by_a_peer_that_pauses(void **state)
     wait_sink(true);
     rig_pause_sinks(&rig, false);
     /* Until nothing has been taken for half a second: what the windows hold, a few MiB. */
-    since = tide_clock_mono_ms();
-    while (tide_clock_mono_ms() - since < 500) {
+    for (int refusals = 0; refusals < 100;) {
         if (rig_client_send(&client, (struct tide_slice){chunk, CHUNK}, 2 * CHUNK) == TIDE_OK) {
             sent++;
-            since = tide_clock_mono_ms();
+            refusals = 0;
         } else {
+            refusals++;
             rig_sleep_ms(5);
         }
         assert_true(sent < 1024);
@@ -269,17 +268,19 @@ static void test_stream__ends_at_its_deadline_on_both_sides(void **state)
 {
     struct rig_client client;
     int closed = streams_closed();
+    enum tide_err err;
 
     (void)state;
-    rig_client_open(&client, &rig, "/test.Rig/Sink", 300);
-    rig_client_wait_closed(&client);
-    assert_int_equal(client.err, TIDE_ERR_TIMEOUT);
-    {
-        enum tide_err err = wait_streams_closed(closed + 1);
-
-        assert_true(err == TIDE_ERR_TIMEOUT || err == TIDE_ERR_CANCELED);
+    /* A stream whose deadline comes before the connection never reaches the server. */
+    for (int64_t timeout_ms = 300; streams_closed() == closed; timeout_ms *= 2) {
+        assert_in_range(timeout_ms, 0, 60000);
+        rig_client_open(&client, &rig, "/test.Rig/Sink", timeout_ms);
+        rig_client_wait_closed(&client);
+        assert_int_equal(client.err, TIDE_ERR_TIMEOUT);
+        rig_client_deinit(&client);
     }
-    rig_client_deinit(&client);
+    err = wait_streams_closed(closed + 1);
+    assert_true(err == TIDE_ERR_TIMEOUT || err == TIDE_ERR_CANCELED);
 }
 
 static void test_stream__is_refused_over_the_bound(void **state)

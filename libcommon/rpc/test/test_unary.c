@@ -23,7 +23,6 @@ static int start(void **state)
 static int stop(void **state)
 {
     (void)state;
-    rig_release(&rig);
     rig_stop(&rig);
     return 0;
 }
@@ -131,15 +130,20 @@ static void test_unary__keeps_the_deadline_and_passes_it_on(void **state)
     struct tide_buf response = {0};
     struct tide_reader reader;
     uint64_t left;
-    int64_t before = tide_clock_mono_ms();
-    int64_t took;
+    int64_t before, took;
+    struct rig own; /* The held call may reach its handler late, when another test runs. */
 
     (void)state;
-    assert_int_equal(rig_call(&rig, "/test.Rig/Hold", TIDE_SLICE("x"), 300, &response, NULL),
+    rig_start(&own, &(struct tide_rpc_options){0});
+    assert_int_equal(rig_call(&own, "/test.Rig/Echo", TIDE_SLICE("x"), 60000, &response, NULL),
+                     TIDE_OK);
+    tide_buf_deinit(&response);
+    before = tide_clock_mono_ms();
+    assert_int_equal(rig_call(&own, "/test.Rig/Hold", TIDE_SLICE("x"), 300, &response, NULL),
                      TIDE_ERR_TIMEOUT);
     took = tide_clock_mono_ms() - before;
     assert_in_range(took, 290, 60000);
-    rig_release(&rig); /* A response that no caller waits for. */
+    rig_stop(&own); /* With a response that no caller waits for. */
 
     assert_int_equal(rig_call(&rig, "/test.Rig/Left", TIDE_SLICE("x"), 60000, &response, NULL),
                      TIDE_OK);
@@ -295,20 +299,21 @@ static void test_server__stop_lets_calls_end_within_the_grace(void **state)
     rig_gate_deinit(&outcomes.gate);
 }
 
-/* Calls until one succeeds. */
+/* Calls until one succeeds. Returns the sum of the pauses, which leaves out the time in which this
+ * process does not run. */
 static int64_t reconnect_ms(void)
 {
     int64_t before = tide_clock_mono_ms();
 
-    for (;;) {
+    for (int64_t paused_ms = 0;; paused_ms += 20) {
         struct tide_buf response = {0};
         struct tide_diag diag = {0};
         enum tide_err err =
-            rig_call(&rig, "/test.Rig/Echo", TIDE_SLICE("x"), 1000, &response, &diag);
+            rig_call(&rig, "/test.Rig/Echo", TIDE_SLICE("x"), 60000, &response, &diag);
 
         tide_buf_deinit(&response);
         if (err == TIDE_OK)
-            return tide_clock_mono_ms() - before;
+            return paused_ms;
         assert_int_equal(err, TIDE_ERR_UNAVAILABLE);
         assert_true(diag.text[0] != '\0');
         assert_true(tide_clock_mono_ms() - before < 60000);
