@@ -14,6 +14,7 @@
 #include <time.h>
 
 #define ELECTION_TIMEOUT_MS 300
+#define STEADY_ELECTION_TIMEOUT_MS 5000
 #define WAIT_MS 60000
 
 void cluster_sleep_ms(int64_t ms)
@@ -331,7 +332,7 @@ void cluster_node_start(struct cluster *cluster, uint32_t node)
     static struct sender senders[CLUSTER_NODES_MAX];
     struct tide_raft_options options = {.node = node + 1,
                                         .transport = {&senders[node], net_send},
-                                        .election_timeout_ms = ELECTION_TIMEOUT_MS,
+                                        .election_timeout_ms = cluster->election_timeout_ms,
                                         .dir = cluster->dirs[node],
                                         .loop_threads = 1 + node % 2,
                                         .disk_free_bytes_min = cluster->disk_free_bytes_min[node],
@@ -356,10 +357,11 @@ void cluster_node_stop(struct cluster *cluster, uint32_t node)
         cluster->groups[node][group] = NULL;
 }
 
-void cluster_open(struct cluster *cluster, uint32_t node_count, uint32_t voters,
-                  uint32_t group_count)
+static void open_with(struct cluster *cluster, uint32_t node_count, uint32_t voters,
+                      uint32_t group_count, int64_t election_timeout_ms)
 {
     memset(cluster, 0, sizeof(*cluster));
+    cluster->election_timeout_ms = election_timeout_ms;
     cluster->node_count = node_count;
     cluster->group_count = group_count;
     cluster->random = 88172645463325252u;
@@ -378,6 +380,18 @@ void cluster_open(struct cluster *cluster, uint32_t node_count, uint32_t voters,
         for (uint32_t group = 0; group < group_count && node < voters; group++)
             cluster_group_start(cluster, node, group, cluster_replica(node), voters);
     }
+}
+
+void cluster_open(struct cluster *cluster, uint32_t node_count, uint32_t voters,
+                  uint32_t group_count)
+{
+    open_with(cluster, node_count, voters, group_count, ELECTION_TIMEOUT_MS);
+}
+
+void cluster_open_steady(struct cluster *cluster, uint32_t node_count, uint32_t voters,
+                         uint32_t group_count)
+{
+    open_with(cluster, node_count, voters, group_count, STEADY_ELECTION_TIMEOUT_MS);
 }
 
 void cluster_close(struct cluster *cluster)

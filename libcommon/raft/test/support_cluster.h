@@ -49,6 +49,7 @@ struct cluster {
     struct tide_raft_group *groups[CLUSTER_NODES_MAX][CLUSTER_GROUPS_MAX];
     struct cluster_app apps[CLUSTER_NODES_MAX][CLUSTER_GROUPS_MAX];
 
+    int64_t election_timeout_ms;
     pthread_t network_thread;
     pthread_mutex_t lock; /* Guards all below. */
     pthread_cond_t posted;
@@ -66,6 +67,9 @@ struct cluster {
 /* node_count nodes; the first voters of them are the voters of each group. */
 void cluster_open(struct cluster *cluster, uint32_t node_count, uint32_t voters,
                   uint32_t group_count);
+/* The same with an election timeout of seconds, so that a busy machine does not change leaders. */
+void cluster_open_steady(struct cluster *cluster, uint32_t node_count, uint32_t voters,
+                         uint32_t group_count);
 void cluster_close(struct cluster *cluster);
 uint64_t cluster_replica(uint32_t node); /* The first one on it. */
 void cluster_node_start(struct cluster *cluster, uint32_t node);

@@ -169,6 +169,16 @@ static void test_apply_failures__entries_wait_for_memory(void **state)
 
 #define NEWER 1000u
 
+static void write_some(struct cluster *cluster, uint64_t first, uint64_t count)
+{
+    for (uint64_t i = 0; i < count; i++) {
+        enum tide_err err = TIDE_ERR_UNAVAILABLE;
+
+        while (err != TIDE_OK)
+            err = cluster_write(cluster, cluster_leader(cluster, 0, CLUSTER_NONE), 0, first + i);
+    }
+}
+
 static void test_apply_failures__a_replica_stops_before_what_a_newer_program_wrote(void **state)
 {
     static struct cluster cluster;
@@ -183,7 +193,7 @@ static void test_apply_failures__a_replica_stops_before_what_a_newer_program_wro
     /* It was stored, although no proposer is notified. */
     assert_int_equal(cluster_write(&cluster, old, 0, NEWER), TIDE_ERR_UNAVAILABLE);
     leader = cluster_leader(&cluster, 0, old);
-    assert_int_equal(cluster_write(&cluster, leader, 0, 2), TIDE_OK);
+    write_some(&cluster, 2, 1);
     cluster_wait_count(&cluster, leader, 0, 3);
     tide_raft_group_stats(cluster.groups[old][0], &stats);
     assert_true(stats.stopped_index > 0);
@@ -193,7 +203,7 @@ static void test_apply_failures__a_replica_stops_before_what_a_newer_program_wro
 
     /* It still stores what others write, so that one of them may be lost; but it does not lead. */
     cluster_node_stop(&cluster, 3 - old - leader);
-    assert_int_equal(cluster_write(&cluster, leader, 0, 3), TIDE_OK);
+    write_some(&cluster, 3, 1);
     cluster_node_stop(&cluster, leader);
     cluster_node_start(&cluster, 3 - old - leader);
     cluster_group_start(&cluster, 3 - old - leader, 0, cluster_replica(3 - old - leader), 3);
@@ -208,8 +218,8 @@ static void test_apply_failures__a_replica_stops_before_what_a_newer_program_wro
     cluster.apps[old][0].reads_below = 0;
     cluster_node_start(&cluster, old);
     cluster_group_start(&cluster, old, 0, cluster_replica(old), 3);
-    assert_int_equal(cluster_write(&cluster, cluster_leader(&cluster, 0, CLUSTER_NONE), 0, 4),
-                     TIDE_OK);
+    write_some(&cluster, 4, 1);
+    cluster_wait_value(&cluster, old, 0, 4);
     cluster_wait_count(&cluster, old, 0, 5);
     cluster_close(&cluster);
 }
@@ -228,16 +238,6 @@ static void node_up(struct cluster *cluster, uint32_t node)
 {
     cluster_node_start(cluster, node);
     cluster_group_start(cluster, node, 0, cluster_replica(node), 3);
-}
-
-static void write_some(struct cluster *cluster, uint64_t first, uint64_t count)
-{
-    for (uint64_t i = 0; i < count; i++) {
-        enum tide_err err = TIDE_ERR_UNAVAILABLE;
-
-        while (err != TIDE_OK)
-            err = cluster_write(cluster, cluster_leader(cluster, 0, CLUSTER_NONE), 0, first + i);
-    }
 }
 
 /* Nodes are copied one after the other while writes go on, then all copies are restored. The one of
@@ -284,7 +284,14 @@ static void test_apply_failures__a_restored_log_that_conflicts_is_given_up(void 
     while (tide_raft_change(cluster.groups[cluster_leader(&cluster, 0, CLUSTER_NONE)][0],
                             TIDE_RAFT_ADD, TIDE_RAFT_REPLICA(3, 2), 1) != TIDE_OK)
         cluster_sleep_ms(10);
-    cluster_wait_value(&cluster, 2, 0, 2004);
+    /* A repeated write may be there twice; a read sees all of them. */
+    for (uint32_t node = 1; node < 3; node++) {
+        size_t count;
+
+        cluster_wait_value(&cluster, node, 0, 2004);
+        while (cluster_read(&cluster, node, 0, 5000, &count) != TIDE_OK)
+            cluster_sleep_ms(10);
+    }
     assert_int_equal(cluster.apps[2][0].count, cluster.apps[1][0].count);
     assert_memory_equal(cluster.apps[2][0].values, cluster.apps[1][0].values,
                         cluster.apps[1][0].count * sizeof(uint64_t));

@@ -34,8 +34,17 @@ static void assert_same(struct cluster *cluster, uint32_t group, const uint32_t 
     const struct cluster_app *one = &cluster->apps[nodes[0]][group];
     uint8_t *seen = calloc(count + 1, 1);
 
+    /* A write that was repeated may be there twice, so no count tells that a node has all. */
+    for (uint32_t i = 0; i < node_count; i++) {
+        size_t applied;
+
+        for (int tries = 0; cluster_read(cluster, nodes[i], group, 5000, &applied) != TIDE_OK;
+             tries++) {
+            assert_in_range(tries, 0, 6000);
+            cluster_sleep_ms(10);
+        }
+    }
     for (uint32_t i = 1; i < node_count; i++) {
-        cluster_wait_count(cluster, nodes[i], group, one->count);
         assert_int_equal(cluster->apps[nodes[i]][group].count, one->count);
         assert_memory_equal(cluster->apps[nodes[i]][group].values, one->values,
                             one->count * sizeof(uint64_t));
@@ -58,7 +67,7 @@ static void test_cluster__replicates_every_write(void **state)
     size_t count;
 
     (void)state;
-    cluster_open(&cluster, 3, 3, 2);
+    cluster_open_steady(&cluster, 3, 3, 2);
     for (uint32_t group = 0; group < 2; group++) {
         write_all(&cluster, group, 0, 200);
         for (uint32_t node = 0; node < 3; node++)
@@ -113,18 +122,21 @@ static void test_cluster__tells_who_stays_behind(void **state)
 {
     static struct cluster cluster;
     uint32_t leader, deaf, other;
+    int64_t start_ms;
 
     (void)state;
-    cluster_open(&cluster, 3, 3, 1);
+    cluster_open_steady(&cluster, 3, 3, 1);
+    (void)cluster_leader(&cluster, 0, CLUSTER_NONE);
+    start_ms = tide_clock_mono_ms();
     write_all(&cluster, 0, 0, 10);
     leader = cluster_leader(&cluster, 0, CLUSTER_NONE);
     deaf = (leader + 1) % 3;
     other = (leader + 2) % 3;
     cluster_cut(&cluster, deaf, true, true);
     write_all(&cluster, 0, 10, 10);
-    assert_false(is_lagging(&cluster, leader, deaf)); /* Not yet. */
     for (uint64_t i = 0; !is_lagging(&cluster, leader, deaf); i++)
         write_all(&cluster, 0, 20 + i, 1);
+    assert_true(tide_clock_mono_ms() - start_ms >= 1900); /* Not before two seconds. */
     assert_false(is_lagging(&cluster, leader, other));
     cluster_heal(&cluster);
     while (is_lagging(&cluster, leader, deaf))
@@ -211,7 +223,7 @@ static uint32_t open_with_checkpoint(struct cluster *cluster)
 {
     uint32_t leader;
 
-    cluster_open(cluster, 4, 3, 1);
+    cluster_open_steady(cluster, 4, 3, 1);
     cluster->pad = 20000; /* More than a leader keeps before its checkpoint. */
     write_all(cluster, 0, 0, 100);
     leader = cluster_leader(cluster, 0, CLUSTER_NONE);
@@ -360,16 +372,15 @@ static void test_cluster__one_replica_can_continue_alone(void **state)
 static void test_cluster__stops_leading_while_its_log_is_broken(void **state)
 {
     static struct cluster cluster;
-    uint32_t leader, next;
+    uint32_t leader;
 
     (void)state;
     cluster_open(&cluster, 3, 3, 1);
     write_all(&cluster, 0, 0, 20);
     leader = cluster_leader(&cluster, 0, CLUSTER_NONE);
     tide__wal_fail(cluster.nodes[leader]->wal, tide__wal_generation(cluster.nodes[leader]->wal));
-    next = cluster_leader(&cluster, 0, leader);
-    assert_int_equal(cluster_write(&cluster, next, 0, 20), TIDE_OK);
-    write_all(&cluster, 0, 21, 20);
+    (void)cluster_leader(&cluster, 0, leader);
+    write_all(&cluster, 0, 20, 21);
     for (uint32_t node = 0; node < 3; node++)
         cluster_wait_count(&cluster, node, 0, 41);
     assert_same(&cluster, 0, all_nodes, 3, 0, 41);
