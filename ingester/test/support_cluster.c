@@ -166,23 +166,38 @@ static enum tide_err ask_quotas(void *context, uint32_t node, bool more,
     return err;
 }
 
-int64_t cluster_clock_hold(struct cluster *c, uint32_t shard)
+/* Returns false if the leader has changed meanwhile. */
+static bool clock_hold(struct cluster *c, uint32_t shard, int64_t *now_ms)
 {
     const uint32_t node = cluster_leader(c, shard);
     struct tide_ingester *ingester = c->members[node - 1].ingester;
     struct tide_shard *led = tide__shard_use(ingester, shard);
     struct tide_raft_members members;
-    uint64_t index;
-    int64_t now_ms;
+    uint64_t index, term;
+    bool held;
 
     assert_non_null(led);
+    term = atomic_load(&led->term);
     assert_int_equal(tide_raft_members(led->group, &members), TIDE_OK);
     tide__clock_learn(led, &members);
     for (int64_t ms = 0; ms <= TIDE__TIME_HELD_MS; ms += TIDE__TIME_STEP_MS_MAX)
         tide__clock_propose(led, TIDE__TIME_STEP_MS_MAX);
-    assert_int_equal(tide_ingester_digest_request(ingester, shard, &index), TIDE_OK);
-    now_ms = atomic_load(&led->state->now_ms);
+    held = tide_ingester_digest_request(ingester, shard, &index) == TIDE_OK &&
+           atomic_load(&led->term) == term;
+    *now_ms = atomic_load(&led->state->now_ms);
     tide__shard_release(led);
+    return held;
+}
+
+int64_t cluster_clock_hold(struct cluster *c, uint32_t shard)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + CLUSTER_WAIT_MS;
+    int64_t now_ms;
+
+    while (!clock_hold(c, shard, &now_ms)) {
+        assert_true(tide_clock_mono_ms() < until_ms);
+        pause_ms(20);
+    }
     return now_ms;
 }
 

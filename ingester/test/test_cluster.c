@@ -67,29 +67,51 @@ static void digests_agree(struct cluster *c)
 
 /* ---- Writing and reading ---- */
 
+/* Returns a number that changes when a replica sees an election, or begins or ceases to lead. */
+static uint64_t leadership(struct cluster *c)
+{
+    uint64_t stamp = 0;
+
+    for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
+        for (uint32_t node = 1; node <= 3; node++) {
+            const Cluster__ShardReport *report = cluster_report(c, node, shard);
+
+            stamp = stamp * 31 + (report == NULL ? 0 : 2 * report->term + (report->leads != 0));
+        }
+    return stamp;
+}
+
 static void test_cluster__leaders_take_writes_and_answer_reads(void **state)
 {
     struct cluster *c = *state;
-    struct tide_diag diag;
-    uint64_t samples, sum = 0;
+    uint64_t sum = 0;
 
     open_three(c);
     write_some(c, 0, 40);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++) {
-        const uint32_t leader = cluster_leader(c, shard);
+        struct tide_diag diags[3];
+        enum tide_err errs[3];
+        uint64_t samples[3], before;
+        uint32_t leader;
 
+        do { /* A busy machine may elect another leader at any time. */
+            before = leadership(c);
+            leader = cluster_leader(c, shard);
+            for (uint32_t i = 0; i < 3; i++)
+                errs[i] = cluster_read(c, i + 1, shard, &samples[i], &diags[i]);
+        } while (leadership(c) != before);
         for (uint32_t node = 1; node <= 3; node++) {
+            const enum tide_err err = errs[node - 1];
             char expected[32];
-            enum tide_err err = cluster_read(c, node, shard, &samples, &diag);
 
             if (node == leader) {
                 assert_int_equal(err, TIDE_OK);
-                sum += samples;
+                sum += samples[node - 1];
                 continue;
             }
             snprintf(expected, sizeof(expected), "shard %u", shard);
             assert_int_equal(err, TIDE_ERR_NOT_LEADER);
-            assert_non_null(strstr(diag.text, expected));
+            assert_non_null(strstr(diags[node - 1].text, expected));
         }
     }
     assert_int_equal(sum, 400);
@@ -206,7 +228,9 @@ static bool ignore_answer(void *context, const union tide_source_response *answe
 static void test_cluster__shards_led_elsewhere_are_told_as_missing(void **state)
 {
     struct cluster *c = *state;
-    uint32_t missing[CLUSTER_SHARDS] = {0};
+    uint32_t missing[CLUSTER_SHARDS], leaders[CLUSTER_SHARDS];
+    uint64_t before;
+    enum tide_err err;
     struct tide_query_limits limits = {.missing = note_missing, .missing_context = missing};
     const struct tide_source_request source_request = {.kind = TIDE_REQUEST_STATS,
                                                        .select.tenant = TIDE_SLICE("a")};
@@ -215,14 +239,19 @@ static void test_cluster__shards_led_elsewhere_are_told_as_missing(void **state)
 
     open_three(c);
     write_some(c, 0, 8);
-    for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
-        (void)cluster_leader(c, shard);
     source = tide_ingest_source(c->members[0].ingester);
-    assert_int_equal(source->request(source->context, &source_request, &limits,
-                                     (struct tide_response_sink){NULL, ignore_answer}, &diag),
-                     TIDE_OK);
+    do {
+        before = leadership(c);
+        for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++) {
+            leaders[shard] = cluster_leader(c, shard);
+            missing[shard] = 0;
+        }
+        err = source->request(source->context, &source_request, &limits,
+                              (struct tide_response_sink){NULL, ignore_answer}, &diag);
+    } while (leadership(c) != before);
+    assert_int_equal(err, TIDE_OK);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
-        assert_int_equal(missing[shard], cluster_leader(c, shard) != 1);
+        assert_int_equal(missing[shard], leaders[shard] != 1);
 }
 
 static enum tide_err ask_fresh(const struct tide_ingester *ingester,
@@ -586,7 +615,7 @@ static void test_cluster__a_node_that_ends_hands_on_what_it_leads(void **state)
         c->shards[i].preferred = 1;
     cluster_map_next(c);
     cluster_wait(c, leads_all, &seat, "all is led where it is preferred");
-    tide_ingester_transfer_leadership(c->members[0].ingester, 3000);
+    tide_ingester_transfer_leadership(c->members[0].ingester, CLUSTER_WAIT_MS);
     for (uint32_t shard = 0; shard < CLUSTER_SHARDS; shard++)
         assert_int_not_equal(cluster_leader(c, shard), 1);
     cluster_close(c, 1);
