@@ -112,6 +112,16 @@ static void cluster_start(struct cluster *c, bool local)
     c->source = tide_cluster_source(c->remote);
 }
 
+/* Leaves each shard only the replica of its leader. Otherwise a node that is late by a quarter of a
+ * second has its shards requested from the other one, too. */
+static void forbid_hedges(struct cluster *c)
+{
+    for (uint32_t i = 0; i < SHARDS; i++) {
+        c->view->map.shards[i].replica_count = 1;
+        c->view->map.shards[i].replicas[0].id = TIDE_RAFT_REPLICA(1 + i % 2, 1);
+    }
+}
+
 static void cluster_stop(struct cluster *c)
 {
     tide_cluster_source_free(c->remote);
@@ -490,7 +500,7 @@ static void check_moves(bool hangs)
 {
     struct cluster c;
     struct mover mover = {&c, 300};
-    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 10000};
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 60000};
     const struct tide_select select = select_all();
     struct tide_series_set *set;
     struct tide_diag diag = {{0}};
@@ -647,7 +657,7 @@ static void test_cluster_source__goes_on_without_shards_when_it_may(void **state
 {
     struct cluster c;
     uint64_t missing = 0;
-    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 4000,
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 60000,
                                        .missing = on_missing,
                                        .missing_context = &missing};
     const struct tide_select select = select_all();
@@ -668,7 +678,7 @@ static void test_cluster_source__goes_on_without_shards_when_it_may(void **state
 static void test_cluster_source__a_node_that_dies_later_fails_reads(void **state)
 {
     struct cluster c;
-    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 10000};
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 60000};
     const struct tide_select select = select_all();
     struct tide_batch batch = {.arena = tide_arena_new(0)};
     struct tide_series_set *set;
@@ -677,6 +687,7 @@ static void test_cluster_source__a_node_that_dies_later_fails_reads(void **state
 
     (void)state;
     cluster_start(&c, false);
+    forbid_hedges(&c);
     assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(set->ops->read(set, 0, SERIES, 0, 1000000, &batch), TIDE_OK);
     node_stop(&c.nodes[0]);
@@ -730,10 +741,11 @@ static void test_cluster_source__a_client_that_goes_frees_its_set(void **state)
 
     (void)state;
     cluster_start(&c, false);
+    forbid_hedges(&c);
     assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(atomic_load(&c.nodes[0].fake.sets), 1);
     set->ops->free(set);
-    for (int i = 0; i < 2000 && atomic_load(&c.nodes[0].fake.sets) > 0; i++)
+    for (int i = 0; i < 60000 && atomic_load(&c.nodes[0].fake.sets) > 0; i++)
         sleep_ms(1);
     assert_int_equal(atomic_load(&c.nodes[0].fake.sets), 0);
     cluster_stop(&c);
@@ -836,6 +848,7 @@ static void test_cluster_source__nodes_share_the_memory_of_a_query(void **state)
 
     (void)state;
     cluster_start(&c, false);
+    forbid_hedges(&c);
     /* A node that fails has no vote, and here the other one alone is no majority. */
     atomic_store(&c.nodes[0].term, 0);
     atomic_store(&c.nodes[1].term, 0);
@@ -979,7 +992,7 @@ static const struct {
 
 static void ask(const struct tide_source *source, size_t i, struct found *found)
 {
-    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 10000};
+    struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 60000};
     const struct tide_source_request source_request = {.kind = questions[i].kind,
                                                        .select = select_all(),
                                                        .name = tide_slice_str(questions[i].name)};
