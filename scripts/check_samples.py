@@ -24,9 +24,10 @@ def ask(base, query, at):
 
 
 def samples(base, start, end):
-    """Returns {series: {time: value}} for (start, end]."""
-    return {json.dumps(series["metric"], sort_keys=True): dict(series["values"])
-            for series in ask(base, '{__name__!=""}[%dms]' % ((end - start) * 1000), end)}
+    """Returns {series: {time: value}} for (start, end]. The window begins a second earlier, because Prometheus 2 includes a sample
+    exactly at its left border, and Tidemark does not."""
+    return {json.dumps(series["metric"], sort_keys=True): {at: value for at, value in series["values"] if at > start}
+            for series in ask(base, '{__name__!=""}[%dms]' % ((end - start + 1) * 1000), end)}
 
 
 def differences(theirs, ours):
