@@ -1,0 +1,195 @@
+#include "aggregate_private.h"
+
+#include "tide/base/mem.h"
+
+/* Bytes of a label set that an error shows. */
+#define SERIES_SHOWN_BYTES 200
+
+/* The rows of one batch on their way into a table. */
+struct adder {
+    const struct tide__windows *windows;
+    struct tide__range_table *table;
+    struct tide__worker *worker;
+    const struct tide_logs_batch *batch;
+    struct tide__sample sample;
+    struct tide__pane pane; /* These three are those of the previous row. */
+    struct tide__series *series;
+    struct tide__cell *cell;
+};
+
+static enum tide_err fail_for_row(struct tide__worker *worker, const struct tide_logql_row *row)
+{
+    const struct tide_logql_labels labels = tide_logql_runner_labels(worker->runner);
+    struct tide_buf *text = &worker->buffers[0];
+
+    tide_buf_reset(text);
+    tide_labels_print((struct tide_labels){labels.pairs, labels.count}, text);
+    if (text->failed)
+        return TIDE_ERR_NO_MEMORY;
+    return tide_diag_err(
+        &worker->diag, TIDE_ERR_INVALID,
+        "pipeline error: '%.*s' for series: '%.*s'. Skip such lines with | __error__=\"\"",
+        TIDE_SLICE_ARGS(tide_slice_cut_utf8(row->error, SERIES_SHOWN_BYTES / 2)),
+        TIDE_SLICE_ARGS(tide_slice_cut_utf8(tide_buf_view(text), SERIES_SHOWN_BYTES)));
+}
+
+static enum tide_err find_series(struct adder *adder)
+{
+    const struct tide_logql_labels labels = tide_logql_runner_labels(adder->worker->runner);
+    struct tide_buf *key = &adder->worker->buffers[0];
+
+    tide_buf_reset(key);
+    tide_labels_pack((struct tide_labels){labels.pairs, labels.count}, key);
+    if (key->failed)
+        return TIDE_ERR_NO_MEMORY;
+    if (adder->series != NULL && tide_slice_eq(adder->series->node.key, tide_buf_view(key)))
+        return TIDE_OK;
+    adder->cell = NULL;
+    return tide__range_table_series(adder->table, tide_buf_view(key), &adder->series,
+                                    &adder->worker->diag);
+}
+
+static enum tide_err add_row(struct adder *adder, const struct tide_logql_row *row)
+{
+    struct tide__range_table *table = adder->table;
+    const int64_t time_ns = adder->batch->times_ns[row->index];
+    enum tide_err err = TIDE_OK;
+
+    if (row->error.len > 0)
+        return fail_for_row(adder->worker, row);
+    if (time_ns >= adder->pane.to_ns) {
+        adder->pane = tide__pane_at(adder->windows, time_ns);
+        adder->cell = NULL;
+    }
+    if (!row->same_labels || adder->series == NULL)
+        err = find_series(adder);
+    if (err == TIDE_OK && adder->cell == NULL)
+        err = tide__range_table_cell(table, adder->series, adder->pane.number, &adder->cell);
+    if (err != TIDE_OK)
+        return err;
+    adder->sample.value = table->state == TIDE__STATE_BYTES ? (double)row->line.len : row->value;
+    adder->sample.time_ns = time_ns;
+    adder->sample.row = row->index;
+    adder->worker->matches++;
+    return tide__cell_add(adder->cell, table->state, &adder->sample, &table->memory);
+}
+
+static enum tide_err add_rows(struct adder *adder, size_t from, size_t to)
+{
+    struct tide_logql_runner *runner = adder->worker->runner;
+    enum tide_err err = tide_logql_runner_begin(runner, adder->batch, from, to, false);
+
+    while (err == TIDE_OK) {
+        struct tide_logql_row row;
+
+        err = tide_logql_runner_next(runner, &row);
+        if (err == TIDE_OK)
+            err = add_row(adder, &row);
+    }
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
+struct tide__range_table *tide__aggregation_table(struct tide__aggregation *aggregation,
+                                                  unsigned slot, enum tide_err *err)
+{
+    struct tide__range_table *table = &aggregation->tables[slot];
+
+    *err = table->memory.arena != NULL
+               ? TIDE_OK
+               : tide__range_table_init(table, aggregation->leaf.range, &aggregation->windows,
+                                        aggregation->job->limits);
+    return *err == TIDE_OK ? table : NULL;
+}
+
+static enum tide_err take_batch(void *context, struct tide__worker *worker,
+                                const struct tide_logs_batch *batch)
+{
+    struct tide__aggregation *aggregation = context;
+    const struct tide_logs_select *select = &aggregation->job->select;
+    const struct tide__windows *windows = &aggregation->windows;
+    const size_t end = tide__batch_search(batch, select->end_ns);
+    enum tide_err err;
+    struct adder adder = {.windows = windows,
+                          .table = tide__aggregation_table(aggregation, worker->slot, &err),
+                          .worker = worker,
+                          .batch = batch,
+                          .sample.sequence = batch->sequence};
+
+    if (adder.table == NULL)
+        return err;
+    if (tide__state_is_ordered(adder.table->state))
+        adder.sample.stream = tide_labels_fingerprint(batch->stream, 0);
+    for (size_t from = tide__batch_search(batch, select->start_ns), to;
+         err == TIDE_OK && from < end; from = to) {
+        adder.pane = tide__pane_at(windows, batch->times_ns[from]);
+        adder.cell = NULL;
+        /* The entries between windows do not go through the pipeline. */
+        to = windows->range_ns < windows->step_ns ? tide__batch_search(batch, adder.pane.to_ns)
+                                                  : end;
+        if (adder.pane.is_used)
+            err = add_rows(&adder, from, to);
+    }
+    return err == TIDE_OK ? tide__memory_charge(&adder.table->memory, 0) : err;
+}
+
+enum tide_err tide__aggregation_scan(struct tide__aggregation *aggregation, int64_t from_ns,
+                                     int64_t to_ns)
+{
+    struct tide__job *job = aggregation->job;
+
+    if (to_ns <= 0)
+        return TIDE_OK;
+    job->select.start_ns = from_ns > 0 ? from_ns : 0;
+    job->select.end_ns = to_ns;
+    return tide__scan(job, (struct tide__consumer){take_batch, NULL, aggregation});
+}
+
+enum tide_err tide__aggregation_send(struct tide__aggregation *aggregation, struct tide__sink sink)
+{
+    enum tide_err err;
+    struct tide__merge merge = {.table = tide__aggregation_table(aggregation, 0, &err),
+                                .diag = aggregation->job->diag};
+
+    for (unsigned slot = 1; err == TIDE_OK && slot < aggregation->job->threads; slot++) {
+        err = tide__range_table_drain(&aggregation->tables[slot],
+                                      (struct tide__sink){tide__merge_take, &merge});
+        tide__range_table_deinit(&aggregation->tables[slot]);
+    }
+    return err == TIDE_OK ? tide__range_table_drain(merge.table, sink) : err;
+}
+
+void tide__aggregation_clear(struct tide__aggregation *aggregation)
+{
+    for (unsigned slot = 0; slot < aggregation->job->threads; slot++)
+        tide__range_table_deinit(&aggregation->tables[slot]);
+}
+
+static enum tide_err run(struct tide__aggregation *aggregation)
+{
+    struct tide__job *job = aggregation->job;
+    const struct tide__request *request = job->request;
+    const struct tide__leaf *leaf = &aggregation->leaf;
+    const struct tide_logql_output output = {.grouping = leaf->grouping};
+    struct tide__windows *windows = &aggregation->windows;
+    enum tide_err err = tide__windows_init(windows, leaf->range, request->start_ns,
+                                           request->step_ns, request->step_count, job->diag);
+
+    if (err == TIDE_OK)
+        err = tide__scan_compile(job, &leaf->range->log, &output);
+    if (err != TIDE_OK)
+        return err;
+    if (tide__aggregation_is_cacheable(aggregation))
+        return tide__aggregation_run_cached(aggregation);
+    err = tide__aggregation_scan(aggregation, windows->start_ns + 1, windows->end_ns);
+    return err == TIDE_OK ? tide__aggregation_send(aggregation, job->sink) : err;
+}
+
+enum tide_err tide__job_aggregate(struct tide__job *job)
+{
+    struct tide__aggregation aggregation = {.job = job};
+    const enum tide_err err =
+        tide__leaf_of(job->query.root, &aggregation.leaf) ? run(&aggregation) : TIDE_ERR_INTERNAL;
+
+    tide__aggregation_clear(&aggregation);
+    return err;
+}
