@@ -287,6 +287,17 @@ const struct tide_source *member_source(const struct member *member)
     return member->source != NULL ? tide_cluster_source(member->source) : NULL;
 }
 
+struct tide_logs_engine_options member_logs(const struct member *member)
+{
+    struct tide_logs_engine_options options = {.view = member->view};
+
+    if (member->node != NULL) {
+        options.local = node_logs(member->node);
+        options.local_node = node_identity(member->node)->node;
+    }
+    return options;
+}
+
 struct tide_cluster_view *member_view(const struct member *member)
 {
     return member->view;

@@ -6,6 +6,7 @@
 #include "cluster_settings.h"
 
 #include "tide/cluster/view.h"
+#include "tide/logengine/engine.h"
 #include "tide/model/push.h"
 #include "tide/model/source.h"
 #include "tide/object/object.h"
@@ -34,6 +35,8 @@ void member_close(struct member *member);
  * as long as the member. */
 const struct tide_push_sink *member_sink(const struct member *member);
 const struct tide_source *member_source(const struct member *member);
+/* Returns the options of an engine for the logs of the cluster, without its PromQL engine. */
+struct tide_logs_engine_options member_logs(const struct member *member);
 struct tide_cluster_view *member_view(const struct member *member);
 uint64_t member_identity_seed(const struct member *member);
 uint32_t member_shard_count(const struct member *member);

@@ -9,8 +9,11 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/metrics.h"
 #include "tide/ingest/ingest.h"
 #include "tide/ingester/shard_service.h"
+#include "tide/logengine/read_ops.h"
+#include "tide/logingest/logingest.h"
 #include "tide/peerstore/peerstore.h"
 #include "tide/shardrpc/client.h"
 #include "tide/shardrpc/fetch.h"
@@ -50,6 +53,8 @@ struct node {
     struct tide_ingester_readiness readiness;
     struct tide_source heads; /* Reads through the readiness check. */
     struct pushdown *pushdown;
+    struct tide_logs_source logs_source; /* Reads through the readiness check. */
+    struct tide_logs_local logs;
     bool control_started;
     struct tide_alarms *alarms;
     struct tide_ingester *ingester;
@@ -250,12 +255,27 @@ static void report_votes(void *context, struct tide_raft_read_vote_sink sink)
         tide_ingester_votes(ingester, sink);
 }
 
+/* Sets up what evaluates the parts of queries over this node's shards. */
+static enum tide_err open_readers(struct node *self)
+{
+    enum tide_err err;
+
+    self->heads = tide_ingest_source_when_ready(&self->readiness);
+    self->logs_source = tide_logs_ingester_source_when_ready(&self->readiness);
+    err = pushdown_open(self->config, self->cluster_settings, &self->heads, &self->pushdown);
+    if (err == TIDE_OK)
+        self->logs = (struct tide_logs_local){&self->logs_source, pushdown_engine(self->pushdown)};
+    tide_metrics_register("tide_logs_query_");
+    return err;
+}
+
 static enum tide_err serve(struct node *self, struct tide_diag *diag)
 {
     /* A query of years may take seconds. Short ones share the processors with it. */
     const struct tide_read_server_options read = {
         .services[TIDE_SIGNAL_METRICS] = {process_signals()->of[TIDE_SIGNAL_METRICS]->reads,
                                           pushdown_source(self->pushdown)},
+        .services[TIDE_SIGNAL_LOGS] = {&tide_logs_read_ops, &self->logs},
         .votes = report_votes,
         .votes_context = self,
         .threads = 4 * self->config->query_threads};
@@ -377,10 +397,9 @@ enum tide_err node_open(const struct config *config, struct cluster_settings *cl
     self->view = view;
     self->blocks = blocks;
     tide_ingester_readiness_init(&self->readiness, memory_admit);
-    self->heads = tide_ingest_source_when_ready(&self->readiness);
     err = make_control(self, diag);
     if (err == TIDE_OK)
-        err = pushdown_open(config, cluster_settings, &self->heads, &self->pushdown);
+        err = open_readers(self);
     if (err == TIDE_OK)
         err = tide_raft_rpc_new(env, view, receive, self, &self->peers);
     if (err == TIDE_OK)
@@ -438,6 +457,11 @@ const struct tide_ingester_readiness *node_readiness(const struct node *self)
 const struct tide_source *node_source(const struct node *self)
 {
     return pushdown_source(self->pushdown);
+}
+
+struct tide_logs_local node_logs(const struct node *self)
+{
+    return self->logs;
 }
 
 const struct tide_identity *node_identity(const struct node *self)

@@ -7,6 +7,7 @@
 
 #include "tide/cluster/control.h"
 #include "tide/ingester/readiness.h"
+#include "tide/logengine/engine.h"
 #include "tide/object/object.h"
 
 struct node;
@@ -27,6 +28,8 @@ void node_close(struct node *self);
  * subexpressions. A distributor or querier of the same process uses them without RPC. */
 const struct tide_ingester_readiness *node_readiness(const struct node *self);
 const struct tide_source *node_source(const struct node *self);
+/* Returns its logs, for the same purpose. */
+struct tide_logs_local node_logs(const struct node *self);
 const struct tide_identity *node_identity(const struct node *self);
 /* Applies the new map of the view. Threads: any. */
 void node_map_changed(struct node *self);

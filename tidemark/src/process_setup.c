@@ -6,6 +6,7 @@
 #include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/ingest/ingest.h"
+#include "tide/logingest/logingest.h"
 
 /* References the distributor remembers: 16-byte slots, so at most 1 GiB. */
 #define CACHE_SERIES_MAX (32u << 20)
@@ -282,6 +283,18 @@ static enum tide_err make_engine(struct process *process)
     return err;
 }
 
+static enum tide_err make_logs_engine(struct process *process)
+{
+    struct tide_logs_engine_options options = {.local.engine = process->engine};
+
+    if (process->member != NULL)
+        options = member_logs(process->member);
+    else
+        options.local.source = tide_logs_ingester_source(process->ingester);
+    options.promql = process->engine;
+    return tide_logs_engine_new(&options, &process->logs_engine);
+}
+
 static enum tide_err make_querier(struct process *process)
 {
     const struct config *c = process->config;
@@ -321,7 +334,7 @@ static enum tide_err make_backup(struct process *process)
     return tide_backup_api_new(&options, &process->backup);
 }
 
-/* Creates the query engine, and the ruler, which also serves the rules API on queriers. */
+/* Creates the query engines, and the ruler, which also serves the rules API on queriers. */
 static enum tide_err make_reader(struct process *process, struct tide_diag *diag)
 {
     enum tide_err err = make_storage(process);
@@ -330,6 +343,8 @@ static enum tide_err make_reader(struct process *process, struct tide_diag *diag
         err = make_kv(process);
     if (err == TIDE_OK)
         err = make_engine(process);
+    if (err == TIDE_OK)
+        err = make_logs_engine(process);
     return err == TIDE_OK ? process_make_ruler(process, diag) : err;
 }
 

@@ -61,3 +61,8 @@ const struct tide_source *pushdown_source(const struct pushdown *pushdown)
 {
     return tide_pushdown_source(pushdown->parts);
 }
+
+struct tide_engine *pushdown_engine(const struct pushdown *pushdown)
+{
+    return pushdown->engine;
+}

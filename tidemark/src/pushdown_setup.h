@@ -6,7 +6,7 @@
 #include "cluster_settings.h"
 #include "config.h"
 
-#include "tide/model/source.h"
+#include "tide/promql/engine.h"
 
 struct pushdown;
 /* heads: borrowed until close. */
@@ -17,5 +17,7 @@ TIDE_CHECK_RESULT enum tide_err pushdown_open(const struct config *config,
 void pushdown_close(struct pushdown *pushdown); /* NULL is allowed. */
 /* Returns a source that handles pushdown requests, and forwards everything else to the heads. */
 const struct tide_source *pushdown_source(const struct pushdown *pushdown);
+/* Returns its engine, whose threads and results cache also serve queries over logs. */
+struct tide_engine *pushdown_engine(const struct pushdown *pushdown);
 
 #endif

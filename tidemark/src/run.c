@@ -211,6 +211,7 @@ static void stop_all(struct process *process)
     tide_backup_api_free(process->backup);
     memory_reclaimer_remove(process->engine);
     tide_ruler_free(process->ruler);
+    tide_logs_engine_free(process->logs_engine);
     tide_engine_free(process->engine);
     tide_metric_usage_free(process->usage);
     tide_admin_free(process->admin);
