@@ -15,7 +15,7 @@ void tide__labels_deinit(struct tide__label_set *set)
     *set = (struct tide__label_set){0};
 }
 
-size_t tide__labels_bytes(const struct tide__label_set *set)
+size_t tide__label_set_bytes(const struct tide__label_set *set)
 {
     return set->capacity * (sizeof(*set->items) + sizeof(*set->pairs) + 1) +
            set->slot_capacity * sizeof(*set->slots);

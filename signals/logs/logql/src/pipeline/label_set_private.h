@@ -28,7 +28,7 @@ struct tide__label_set {
 };
 
 void tide__labels_deinit(struct tide__label_set *set);
-size_t tide__labels_bytes(const struct tide__label_set *set);
+size_t tide__label_set_bytes(const struct tide__label_set *set);
 /* Leaves only the labels of a stream. Returns false if there is no memory. */
 bool tide__labels_reset(struct tide__label_set *set, struct tide_labels stream);
 /* Returns the label of this name, present or not, or NULL. It is valid until the next addition. */

@@ -47,7 +47,7 @@ void tide_logql_runner_free(struct tide_logql_runner *r)
 
 void tide__runner_check(struct tide_logql_runner *r)
 {
-    const size_t bytes = tide_arena_bytes(r->texts) + tide__labels_bytes(&r->labels) +
+    const size_t bytes = tide_arena_bytes(r->texts) + tide__label_set_bytes(&r->labels) +
                          r->name.capacity + r->text.capacity +
                          (r->templates == NULL ? 0 : tide_template_runner_bytes(r->templates));
 
