@@ -1,1 +1,1 @@
-tide_library(querier DEPS base proto model formats http promql tracing)
+tide_library(querier DEPS base proto model formats http promql logql logengine tracing)

@@ -1,6 +1,6 @@
 /* The bounds of each call: those of the process, or of the tenant if it has its own, and queries of
  * the tenant that are rejected by their text. */
-#include "querier_private.h"
+#include "loki/loki_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/number.h"
@@ -26,6 +26,8 @@ static struct tide_querier_limits bounds_of(struct tide_querier *querier, struct
     bounds.series_max = own_or(own.query_series_max, bounds.series_max);
     bounds.range_max_ms = own.query_range_max_ms;
     bounds.threads_max = own.query_threads;
+    bounds.entries_max = own.logs_query_entries_max;
+    bounds.tails_max = own.logs_tails_max;
     return bounds;
 }
 
@@ -50,6 +52,8 @@ struct tide_querier_limits tide__tenant_query_limits(struct tide_querier *querie
         lower(&bounds.memory_bytes_max, other.memory_bytes_max);
         lower(&bounds.samples_max, other.samples_max);
         lower(&bounds.series_max, other.series_max);
+        lower(&bounds.entries_max, other.entries_max);
+        lower(&bounds.tails_max, other.tails_max);
         lower(&range_ms, (uint64_t)other.range_max_ms);
         lower(&threads, other.threads_max);
         bounds.range_max_ms = (int64_t)range_ms;
@@ -158,8 +162,7 @@ enum tide_err tide__range_check(struct call *call, int64_t range_ms)
                          range, max);
 }
 
-/* Checks one textual form of the query. */
-static enum tide_err check_text(struct call *call, struct tide_slice text)
+enum tide_err tide__blocked_check(struct call *call, struct tide_slice text)
 {
     struct tide_slice tenants = call->tenant, tenant;
     struct tide_diag pattern = {{0}};
@@ -177,7 +180,7 @@ static enum tide_err check_text(struct call *call, struct tide_slice text)
     return TIDE_OK;
 }
 
-static bool blocks_some(const struct call *call)
+bool tide__blocks_some(const struct call *call)
 {
     struct tide_slice tenants = call->tenant, tenant;
     bool some = false;
@@ -187,13 +190,27 @@ static bool blocks_some(const struct call *call)
     return some;
 }
 
+/* Checks the arguments of logql() as if they were queries of their own. */
+static enum tide_err check_logql(struct call *call, const struct tide_expr *expr, bool is_argument)
+{
+    const struct tide_expr *child;
+    enum tide_err err = TIDE_OK;
+
+    if (is_argument && expr->kind == TIDE_EXPR_STRING)
+        return tide__loki_admit(call, &(struct tide_logs_params){.expr = expr->u.string}, false);
+    is_argument |= expr->kind == TIDE_EXPR_CALL && expr->u.call.fn == TIDE_FN_LOGQL;
+    for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++)
+        err = check_logql(call, child, is_argument);
+    return err;
+}
+
 enum tide_err tide__query_admit(struct call *call, const struct tide_engine_params *params)
 {
     const struct tide_promql_times times = {params->start_ms,
                                             params->instant ? params->start_ms : params->end_ms,
                                             params->instant ? 0 : params->step_ms};
     const int64_t span_ms = times.end_ms - times.start_ms; /* Times have 62 bits. */
-    const bool blocks = blocks_some(call);
+    const bool blocks = tide__blocks_some(call);
     struct tide_arena *arena;
     struct tide_buf text = {0};
     struct tide_promql query;
@@ -208,15 +225,17 @@ enum tide_err tide__query_admit(struct call *call, const struct tide_engine_para
     if (tide_promql_parse_within(params->expr, &call->limits, arena, &query, NULL) == TIDE_OK) {
         if (tide_promql_resolve(&query, &times, NULL) == TIDE_OK)
             err = tide__range_check(call, longer(span_ms, window_of(query.root)));
+        if (err == TIDE_OK)
+            err = check_logql(call, query.root, false);
         if (err == TIDE_OK && blocks) {
             /* So blanks and the order of clauses make no difference. */
             tide_promql_print(query.root, &text);
             err = tide_buf_ok(&text);
         }
         if (err == TIDE_OK && blocks)
-            err = check_text(call, tide_buf_view(&text));
+            err = tide__blocked_check(call, tide_buf_view(&text));
         if (err == TIDE_OK && blocks)
-            err = check_text(call, params->expr);
+            err = tide__blocked_check(call, params->expr);
         tide_promql_release(&query);
     }
     tide_buf_deinit(&text);

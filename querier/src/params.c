@@ -5,6 +5,9 @@
 
 #include <math.h>
 
+/* Same as Prometheus, so that a dashboard which works there works here. */
+#define RANGE_POINTS_MAX 11000
+
 enum tide_err tide__param_time(struct call *call, const char *name, bool required,
                                int64_t fallback_ms, int64_t *out_ms)
 {
@@ -69,6 +72,19 @@ enum tide_err tide__param_duration(struct call *call, const char *name, bool req
                          "invalid parameter \"%s\": cannot parse \"%.*s\" to a valid duration%s",
                          name, (int)(text.len > 100 ? 100 : text.len), (const char *)text.ptr,
                          err == TIDE_ERR_LIMIT ? ". It overflows int64" : "");
+}
+
+enum tide_err tide__step_check(struct call *call, int64_t range_ms, int64_t step_ms)
+{
+    if (step_ms <= 0)
+        return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
+                             "invalid parameter \"step\": zero or negative query resolution step "
+                             "widths are not accepted. Try a positive integer");
+    if (range_ms / step_ms > RANGE_POINTS_MAX)
+        return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
+                             "exceeded maximum resolution of 11,000 points per timeseries. Try "
+                             "decreasing the query resolution (?step=XX)");
+    return TIDE_OK;
 }
 
 enum tide_err tide__param_query(struct call *call, struct tide_promql *out)

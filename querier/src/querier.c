@@ -5,9 +5,6 @@
 #include "tide/base/mem.h"
 #include "tide/model/tenant_federation.h"
 
-/* Largest form with a query. A query may have 1 MiB, which percent-encoding makes up to 3 MiB. */
-#define FORM_BYTES_MAX (4u << 20)
-
 enum tide_err tide_querier_new(const struct tide_querier_options *options,
                                struct tide_querier **out)
 {
@@ -129,14 +126,16 @@ size_t tide_querier_routes(struct tide_querier *querier,
     };
     const size_t count = sizeof(table) / sizeof(table[0]);
 
-    _Static_assert(sizeof(table) / sizeof(table[0]) <= TIDE_QUERIER_ROUTES_MAX, "too many routes");
+    _Static_assert(sizeof(table) / sizeof(table[0]) + TIDE__LOKI_ROUTES_MAX <=
+                       TIDE_QUERIER_ROUTES_MAX,
+                   "too many routes");
     for (size_t i = 0; i < count; i++)
         routes[i] = (struct tide_http_route){.methods = table[i].methods,
                                              .path = table[i].path,
                                              .needs = table[i].needs,
                                              .pool = table[i].pool,
-                                             .body_bytes_max = FORM_BYTES_MAX,
+                                             .body_bytes_max = TIDE__FORM_BYTES_MAX,
                                              .handler = table[i].handler,
                                              .context = querier};
-    return count;
+    return count + (querier->options.logs == NULL ? 0 : tide__loki_routes(querier, &routes[count]));
 }

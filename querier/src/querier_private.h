@@ -18,6 +18,9 @@
 
 #include <pthread.h>
 
+/* Largest form with a query. A query may have 1 MiB, which percent-encoding makes up to 3 MiB. */
+#define TIDE__FORM_BYTES_MAX (4u << 20)
+
 struct call;
 struct share;
 struct tide_top_k;
@@ -34,6 +37,7 @@ struct tide_querier {
     pthread_mutex_t
         share_lock; /* Guards the fields below, and the fields of each share except its budget. */
     struct tide_map shares;
+    uint64_t busy_shares; /* Those with running calls. */
 
     pthread_mutex_t top_queries_lock; /* Guards the next field. */
     struct tide_top_k *top_queries;   /* See top_queries.c. */
@@ -97,10 +101,15 @@ TIDE_CHECK_RESULT enum tide_err tide__query_begin(struct call *call, struct tide
 struct tide_querier_limits tide__process_limits(struct tide_querier *querier);
 /* Frees the memory of a call, after its response was sent. */
 void tide__call_finish(struct call *call);
-/* Responds with the error envelope: call->diag, or the error's own text. */
+/* Responds with call->diag, or the error's own text: in the error envelope, or as plain text in
+ * Loki's API. */
 void tide__call_fail(struct call *call, enum tide_err err);
 /* Does the same for a request that has no call. */
 void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const char *message);
+/* Explains in call->diag why an engine has failed with `diag`, and returns the error for the
+ * response. */
+enum tide_err tide__evaluation_error(struct call *call, enum tide_err err,
+                                     const struct tide_diag *diag);
 /* Charges the growth of the call's arena. Errors: TIDE_ERR_LIMIT, explained in call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__call_charge(struct call *call);
 /* Grows a list that lives as long as the call by tide_mem_grow(), and charges it. Errors: as above,
@@ -129,6 +138,10 @@ void tide__limits_explain(struct call *call);
 /* Checks the length of the time range that a call reads. Errors: TIDE_ERR_LIMIT, explained in
  * call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__range_check(struct call *call, int64_t range_ms);
+/* Returns whether the tenant has blocked queries. */
+bool tide__blocks_some(const struct call *call);
+/* Checks one textual form of a query against them. Errors: as above. */
+TIDE_CHECK_RESULT enum tide_err tide__blocked_check(struct call *call, struct tide_slice text);
 /* Checks the time range, and whether the tenant's configuration rejects the query because of its
  * text. */
 TIDE_CHECK_RESULT enum tide_err tide__query_admit(struct call *call,
@@ -192,8 +205,15 @@ TIDE_CHECK_RESULT enum tide_err tide__share_enter(struct tide_querier *querier,
 void tide__share_leave(struct tide_querier *querier, struct share *share);
 /* Returns the budget of all calls of the tenant; that of the querier is above it. */
 struct tide_query_budget *tide__share_budget(struct share *share);
+/* Counts a live tail of the tenant, which keeps the share until it is removed. Returns false if
+ * there are tails_max already; 0 is no limit. */
+TIDE_CHECK_RESULT bool tide__share_add_tail(struct tide_querier *querier, struct share *share,
+                                            uint64_t tails_max);
+void tide__share_remove_tail(struct tide_querier *querier, struct share *share);
 /* Returns how many threads a query that begins now may use. */
 unsigned tide__share_threads(struct tide_querier *querier);
+/* Does the same within the limit of the call's tenant. */
+unsigned tide__call_threads(struct call *call);
 
 /* ---- params.c ---- */
 
@@ -205,6 +225,9 @@ TIDE_CHECK_RESULT enum tide_err tide__param_time(struct call *call, const char *
 TIDE_CHECK_RESULT enum tide_err tide__param_duration(struct call *call, const char *name,
                                                      bool required, int64_t fallback_ms,
                                                      int64_t *out_ms);
+/* Checks the step of a range query. Errors: TIDE_ERR_INVALID, explained in call->diag. */
+TIDE_CHECK_RESULT enum tide_err tide__step_check(struct call *call, int64_t range_ms,
+                                                 int64_t step_ms);
 /* Parses the query, which the caller releases even after an error. Errors: those of
  * tide_promql_parse_within(), explained in call->diag. */
 TIDE_CHECK_RESULT enum tide_err tide__param_query(struct call *call, struct tide_promql *out);
@@ -226,6 +249,8 @@ struct response {
 };
 
 void tide__response_begin(struct response *response, struct call *call);
+/* Begins a response that is an object without this envelope. */
+void tide__response_begin_bare(struct response *response, struct call *call);
 /* Sends what was written if enough is buffered. Called between items. */
 void tide__response_flush(struct response *response);
 /* Ends the response. Warnings and infos may be NULL with count 0. */
@@ -239,6 +264,19 @@ void tide__respond_object(struct tide_querier *querier, struct tide_http_exchang
 void tide__response_count(bool complete);
 /* Writes {"a":"b",…}. */
 void tide__json_labels(struct tide_json *json, struct tide_labels labels);
+
+/* ---- prometheus/query.c ---- */
+
+/* Writes the fields resultType and result, with the first series_count series. */
+void tide__write_result(struct response *response, const struct tide_engine_result *result,
+                        size_t series_count);
+
+/* ---- loki/request.c ---- */
+
+#define TIDE__LOKI_ROUTES_MAX 16
+/* Writes the routes of Loki's API and returns their number. */
+size_t tide__loki_routes(struct tide_querier *querier,
+                         struct tide_http_route routes[TIDE__LOKI_ROUTES_MAX]);
 
 /* ---- query_stats.c ---- */
 

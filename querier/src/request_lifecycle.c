@@ -17,11 +17,30 @@ TIDE_COUNTER(responses_failed, "tide_querier_requests_total", "outcome=\"failed\
 
 /* ---- Errors ---- */
 
+/* Responds as Loki does: with plain text, and with its statuses. */
+static void respond_loki_error(struct tide_http_exchange *x, enum tide_err err, const char *message)
+{
+    const int status = tide_http_api_status(err);
+    struct tide_buf body = {0};
+
+    tide_buf_printf(&body, "%s\n", message[0] != '\0' ? message : tide_err_text(err));
+    tide_http_add_header(x, "X-Content-Type-Options", "nosniff");
+    tide_http_respond(x,
+                      err == TIDE_ERR_TIMEOUT    ? 504
+                      : err == TIDE_ERR_CANCELED ? 499
+                      : status == 422            ? 400
+                                                 : status,
+                      "text/plain; charset=utf-8", &body);
+}
+
 void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const char *message)
 {
     /* Counted first, so that the client finds its request in the metrics. */
     tide_metric_add(tide_http_api_status(err) < 500 ? &responses_bad : &responses_failed, 1);
-    tide_http_api_respond_error(x, err, message);
+    if (tide_slice_starts(tide_http_path(x), TIDE_SLICE("/loki/")))
+        respond_loki_error(x, err, message);
+    else
+        tide_http_api_respond_error(x, err, message);
 }
 
 void tide__call_fail(struct call *call, enum tide_err err)
@@ -30,6 +49,24 @@ void tide__call_fail(struct call *call, enum tide_err err)
         tide__limits_explain(call);
     call->failed = true;
     tide__respond_error(call->x, err, call->diag.text);
+}
+
+enum tide_err tide__evaluation_error(struct call *call, enum tide_err err,
+                                     const struct tide_diag *diag)
+{
+    /* The query is too large; the machine has memory. */
+    if (err == TIDE_ERR_NO_MEMORY && atomic_load(&call->limits.refused_bytes) > 0)
+        err = TIDE_ERR_LIMIT;
+    if (err == TIDE_ERR_TIMEOUT)
+        return tide_diag_err(&call->diag, err, "query timed out in expression evaluation");
+    if (err == TIDE_ERR_CANCELED)
+        return tide_diag_err(&call->diag, err, "query was canceled in expression evaluation");
+    if (call->diag.text[0] != '\0') /* The querier's own code has explained it. */
+        return err;
+    call->diag = *diag;
+    if (err == TIDE_ERR_LIMIT)
+        tide__call_explain_memory(call);
+    return err;
 }
 
 enum tide_err tide__call_over_memory(struct call *call)
@@ -176,11 +213,16 @@ void tide__call_finish(struct call *call)
 
 /* ---- Success ---- */
 
-void tide__response_begin(struct response *response, struct call *call)
+void tide__response_begin_bare(struct response *response, struct call *call)
 {
     *response = (struct response){.call = call};
     response->json = tide_json(&response->buf);
     tide_json_object_begin(&response->json);
+}
+
+void tide__response_begin(struct response *response, struct call *call)
+{
+    tide__response_begin_bare(response, call);
     tide_json_field_str(&response->json, "status", "success");
     tide_json_key_str(&response->json, "data");
 }

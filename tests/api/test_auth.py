@@ -126,7 +126,7 @@ class Rights(Folder):
         routes = tide.request("GET", "/api/v1/status/routes", headers=basic("root")).json()["data"]
         self.assertGreater(len(routes), 60)
         public = [route["path"] for route in routes if route["permission"] == "nothing"]
-        self.assertEqual(sorted(public), ["/-/healthy", "/-/ready", "/health", "/ping"])
+        self.assertEqual(sorted(public), ["/-/healthy", "/-/ready", "/health", "/ping", "/ready"])
         for route in routes:
             path = route["path"].replace("**", "job/x").replace("*", "x")
             for method in route["methods"].split(","):

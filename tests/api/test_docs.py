@@ -147,6 +147,10 @@ class Docs(unittest.TestCase):
             with self.subTest(path=path):
                 self.assertTrue("`%s`" % path in text, "not in docs/api.md")
 
+    def test_the_paths_of_the_api_for_logs_are_documented(self):
+        paths = re.findall(r'\{"[A-Z,]+",\s*"(/[^"]*)"', (ROOT / "querier/src/loki/request.c").read_text(encoding="utf-8"))
+        self.assertEqual(set(paths), set(re.findall(r"`(/loki/api/v1/[^` ]+)`", page("logs/api.md"))))
+
     def test_every_path_of_api_md_is_served(self):
         paths = set(re.findall(r"`(/[^` ]*)`", page("api.md").split("## Writing")[0]))
         with Tidemark() as tide:

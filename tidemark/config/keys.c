@@ -359,6 +359,16 @@ static const struct config_key keys[] = {
      .help = "Gives each entry the structured metadata `detected_level`, as Loki does. All "
              "distributors of a cluster should agree."},
 
+    /* ---- logs: queries ---- */
+
+    {"logs.max_entries_limit_per_query", CONFIG_INTEGER, LIMIT(logs_query_entries_max), "5000",
+     SHARED,
+     .help = "The highest `limit` that a log query may have.",
+     .tenant = "max_entries_limit_per_query", .min = 1, .max = 1000000},
+    {"logs.max_concurrent_tail_requests", CONFIG_INTEGER, LIMIT(logs_tails_max), "10", SHARED,
+     .help = "The maximum number of live tails of a tenant in each querier. 0 means no limit.",
+     .tenant = "max_concurrent_tail_requests"},
+
     /* ---- logs: storage ---- */
 
     {"logs.retention", CONFIG_RETENTION, AT(defaults.retention.logs.time_ms), NULL, SHARED,

@@ -297,6 +297,9 @@ static size_t add_admin_routes(struct process *process, struct tide_http_route *
          handle_healthy, NULL},
         {"GET,HEAD", "/-/ready", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
          handle_ready, process},
+        /* The path of Loki and Mimir. */
+        {"GET,HEAD", "/ready", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
+         handle_ready, process},
         {"POST,PUT", "/-/reload", TIDE_HTTP_ADMIN_ALL, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
          handle_reload, process},
         {"GET", "/metrics", TIDE_HTTP_READ_ALL, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
@@ -423,7 +426,8 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         .tenant_required = c->http_tenant_required,
         .origins = c->http_cors_origins,
         .not_found = others == NULL ? NULL : not_found.text,
-        .error_body = tide_http_api_error_body};
+        .error_body = tide_http_api_error_body,
+        .plain_errors_prefix = "/loki/"};
 
     if (others != NULL)
         tide_diag_set(&not_found, "not found: this process only has the role %s. Send %s",

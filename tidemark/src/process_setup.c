@@ -301,6 +301,7 @@ static enum tide_err make_querier(struct process *process)
     const struct tide_querier_options options = {
         .engine = process->engine,
         .source = process->source,
+        .logs = process->logs_engine,
         .tenant = tide_tenants_of,
         .tokens = {process->identity_seed, process->shard_count},
         .bounds = process_query_limits(c),

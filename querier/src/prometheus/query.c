@@ -12,9 +12,6 @@ TIDE_HISTOGRAM_SECONDS(range_seconds, "tide_querier_query_duration_seconds", "ki
                        "Duration of query evaluation, excluding sending the response.");
 TIDE_COUNTER(samples_read, "tide_querier_samples_read_total", "", "Samples that queries read.");
 
-/* Same as Prometheus, so that a dashboard which works there works here. */
-#define RANGE_POINTS_MAX 11000
-
 static bool is_histogram(const struct tide_result_series *series, size_t i)
 {
     return series->histograms != NULL && series->histograms[i] != NULL;
@@ -73,31 +70,15 @@ static void write_series(struct response *response, const struct tide_result_ser
     tide_json_object_end(json);
 }
 
-/* A query and how long it took. */
-struct run {
-    struct tide_engine_params params;
-    uint64_t limit; /* Most series in the response. 0: all. */
-    int64_t queue_ns, eval_ns;
-};
-
-static void write_result(struct call *call, const struct tide_engine_result *result,
-                         const struct run *run)
+void tide__write_result(struct response *response, const struct tide_engine_result *result,
+                        size_t series_count)
 {
     static const char *const types[] = {[TIDE_RESULT_SCALAR] = "scalar",
                                         [TIDE_RESULT_STRING] = "string",
                                         [TIDE_RESULT_VECTOR] = "vector",
                                         [TIDE_RESULT_MATRIX] = "matrix"};
-    static const struct tide_slice truncated = {(const uint8_t *)"results truncated due to limit",
-                                                30};
-    const size_t count = run->limit > 0 && run->limit < result->series_count ? (size_t)run->limit
-                                                                             : result->series_count;
-    const struct tide_slice *warnings = result->warnings;
-    size_t warning_count = result->warning_count;
-    struct response response;
-    struct tide_json *json = &response.json;
+    struct tide_json *json = &response->json;
 
-    tide__response_begin(&response, call);
-    tide_json_object_begin(json);
     tide_json_field_str(json, "resultType", types[result->kind]);
     tide_json_key_str(json, "result");
     if (result->kind == TIDE_RESULT_SCALAR) {
@@ -109,12 +90,36 @@ static void write_result(struct call *call, const struct tide_engine_result *res
         tide_json_array_end(json);
     } else {
         tide_json_array_begin(json);
-        for (size_t i = 0; i < count; i++) {
-            write_series(&response, &result->series[i], result->kind == TIDE_RESULT_MATRIX);
-            tide__response_flush(&response);
+        for (size_t i = 0; i < series_count; i++) {
+            write_series(response, &result->series[i], result->kind == TIDE_RESULT_MATRIX);
+            tide__response_flush(response);
         }
         tide_json_array_end(json);
     }
+}
+
+/* A query and how long it took. */
+struct run {
+    struct tide_engine_params params;
+    uint64_t limit; /* Most series in the response. 0: all. */
+    int64_t queue_ns, eval_ns;
+};
+
+static void write_result(struct call *call, const struct tide_engine_result *result,
+                         const struct run *run)
+{
+    static const struct tide_slice truncated = {(const uint8_t *)"results truncated due to limit",
+                                                30};
+    const size_t count = run->limit > 0 && run->limit < result->series_count ? (size_t)run->limit
+                                                                             : result->series_count;
+    const struct tide_slice *warnings = result->warnings;
+    size_t warning_count = result->warning_count;
+    struct response response;
+    struct tide_json *json = &response.json;
+
+    tide__response_begin(&response, call);
+    tide_json_object_begin(json);
+    tide__write_result(&response, result, count);
     if (run->params.wants_sample_stats)
         tide__write_stats(&response, &run->params, &result->stats, run->queue_ns, run->eval_ns);
     tide_json_object_end(json);
@@ -160,9 +165,7 @@ static void evaluate(struct call *call, struct run *run)
     enum tide_err err;
 
     params->tenant = call->tenant;
-    params->threads_max = tide__share_threads(call->querier);
-    if (call->bounds.threads_max > 0 && call->bounds.threads_max < params->threads_max)
-        params->threads_max = call->bounds.threads_max;
+    params->threads_max = tide__call_threads(call);
     do {
         diag.text[0] = '\0';
         err = tide_engine_query(call->querier->options.engine, params,
@@ -171,21 +174,10 @@ static void evaluate(struct call *call, struct run *run)
     run->eval_ns = tide_clock_mono_ns() - start_ns;
     tide_metric_observe(params->instant ? &instant_seconds : &range_seconds,
                         (double)run->eval_ns / 1e9);
-    /* The query is too large; the machine has memory. */
-    if (err == TIDE_ERR_NO_MEMORY && atomic_load(&call->limits.refused_bytes) > 0)
-        err = TIDE_ERR_LIMIT;
+    if (err == TIDE_ERR_INVALID)
+        tide_diag_set(&call->diag, "invalid parameter \"query\": %s", diag.text);
     if (err != TIDE_OK) {
-        if (err == TIDE_ERR_INVALID)
-            tide_diag_set(&call->diag, "invalid parameter \"query\": %s", diag.text);
-        else if (err == TIDE_ERR_TIMEOUT)
-            tide_diag_set(&call->diag, "query timed out in expression evaluation");
-        else if (err == TIDE_ERR_CANCELED)
-            tide_diag_set(&call->diag, "query was canceled in expression evaluation");
-        else
-            call->diag = diag;
-        if (err == TIDE_ERR_LIMIT)
-            tide__call_explain_memory(call);
-        tide__call_fail(call, err);
+        tide__call_fail(call, tide__evaluation_error(call, err, &diag));
         return;
     }
     if (params->explains) {
@@ -249,16 +241,8 @@ static enum tide_err range_params(struct call *call, struct tide_engine_params *
                           "invalid parameter \"end\": end timestamp must not be before start time");
     if (err == TIDE_OK)
         err = tide__param_duration(call, "step", true, 0, &params->step_ms);
-    if (err == TIDE_OK && params->step_ms <= 0)
-        err = tide_diag_err(&call->diag, TIDE_ERR_INVALID,
-                            "invalid parameter \"step\": zero or negative query resolution step "
-                            "widths are not accepted. "
-                            "Try a positive integer");
-    if (err == TIDE_OK && (params->end_ms - params->start_ms) / params->step_ms > RANGE_POINTS_MAX)
-        err = tide_diag_err(
-            &call->diag, TIDE_ERR_INVALID,
-            "exceeded maximum resolution of 11,000 points per timeseries. Try decreasing the query "
-            "resolution (?step=XX)");
+    if (err == TIDE_OK)
+        err = tide__step_check(call, params->end_ms - params->start_ms, params->step_ms);
     return err;
 }
 

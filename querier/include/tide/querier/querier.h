@@ -1,6 +1,6 @@
 /* The querier serves the reading part of the Prometheus HTTP API with a query engine and a series
- * source. Source: Prometheus documentation, "HTTP API"; the endpoints that Grafana uses are in
- * docs/api.md. */
+ * source, and that of Loki's API with an engine for logs. Source: Prometheus documentation, "HTTP
+ * API"; the endpoints that Grafana uses are in docs/api.md and docs/logs/api.md. */
 #ifndef TIDE_QUERIER_QUERIER_H
 #define TIDE_QUERIER_QUERIER_H
 
@@ -12,6 +12,7 @@
 #include "tide/tenant/limits.h"
 #include "tide/tenant/usage.h"
 
+struct tide_logs_engine;
 struct tide_querier;
 
 /* Calls for operators. All of them block. Deadlines are times of tide_clock_mono_ms(). */
@@ -62,14 +63,17 @@ struct tide_querier_limits {
     uint64_t samples_max;      /* 0: none. */
     uint64_t series_max;       /* 0: none. */
     int64_t slow_ms;           /* Queries that take longer are logged. 0: none. */
-    /* Only tenants have these two, by their own limits (tide/tenant/limits.h). 0: none. */
+    /* Only tenants have the following, by their own limits (tide/tenant/limits.h). 0: none. */
     int64_t range_max_ms;
     uint32_t threads_max;
+    uint64_t entries_max; /* The highest limit of a log query. */
+    uint64_t tails_max;   /* Live tails in this process. */
 };
 
 struct tide_querier_options {
     struct tide_engine *engine; /* Borrowed until free, like source. */
     const struct tide_source *source;
+    struct tide_logs_engine *logs; /* Borrowed until free. NULL: Loki's API is not served. */
     /* Returns the tenant of a request. Errors: TIDE_ERR_INVALID with diag. */
     enum tide_err (*tenant)(const struct tide_http_exchange *x, struct tide_slice *out,
                             struct tide_diag *diag);
@@ -94,7 +98,7 @@ void tide_querier_free(struct tide_querier *querier); /* The HTTP server must ha
 void tide_querier_limits_set(struct tide_querier *querier,
                              const struct tide_querier_limits *bounds);
 
-#define TIDE_QUERIER_ROUTES_MAX 44
+#define TIDE_QUERIER_ROUTES_MAX 60
 /* Writes the querier's routes and returns their number. */
 size_t tide_querier_routes(struct tide_querier *querier,
                            struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX]);

@@ -86,6 +86,12 @@ void tide_logs_tail_free(struct tide_logs_tail *tail)
     tide_mem_free(tail);
 }
 
+size_t tide_logs_tail_bytes(const struct tide_logs_tail *tail)
+{
+    return tide_arena_bytes(tail->arena) + tide_map_bytes(&tail->seen) +
+           tail->seen.count * (sizeof(struct seen) + sizeof(uint64_t));
+}
+
 static void forget(struct tide_logs_tail *tail, struct seen *seen)
 {
     tide_map_remove(&tail->seen, &seen->node);

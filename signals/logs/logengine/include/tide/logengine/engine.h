@@ -172,6 +172,8 @@ TIDE_CHECK_RESULT enum tide_err tide_logs_tail_new(struct tide_logs_engine *engi
                                                    struct tide_logs_tail **out,
                                                    struct tide_diag *diag);
 void tide_logs_tail_free(struct tide_logs_tail *tail); /* NULL is allowed. */
+/* Returns the memory that a tail keeps between polls, in bytes. No limits are charged for it. */
+size_t tide_logs_tail_bytes(const struct tide_logs_tail *tail);
 /* Sets `hits`, the oldest first. The first poll returns the newest `limit` entries from start_ns
  * on. Later ones return the entries from start_ns on that have arrived since, however late, and
  * each of them once. A burst may take several polls: *more is then set, and the caller need not

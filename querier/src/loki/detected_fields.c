@@ -1,0 +1,214 @@
+/* The endpoints detected_fields and detected_field/NAME/values: the structured metadata of the
+ * newest entries of a query, and what the parsers json and logfmt find in their lines. */
+#include "loki_private.h"
+
+#include "tide/base/number.h"
+#include "tide/base/units.h"
+#include "tide/logql/pipeline.h"
+
+#define FIELDS_DEFAULT 1000
+
+/* In the order in which they are tried. */
+enum parser { JSON, LOGFMT, PARSERS, NO_PARSER = PARSERS };
+static const char *const parser_names[PARSERS] = {"json", "logfmt"};
+
+struct field {
+    struct tide_label pair;
+    enum parser parser;
+};
+
+struct detector {
+    struct list fields;
+    struct tide_slice wanted; /* The name of the only field that is kept; empty: all. */
+    struct tide_logql_runner *runners[PARSERS];
+    struct tide_buf line; /* As a batch has it. */
+};
+
+/* ---- Finding fields ---- */
+
+static enum tide_err start_runners(struct detector *d)
+{
+    /* Pipelines only read their stages. */
+    static struct tide_logql_stage stages[PARSERS] = {{.kind = TIDE_LOGQL_JSON},
+                                                      {.kind = TIDE_LOGQL_LOGFMT}};
+    struct call *call = d->fields.call;
+    enum tide_err err = TIDE_OK;
+
+    for (int p = 0; p < PARSERS && err == TIDE_OK; p++) {
+        const struct tide_logql_log log = {.stages = &stages[p], .stage_count = 1};
+        const struct tide_logql_pipeline *pipeline;
+
+        err = tide_logql_pipeline_new(&log, &TIDE_LOGQL_OUTPUT_ALL, call->arena, &pipeline);
+        if (err == TIDE_OK)
+            err = tide_logql_runner_new(pipeline, &call->limits, &d->runners[p]);
+    }
+    return err;
+}
+
+static void add_field(struct detector *d, struct tide_label pair, enum parser parser)
+{
+    if (tide_slice_starts(pair.name, TIDE_SLICE("__error")) ||
+        (d->wanted.len > 0 && !tide_slice_eq(pair.name, d->wanted)))
+        return;
+    pair.name = tide__list_text(&d->fields, pair.name);
+    pair.value = tide__list_text(&d->fields, pair.value);
+    (void)tide__list_add(&d->fields, &(struct field){pair, parser});
+}
+
+/* Adds the fields that a parser finds in a batch of one line. Returns TIDE_END if the line has
+ * another format. */
+static enum tide_err parse(struct detector *d, enum parser parser,
+                           const struct tide_logs_batch *batch)
+{
+    struct tide_logql_runner *runner = d->runners[parser];
+    struct tide_logql_labels labels;
+    struct tide_logql_row row;
+    enum tide_err err = tide_logql_runner_begin(runner, batch, 0, 1, false);
+
+    if (err == TIDE_OK)
+        err = tide_logql_runner_next(runner, &row);
+    if (err != TIDE_OK || row.error.len > 0)
+        return err == TIDE_OK ? TIDE_END : err;
+    labels = tide_logql_runner_labels(runner);
+    for (size_t i = 0; i < labels.count; i++)
+        if (labels.categories[i] == TIDE_LOGQL_PARSED)
+            add_field(d, labels.pairs[i], parser);
+    return TIDE_OK;
+}
+
+static enum tide_err detect(struct detector *d, const struct tide_logs_hit *hit)
+{
+    static const uint8_t end[1 + TIDE_LOGS_PADDING] = {'\n'};
+    const uint32_t offsets[2] = {0, (uint32_t)hit->line.len + 1};
+    struct tide_logs_batch batch = {
+        .stream = hit->stream, .count = 1, .times_ns = &hit->time_ns, .line_offsets = offsets};
+    enum tide_err err = TIDE_END;
+
+    for (size_t i = 0; i < hit->metadata.count; i++)
+        add_field(d, hit->metadata.pairs[i], NO_PARSER);
+    for (size_t i = 0; i < hit->parsed.count; i++)
+        add_field(d, hit->parsed.pairs[i], NO_PARSER);
+    d->line.len = 0;
+    tide_buf_slice(&d->line, hit->line);
+    tide_buf_add(&d->line, end, sizeof(end));
+    if (d->line.failed)
+        return TIDE_ERR_NO_MEMORY;
+    batch.lines = d->line.ptr;
+    for (int p = 0; p < PARSERS && err == TIDE_END; p++)
+        err = parse(d, (enum parser)p, &batch);
+    return err == TIDE_OK || err == TIDE_END ? d->fields.err : err;
+}
+
+static int compare_fields(const void *a, const void *b)
+{
+    const struct field *x = a, *y = b;
+    const int order = tide_slice_cmp(x->pair.name, y->pair.name);
+
+    return order != 0 ? order : tide_slice_cmp(x->pair.value, y->pair.value);
+}
+
+/* ---- The response ---- */
+
+/* Of the types that all values of a field have, the first counts. */
+static const char *const type_names[] = {"int", "float", "boolean", "duration", "bytes", "string"};
+
+/* Returns a bit for each type that a value has. */
+static unsigned types_of(struct tide_slice value)
+{
+    int64_t integer;
+    uint64_t bytes;
+    double number;
+    bool boolean;
+
+    return (tide_number_parse_i64(value, &integer) ? 1u : 0) |
+           (tide_units_parse_number(value, &number) ? 2u : 0) |
+           (tide_http_api_parse_bool(value, &boolean) ? 4u : 0) |
+           (tide_units_parse_duration(value, &integer) ? 8u : 0) |
+           (tide_units_parse_bytes(value, &bytes) ? 16u : 0) | 32u;
+}
+
+/* Writes the first field of a sorted list, and returns how many items it has. */
+static size_t write_field(struct tide_json *json, const struct field *fields, size_t count)
+{
+    unsigned types = ~0u, parsers = 0;
+    uint64_t cardinality = 0;
+    size_t i = 0;
+
+    for (; i < count && tide_slice_eq(fields[i].pair.name, fields[0].pair.name); i++) {
+        parsers |= 1u << fields[i].parser;
+        if (i == 0 || compare_fields(&fields[i - 1], &fields[i]) != 0) {
+            types &= types_of(fields[i].pair.value);
+            cardinality++;
+        }
+    }
+    tide_json_object_begin(json);
+    tide_json_field_string(json, "label", fields[0].pair.name);
+    tide_json_field_str(json, "type", type_names[__builtin_ctz(types)]);
+    tide_json_field_u64(json, "cardinality", cardinality);
+    tide_json_key_str(json, "parsers");
+    if (parsers == 1u << NO_PARSER) {
+        tide_json_null(json);
+    } else {
+        tide_json_array_begin(json);
+        for (int p = 0; p < PARSERS; p++)
+            if (parsers & 1u << p)
+                tide_json_str(json, parser_names[p]);
+        tide_json_array_end(json);
+    }
+    tide_json_object_end(json);
+    return i;
+}
+
+static void respond(struct detector *d, uint32_t limit)
+{
+    const bool lists_values = d->wanted.len > 0;
+    const struct field *fields = d->fields.items;
+    struct response response;
+
+    tide__list_sort(&d->fields, compare_fields, lists_values);
+    tide__response_begin_bare(&response, d->fields.call);
+    tide_json_field_array(&response.json, lists_values ? "values" : "fields");
+    for (size_t i = 0, written = 0; i < d->fields.count && written < limit; written++) {
+        if (lists_values)
+            tide_json_string(&response.json, fields[i++].pair.value);
+        else
+            i += write_field(&response.json, &fields[i], d->fields.count - i);
+        tide__response_flush(&response);
+    }
+    tide_json_array_end(&response.json);
+    tide_json_field_u64(&response.json, "limit", limit);
+    tide__response_end(&response, NULL, 0, NULL, 0);
+}
+
+enum tide_err tide__loki_detected_fields(struct call *call)
+{
+    struct detector d = {.fields = {.call = call, .item_bytes = sizeof(struct field)},
+                         .wanted = tide_http_path_arg(call->x)};
+    struct loki_request request = {.run = tide__loki_run_query};
+    struct tide_logs_result *result = NULL;
+    uint32_t limit = FIELDS_DEFAULT;
+    enum tide_err err = tide__loki_params(call, &request.params);
+
+    if (err == TIDE_OK)
+        err = tide__loki_entry_limit(call, "line_limit", &request.params);
+    if (err == TIDE_OK)
+        err = tide__loki_count(call, "field_limit", &limit); /* The older name. */
+    if (err == TIDE_OK)
+        err = tide__loki_count(call, "limit", &limit);
+    if (err == TIDE_OK)
+        err = tide__loki_admit(call, &request.params, true);
+    if (err == TIDE_OK)
+        err = tide__loki_run(call, &request, &result);
+    if (err == TIDE_OK)
+        err = start_runners(&d);
+    for (size_t i = 0; err == TIDE_OK && i < result->hit_count; i++)
+        err = detect(&d, &result->hits[i]);
+    if (err == TIDE_OK)
+        respond(&d, limit);
+    for (int p = 0; p < PARSERS; p++)
+        tide_logql_runner_free(d.runners[p]);
+    tide_buf_deinit(&d.line);
+    tide__list_deinit(&d.fields);
+    tide_logs_result_free(result);
+    return err;
+}

@@ -1,0 +1,175 @@
+/* What all calls of Loki's API share: their routes, the limits of tenants, and retries. */
+#include "loki_private.h"
+
+/* ---- Limits ---- */
+
+/* Checks the time ranges that the leaves of an expression read. */
+static enum tide_err check_ranges(struct call *call, const struct tide_logql_expr *expr)
+{
+    enum tide_err err;
+
+    switch (expr->kind) {
+    case TIDE_LOGQL_RANGE:
+        return tide__range_check(call, tide_logs_ms(expr->u.range.range_ns));
+    case TIDE_LOGQL_AGGREGATION:
+        return check_ranges(call, expr->u.aggregation.expr);
+    case TIDE_LOGQL_LABEL_REPLACE:
+        return check_ranges(call, expr->u.label_replace.expr);
+    case TIDE_LOGQL_BINARY:
+        err = check_ranges(call, expr->u.binary.lhs);
+        return err == TIDE_OK ? check_ranges(call, expr->u.binary.rhs) : err;
+    default:
+        return TIDE_OK;
+    }
+}
+
+static enum tide_err check_limit(struct call *call, uint32_t limit)
+{
+    const uint64_t max = call->bounds.entries_max;
+
+    if (max == 0 || limit <= max)
+        return TIDE_OK;
+    call->refused_by = "max_entries_limit_per_query";
+    return tide_diag_err(
+        &call->diag, TIDE_ERR_LIMIT,
+        "max entries limit per query exceeded: the query asks for %u entries, and "
+        "the limit is %llu (max_entries_limit_per_query in logs or limits.tenants)",
+        limit, (unsigned long long)max);
+}
+
+static enum tide_err check_blocked(struct call *call, struct tide_slice text,
+                                   const struct tide_logql_expr *root)
+{
+    struct tide_buf printed = {0};
+    enum tide_err err;
+
+    if (!tide__blocks_some(call))
+        return TIDE_OK;
+    tide_logql_print(root, &printed);
+    err = tide_buf_ok(&printed);
+    if (err == TIDE_OK)
+        err = tide__blocked_check(call, tide_buf_view(&printed));
+    tide_buf_deinit(&printed);
+    return err == TIDE_OK ? tide__blocked_check(call, text) : err;
+}
+
+enum tide_err tide__loki_admit(struct call *call, const struct tide_logs_params *params,
+                               bool needs_lines)
+{
+    struct tide_logql query;
+    enum tide_err err =
+        tide_logql_parse(params->expr, &call->limits, call->arena, &query, &call->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    if (query.root->kind == TIDE_LOGQL_LOG)
+        err = check_limit(call, params->limit);
+    else if (needs_lines)
+        err = tide_diag_err(&call->diag, TIDE_ERR_INVALID,
+                            "this endpoint needs a log query, not a metric query");
+    if (err == TIDE_OK)
+        err = check_ranges(call, query.root);
+    if (err == TIDE_OK)
+        err = check_blocked(call, params->expr, query.root);
+    tide_logql_release(&query);
+    return err;
+}
+
+/* ---- Requests to the engine ---- */
+
+enum tide_err tide__loki_run_query(struct call *call, const struct loki_request *request,
+                                   struct tide_logs_result **out, struct tide_diag *diag)
+{
+    return tide_logs_query(call->querier->options.logs, &request->params, &call->limits, out, diag);
+}
+
+enum tide_err tide__loki_run(struct call *call, const struct loki_request *request,
+                             struct tide_logs_result **out)
+{
+    struct tide_diag diag = {{0}};
+    enum tide_err err =
+        tide__range_check(call, tide_logs_ms(request->params.end_ns - request->params.start_ns));
+
+    if (err != TIDE_OK)
+        return err;
+    do {
+        diag.text[0] = '\0';
+        err = request->run(call, request, out, &diag);
+    } while (tide__call_retry(call, &err));
+    return err == TIDE_OK ? TIDE_OK : tide__evaluation_error(call, err, &diag);
+}
+
+/* ---- Routes ---- */
+
+/* Runs `serve` as a query. */
+static void handle(void *querier, struct tide_http_exchange *x,
+                   enum tide_err (*serve)(struct call *call))
+{
+    struct call call;
+    enum tide_err err;
+
+    if (tide__query_begin(&call, querier, x) != TIDE_OK)
+        return;
+    err = serve(&call);
+    if (err != TIDE_OK)
+        tide__call_fail(&call, err);
+    tide__call_finish(&call);
+}
+
+#define HANDLER(name)                                                                              \
+    static void handle_##name(void *querier, struct tide_http_exchange *x)                         \
+    {                                                                                              \
+        handle(querier, x, tide__loki_##name);                                                     \
+    }
+
+HANDLER(query)
+HANDLER(query_range)
+HANDLER(explain)
+HANDLER(format_query)
+HANDLER(labels)
+HANDLER(series)
+HANDLER(stats)
+HANDLER(volume)
+HANDLER(volume_range)
+HANDLER(detected_labels)
+HANDLER(detected_fields)
+HANDLER(tail)
+
+size_t tide__loki_routes(struct tide_querier *querier,
+                         struct tide_http_route routes[TIDE__LOKI_ROUTES_MAX])
+{
+    static const struct {
+        const char *methods;
+        const char *path;
+        enum tide_http_permission needs;
+        void (*handler)(void *context, struct tide_http_exchange *x);
+    } table[TIDE__LOKI_ROUTES_MAX] = {
+        {"GET,POST", "/loki/api/v1/query", TIDE_HTTP_READ, handle_query},
+        {"GET,POST", "/loki/api/v1/query_range", TIDE_HTTP_READ, handle_query_range},
+        {"GET,POST", "/loki/api/v1/explain", TIDE_HTTP_READ, handle_explain},
+        {"GET,POST", "/loki/api/v1/format_query", TIDE_HTTP_AUTHENTICATED, handle_format_query},
+        {"GET,POST", "/loki/api/v1/labels", TIDE_HTTP_READ, handle_labels},
+        {"GET,POST", "/loki/api/v1/label", TIDE_HTTP_READ, handle_labels},
+        {"GET,POST", "/loki/api/v1/label/*/values", TIDE_HTTP_READ, handle_labels},
+        {"GET,POST", "/loki/api/v1/series", TIDE_HTTP_READ, handle_series},
+        {"GET,POST", "/loki/api/v1/index/stats", TIDE_HTTP_READ, handle_stats},
+        {"GET,POST", "/loki/api/v1/index/volume", TIDE_HTTP_READ, handle_volume},
+        {"GET,POST", "/loki/api/v1/index/volume_range", TIDE_HTTP_READ, handle_volume_range},
+        {"GET,POST", "/loki/api/v1/detected_labels", TIDE_HTTP_READ, handle_detected_labels},
+        {"GET,POST", "/loki/api/v1/detected_fields", TIDE_HTTP_READ, handle_detected_fields},
+        {"GET,POST", "/loki/api/v1/detected_field/*/values", TIDE_HTTP_READ,
+         handle_detected_fields},
+        {"GET", "/loki/api/v1/tail", TIDE_HTTP_READ, handle_tail},
+        {"GET", "/loki/api/v1/status/buildinfo", TIDE_HTTP_AUTHENTICATED, tide__handle_version},
+    };
+
+    for (size_t i = 0; i < TIDE__LOKI_ROUTES_MAX; i++)
+        routes[i] = (struct tide_http_route){.methods = table[i].methods,
+                                             .path = table[i].path,
+                                             .needs = table[i].needs,
+                                             .pool = TIDE_HTTP_POOL_QUERY,
+                                             .body_bytes_max = TIDE__FORM_BYTES_MAX,
+                                             .handler = table[i].handler,
+                                             .context = querier};
+    return TIDE__LOKI_ROUTES_MAX;
+}
