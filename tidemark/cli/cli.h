@@ -25,6 +25,8 @@ int export_cli(int argc, char **argv);
 /* tidemark import: imports Prometheus blocks. Returns 3 if some samples were
  * refused. */
 int import_cli(int argc, char **argv);
+/* tidemark logs: prints and follows the result of a LogQL query. */
+int logs_cli(int argc, char **argv);
 /* tidemark backup: copies the data of a Tidemark into a repository. Returns 3 if blocks are
  * damaged, and left out. */
 int backup_cli(int argc, char **argv);

@@ -194,7 +194,7 @@ static enum tide_err send_request(struct http_client *client, const char *method
 {
     const struct http_client_options *options = &client->options;
     const char *const headers[] = {
-        client->tenant_header,
+        client->tenant_header, options->header,
         options->body == HTTP_BODY_FILE      ? "Content-Type: application/octet-stream"
         : options->body == HTTP_BODY_SAMPLES ? "Content-Type: application/x-protobuf"
                                              : NULL,

@@ -24,6 +24,7 @@ struct http_client_options {
      * tls_config. NULL: credentials come from TIDEMARK_TOKEN, or TIDEMARK_USER and
      * TIDEMARK_PASSWORD. */
     const char *login;
+    const char *header; /* One more header, as "Name: value". May be NULL. */
     enum http_body body;
     bool is_anonymous;           /* Requests have no credentials, whatever login says. */
     int64_t retry_for_ms;        /* How long a request is tried before it has failed. 0: once. */
