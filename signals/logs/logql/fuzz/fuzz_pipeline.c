@@ -54,9 +54,13 @@ static void check(struct tide_slice input)
     struct tide_buf text = {0};
     struct running all, some = {0};
 
-    tide_buf_str(&text, "{a=`b`}");
+    /* This stage does nothing, but no line filter is derived from the label filters behind it. */
+    tide_buf_str(&text, "{a=`b`} | label_format a=none |= ``");
     tide_buf_slice(&text, stages);
     if (running_begin(&all, tide_buf_view(&text), &limits) == TIDE_OK) {
+        tide_buf_reset(&text);
+        tide_buf_str(&text, "{a=`b`} |= ``");
+        tide_buf_slice(&text, stages);
         tide_buf_str(&text, "\n| keep a, a_b, app_extracted, m_extracted");
         /* The functions now and date can read the clock. */
         if (running_begin(&some, tide_buf_view(&text), &limits) == TIDE_OK)

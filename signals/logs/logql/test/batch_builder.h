@@ -126,18 +126,23 @@ static inline void running_end(struct running *r)
     tide_arena_free(r->arena);
 }
 
-/* Returns whether the filters `|~ pattern` and `!~ pattern`, and `=~` on a label with the same
- * text, keep the rows that RE2 says, and whether these have the substrings of the hints. */
+/* Returns whether the filters `|~ pattern` and `!~ pattern` keep the rows that RE2 says, and `=~`
+ * on a label with the same text those that a plain matcher says. These rows must fit the hints. */
 static inline bool agrees_with_re2(struct tide_slice pattern, const struct tide_logs_batch *batch,
                                    bool backward)
 {
     static const char *const stages[] = {"|~", "!~", "|pattern `<all>`|all=~"};
-    struct tide_regex *search = NULL, *whole = NULL;
+    struct tide_regex *search = NULL;
+    struct tide_matcher whole = {0};
+    struct tide_arena *arena;
     bool agrees = true;
 
     if (tide_regex_new_search(pattern, &search, NULL) != TIDE_OK)
         return true;
-    for (size_t i = 0; i < 3 && (i < 2 || tide_regex_new(pattern, &whole, NULL) == TIDE_OK); i++) {
+    arena = tide_arena_new(0);
+    for (size_t i = 0; i < 3 && (i < 2 || tide_matcher_init(&whole, TIDE_MATCH_RE, TIDE_SLICE(""),
+                                                            pattern, arena, NULL) == TIDE_OK);
+         i++) {
         struct tide_buf text = {0};
         struct tide_logql_row row;
         struct tide_logs_hints hints;
@@ -152,7 +157,7 @@ static inline bool agrees_with_re2(struct tide_slice pattern, const struct tide_
             const size_t index = backward ? batch->count - 1 - k : k;
             const struct tide_slice line = tide_logs_batch_entry(batch, index).line;
 
-            if (i == 2 ? !tide_regex_match(whole, line)
+            if (i == 2 ? !tide_matcher_match(&whole, line)
                        : tide_regex_found(search, line) == (i == 1))
                 continue;
             agrees = tide_logql_runner_next(r.runner, &row) == TIDE_OK && row.index == index;
@@ -164,7 +169,8 @@ static inline bool agrees_with_re2(struct tide_slice pattern, const struct tide_
         tide_buf_deinit(&text);
     }
     tide_regex_free(search);
-    tide_regex_free(whole);
+    tide_matcher_release(&whole);
+    tide_arena_free(arena);
     return agrees;
 }
 

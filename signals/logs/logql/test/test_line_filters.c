@@ -55,12 +55,12 @@ static struct tide_logs_batch random_batch(size_t count, size_t pieces_max)
 static void random_pattern(size_t depth, struct tide_buf *out)
 {
     static const char *const atoms[] = {
-        "a",    "b",       "a",      "b",       "A",       "k",    "S",     "ab",
-        "ask",  "ä",       "\u212a", "\u017f",  " ",       "1",    "{",     "]",
-        "@",    "\\n",     "\\-",    ".",       "^",       "$",    "\\b",   "\\w",
-        "\\pL", "\\p{Lu}", "\\x61",  "\\Qa\\E", "[ab]",    "[aA]", "[Bb1]", "[^a]",
-        "[]a]", "[a-b]",   "[a-z]",  "[k-]",    "[\\d-a]", "[@`]", "[äs]",  "[[:upper:]]",
-        "(?i)", "(?-i)",   "(?s)",   "(?m)",    "|",       "|"};
+        "a",           "b",       "a",      "b",       "A",    "k",       "S",    "ab",
+        "ask",         "ä",       "\u212a", "\u017f",  " ",    "1",       "{",    "]",
+        "@",           "\\n",     "\\-",    ".",       "^",    "$",       "\\b",  "\\w",
+        "\\pL",        "\\p{Lu}", "\\x61",  "\\Qa\\E", "[ab]", "[aA]",    "[kK]", "[Bb1]",
+        "[^a]",        "[]a]",    "[a-b]",  "[a-z]",   "[k-]", "[\\d-a]", "[@`]", "[äs]",
+        "[[:upper:]]", "(?i)",    "(?-i)",  "(?s)",    "(?m)", "|",       "|"};
     static const char *const groups[] = {"(", "(?:", "(?i:", "(?-i:", "(?P<n>"};
     static const char *const repetitions[] = {"*",   "+",     "?",    "??",   "+?",   "{2}", "{0}",
                                               "{1}", "{0,2}", "{1,}", "{01}", "{,2}", "{1"};
@@ -111,6 +111,7 @@ static void test_prefilter__finds_the_literals(void **state)
         {"^a+ (get|put) \\d+", " get   put  "},
         {"user=\\w+|x{2}", "user= x "},
         {"(ab)+", "ab! "},
+        {"[a-b]|[aA]", "a b A "},
         {"a*", "! "},
         {"a|\\d", " "},
     };

@@ -200,6 +200,29 @@ static void test_formats__change_labels_and_lines(void **state)
     check_stages(examples, COUNT(examples));
 }
 
+/* Lines that cannot have the value are dropped before they are parsed. These lines have it. */
+static void test_filters__find_values_that_are_not_in_the_line(void **state)
+{
+    static const struct example examples[] = {
+        {"| json | a=`error`", "{\"a\":\"err\\u006fr\"}", "a=error"},
+        {"| json | a=`ab/cd\"ef\tg`", "{\"a\":\"ab\\/cd\\\"ef\\tg\"}", "a=ab/cd\"ef\tg"},
+        {"| logfmt | a=`bc de`", "a=bc\377de", "a=bc de"},
+        {"| logfmt | a=~`(?i)x DISK|other`", "a=\"x di\u017fk\"", "a=x di\u017fk"},
+        {"| logfmt | a=~`(?i)x DISK|other`", "a=\"x Disk\"", "a=x Disk"},
+        {"| logfmt | a=~`long|`", "b=1", "b=1"},
+        {"| logfmt | a=`long` or b=`1`", "b=1", "b=1"},
+        {"| logfmt | a!=`long`", "b=1", "b=1"},
+        {"| logfmt | app=`shop`, pod=`p1`", "", ""},
+        {"| logfmt | label_format a=pod | a=`p1`", "", "a=p1"},
+        {"| line_format `a={{.app}}` | logfmt | a=`shop`", "", "a=shop -> a=shop"},
+        {"| json | __error__=`JSONParserErr` | drop __error_details__", "",
+         "__error__=JSONParserErr"},
+    };
+
+    (void)state;
+    check_stages(examples, COUNT(examples));
+}
+
 static void test_grouping__leaves_the_labels_of_the_output(void **state)
 {
     static const struct example examples[] = {
@@ -500,6 +523,7 @@ int main(void)
         cmocka_unit_test(test_parsers__extract_labels),
         cmocka_unit_test(test_filters__keep_and_drop_lines),
         cmocka_unit_test(test_formats__change_labels_and_lines),
+        cmocka_unit_test(test_filters__find_values_that_are_not_in_the_line),
         cmocka_unit_test(test_grouping__leaves_the_labels_of_the_output),
         cmocka_unit_test(test_templates__have_the_functions_of_loki),
         cmocka_unit_test(test_hints__promise_only_what_holds_for_stored_entries),

@@ -21,6 +21,21 @@ static inline tide__bytes tide__bytes_load(const uint8_t *from)
     return v;
 }
 
+/* Loads the bytes at `at` of a text from `start` to `end`. If fewer than a vector's are left, they
+ * are in the last lanes, and *shift receives the number of lanes before them. Otherwise it is 0. */
+static inline tide__bytes tide__bytes_within(const uint8_t *start, const uint8_t *at,
+                                             const uint8_t *end, uint32_t *shift)
+{
+    uint8_t copy[TIDE__LANES];
+
+    *shift = end - at >= TIDE__LANES ? 0 : TIDE__LANES - (uint32_t)(end - at);
+    if (end - start >= TIDE__LANES)
+        return tide__bytes_load(at - *shift);
+    memset(copy, 0, sizeof(copy));
+    memcpy(copy + *shift, at, (size_t)(end - at));
+    return tide__bytes_load(copy);
+}
+
 static inline tide__bytes tide__bytes_repeat(uint8_t byte)
 {
     return (tide__bytes){0} + (int8_t)byte;

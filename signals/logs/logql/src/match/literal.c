@@ -43,10 +43,10 @@ void tide__literal_prepare(struct tide__literal *literal)
     literal->probes[1] = second;
 }
 
-static bool is_at(const struct tide__literal *literal, const uint8_t *at)
+static inline bool is_at(const struct tide__literal *literal, const uint8_t *at)
 {
     if (literal->folded == 0)
-        return memcmp(at, literal->text.ptr, literal->text.len) == 0;
+        return tide__same_bytes(at, literal->text.ptr, literal->text.len);
     for (size_t i = 0; i < literal->text.len; i++)
         if ((at[i] | fold_of(literal, i)) != literal->text.ptr[i])
             return false;
@@ -58,7 +58,8 @@ struct probe {
     tide__bytes byte, fold;
 };
 
-static struct probe probe_of(const struct tide__literal *literal, size_t i, struct tide_slice text)
+static inline struct probe probe_of(const struct tide__literal *literal, size_t i,
+                                    struct tide_slice text)
 {
     const size_t offset = literal->probes[i];
 
@@ -79,24 +80,24 @@ static size_t find_by_probes(const struct tide__literal *literal, struct tide_sl
     const struct probe a = probe_of(literal, 0, text), b = probe_of(literal, 1, text);
     const size_t lanes = TIDE__LANES;
 
-    for (size_t at = 0; at < starts; at += lanes) {
-        while (starts - at > 4 * lanes &&
-               tide__bytes_mask(both_agree(&a, &b, at) | both_agree(&a, &b, at + lanes) |
-                                both_agree(&a, &b, at + 2 * lanes) |
-                                both_agree(&a, &b, at + 3 * lanes)) == 0)
-            at += 4 * lanes;
-        for (size_t end = at + 3 * lanes;; at += lanes) {
+    for (size_t at = 0;;) {
+        /* Four vectors one by one, and then four at once for as long as they have no candidate. */
+        for (int i = 0; i < 4; i++, at += lanes) {
             if (starts - at < lanes) /* The last vector overlaps the one before it. */
                 at = starts - lanes;
             for (uint32_t mask = tide__bytes_mask(both_agree(&a, &b, at)); mask != 0;
                  mask &= mask - 1)
                 if (is_at(literal, text.ptr + at + __builtin_ctz(mask)))
                     return at + (size_t)__builtin_ctz(mask);
-            if (at >= end || at + lanes == starts)
-                break;
+            if (at + lanes == starts)
+                return SIZE_MAX;
         }
+        while (starts - at > 4 * lanes &&
+               tide__bytes_mask(both_agree(&a, &b, at) | both_agree(&a, &b, at + lanes) |
+                                both_agree(&a, &b, at + 2 * lanes) |
+                                both_agree(&a, &b, at + 3 * lanes)) == 0)
+            at += 4 * lanes;
     }
-    return SIZE_MAX;
 }
 
 size_t tide__literal_find(const struct tide__literal *literal, struct tide_slice text)

@@ -127,6 +127,26 @@ static inline bool tide__is_name_byte(uint8_t c)
     return (uint8_t)((c | 0x20) - 'a') < 26 || (uint8_t)(c - '0') < 10 || c == '_';
 }
 
+/* Returns whether two short texts of this length are equal. A call of memcmp() would take longer.
+ */
+static inline bool tide__same_bytes(const uint8_t *a, const uint8_t *b, size_t len)
+{
+    size_t at = 0;
+
+    for (; len - at >= 4; at += 4)
+        if (memcmp(a + at, b + at, 4) != 0)
+            return false;
+    for (; at < len; at++)
+        if (a[at] != b[at])
+            return false;
+    return true;
+}
+
+static inline bool tide__same_name(struct tide_slice a, struct tide_slice b)
+{
+    return a.len == b.len && tide__same_bytes(a.ptr, b.ptr, a.len);
+}
+
 /* Returns a text without its first bytes. */
 static inline struct tide_slice tide__slice_from(struct tide_slice text, size_t start)
 {

@@ -37,6 +37,7 @@ struct analysis {
     struct tide_reader pattern; /* It fails at what is not understood. */
     bool fold;                  /* (?i) is in effect. */
     bool folds_k, folds_s;
+    bool has_alternation, has_folded, has_unfolded;
     struct level levels[DEPTH_MAX];
     struct words result;
 };
@@ -134,20 +135,20 @@ static void skip_past(struct analysis *a, uint8_t c)
 static void add_ascii(struct analysis *a, uint8_t c, struct words *set)
 {
     const bool is_letter = (uint8_t)((c | 0x20) - 'a') < 26;
-    const bool fold = is_letter && a->fold;
+    struct word *word = set->items;
 
-    a->folds_k = a->folds_k || (fold && (c | 0x20) == 'k');
-    a->folds_s = a->folds_s || (fold && (c | 0x20) == 's');
-    for (struct word *known = set->items; known < set->items + set->count; known++) {
-        if (is_letter && (known->bytes[0] ^ c) == 0x20) { /* As in [Ee]. */
-            known->bytes[0] |= 0x20;
-            known->folded = 1;
-        }
-        if (known->bytes[0] == (c | (known->folded != 0 ? 0x20 : 0)))
-            return;
+    while (word < set->items + set->count &&
+           (word->bytes[0] | (is_letter ? 0x20 : 0)) != (c | (is_letter ? 0x20 : 0)))
+        word++;
+    if (word == set->items + set->count)
+        set->items[set->count++] = (struct word){.bytes = {c}, .len = 1, .sufficient = true};
+    if (is_letter && (a->fold || word->bytes[0] != c)) { /* The latter as in [Ee]. */
+        word->bytes[0] |= 0x20;
+        word->folded = 1;
+        a->has_folded = true;
+        a->folds_k = a->folds_k || word->bytes[0] == 'k';
+        a->folds_s = a->folds_s || word->bytes[0] == 's';
     }
-    set->items[set->count++] = (struct word){
-        .bytes = {(uint8_t)(fold ? c | 0x20 : c)}, .len = 1, .sufficient = true, .folded = fold};
 }
 
 /* Reads what follows a backslash. Returns the ASCII character that it stands for, or -1. */
@@ -262,6 +263,7 @@ static void read_atom(struct analysis *a, size_t depth, struct words *out)
 
     out->exact = true;
     out->count = 0;
+    a->has_unfolded = a->has_unfolded || (!a->fold && c != '(');
     if (c >= 0x80) {
         read_rune(a, out);
     } else if (take(a, '(')) {
@@ -376,6 +378,7 @@ static void read_alternation(struct analysis *a, size_t depth, struct words *out
     out->count = 0;
     do {
         read_branch(a, depth);
+        a->has_alternation = a->has_alternation || peek(a, 0) == '|';
         fits = fits && out->count + branch->count <= LITERALS_MAX;
         for (size_t i = 0; fits && i < branch->count; i++)
             out->items[out->count++] = branch->items[i];
@@ -393,6 +396,11 @@ static enum tide_err to_prefilter(struct analysis *a, struct tide_arena *arena,
     struct words *set = &a->result;
     const bool is_useful = a->pattern.rest.len == 0 && !a->pattern.failed && score(set) > 0;
 
+    /* RE2 2022 loses a case when it merges alternatives such as a|[aA]. It then decides, so that a
+     * result does not depend on whether the pattern has a prefilter. */
+    for (size_t i = 0;
+         i < set->count && is_useful && a->has_alternation && a->has_folded && a->has_unfolded; i++)
+        set->items[i].sufficient = false;
     if (!is_useful)
         set_empty(set, a->pattern.rest.len == 0 && !a->pattern.failed && is_optional(set), false);
     out->literals = tide_arena_new_array(arena, set->count + 2, sizeof(*out->literals));
@@ -429,6 +437,7 @@ enum tide_err tide__prefilter_of_regex(struct tide_slice pattern, struct tide_ar
         return TIDE_ERR_NO_MEMORY;
     a->pattern = tide_reader(pattern);
     a->fold = a->folds_k = a->folds_s = false;
+    a->has_alternation = a->has_folded = a->has_unfolded = false;
     read_alternation(a, 0, &a->result);
     err = to_prefilter(a, arena, out);
     tide_mem_free(a);

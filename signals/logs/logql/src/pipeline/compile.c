@@ -44,24 +44,14 @@ static struct tide_slice *finish_names(struct tide_buf *list, struct tide_arena 
 
 /* ---- Kinds of stages ---- */
 
-static bool is_parser(const struct tide_logql_stage *stage)
-{
-    return stage->kind >= TIDE_LOGQL_JSON && stage->kind <= TIDE_LOGQL_UNPACK;
-}
-
-static bool changes_line(const struct tide_logql_stage *stage)
-{
-    return stage->kind == TIDE_LOGQL_UNPACK || stage->kind == TIDE_LOGQL_LINE_FORMAT ||
-           stage->kind == TIDE_LOGQL_DECOLORIZE;
-}
-
 static bool reads_line(const struct tide_logql_stage *stage)
 {
     for (size_t i = 0; i < stage->param_count; i++)
         if (stage->params[i].template != NULL &&
             tide_template_inputs(stage->params[i].template)->line)
             return true;
-    return stage->kind == TIDE_LOGQL_LINE_FILTER || is_parser(stage) || changes_line(stage);
+    return stage->kind == TIDE_LOGQL_LINE_FILTER || tide__is_parser(stage) ||
+           tide__changes_line(stage);
 }
 
 /* Returns whether a stage is a filter such as `|= ""`, which dashboards send for empty variables.
@@ -130,7 +120,7 @@ static void need_for_stage(struct tide_logql_pipeline *p, struct tide_buf *names
 /* Returns the last `keep` if no parser follows it, or else NULL. */
 static const struct tide_logql_stage *final_keep(const struct tide_logql_log *log)
 {
-    for (size_t i = log->stage_count; i > 0 && !is_parser(&log->stages[i - 1]); i--)
+    for (size_t i = log->stage_count; i > 0 && !tide__is_parser(&log->stages[i - 1]); i--)
         if (log->stages[i - 1].kind == TIDE_LOGQL_KEEP)
             return &log->stages[i - 1];
     return NULL;
@@ -156,11 +146,12 @@ static bool find_needed(struct tide_logql_pipeline *p, const struct tide_logql_l
     for (size_t i = 0; i < log->stage_count; i++)
         need_for_stage(p, &names, &log->stages[i]);
     p->needed = finish_names(&names, arena, &p->needed_count);
+    p->needed_lengths = p->needs_all ? UINT64_MAX : 0;
     for (size_t i = 0; i < p->needed_count; i++)
         p->needed_lengths |= UINT64_C(1) << p->needed[i].len % 64;
     p->parsed_enough = by && !p->needs_all ? p->needed_count : SIZE_MAX;
-    p->keeps_parser_errors = by && tide__names_find(p->needed, p->needed_count,
-                                                    TIDE_SLICE(TIDE_LOGQL_LABEL_ERROR)) != SIZE_MAX;
+    p->keeps_parser_errors =
+        by && tide__names_have(p->needed, p->needed_count, TIDE_SLICE(TIDE_LOGQL_LABEL_ERROR));
     return p->needed != NULL;
 }
 
@@ -195,13 +186,13 @@ static bool order_stages(struct tide_logql_pipeline *p, const struct tide_logql_
 
         /* A parser of which no label is needed does not run, and cannot fail, as in Loki. */
         if (keeps_every_line(stage) ||
-            (p->parsed_enough == 0 && is_parser(stage) && !changes_line(stage)))
+            (p->parsed_enough == 0 && tide__is_parser(stage) && !tide__changes_line(stage)))
             continue;
         if (stage->kind == TIDE_LOGQL_LINE_FILTER && is_stored_line)
             p->leading[p->leading_count++] = &stage->line_filter;
         else
             p->stages[p->stage_count++] = stage;
-        is_stored_line = is_stored_line && !changes_line(stage);
+        is_stored_line = is_stored_line && !tide__changes_line(stage);
         p->hints.needs_lines = p->hints.needs_lines || reads_line(stage);
     }
     return true;
@@ -225,10 +216,8 @@ static void add_pairs(struct tide_buf *pairs, const struct tide_logql_filter *fi
     if (filter->kind == TIDE_LOGQL_FILTER_AND) {
         add_pairs(pairs, filter->lhs);
         add_pairs(pairs, filter->rhs);
-    } else if (m != NULL && (m->op == TIDE_MATCH_EQ || m->op == TIDE_MATCH_RE) &&
-               m->kind == TIDE_MATCH_LITERALS && m->literal_count == 1 && m->literals[0].len > 0 &&
-               !tide_slice_eq(m->name, TIDE_SLICE(TIDE_LOGQL_LABEL_ERROR)) &&
-               !tide_slice_ends(m->name, TIDE_SLICE(TIDE__EXTRACTED))) {
+    } else if (tide__requires_value(filter) && m->kind == TIDE_MATCH_LITERALS &&
+               m->literal_count == 1 && m->literals[0].len > 0) {
         tide_buf_add(pairs, &(struct tide_label){m->name, m->literals[0]},
                      sizeof(struct tide_label));
     }
@@ -245,7 +234,7 @@ static bool derive_hints(struct tide_logql_pipeline *p, struct tide_arena *arena
     for (size_t i = 0; i < p->leading_count; i++)
         add_substring(&substrings, p->leading[i]);
     /* Behind a stage that sets labels, a filter says nothing about the stored ones. */
-    for (size_t i = 0; i < p->stage_count && !is_parser(p->stages[i]) &&
+    for (size_t i = 0; i < p->stage_count && !tide__is_parser(p->stages[i]) &&
                        p->stages[i]->kind != TIDE_LOGQL_LABEL_FORMAT;
          i++)
         if (p->stages[i]->kind == TIDE_LOGQL_LABEL_FILTER)
@@ -267,7 +256,8 @@ enum tide_err tide_logql_pipeline_new(const struct tide_logql_log *log,
         return TIDE_ERR_NO_MEMORY;
     p->hints.needs_lines = output->needs_lines;
     if (!copy_grouping(p, log, &output->grouping, arena) || !find_needed(p, log, arena) ||
-        !order_stages(p, log, arena) || !derive_hints(p, arena))
+        !order_stages(p, log, arena) || !tide__find_implied_filters(p, arena) ||
+        !derive_hints(p, arena))
         return TIDE_ERR_NO_MEMORY;
     *out = p;
     return TIDE_OK;

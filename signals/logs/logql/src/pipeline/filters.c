@@ -162,6 +162,8 @@ bool tide__run_unwrap(struct tide_logql_runner *r, const struct tide_logql_stage
 bool tide__value_matches(struct tide_logql_runner *r, const struct tide_matcher *matcher,
                          const struct tide_logql_prefilter *prefilter, struct tide_slice value)
 {
+    if (matcher->op == TIDE_MATCH_EQ)
+        return tide__same_name(matcher->value, value);
     if (prefilter != NULL && tide__prefilter_test(prefilter, value) == TIDE__NO_MATCH)
         return matcher->op == TIDE_MATCH_NRE;
     if (matcher->kind == TIDE_MATCH_CONTAINS) /* At worst, its literal is compared at each byte. */
@@ -205,7 +207,7 @@ bool tide__passes_label_filter(struct tide_logql_runner *r, const struct tide_lo
         return tide__passes_label_filter(r, filter->rhs) && passes;
     }
     if (filter->kind == TIDE_LOGQL_FILTER_STRING &&
-        tide_slice_eq(filter->name, TIDE_SLICE(TIDE_LOGQL_LABEL_ERROR)))
+        tide__same_name(filter->name, TIDE_SLICE(TIDE_LOGQL_LABEL_ERROR)))
         return tide__value_matches(r, filter->matcher, filter->prefilter, r->error.name);
     if (filter->kind == TIDE_LOGQL_FILTER_IP && r->error.name.len > 0)
         return true;

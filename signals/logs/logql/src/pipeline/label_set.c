@@ -1,7 +1,6 @@
 #include "label_set_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/base/search.h"
 
 /* Up to this many labels, a linear search is faster than hashing. */
 #define LINEAR_COUNT_MAX 32u
@@ -21,36 +20,23 @@ size_t tide__label_set_bytes(const struct tide__label_set *set)
            set->slot_capacity * sizeof(*set->slots);
 }
 
-static bool is_named(const struct tide__label *label, struct tide_slice name)
-{
-    const struct tide_slice own = label->pair.name;
-
-    return own.len == name.len && (name.len == 0 || (own.ptr[0] == name.ptr[0] &&
-                                                     memcmp(own.ptr, name.ptr, name.len) == 0));
-}
-
 /* Returns the slot that has the name, or else the free one where it belongs. */
 static uint32_t *slot_of(const struct tide__label_set *set, struct tide_slice name)
 {
     for (size_t at = (size_t)tide_hash_keyed(name);; at++) {
         uint32_t *slot = &set->slots[at & (set->slot_count - 1)];
 
-        if (*slot == 0 || is_named(&set->items[*slot - 1], name))
+        if (*slot == 0 || tide__same_name(set->items[*slot - 1].pair.name, name))
             return slot;
     }
 }
 
-struct tide__label *tide__labels_find(const struct tide__label_set *set, struct tide_slice name)
+struct tide__label *tide__labels_find_indexed(const struct tide__label_set *set,
+                                              struct tide_slice name)
 {
-    if (set->indexed > 0) {
-        const uint32_t slot = *slot_of(set, name);
+    const uint32_t slot = *slot_of(set, name);
 
-        return slot == 0 ? NULL : &set->items[slot - 1];
-    }
-    for (size_t i = 0; i < set->count; i++)
-        if (is_named(&set->items[i], name))
-            return &set->items[i];
-    return NULL;
+    return slot == 0 ? NULL : &set->items[slot - 1];
 }
 
 /* Enters all items into the hash table, which stays at most half full. */
@@ -102,7 +88,7 @@ struct tide__label *tide__labels_add(struct tide__label_set *set, struct tide_sl
 bool tide__labels_reset(struct tide__label_set *set, struct tide_labels stream)
 {
     set->count = set->indexed = 0;
-    set->changed = false;
+    set->changed = set->stream_changed = false;
     for (size_t i = 0; i < stream.count; i++) {
         struct tide__label *label = tide__labels_add(set, stream.pairs[i].name);
 
@@ -112,14 +98,6 @@ bool tide__labels_reset(struct tide__label_set *set, struct tide_labels stream)
         label->present = label->in_stream = true;
     }
     return true;
-}
-
-size_t tide__names_find(const struct tide_slice *names, size_t count, struct tide_slice name)
-{
-    size_t low = 0, high = count;
-
-    TIDE_SEARCH(low, high, mid, tide_slice_cmp(names[mid], name) < 0);
-    return low < count && tide_slice_eq(names[low], name) ? low : SIZE_MAX;
 }
 
 struct tide_logql_labels tide__labels_collect(struct tide__label_set *set,
@@ -141,7 +119,7 @@ struct tide_logql_labels tide__labels_collect(struct tide__label_set *set,
     for (const struct tide__label *label = set->items;
          label != NULL && label < set->items + set->count; label++)
         if (label->present &&
-            tide__names_find(grouping->labels, grouping->label_count, label->pair.name) == SIZE_MAX)
+            !tide__names_have(grouping->labels, grouping->label_count, label->pair.name))
             set->pairs[count++] = label->pair;
     if (set->changed)
         tide_labels_sort(set->pairs, count);

@@ -10,7 +10,7 @@
 #define QUOTED_BYTES_MAX 256
 
 /* Returns the label of this name, which is added if it is new, or NULL after an error. */
-static struct tide__label *find_or_add(struct tide_logql_runner *r, struct tide_slice name)
+static inline struct tide__label *find_or_add(struct tide_logql_runner *r, struct tide_slice name)
 {
     struct tide__label *label = tide__labels_find(&r->labels, name);
 
@@ -48,6 +48,7 @@ void tide__load_metadata(struct tide_logql_runner *r, struct tide_slice metadata
         if (label != NULL && label->in_stream)
             label = find_or_add_extracted(r, pair.name);
         if (label != NULL) {
+            r->labels.stream_changed |= label->in_stream;
             label->pair.value = pair.value;
             label->category = TIDE_LOGQL_METADATA;
             label->present = true;
@@ -55,12 +56,13 @@ void tide__load_metadata(struct tide_logql_runner *r, struct tide_slice metadata
     }
 }
 
-static void set_parsed(struct tide_logql_runner *r, struct tide__label *label,
-                       struct tide_slice value)
+static inline void set_parsed(struct tide_logql_runner *r, struct tide__label *label,
+                              struct tide_slice value)
 {
     if (!label->was_parsed && !r->pipeline->needs_all &&
         tide__is_needed(r->pipeline, label->pair.name))
         r->parsed_count++;
+    r->labels.stream_changed |= label->in_stream;
     label->pair.value = value;
     label->category = TIDE_LOGQL_PARSED;
     label->present = label->was_parsed = true;
@@ -77,6 +79,7 @@ void tide__set_label(struct tide_logql_runner *r, struct tide_slice name, struct
 void tide__remove_label(struct tide_logql_runner *r, struct tide__label *label)
 {
     label->present = false;
+    r->labels.stream_changed |= label->in_stream;
     r->labels.changed = true;
 }
 

@@ -3,38 +3,38 @@
 #include "pipeline_private.h"
 
 struct pair {
-    struct tide_slice key;
-    struct tide__string value;
+    struct tide__string key, value;
 };
 
 /* Reads a key or a value without quotes. It ends at a space, an equals sign or a quote. */
-static inline const uint8_t *scan_word(const uint8_t *at, const uint8_t *end,
+static inline const uint8_t *scan_word(struct tide_slice line, const uint8_t *at,
                                        struct tide__string *out)
 {
     const uint8_t *start = at;
     uint32_t high = 0, mask = 0;
 
-    while (mask == 0 && end - at >= TIDE__LANES) {
-        const tide__bytes bytes = tide__bytes_load(at);
+    while (mask == 0) {
+        uint32_t shift;
+        const tide__bytes bytes = tide__bytes_within(line.ptr, at, line.ptr + line.len, &shift);
 
         mask = tide__bytes_mask(((bytes >= 0) & (bytes <= ' ')) | (bytes == '=') | (bytes == '"'));
+        mask = (mask | (uint32_t)(shift > 0) << TIDE__LANES) >> shift;
         high |= tide__bytes_mask(bytes);
         at += mask == 0 ? (int)TIDE__LANES : __builtin_ctz(mask);
     }
-    for (; mask == 0 && at<end && * at> ' ' && *at != '=' && *at != '"'; at++)
-        high |= *at & 0x80u;
     *out = (struct tide__string){{start, (size_t)(at - start)}, false, high == 0};
     return at;
 }
 
 /* Reads the pair at *at, and moves past it. Returns NULL, or what is wrong with it. */
-static inline const char *scan_pair(const uint8_t **at, const uint8_t *end, struct pair *out)
+static inline const char *scan_pair(struct tide_slice line, const uint8_t **at, struct pair *out)
 {
+    const uint8_t *end = line.ptr + line.len;
     struct tide__string key;
-    const uint8_t *next = scan_word(*at, end, &key);
+    const uint8_t *next = scan_word(line, *at, &key);
     const char *error = NULL;
 
-    *out = (struct pair){.key = key.text, .value = {.text = {next, 0}, .is_ascii = true}};
+    *out = (struct pair){.key = key, .value = {.text = {next, 0}, .is_ascii = true}};
     if (!key.is_ascii && !tide_slice_is_utf8(key.text)) {
         error = "logfmt syntax error: invalid key";
     } else if (next < end && *next == '=' && key.text.len > 0) {
@@ -43,7 +43,7 @@ static inline const char *scan_pair(const uint8_t **at, const uint8_t *end, stru
             *at = next == NULL ? end : next;
             return next == NULL ? "logfmt syntax error: unterminated quoted value" : NULL;
         }
-        next = scan_word(next + 1, end, &out->value);
+        next = scan_word(line, next + 1, &out->value);
     }
     if (next<end && * next> ' ' && error == NULL)
         error = *next == '=' ? "logfmt syntax error: unexpected '='"
@@ -78,11 +78,11 @@ static const char *set_named(struct tide_logql_runner *r, const struct tide_logq
     const char *error = set(r, stage, TIDE_SLICE(""), pair);
 
     tide_buf_reset(&r->name);
-    tide__append_key(r, pair->key);
+    tide__append_key(r, pair->key.text);
     for (size_t i = 0; i < stage->param_count && tide__runner_work(r, 1); i++) {
         const struct tide_slice key = stage->params[i].path->steps[0].key;
 
-        if (tide_slice_eq(key, pair->key) || tide_slice_eq(key, tide_buf_view(&r->name)))
+        if (tide_slice_eq(key, pair->key.text) || tide_slice_eq(key, tide_buf_view(&r->name)))
             error = set(r, stage, stage->params[i].name, pair);
     }
     return error;
@@ -115,10 +115,12 @@ void tide__run_logfmt(struct tide_logql_runner *r, const struct tide_logql_stage
             at++;
             continue;
         }
-        error = scan_pair(&at, end, &pair);
-        if (error == NULL)
-            error = stage->param_count > 0 ? set_named(r, stage, &pair)
-                                           : set(r, stage, tide__name_of_key(r, pair.key), &pair);
+        error = scan_pair(line, &at, &pair);
+        if (error == NULL && stage->param_count > 0)
+            error = set_named(r, stage, &pair);
+        else if (error == NULL &&
+                 (stage->strict || !pair.key.is_ascii || tide__key_may_be_needed(r, pair.key.text)))
+            error = set(r, stage, tide__name_of_key(r, pair.key.text), &pair);
         if (error != NULL && stage->strict) {
             tide__set_parser_error(r, TIDE_SLICE("LogfmtParserErr"), error);
             return;

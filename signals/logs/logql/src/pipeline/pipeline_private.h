@@ -13,6 +13,12 @@ struct tide_logql_pipeline {
     /* The line filters that see the stored line. They run first, wherever they were written. */
     const struct tide_logql_line_filter **leading;
     size_t leading_count;
+    /* Line filters that follow from label filters. They spare the parsers most lines. */
+    struct tide__implied_filter {
+        struct tide_logql_line_filter filter;
+        struct tide__literal label; /* It holds for entries that get this label from a parser. */
+    } * implied;
+    size_t implied_count;
     const struct tide_logql_stage **stages; /* All others, in their order. */
     size_t stage_count;
     struct tide_logql_grouping grouping; /* Of the output. Its labels are sorted and distinct. */
@@ -21,7 +27,7 @@ struct tide_logql_pipeline {
     bool needs_all;
     struct tide_slice *needed;
     size_t needed_count;
-    uint64_t needed_lengths; /* Bit i is set if the length of one of them is i modulo 64. */
+    uint64_t needed_lengths; /* Bit i is set if the length of a needed name may be i modulo 64. */
     /* As in Loki, json and logfmt stop reading a line when this many labels have been set. */
     size_t parsed_enough;
     bool keeps_parser_errors; /* They are labels like others, and no errors of a row. */
@@ -75,6 +81,34 @@ struct tide_logql_runner {
     struct tide_template_runner *templates; /* NULL until it is needed. */
 };
 
+static inline bool tide__is_parser(const struct tide_logql_stage *stage)
+{
+    return stage->kind >= TIDE_LOGQL_JSON && stage->kind <= TIDE_LOGQL_UNPACK;
+}
+
+static inline bool tide__changes_line(const struct tide_logql_stage *stage)
+{
+    return stage->kind == TIDE_LOGQL_UNPACK || stage->kind == TIDE_LOGQL_LINE_FORMAT ||
+           stage->kind == TIDE_LOGQL_DECOLORIZE;
+}
+
+/* Returns whether a filter is `=` or `=~` on a label that is stored or parsed under this name. */
+static inline bool tide__requires_value(const struct tide_logql_filter *filter)
+{
+    return filter->kind == TIDE_LOGQL_FILTER_STRING &&
+           (filter->matcher->op == TIDE_MATCH_EQ || filter->matcher->op == TIDE_MATCH_RE) &&
+           !tide_slice_eq(filter->name, TIDE_SLICE(TIDE_LOGQL_LABEL_ERROR)) &&
+           !tide_slice_ends(filter->name, TIDE_SLICE(TIDE__EXTRACTED));
+}
+
+/* ---- implied_filters.c ---- */
+
+/* Finds the implied filters of a pipeline that has its stages. Returns false if there is no memory.
+ */
+bool tide__find_implied_filters(struct tide_logql_pipeline *p, struct tide_arena *arena);
+/* Applies them to the window, unless its entries may have their labels without a parser. */
+void tide__apply_implied_filters(struct tide_logql_runner *r);
+
 /* ---- runner.c ---- */
 
 /* Keeps an error, unless there is one already or it is TIDE_OK. */
@@ -111,8 +145,15 @@ struct tide_slice tide__runner_copy_buffer(struct tide_logql_runner *r,
 /* Returns whether a label of this name is extracted. */
 static inline bool tide__is_needed(const struct tide_logql_pipeline *p, struct tide_slice name)
 {
-    return p->needs_all || ((p->needed_lengths >> name.len % 64 & 1) != 0 &&
-                            tide__names_find(p->needed, p->needed_count, name) != SIZE_MAX);
+    return p->needs_all || tide__names_have(p->needed, p->needed_count, name);
+}
+
+/* Returns false if the label for a key of ASCII characters is certainly not needed. Most keys are
+ * as long as their names, so their length tells. */
+static inline bool tide__key_may_be_needed(const struct tide_logql_runner *r, struct tide_slice key)
+{
+    return r->name.len > 0 || key.len == 0 || key.ptr[0] <= '9' || key.ptr[key.len - 1] <= ' ' ||
+           (r->pipeline->needed_lengths >> key.len % 64 & 1) != 0;
 }
 
 /* Adds the needed labels of packed metadata. */

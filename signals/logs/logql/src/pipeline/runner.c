@@ -160,6 +160,7 @@ static void next_window(struct tide_logql_runner *r)
     r->rows_done = 0;
     for (size_t i = 0; i < r->pipeline->leading_count && r->row_count > 0; i++)
         tide__filter_window(r, r->pipeline->leading[i]);
+    tide__apply_implied_filters(r);
 }
 
 /* ---- Rows ---- */
@@ -174,8 +175,9 @@ static void load_entry(struct tide_logql_runner *r, size_t row)
                             tide_logs_line_bytes(batch, row)};
     r->value = 1;
     r->parsed_count = 0;
-    r->error = (struct tide__line_error){0};
-    if (r->labels.changed && !tide__labels_reset(&r->labels, batch->stream))
+    r->error.name.len = r->error.details.len = 0;
+    r->error.after = NULL;
+    if (r->labels.changed && !tide__labels_restore(&r->labels, batch->stream))
         tide__runner_fail(r, TIDE_ERR_NO_MEMORY);
     if (r->has_texts)
         tide_arena_reuse(r->texts);
