@@ -60,6 +60,7 @@ class Counters(http.server.BaseHTTPRequestHandler):
 class Prometheus:
     def __init__(self, replica, **ports):
         self.dir, self.port = tempfile.mkdtemp(prefix="tidemark-pairs-"), free_port()
+        self.away_at = []  # A time within each outage.
         with open(self.dir + "/prometheus.yml", "w") as f:
             f.write(CONFIG % dict(ports, replica=replica, deadline=DEADLINE))
         self.start()
@@ -76,6 +77,7 @@ class Prometheus:
 
     def trouble(self, chance, seconds):
         """Is away for some time."""
+        self.away_at.append(time.time() + seconds)
         how = chance.choice([signal.SIGKILL, signal.SIGTERM, signal.SIGSTOP])
         if how == signal.SIGSTOP:
             self.process.send_signal(how)
@@ -86,6 +88,11 @@ class Prometheus:
             time.sleep(seconds)
             self.start()
         return how.name
+
+    def longest_interval(self, start, end):
+        """Returns the longest time between two scrapes without an outage between them."""
+        return max((after - before for times in samples(self.port, "ticks_total", start, end).values()
+                    for before, after in zip(times, times[1:]) if not any(before < t < after for t in self.away_at)), default=0)
 
 
 def samples(port, selector, start, end):
@@ -154,6 +161,8 @@ class Pairs(unittest.TestCase):
         theirs = [samples(p.port, "ticks_total", start, end) for p in self.pair]
         scraped = sorted(t for one in theirs for times in one.values() for t in times)
         widest = 0
+        # Tidemark measures the interval, which is longer than configured if a busy machine scrapes late.
+        interval = max(INTERVAL, *(p.longest_interval(start - 60, end) for p in self.pair))
         self.assertGreater(len(ours), 100)
         for labels, times in ours.items():
             self.assertNotIn("__replica__", labels)
@@ -162,10 +171,9 @@ class Pairs(unittest.TestCase):
         for labels, times in samples(self.tide.port, '{job="counters"}', start, end).items():
             for before, after in zip([start] + times, times + [end]):
                 widest = max(widest, after - before)
-                # A busy machine may scrape late. But nobody may have had a sample for the gap.
-                inside = [t for t in scraped if before + INTERVAL < t < after - INTERVAL]
-                self.assertFalse(after - before > 2 * INTERVAL and inside, (labels, before, after, inside))
-        print("%d series, widest gap %.2f intervals" % (len(ours), widest / INTERVAL))
+                # Nobody may have had a sample for the gap.
+                self.assertEqual([t for t in scraped if before + interval < t < after - interval], [], (labels, before, after))
+        print("%d series, longest interval %.3f s, widest gap %.3f s" % (len(ours), interval, widest))
         window = "[%dms]" % ((end - start) * 1000)
         # All that the clocks differ by, and a slow scrape, changes this by less than a tenth.
         rate = self.tide.get("/api/v1/query", query="sum(rate(ticks_total%s))" % window, time="%.3f" % end).json()["data"]["result"]

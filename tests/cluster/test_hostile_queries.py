@@ -219,7 +219,9 @@ class HostileQueries(unittest.TestCase):
                               1000 * took[int(len(took) * 0.99)], 1000 * took[-1], dict(outcomes)), flush=True)
         self.assertEqual([wrong for client in clients for wrong in client.wrong][:5], [])
         self.assertGreater(outcomes["200"], 0)
-        # Under load, a query whose result is too large may time out before it has filled its memory.
+        # On a busy machine, a query whose result is too large may need more than five seconds to fill its memory.
+        pathlib.Path(self.tide.config_path).write_text(CONFIG.replace("timeout: 5s", "timeout: 170s"))
+        self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
         now = int(time.time())
         reply = self.tide.get("/api/v1/query_range", query="last_over_time(wide[1y])", start=now, end=now + 10000, step=1)
         self.assertEqual((reply.status, b"query.max_memory_per_query" in reply.body[:1000]), (422, True), reply.body[:1000])
