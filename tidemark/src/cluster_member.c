@@ -31,6 +31,8 @@ struct member {
     uint64_t identity_seed;
     uint32_t shard_count;
     struct tide_push_client *sink;
+    /* Logs have their own, so that samples never wait behind them, on a stream or for a retry. */
+    struct tide_push_client *logs_sink;
     struct tide_cluster_source *source;
 };
 
@@ -217,6 +219,8 @@ static enum tide_err open_remote(struct member *member)
          (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER | CONFIG_ROLE_QUERIER)) != 0 ||
         member->config->metrics_interval_ms > 0)
         err = tide_push_client_new(&sink, &member->sink);
+    if (err == TIDE_OK && (member->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0)
+        err = tide_push_client_new(&sink, &member->logs_sink);
     if (err == TIDE_OK && (member->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)
         err = tide_cluster_source_new(&source, &member->source);
     return err;
@@ -258,6 +262,8 @@ void member_end_writes(struct member *member)
 {
     if (member != NULL && member->sink != NULL)
         tide_push_client_shutdown(member->sink, END_MS);
+    if (member != NULL && member->logs_sink != NULL)
+        tide_push_client_shutdown(member->logs_sink, END_MS);
 }
 
 void member_close(struct member *member)
@@ -266,6 +272,7 @@ void member_close(struct member *member)
         return;
     tide_cluster_source_free(member->source);
     tide_push_client_free(member->sink);
+    tide_push_client_free(member->logs_sink);
     node_close(node_set(member, NULL));
     tide_objects_migration_set_peerstore(cluster_settings_objects(member->cluster_settings), NULL);
     tide_peerstore_free(member->blocks);
@@ -276,6 +283,11 @@ void member_close(struct member *member)
 }
 
 /* ---- Accessors ---- */
+
+const struct tide_push_sink *member_logs_sink(const struct member *member)
+{
+    return tide_push_client_sink(member->logs_sink);
+}
 
 const struct tide_push_sink *member_sink(const struct member *member)
 {

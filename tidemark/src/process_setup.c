@@ -190,6 +190,7 @@ static enum tide_err make_distributor(struct process *process)
 {
     const struct tide_distributor_options options = {
         .sink = process->sink,
+        .logs_sink = process->member == NULL ? NULL : member_logs_sink(process->member),
         .identity_seed = process->identity_seed,
         .limits = process_write_limits(process->config),
         .tenant_limits = cluster_settings_limits(process->cluster_settings),

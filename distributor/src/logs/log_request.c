@@ -195,7 +195,9 @@ static void push_done(void *context, const struct tide_push_result *result)
 static void send_round(struct tide__request *base)
 {
     struct log_request *request = (struct log_request *)base;
-    const struct tide_push_sink *sink = base->distributor->options.sink;
+    const struct tide_distributor_options *options = &base->distributor->options;
+    const struct tide_push_sink *sink =
+        options->logs_sink != NULL ? options->logs_sink : options->sink;
     struct push *pushes = request->pushes;
 
     for (size_t i = 0; i < request->push_count; i++)

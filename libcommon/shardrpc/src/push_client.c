@@ -147,7 +147,7 @@ static void all_add(struct tide_push_client *sink, struct push *push)
         sink->all_first = push;
     sink->all_last = push;
     sink->bytes += push->bytes.len;
-    tide_metric_set(&in_flight, (int64_t)sink->bytes);
+    tide_metric_add(&in_flight, (int64_t)push->bytes.len);
 }
 
 static void all_remove(struct push *push)
@@ -163,7 +163,7 @@ static void all_remove(struct push *push)
     else
         sink->all_last = push->all_before;
     sink->bytes -= push->bytes.len;
-    tide_metric_set(&in_flight, (int64_t)sink->bytes);
+    tide_metric_add(&in_flight, -(int64_t)push->bytes.len);
 }
 
 /* ---- States; with the lock ---- */

@@ -27,7 +27,8 @@ struct tide_logs_window {
 };
 
 struct tide_distributor_options {
-    const struct tide_push_sink *sink; /* Borrowed until free. */
+    const struct tide_push_sink *sink;      /* Borrowed until free. */
+    const struct tide_push_sink *logs_sink; /* The same for logs. NULL: they go to `sink`, too. */
     uint64_t identity_seed; /* Seeds the identities of series. It is the same in the whole cluster
                                and never changes. */
     struct tide_write_limits limits;
