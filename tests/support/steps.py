@@ -58,6 +58,8 @@ class Body:
 
 
 class Writer(threading.Thread):
+    path, headers = "/api/v1/write", HEADERS
+
     def __init__(self, nodes, number, series=1000, steps_per_second=12.5, tenant=None, seed=1, times=time_ms):
         """`nodes` is a function that returns the distributors."""
         super().__init__(daemon=True)
@@ -77,8 +79,8 @@ class Writer(threading.Thread):
             node = self.connected = self.rng.choice(self.nodes())
             self.connection = http.client.HTTPConnection(node.host, node.port, timeout=15)
         try:
-            headers = dict(HEADERS, **({"X-Scope-OrgID": self.tenant} if self.tenant else {}))
-            self.connection.request("POST", "/api/v1/write", body=body, headers=headers)
+            headers = dict(self.headers, **({"X-Scope-OrgID": self.tenant} if self.tenant else {}))
+            self.connection.request("POST", self.path, body=body, headers=headers)
             reply = self.connection.getresponse()
             return reply.status, reply.read()
         except (OSError, http.client.HTTPException) as err:

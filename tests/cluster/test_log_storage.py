@@ -1,0 +1,46 @@
+"""Log lines in a cluster that keeps its blocks on its own disks: crashes, flushes, deletion and backups, and a node that replaces another."""
+import glob
+import os
+import unittest
+
+from cluster import Cluster
+from log_lifecycle import Lifecycle, entries, send, stored
+from tidemark import Tidemark
+from waiting import wait_until
+
+
+def log_blocks(node):
+    return {os.path.basename(path) for path in glob.glob(node.data_dir + "/blocks/*/*/*.1.block")}
+
+
+class Replicated(Lifecycle, unittest.TestCase):
+    def test_lifecycle_and_moves(self):
+        with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=2) as cluster, Tidemark() as other:
+            first, second, third = cluster.nodes.values()
+
+            def crash():
+                for node in cluster.nodes.values():
+                    node.kill()
+                cluster.start()
+
+            self.check_lifecycle(first, crash, other)
+
+            # After a restart the Raft logs are cut, so the new node gets the heads from checkpoints, and the blocks by repair.
+            send(first, {"g": entries(0, 5), "h": entries(0, 5)})
+            expected = stored(first)
+            for node in (first, second):
+                self.assertEqual(node.stop(), 0)
+                node.launch().wait_for("/-/ready")
+            new = cluster.add("a4", "all").launch().wait_for("/-/ready")
+            cluster.cli("drain", str(cluster.number_of(third)))
+            wait_until(lambda: not log_blocks(third), cluster.status)
+            cluster.wait_settled()
+            wait_until(lambda: log_blocks(new) == log_blocks(first), lambda: (log_blocks(new), log_blocks(first)))
+            self.assertTrue(log_blocks(new))
+            cluster.compare_digests()
+            wait_until(lambda: new.metrics()["tide_logs_head_lines"] == 10)
+            self.assertEqual(stored(new), expected)
+
+
+if __name__ == "__main__":
+    unittest.main()
