@@ -1,5 +1,5 @@
-"""The base of tests that cause faults in a cluster while samples are written. Afterwards every acknowledged sample must be stored once,
-and all replicas must be equal, bit for bit.
+"""The base of tests that cause faults in a cluster while samples and log lines are written. Afterwards all that was acknowledged must be
+stored once, and all replicas must be equal, bit for bit.
 
 CLUSTER_RATE sets the samples per second. Network faults and a full disk need root permissions; otherwise they are skipped with a message."""
 import os
@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import faults
 from clocks import DAY
 from cluster import Cluster, mounts_allowed, namespaces_allowed
+from log_steps import LogWriter
 from seed import SEED
 from steps import START_MS, Load
 
@@ -21,7 +22,7 @@ DISK_MIB = 512
 class UnderLoad(unittest.TestCase):
     """One cluster for all tests of a class."""
     # If a clock that is a year ahead were accepted, everything would be deleted and rejected.
-    options = {"clocks": True, "more": "retention: %dd" % ((time.time() - START_MS / 1000) // DAY + 180)}
+    options = {"clocks": True, "more": "logs: {head_memory_limit: 2MiB}\nretention: %dd" % ((time.time() - START_MS / 1000) // DAY + 180)}
 
     @classmethod
     def setUpClass(cls):
@@ -60,7 +61,8 @@ class UnderLoad(unittest.TestCase):
                 if not node.alive():
                     node.launch()
             self.cluster.wait_ready()
-            with Load(self.cluster, series=RATE // 50, samples_per_second=RATE, tenant=tenant, seed=SEED) as load:
+            with Load(self.cluster, series=RATE // 50, samples_per_second=RATE, tenant=tenant, seed=SEED) as load, \
+                    LogWriter(lambda: self.cluster.distributors, tenant, SEED) as log_writer:
                 self.load = load
                 load.wait_for_progress()
                 began = time.monotonic()
@@ -72,8 +74,9 @@ class UnderLoad(unittest.TestCase):
             with ThreadPoolExecutor() as pool:
                 replicas = pool.submit(self.cluster.compare_digests)
                 count = load.check(*self.cluster.queriers)
+                lines = log_writer.check(*self.cluster.queriers)
             self.assertGreater(count, 0)
-            print("%s: %d samples are there, each once; %d replicas are the same" % (self._testMethodName, count, replicas.result()))
+            print("%s: %d samples and %d log lines are there, each once; %d replicas are the same" % (self._testMethodName, count, lines, replicas.result()))
             return load.longest_wait(began)
         except BaseException:
             print("seed %d" % SEED)

@@ -1,5 +1,5 @@
 """Compares what queries return with the model. Raises Mismatch."""
-from .state import DAY, GAUGE, HISTOGRAM, OLD_DAYS, RULE_INTERVAL, TODAY, Alert, Mismatch, Series, buckets_of
+from .state import DAY, GAUGE, HISTOGRAM, OLD_DAYS, RULE_INTERVAL, TODAY, Alert, Mismatch, Series, buckets_of, text_of
 from .system import patiently
 
 TENANTS = ["one", "two", "limited", "rules"]
@@ -85,6 +85,17 @@ def compare_exemplars_and_metadata(system, data):
             raise Mismatch("metadata stays", "%s has %s" % (name, metadata.get(name)))
 
 
+def compare_lines(system, model):
+    for tenant in TENANTS[:2] if model.sent_lines else []:
+        streams = system.call("GET", "/loki/api/v1/query_range", tenant, query='{id=~".+"}', start=(FIRST - DAY) * 10 ** 6, end=LAST * 10 ** 6,
+                              direction="forward", limit=5000).json()["data"]["result"]
+        found = [(stream["stream"]["id"], int(ns) // 10 ** 6, text)
+                 for stream in sorted(streams, key=lambda stream: stream["stream"]["id"]) for ns, text in stream["values"]]
+        required = [(line.id, line.ms, text_of(line)) for line in sorted(model.data.lines) if line.tenant == tenant]
+        if found != required:
+            raise Mismatch("acknowledged log lines are answered once and in order", "%s has %s instead of %s" % (tenant, found, required))
+
+
 def compare_results(system, model):
     """The ruler chooses the evaluation times. So the model takes over the results that are new, if they are possible."""
     found = results_of(system)
@@ -123,5 +134,6 @@ def compare(system, model):
     compare_samples(system, model.data)
     compare_aggregates(system, model.data)
     compare_exemplars_and_metadata(system, model.data)
+    compare_lines(system, model)
     compare_results(system, model)
     compare_alert(system, model)

@@ -5,10 +5,12 @@ is a sequence, too, which is what shortening needs."""
 import collections
 import time
 
+import logs
+
 from . import protocols
 from .compare import compare, results_of
 from .state import (ALERT_INPUT, DAY, DEFAULT_SETTINGS, GAUGE, HISTOGRAM, HOUR, LIVE, MINUTE, OLD, OLD_DAYS, RECENT_DAYS, RETENTION, RULE_INTERVAL, SECOND,
-                    SELECTED_ID, SELECTED_OLD, SERIES_LIMIT, START, TODAY, Data, Expression, Mismatch, Senders, Series, value_at)
+                    SELECTED_ID, SELECTED_OLD, SERIES_LIMIT, START, TODAY, Data, Expression, Line, Mismatch, Senders, Series, text_of, value_at)
 from .system import patiently
 
 Operation = collections.namedtuple("Operation", "run weight choices")
@@ -189,6 +191,27 @@ def delta_late(system, model):
     """A point was overtaken by the last request. The sums after it are stored already, so the sender must hear that it does not count."""
     if model.senders.delta_request and send_deltas(system, model, [(min(model.senders.delta_request)[0] - SECOND, 100.0)]) is None:
         raise Mismatch("a point that does not count is reported", "the response has no rejected points")
+
+
+# ---- Logs ----
+
+@operation(6, tenant=TENANTS, id="ab", days_ago=DAYS_AGO + [0, 0], count=[1, 4, 12], repeated=BOTH)
+def write_lines(system, model, tenant, id, days_ago, count, repeated):
+    """Sends lines of two days, newest first. Many have the same timestamp as others, also of earlier steps."""
+    lines = [Line(tenant, id, TODAY - (days_ago + n // 8) * DAY + (30 - n % 8 // 2) * SECOND, model.sent_lines + n) for n in range(count)]
+    model.sent_lines += count
+    body = logs.json_body([({"id": id}, [(line.ms * 10 ** 6, text_of(line)) for line in lines])])
+    for _ in range(1 + repeated):
+        system.call("POST", logs.PUSH, tenant, body=body, headers={"Content-Type": "application/json"})
+    model.data.lines.update(lines)
+
+
+@operation(2, tenant=TENANTS, ids=["a", "a|b", "[a-b]?"], days_ago=DAYS_AGO + 4 * [None], word=["", "odd", "even"])
+def delete_lines(system, model, tenant, ids, days_ago, word):
+    start, end = (0, START + DAY) if days_ago is None else (TODAY - days_ago * DAY, TODAY - days_ago * DAY + 29 * SECOND)
+    system.call("POST", "/loki/api/v1/delete", tenant, start=start // 1000, end=end // 1000, query='{id=~"%s"} |= "%s"' % (ids, word))
+    model.data.lines -= {line for line in model.data.lines
+                         if line.tenant == tenant and line.id in ids and start <= line.ms <= end and word in text_of(line)}
 
 
 # ---- Blocks and retention ----

@@ -34,6 +34,12 @@ GAUGE, HISTOGRAM = "load_value", "latency"
 # The alerting rule is active while the last sample of this series is 1.
 ALERT_INPUT = Series("rules", "alarm", "a")
 Alert = collections.namedtuple("Alert", "active_at is_firing")
+# A log line. Lines are numbered as they are sent, so sorted lines are in the order in which a query must return them.
+Line = collections.namedtuple("Line", "tenant id ms number")
+
+
+def text_of(line):
+    return "%s line %d" % ("odd" if line.number % 2 else "even", line.number)
 
 
 class Mismatch(AssertionError):
@@ -52,6 +58,7 @@ class Data:
     exemplars: set = dataclasses.field(default_factory=set)  # (time, trace id)
     metadata: dict = dataclasses.field(default_factory=dict)  # {metric: help}
     results: dict = dataclasses.field(default_factory=dict)  # {time: value} of the recording rule, as far as queries have shown them
+    lines: set = dataclasses.field(default_factory=set)  # The retention of samples does not apply to them.
     alert: Alert = None  # As the API has shown it last.
 
     def add(self, series, samples):
@@ -79,6 +86,7 @@ class Data:
             self.add(series, samples)
         self.downsampled |= other.downsampled
         self.exemplars |= other.exemplars
+        self.lines |= other.lines
         self.metadata.update(other.metadata)
         self.results.update(other.results)
 
@@ -113,6 +121,7 @@ class Model:
         self.had_selector = False
         self.live_samples = 0
         self.last_write = None
+        self.sent_lines = 0
         self.expressions = []
         self.renames = 0
         self.gap_since = float("inf")  # After a restore, evaluations from this time on may be due although later ones have results.
