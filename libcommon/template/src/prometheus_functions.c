@@ -71,6 +71,31 @@ static enum tide_err call_query(struct tide__run *run, const struct tide__value 
     return err == TIDE_ERR_NO_MEMORY ? tide__run_fail(run, "the result of query is too long") : err;
 }
 
+/* Prometheus does not have this function. */
+static enum tide_err call_logs(struct tide__run *run, const struct tide__value *args, size_t count,
+                               struct tide__value *out)
+{
+    const struct tide_template_data *data = run->data;
+    struct tide_slice query = {0};
+    enum tide_err err = count > 1 ? tide__arg_text(run, &args[1], &query) : TIDE_OK;
+
+    if (err == TIDE_OK)
+        err = tide__run_count(run, QUERY_STEPS);
+    if (err != TIDE_OK)
+        return err;
+    if (args[0].kind != TIDE__VALUE_INT || args[0].u.integer < 1 ||
+        args[0].u.integer > TIDE_TEMPLATE_LINES_MAX)
+        return tide__run_fail(run, "error calling logs: the number of lines must be from 1 to %d",
+                              TIDE_TEMPLATE_LINES_MAX);
+    if (data->logs == NULL)
+        return tide__run_fail(run, "error calling logs: there is nothing to query");
+    *out = tide__string(TIDE_SLICE(""));
+    err = data->logs(data->context, data->labels, query, (uint32_t)args[0].u.integer, &out->u.text,
+                     run->diag);
+    /* As for query. */
+    return err == TIDE_ERR_NO_MEMORY ? tide__run_fail(run, "logs needs too much memory") : err;
+}
+
 static enum tide_err call_first(struct tide__run *run, const struct tide__value *args, size_t count,
                                 struct tide__value *out)
 {
@@ -648,6 +673,7 @@ static const struct tide__builtin functions[] = {
     {"humanizePercentage", 1, 1, call_humanize_percentage},
     {"humanizeTimestamp", 1, 1, call_humanize_timestamp},
     {"label", 2, 2, call_label},
+    {"logs", 1, 2, call_logs},
     {"match", 2, 2, call_match},
     {"now", 0, 0, call_now},
     {"parseDuration", 1, 1, call_parse_duration},

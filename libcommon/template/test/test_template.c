@@ -57,6 +57,17 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
     return TIDE_OK;
 }
 
+/* Returns the start of the query, or of the label `job` without one. */
+static enum tide_err logs(void *context, struct tide_labels labels, struct tide_slice expr,
+                          uint32_t count, struct tide_slice *out, struct tide_diag *diag)
+{
+    (void)context;
+    (void)diag;
+    *out = expr.len > 0 ? expr : tide_labels_get(labels, TIDE_SLICE("job"));
+    out->len = count < out->len ? count : out->len;
+    return TIDE_OK;
+}
+
 /* Runs a template. The result is its text, or its error after "error: ". */
 static const char *run(const char *text, double value)
 {
@@ -68,6 +79,7 @@ static const char *run(const char *text, double value)
         .value = value,
         .now_ms = 1700000000500,
         .query = query,
+        .logs = logs,
     };
     struct tide_diag diag = {{0}};
     struct tide_buf out = {0};
@@ -201,6 +213,9 @@ static void test_functions(void **state)
          "11 b"},
         {"{{ range query \"q\" | sortByLabel \"instance\" }}{{ .Labels.instance }}{{ end }}", 0,
          "ab"},
+        {"{{ logs 2 }} {{ \"query\" | logs 100 }}", 0, "no query"},
+        {"{{ logs 101 }}", 0,
+         "error: error calling logs: the number of lines must be from 1 to 100"},
         {"{{ humanize $value }}", 1234567, "1.235M"},
         {"{{ humanize $value }}", 0.12, "120m"},
         {"{{ humanize $value }}", 0, "0"},

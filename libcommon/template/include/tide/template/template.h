@@ -10,6 +10,9 @@
 #define TIDE_TEMPLATE_BYTES_MAX (256u << 10)
 #define TIDE_TEMPLATE_OUTPUT_BYTES_MAX (1u << 20)
 
+/* The most lines that one call of logs() may ask for. */
+#define TIDE_TEMPLATE_LINES_MAX 100
+
 /* A parsed template. Threads: any number may run it at once. */
 struct tide_template;
 
@@ -58,6 +61,11 @@ struct tide_template_data {
     enum tide_err (*query)(void *context, struct tide_slice expr, struct tide_arena *arena,
                            const struct tide_template_sample **out, size_t *count,
                            struct tide_diag *diag);
+    /* Gets the newest `count` log lines for logs(), as one text that is borrowed during the run. An
+     * empty query stands for the lines behind the series with these labels. NULL: logs() is an
+     * error. */
+    enum tide_err (*logs)(void *context, struct tide_labels labels, struct tide_slice query,
+                          uint32_t count, struct tide_slice *out, struct tide_diag *diag);
     void *context;
     const _Atomic bool *canceled; /* Set to end the run. NULL: never. */
     int64_t deadline_mono_ms;     /* The run ends at this time of tide_clock_mono_ms(). 0: never. */
@@ -72,7 +80,7 @@ TIDE_CHECK_RESULT enum tide_err tide_template_new(struct tide_slice text, struct
 /* Runs a template and appends its text to `out`, which is incomplete after an error.
  * Errors: TIDE_ERR_EXECUTION with the reason in diag, such as a value of the wrong type, or a text
  * that is too long; TIDE_ERR_NO_MEMORY; TIDE_ERR_CANCELED; TIDE_ERR_TIMEOUT with diag; the errors
- * of `query`. */
+ * of `query` and `logs`. */
 TIDE_CHECK_RESULT enum tide_err tide_template_run(const struct tide_template *t,
                                                   const struct tide_template_data *data,
                                                   struct tide_buf *out, struct tide_diag *diag);
