@@ -437,7 +437,8 @@ static enum tide_err parse(struct tide__parser *p, struct tide_slice text, bool 
     else if (root != NULL && (p->flags & TIDE_LOGQL_NO_PIPELINE) != 0 &&
              root->u.log.stage_count > 0)
         tide__logql_fail(p, 0, "only label matchers are accepted here");
-    *out = (struct tide_logql){p->err == TIDE_OK ? root : NULL, p->resources};
+    *out =
+        (struct tide_logql){p->err == TIDE_OK ? root : NULL, p->resources, p->regex_instructions};
     if (p->err != TIDE_OK)
         tide_logql_release(out);
     return p->err;

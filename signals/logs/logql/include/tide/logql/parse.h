@@ -17,6 +17,7 @@ struct tide_logql_resource;
 struct tide_logql {
     struct tide_logql_expr *root;
     struct tide_logql_resource *resources; /* What tide_logql_release() frees. */
+    size_t regex_instructions; /* Of its regular expressions: a measure of the time to parse it. */
 };
 
 /* Parses a log query or a metric query, and compiles its regular expressions, patterns and
