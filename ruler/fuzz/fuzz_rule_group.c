@@ -12,12 +12,13 @@
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
-static enum tide_err read_group(struct tide_slice text, struct tide__rule_file *out)
+static enum tide_err read_group(struct tide_slice text, bool is_logql, struct tide__rule_file *out)
 {
     const struct tide__rule_defaults defaults = {.tenant = TIDE_SLICE("a"),
                                                  .file = TIDE_SLICE("f"),
                                                  .interval_ms = 1000,
-                                                 .is_managed = true};
+                                                 .is_managed = true,
+                                                 .is_logql = is_logql};
     struct tide_diag diag = {{0}};
     const enum tide_err err = tide__rule_file_read(text, &defaults, out, &diag);
 
@@ -50,20 +51,20 @@ static void check_response(struct tide_slice text, const struct tide__group *gro
     err = tide_yaml_writer_end(writer);
     TIDE_ASSERT(err == TIDE_OK);
     /* It may be too large with its aliases written out. */
-    if (read_group(tide_buf_view(&response), &again) == TIDE_OK)
+    if (read_group(tide_buf_view(&response), group->is_logql, &again) == TIDE_OK)
         TIDE_ASSERT(again.groups->rule_count == group->rule_count);
     tide__rule_file_deinit(&again);
     tide_buf_deinit(&response);
 }
 
-static void check(struct tide_slice text)
+static void check_as(struct tide_slice text, bool is_logql)
 {
     const struct tide_label pair = {TIDE_SLICE("job"), TIDE_SLICE("node")};
     const struct tide_template_data data = {
         .labels = {&pair, 1}, .value = 1.5, .deadline_mono_ms = tide_clock_mono_ms() + TIMEOUT_MS};
     struct tide__rule_file file;
 
-    if (read_group(text, &file) == TIDE_OK) {
+    if (read_group(text, is_logql, &file) == TIDE_OK) {
         for (size_t i = 0; i < file.groups->rule_count; i++) {
             const struct tide__rule *rule = &file.groups->rules[i];
 
@@ -73,6 +74,12 @@ static void check(struct tide_slice text)
         check_response(text, file.groups);
     }
     tide__rule_file_deinit(&file);
+}
+
+static void check(struct tide_slice text)
+{
+    check_as(text, false);
+    check_as(text, true);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

@@ -15,6 +15,7 @@
 #define RESEND_MS_DEFAULT 60000
 #define WAIT_MS_DEFAULT 10000
 #define BACKFILL_WINDOW_MS_DEFAULT 86400000
+#define LOGS_DELAY_MS_DEFAULT 300000
 #define GRACE_MS_DEFAULT 300000
 #define CONFIG_FILE_BYTES_MAX (1u << 20)
 #define RULE_FILE_BYTES_MAX ((size_t)64 << 20)
@@ -23,9 +24,10 @@
 
 struct section {
     struct tide_slice tenant, external_url;
-    struct tide_yaml_strings rule_files, slo_files;
+    struct tide_yaml_strings rule_files, logql_files, slo_files;
     const struct yaml_node_s *alertmanagers, *relabel;
     int64_t interval_ms, offset_ms, resend_ms, wait_ms, backfill_window_ms, grace_ms;
+    int64_t logs_delay_ms;
     struct tide_labels external_labels;
 };
 
@@ -51,6 +53,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
     static const struct tide_yaml_key keys[] = {
         {"tenant", tide_yaml_string, offsetof(struct section, tenant)},
         {"rule_files", tide_yaml_globs, offsetof(struct section, rule_files)},
+        {"logql_rule_files", tide_yaml_globs, offsetof(struct section, logql_files)},
         {"slo_files", tide_yaml_globs, offsetof(struct section, slo_files)},
         {"alertmanagers", tide_yaml_node, offsetof(struct section, alertmanagers)},
         {"alert_relabel_configs", tide_yaml_node, offsetof(struct section, relabel)},
@@ -59,6 +62,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
         {"resend_delay", tide_yaml_duration, offsetof(struct section, resend_ms)},
         {"max_ingestion_wait", tide_yaml_duration, offsetof(struct section, wait_ms)},
         {"backfill_window", tide_yaml_duration, offsetof(struct section, backfill_window_ms)},
+        {"logs_recompute_delay", tide_yaml_duration, offsetof(struct section, logs_delay_ms)},
         {"outage_grace_period", tide_yaml_duration, offsetof(struct section, grace_ms)},
         {"external_url", tide_yaml_string, offsetof(struct section, external_url)},
         {"external_labels", tide__yaml_labels, offsetof(struct section, external_labels)},
@@ -67,6 +71,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
                            .resend_ms = RESEND_MS_DEFAULT,
                            .wait_ms = WAIT_MS_DEFAULT,
                            .grace_ms = GRACE_MS_DEFAULT,
+                           .logs_delay_ms = LOGS_DELAY_MS_DEFAULT,
                            .backfill_window_ms = BACKFILL_WINDOW_MS_DEFAULT};
     const size_t key_count = sizeof(keys) / sizeof(keys[0]);
     struct layer *last = flags->node != NULL ? flags : file; /* Errors of values point there. */
@@ -85,6 +90,8 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
         return tide_yaml_fail(yaml, node, "max_ingestion_wait must be at most 30s");
     out->rule_files = from.rule_files.list;
     out->rule_file_count = from.rule_files.count;
+    out->logql_files = from.logql_files.list;
+    out->logql_file_count = from.logql_files.count;
     out->slo_files = from.slo_files.list;
     out->slo_file_count = from.slo_files.count;
     if (err == TIDE_OK)
@@ -103,6 +110,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
     out->resend_ms = from.resend_ms;
     out->wait_ms = from.wait_ms;
     out->backfill_window_ms = from.backfill_window_ms;
+    out->logs_delay_ms = from.logs_delay_ms;
     out->grace_ms = from.grace_ms;
     out->external_url = without_slash(from.external_url);
     return err;
@@ -206,25 +214,32 @@ static enum tide_err read_rules(const char *path, struct tide_buf *known, struct
     return why.text[0] == '\0' ? err : tide_diag_err(diag, err, "%s: %s", path, why.text);
 }
 
+/* The files of one configuration key. */
+struct file_kind {
+    const char *key;
+    bool is_logql;
+    struct tide_buf *known; /* As for read_rules(). */
+};
+
 /* Appends a file to the message. */
-static enum tide_err add_file(const char *path, struct tide_buf *known, struct tide_arena *arena,
-                              Ruler__Files *out, struct tide_diag *diag)
+static enum tide_err add_file(const char *path, const struct file_kind *kind,
+                              struct tide_arena *arena, Ruler__Files *out, struct tide_diag *diag)
 {
     Ruler__Files__File **list =
         tide_arena_new_array(arena, out->n_files + 1, sizeof(Ruler__Files__File *));
     Ruler__Files__File *file = tide_arena_new_array(arena, 1, sizeof(*file));
     struct tide_buf text = {0};
     struct tide_slice copy;
-    enum tide_err err = read_rules(path, known, &text, diag);
+    enum tide_err err = read_rules(path, kind->known, &text, diag);
 
     if (err == TIDE_OK && (list == NULL || file == NULL))
         err = TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK) {
         ruler__files__file__init(file);
-        file->is_slo = known != NULL;
+        file->is_slo = kind->known != NULL;
         file->path = tide_proto_bytes(tide_slice_str(tide_arena_printf(arena, "%s", path)));
         copy = tide_arena_copy(arena, tide_buf_view(&text));
-        file->text = tide_proto_bytes(copy);
+        *(kind->is_logql ? &file->logql_text : &file->text) = tide_proto_bytes(copy);
         err = copy.len == text.len ? TIDE_OK : TIDE_ERR_NO_MEMORY;
         if (out->n_files > 0)
             memcpy(list, out->files, out->n_files * sizeof(Ruler__Files__File *));
@@ -252,7 +267,7 @@ static bool has_wildcard(struct tide_slice pattern)
 }
 
 /* Appends all files that a pattern matches. Only one with wildcards may match none. */
-static enum tide_err add_files(struct tide_slice text, struct tide_buf *known,
+static enum tide_err add_files(struct tide_slice text, const struct file_kind *kind,
                                struct tide_arena *arena, Ruler__Files *out, struct tide_diag *diag)
 {
     char *pattern = tide_arena_printf(arena, "%.*s", TIDE_SLICE_ARGS(text));
@@ -265,10 +280,10 @@ static enum tide_err add_files(struct tide_slice text, struct tide_buf *known,
         return has_wildcard(text)
                    ? TIDE_OK
                    : tide_diag_err(diag, TIDE_ERR_INVALID, "%s: cannot find the file \"%s\"",
-                                   known == NULL ? "rule_files" : "slo_files", pattern);
+                                   kind->key, pattern);
     for (size_t i = 0; i < paths.gl_pathc && err == TIDE_OK; i++)
         if (!has_file(out, paths.gl_pathv[i]))
-            err = add_file(paths.gl_pathv[i], known, arena, out, diag);
+            err = add_file(paths.gl_pathv[i], kind, arena, out, diag);
     globfree(&paths);
     return err;
 }
@@ -278,16 +293,22 @@ enum tide_err tide__rule_files_gather(const struct tide_ruler_settings *settings
                                       struct tide_diag *diag)
 {
     struct tide_buf known = {0};
+    const struct file_kind logql = {.key = "logql_rule_files", .is_logql = true};
+    const struct file_kind promql = {.key = "rule_files"};
+    const struct file_kind slo = {.key = "slo_files", .known = &known};
     enum tide_err err = TIDE_OK;
 
     ruler__files__init(out);
     out->tenant = tide_proto_bytes(settings->tenant);
     out->interval_ms = settings->interval_ms;
     out->offset_ms = settings->offset_ms;
+    /* These come first, so that a pattern of rule_files may match them, too. */
+    for (size_t i = 0; i < settings->logql_file_count && err == TIDE_OK; i++)
+        err = add_files(settings->logql_files[i], &logql, arena, out, diag);
     for (size_t i = 0; i < settings->rule_file_count && err == TIDE_OK; i++)
-        err = add_files(settings->rule_files[i], NULL, arena, out, diag);
+        err = add_files(settings->rule_files[i], &promql, arena, out, diag);
     for (size_t i = 0; i < settings->slo_file_count && err == TIDE_OK; i++)
-        err = add_files(settings->slo_files[i], &known, arena, out, diag);
+        err = add_files(settings->slo_files[i], &slo, arena, out, diag);
     tide_buf_deinit(&known);
     return err;
 }

@@ -16,6 +16,8 @@ struct tide_ruler_settings {
     struct tide_slice tenant;
     struct tide_slice *rule_files; /* Patterns of paths. */
     size_t rule_file_count;
+    struct tide_slice *logql_files; /* The same for rule files whose expressions are LogQL. */
+    size_t logql_file_count;
     struct tide_slice *slo_files; /* The same for SLO files. */
     size_t slo_file_count;
     struct tide__alertmanager_configs alertmanagers;
@@ -24,6 +26,7 @@ struct tide_ruler_settings {
     int64_t resend_ms;
     int64_t wait_ms; /* Longest time to wait for samples; up to TIDE__ARRIVALS_WAIT_MS_MAX. */
     int64_t backfill_window_ms; /* How far back results are recomputed; 0: never. */
+    int64_t logs_delay_ms;      /* Results of rules on logs are recomputed after it; 0: never. */
     int64_t grace_ms;           /* Longest time that alerts wait for senders after an outage. */
     struct tide_labels external_labels;
     struct tide_slice external_url; /* Without a slash at its end. */

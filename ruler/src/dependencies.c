@@ -24,6 +24,16 @@ static void add_selector(struct tide__rule *rule, const struct tide_selector *se
     rule->any_metric = true;
 }
 
+static bool calls(const struct tide_expr *expr, enum tide_fn fn)
+{
+    const struct tide_expr *child;
+
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
+        if (calls(child, fn))
+            return true;
+    return expr->kind == TIDE_EXPR_CALL && expr->u.call.fn == fn;
+}
+
 static bool has(const struct tide__rule *rule, const char *text)
 {
     return tide_slice_find(rule->expr, tide_slice_str(text)) != SIZE_MAX;
@@ -35,7 +45,7 @@ enum tide_err tide__metrics_find(const struct tide_promql *query, struct tide_ar
     rule->metrics = tide_arena_new_array(arena, query->selector_count + 1, sizeof(*rule->metrics));
     for (size_t i = 0; rule->metrics != NULL && i < query->selector_count; i++)
         add_selector(rule, &query->selectors[i]->u.selector);
-    rule->any_metric = rule->any_metric || has(rule, "info(");
+    rule->any_metric = rule->any_metric || calls(query->root, TIDE_FN_INFO);
     return rule->metrics == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
@@ -57,6 +67,18 @@ bool tide__rule_depends_on_late(const struct tide__rule *rule, const struct tide
                                   late->min_ms <= data_ms + reads->needs.after_ms));
 }
 
+/* Makes the calls of logql() below a node look like calls of vector(). They read no samples either,
+ * and their value at a time does not depend on the other steps of a query. */
+static void ignore_logs(struct tide_expr *expr)
+{
+    struct tide_expr *child;
+
+    if (expr->kind == TIDE_EXPR_CALL && expr->u.call.fn == TIDE_FN_LOGQL)
+        expr->u.call.fn = TIDE_FN_VECTOR;
+    for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++)
+        ignore_logs(child);
+}
+
 static enum tide_err find_needs(const struct tide__rule *rule, int64_t lookback_ms,
                                 struct tide__rule_deps *out)
 {
@@ -66,6 +88,8 @@ static enum tide_err find_needs(const struct tide__rule *rule, int64_t lookback_
     enum tide_err err =
         texts == NULL ? TIDE_ERR_NO_MEMORY : tide_promql_parse(rule->expr, texts, &query, NULL);
 
+    if (err == TIDE_OK)
+        ignore_logs(query.root);
     /* Durations may depend on the step of a query, which one evaluation time does not have. */
     if (err == TIDE_OK)
         out->is_steady = tide_promql_resolve(&query, &times, NULL) == TIDE_OK &&

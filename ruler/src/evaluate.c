@@ -173,13 +173,9 @@ static bool has_to_share(const struct tide_query_limits *limits)
            refused <= limits->memory_bytes_max - most;
 }
 
-enum tide_err tide__rule_query(const struct tide__eval_context *env,
-                               const struct tide_engine_params *params,
-                               const struct tide_source *source, struct tide_query_limits *limits,
-                               struct tide_engine_result **out, struct tide_diag *diag)
+enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,
+                                     struct tide_query_limits *limits, struct tide_diag *diag)
 {
-    enum tide_err err;
-
     if (atomic_load_explicit(&env->whole->canceled, memory_order_relaxed))
         return TIDE_ERR_CANCELED;
     limits->whole = env->whole;
@@ -190,6 +186,18 @@ enum tide_err tide__rule_query(const struct tide__eval_context *env,
     }
     limits->memory_bytes_max = env->memory_bytes_max;
     limits->budget = env->budget;
+    return TIDE_OK;
+}
+
+enum tide_err tide__rule_query(const struct tide__eval_context *env,
+                               const struct tide_engine_params *params,
+                               const struct tide_source *source, struct tide_query_limits *limits,
+                               struct tide_engine_result **out, struct tide_diag *diag)
+{
+    enum tide_err err = tide__rule_query_begin(env, limits, diag);
+
+    if (err != TIDE_OK)
+        return err;
     err = tide_engine_query(env->engine, params, source, limits, out, diag);
     if (err == TIDE_OK)
         return TIDE_OK;
@@ -347,6 +355,7 @@ static enum tide_err find_alert(struct evaluation *e, const struct tide_result_s
                                       .value = value,
                                       .now_ms = e->eval_time_ns / 1000000,
                                       .query = tide__template_query,
+                                      .logs = tide__template_logs,
                                       .context = &e->queries,
                                       .canceled = &e->env->whole->canceled,
                                       .deadline_mono_ms = e->queries.env->deadline_mono_ms};
@@ -444,6 +453,7 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
         .env = &of_templates,
         .tenant = e->group->tenant,
         .time_ms = e->eval_time_ns / 1000000,
+        .logs = {.logql = e->rule->logql, .data_ms = e->data_ms},
         .arena =
             result->series_count > 1 ? tide_arena_new(TIDE__TEMPLATE_RESULTS_BYTES_MAX) : NULL};
     if (result->kind == TIDE_RESULT_SCALAR)
@@ -451,6 +461,7 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
     for (size_t i = 0; i < result->series_count && err == TIDE_OK; i++)
         err = find_alert(e, &result->series[i], &found);
     tide_arena_free(e->queries.arena);
+    tide__template_logs_deinit(&e->queries.logs);
     e->queries = (struct tide__template_queries){.env = NULL};
     if (err == TIDE_OK)
         err = check_held(e, &found, &held);

@@ -12,10 +12,13 @@
 
 #include <stdatomic.h>
 
+struct tide_logs_engine;
+
 /* Everything that evaluations need. Borrowed; the texts never change. */
 struct tide__eval_context {
     struct tide_engine *engine;
     const struct tide_source *source;
+    struct tide_logs_engine *logs; /* For the lines in alerts. May be NULL. */
     struct tide__appender store;
     struct tide_labels external_labels;
     struct tide_slice external_url;
@@ -131,6 +134,11 @@ void tide__rule_group_undo_notify(struct tide__group_state *state, int64_t eval_
 
 /* Returns when a query, or the templates of a rule, must end if they begin now. */
 int64_t tide__rule_deadline(const struct tide__eval_context *env);
+/* Sets the limits of a query that begins now. Errors: TIDE_ERR_CANCELED, the ruler stops;
+ * TIDE_ERR_TIMEOUT, with diag. */
+TIDE_CHECK_RESULT enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,
+                                                       struct tide_query_limits *limits,
+                                                       struct tide_diag *diag);
 /* Evaluates an expression for rules. Parameters and errors are those of tide_engine_query(); on
  * TIDE_OK the caller ends the query. TIDE_ERR_CANCELED: the ruler stops. */
 TIDE_CHECK_RESULT enum tide_err

@@ -129,6 +129,7 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, uint
     message.interval_ms = group->interval_ms;
     message.offset_ms = group->offset_ms;
     message.is_managed = group->is_managed;
+    message.is_logql = group->is_logql;
     message.is_retired = state->is_retired;
     message.outage_start_ms = state->outage.start_ms;
     message.outage_end_ms = state->outage.end_ms;

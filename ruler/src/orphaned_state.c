@@ -66,8 +66,7 @@ static bool is_orphan(const struct tide__rule_set *set, const Ruler__Group *grou
                       const Ruler__Rule *rule)
 {
     const struct tide_slice tenant = tide_proto_slice(group->tenant);
-    const size_t at = tide__rule_set_find(set, tenant, tide_proto_slice(group->file),
-                                          tide_proto_slice(group->name));
+    const size_t at = tide__rule_set_find_stored(set, group);
     size_t end;
 
     for (size_t i = tide__rule_set_named(set, tenant,

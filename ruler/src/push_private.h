@@ -22,6 +22,11 @@ TIDE_CHECK_RESULT enum tide_err tide__push_all(const struct tide__appender *stor
                                                struct tide_push_builder *builders,
                                                tide__push_done take, void *context);
 
+/* Sends an encoded push of any signal, whose bytes it takes over, and waits for the response.
+ * Errors: those of pushes. */
+TIDE_CHECK_RESULT enum tide_err tide__push_one(const struct tide_push_sink *sink, uint32_t shard,
+                                               struct tide_buf *bytes);
+
 /* Returns whether the store may accept a sample later that it rejects for this reason: new series
  * sometimes have to wait. */
 static inline bool tide__push_error_is_transient(enum tide_err why)

@@ -156,7 +156,7 @@ static void retire_state(struct tide_ruler *ruler, struct tide__run *run)
     struct tide_diag diag = {{0}};
     char key[TIDE__STATE_KEY_BYTES];
 
-    if (tide__rule_set_find(&ruler->set, group->tenant, group->file, group->name) != SIZE_MAX)
+    if (tide__rule_set_find(&ruler->set, group) != SIZE_MAX)
         return;
     if (group->is_managed || run->quarantine.count > 0)
         (void)!tide__quarantine_forget(ruler, group);
@@ -225,9 +225,7 @@ static void note_forgotten(void *context, const struct tide_kv_entry *kv_entry)
         tide_proto_read_new(&ruler__group__descriptor, kv_entry->value, &arena, &err);
 
     if (group != NULL && group->evaluated_ns < since_ns &&
-        tide__rule_set_find(&f->ruler->set, tide_proto_slice(group->tenant),
-                            tide_proto_slice(group->file),
-                            tide_proto_slice(group->name)) == SIZE_MAX) {
+        tide__rule_set_find_stored(&f->ruler->set, group) == SIZE_MAX) {
         tide_buf_bytes(&f->keys, kv_entry->key);
         tide_buf_u64(&f->keys, kv_entry->version);
     }

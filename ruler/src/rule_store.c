@@ -3,6 +3,7 @@
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
@@ -43,19 +44,23 @@ struct tide__managed {
 
 /* ---- KV entries ---- */
 
-/* Appends the key of a group, or the beginning of the keys of a tenant if file is empty. Names may
- * be long, and have any bytes. */
-static void write_key(struct tide_slice tenant, struct tide_slice file, struct tide_slice name,
-                      struct tide_buf *out)
+/* Appends the beginning of the keys of a tenant. */
+static void write_prefix(struct tide_slice tenant, struct tide_buf *out)
+{
+    tide_buf_printf(out, GROUPS_PREFIX "%.*s/", TIDE_SLICE_ARGS(tenant));
+}
+
+/* Appends the key of a group. Names may be long, and have any bytes. */
+static void write_key(const Ruler__Managed *group, struct tide_buf *out)
 {
     struct tide_buf names = {0};
     struct tide_hash128 hash;
 
-    tide_buf_printf(out, GROUPS_PREFIX "%.*s/", TIDE_SLICE_ARGS(tenant));
-    if (file.len == 0)
-        return;
-    tide_buf_bytes(&names, file);
-    tide_buf_bytes(&names, name);
+    write_prefix(tide_proto_slice(group->tenant), out);
+    tide_buf_bytes(&names, tide_proto_slice(group->file));
+    tide_buf_bytes(&names, tide_proto_slice(group->name));
+    if (group->is_logql)
+        tide_buf_byte(&names, 1);
     hash = tide_hash128(tide_buf_view(&names), 0);
     out->failed = out->failed || names.failed;
     tide_buf_deinit(&names);
@@ -105,11 +110,18 @@ static enum tide_err replace(const struct tide_ruler *ruler, struct tide_slice k
 
 struct listing {
     struct tide_arena *arena;
-    struct tide_slice file, name; /* Empty: all. */
-    void *list;                   /* Ruler__Managed *, in tide_mem. */
+    const struct tide__managed_names *names; /* NULL: all groups. */
+    void *list;                              /* Ruler__Managed *, in tide_mem. */
     size_t count, capacity;
     enum tide_err err;
 };
+
+static bool is_selected(const Ruler__Managed *group, const struct tide__managed_names *names)
+{
+    return (group->is_logql != 0) == names->is_logql &&
+           (names->file.len == 0 || tide_slice_eq(tide_proto_slice(group->file), names->file)) &&
+           (names->name.len == 0 || tide_slice_eq(tide_proto_slice(group->name), names->name));
+}
 
 static void take_group(void *context, const struct tide_kv_entry *kv_entry)
 {
@@ -130,9 +142,7 @@ static void take_group(void *context, const struct tide_kv_entry *kv_entry)
     else if (group == NULL) /* It must not keep all others from being read. */
         tide_log(TIDE_LOG_ERROR, "ruler", "a stored rule group is unreadable; skipping it",
                  "key=%.*s error=%s", TIDE_SLICE_ARGS(kv_entry->key), tide_err_text(err));
-    if (group == NULL ||
-        (listing->file.len > 0 && !tide_slice_eq(tide_proto_slice(group->file), listing->file)) ||
-        (listing->name.len > 0 && !tide_slice_eq(tide_proto_slice(group->name), listing->name)))
+    if (group == NULL || (listing->names != NULL && !is_selected(group, listing->names)))
         return;
     listing->err = tide_mem_grow(&listing->list, &listing->capacity, listing->count + 1,
                                  sizeof(Ruler__Managed *));
@@ -143,10 +153,11 @@ static void take_group(void *context, const struct tide_kv_entry *kv_entry)
 static int compare_groups(const void *a, const void *b)
 {
     const Ruler__Managed *x = *(Ruler__Managed *const *)a, *y = *(Ruler__Managed *const *)b;
-    const int order = tide_slice_cmp(tide_proto_slice(x->file), tide_proto_slice(y->file));
+    int order = tide_slice_cmp(tide_proto_slice(x->file), tide_proto_slice(y->file));
 
-    return order != 0 ? order
-                      : tide_slice_cmp(tide_proto_slice(x->name), tide_proto_slice(y->name));
+    if (order == 0)
+        order = tide_slice_cmp(tide_proto_slice(x->name), tide_proto_slice(y->name));
+    return order != 0 ? order : x->is_logql - y->is_logql;
 }
 
 /* Reads the groups whose keys begin with prefix. The caller frees listing->list. */
@@ -163,17 +174,17 @@ static enum tide_err list_groups(const struct tide_ruler *ruler, struct tide_sli
     return err;
 }
 
-enum tide_err tide__managed_list(struct tide_ruler *ruler, struct tide_slice tenant,
-                                 struct tide_slice file, struct tide_slice name,
-                                 struct tide_arena *arena, struct tide__managed_groups *out,
-                                 struct tide_diag *diag)
+/* Gets the groups of a tenant in arena. With NULL for names, those of both APIs. */
+static enum tide_err list_tenant(struct tide_ruler *ruler, struct tide_slice tenant,
+                                 const struct tide__managed_names *names, struct tide_arena *arena,
+                                 struct tide__managed_groups *out, struct tide_diag *diag)
 {
-    struct listing listing = {.arena = arena, .file = file, .name = name};
+    struct listing listing = {.arena = arena, .names = names};
     struct tide_buf prefix = {0};
     Ruler__Managed **list = NULL;
     enum tide_err err;
 
-    write_key(tenant, (struct tide_slice){0}, (struct tide_slice){0}, &prefix);
+    write_prefix(tenant, &prefix);
     err = tide_buf_ok(&prefix);
     if (err == TIDE_OK)
         err = list_groups(ruler, tide_buf_view(&prefix), &listing, diag);
@@ -189,6 +200,13 @@ enum tide_err tide__managed_list(struct tide_ruler *ruler, struct tide_slice ten
     return err;
 }
 
+enum tide_err tide__managed_list(struct tide_ruler *ruler, const struct tide__managed_names *names,
+                                 struct tide_arena *arena, struct tide__managed_groups *out,
+                                 struct tide_diag *diag)
+{
+    return list_tenant(ruler, names->tenant, names, arena, out, diag);
+}
+
 /* ---- Changes ---- */
 
 /* Checks that there is room for a group in place of one with the same name. */
@@ -196,13 +214,12 @@ static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *
                                 struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
-    const struct tide_slice all = {0};
     struct tide__managed_groups others;
     uint64_t bytes = group->text.len, memory_bytes = group->memory_bytes;
     size_t count = 1, evaluated;
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
-                                      : tide__managed_list(ruler, tide_proto_slice(group->tenant),
-                                                           all, all, arena, &others, diag);
+                                      : list_tenant(ruler, tide_proto_slice(group->tenant), NULL,
+                                                    arena, &others, diag);
 
     for (size_t i = 0; err == TIDE_OK && i < others.count; i++) {
         if (compare_groups(&others.list[i], &group) == 0)
@@ -229,12 +246,14 @@ static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *
 }
 
 /* Checks the text of a group, and gets its name, which lives as long as the file. */
-static enum tide_err read_group(struct tide_slice tenant, struct tide_slice file,
-                                struct tide_slice text, struct tide__rule_file *out,
-                                struct tide_diag *diag)
+static enum tide_err read_group(const struct tide__managed_names *names, struct tide_slice text,
+                                struct tide__rule_file *out, struct tide_diag *diag)
 {
-    const struct tide__rule_defaults defaults = {
-        .tenant = tenant, .file = file, .interval_ms = INTERVAL_MS_MIN, .is_managed = true};
+    const struct tide__rule_defaults defaults = {.tenant = names->tenant,
+                                                 .file = names->file,
+                                                 .interval_ms = INTERVAL_MS_MIN,
+                                                 .is_managed = true,
+                                                 .is_logql = names->is_logql};
     const enum tide_err err = tide__rule_file_read(text, &defaults, out, diag);
 
     if (err == TIDE_OK && out->groups->name.len > NAME_BYTES_MAX)
@@ -252,8 +271,7 @@ static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group
     struct tide_buf key = {0}, value = {0};
     enum tide_err err;
 
-    write_key(tide_proto_slice(group->tenant), tide_proto_slice(group->file),
-              tide_proto_slice(group->name), &key);
+    write_key(group, &key);
     tide_proto_write(group, &value);
     err = tide_buf_ok(&key);
     if (err == TIDE_OK)
@@ -268,10 +286,10 @@ static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group
     return err == TIDE_OK ? note_change(ruler, diag) : err;
 }
 
-enum tide_err tide__managed_put(struct tide_ruler *ruler, struct tide_slice tenant,
-                                struct tide_slice file, struct tide_slice text,
-                                struct tide_diag *diag)
+enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__managed_names *names,
+                                struct tide_slice text, struct tide_diag *diag)
 {
+    const struct tide_slice file = names->file;
     struct tide__rule_file parsed = {.arena = NULL};
     Ruler__Managed group = RULER__MANAGED__INIT;
     enum tide_err err;
@@ -282,9 +300,15 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, struct tide_slice tena
     if (text.len > GROUP_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the group has more than %u bytes",
                              GROUP_BYTES_MAX);
-    err = read_group(tenant, file, text, &parsed, diag);
+    /* Older rulers would evaluate the expressions as PromQL. */
+    if (names->is_logql && tide_format() < TIDE_FORMAT_LOGS)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "LogQL rules are accepted once all processes have run this version "
+                             "for format_upgrade_delay");
+    err = read_group(names, text, &parsed, diag);
     if (err == TIDE_OK) {
-        group.tenant = tide_proto_bytes(tenant);
+        group.tenant = tide_proto_bytes(names->tenant);
+        group.is_logql = names->is_logql;
         group.file = tide_proto_bytes(file);
         group.name = tide_proto_bytes(parsed.groups->name);
         group.text = tide_proto_bytes(text);
@@ -297,21 +321,19 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, struct tide_slice tena
     return err;
 }
 
-enum tide_err tide__managed_remove(struct tide_ruler *ruler, struct tide_slice tenant,
-                                   struct tide_slice file, struct tide_slice name,
-                                   struct tide_diag *diag)
+enum tide_err tide__managed_remove(struct tide_ruler *ruler,
+                                   const struct tide__managed_names *names, struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide__managed_groups groups = {.count = 0};
     bool removed = false;
-    enum tide_err err = arena == NULL
-                            ? TIDE_ERR_NO_MEMORY
-                            : tide__managed_list(ruler, tenant, file, name, arena, &groups, diag);
+    enum tide_err err =
+        arena == NULL ? TIDE_ERR_NO_MEMORY : tide__managed_list(ruler, names, arena, &groups, diag);
 
     for (size_t i = 0; err == TIDE_OK && i < groups.count; i++) {
         struct tide_buf key = {0};
 
-        write_key(tenant, file, tide_proto_slice(groups.list[i]->name), &key);
+        write_key(groups.list[i], &key);
         err = tide_buf_ok(&key);
         if (err == TIDE_OK)
             err = replace(ruler, tide_buf_view(&key), NULL, diag);

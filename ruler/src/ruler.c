@@ -55,6 +55,8 @@ void tide__state_key(const struct tide__group *group, char key[TIDE__STATE_KEY_B
     tide_buf_bytes(&name, group->tenant);
     tide_buf_bytes(&name, group->file);
     tide_buf_bytes(&name, group->name);
+    if (group->is_logql)
+        tide_buf_byte(&name, 1);
     hash = tide_hash128(tide_buf_view(&name), 0);
     tide_buf_deinit(&name);
     (void)snprintf(key, TIDE__STATE_KEY_BYTES, TIDE__STATES_PREFIX "%016llx%016llx",
@@ -676,6 +678,7 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     ruler->environment =
         (struct tide__eval_context){.engine = options->engine,
                                     .source = options->source,
+                                    .logs = options->logs,
                                     .store = {options->sink, options->identity_seed},
                                     .timeout_ms = options->query_timeout_ms,
                                     .memory_bytes_max = options->query_memory_bytes_max,

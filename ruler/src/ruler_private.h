@@ -198,6 +198,11 @@ int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run 
 /* Call this before each evaluation. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__run_begin(const struct tide_ruler *ruler,
                                                 struct tide__run *run, int64_t eval_time_ns);
+/* Call this before each evaluation. Shards do not report late log lines, so every result of a rule
+ * that reads logs is marked as outdated once, between one and two delays after its time. Does
+ * nothing if delay_ms is 0. */
+void tide__rule_group_recheck_logs(struct tide__group_state *state, int64_t delay_ms,
+                                   int64_t eval_time_ns);
 /* Implements tide__eval_context.has_new_samples for a run. */
 bool tide__run_has_new_samples(void *run, const struct tide__eval_context *env, int64_t time_ms);
 /* Recomputes some old results, for about a second, but not longer than pause_ms.
@@ -286,22 +291,30 @@ void tide__managed_free(struct tide__managed *managed);
 /* Makes the thread read all groups again, because their defaults may have changed. */
 void tide__managed_resync(struct tide__managed *managed);
 
-/* Stores a group, in place of one with the same name. text is YAML from a client. Errors with diag:
- * TIDE_ERR_INVALID, which names the place of the error, or the limit; those of the KV store. */
+/* Selects managed groups of a tenant. */
+struct tide__managed_names {
+    struct tide_slice tenant;
+    bool is_logql;          /* The groups of Loki's API, instead of those of Mimir's. */
+    struct tide_slice file; /* The namespace. Empty: all, as with name. */
+    struct tide_slice name;
+};
+
+/* Stores a group in a namespace, in place of one with the same name. text is YAML from a client.
+ * Errors with diag: TIDE_ERR_INVALID, which names the place of the error, or the limit;
+ * TIDE_ERR_UNAVAILABLE, older programs may still run; those of the KV store. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_put(struct tide_ruler *ruler,
-                                                  struct tide_slice tenant, struct tide_slice file,
+                                                  const struct tide__managed_names *names,
                                                   struct tide_slice text, struct tide_diag *diag);
 /* Removes a group, or all groups of a namespace if name is empty. Errors: TIDE_ERR_NOT_FOUND; those
  * of the KV store, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_remove(struct tide_ruler *ruler,
-                                                     struct tide_slice tenant,
-                                                     struct tide_slice file, struct tide_slice name,
+                                                     const struct tide__managed_names *names,
                                                      struct tide_diag *diag);
-/* Gets the groups of a tenant, by namespace and name. file and name select them, unless they are
- * empty. The groups are in arena. Errors: those of the KV store, with diag. */
+/* Gets the selected groups, sorted by namespace and name. They are in arena. Errors: those of the
+ * KV store, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_list(struct tide_ruler *ruler,
-                                                   struct tide_slice tenant, struct tide_slice file,
-                                                   struct tide_slice name, struct tide_arena *arena,
+                                                   const struct tide__managed_names *names,
+                                                   struct tide_arena *arena,
                                                    struct tide__managed_groups *out,
                                                    struct tide_diag *diag);
 

@@ -4,6 +4,7 @@
 #define TIDE_RULER_TEMPLATE_QUERIES_PRIVATE_H
 
 #include "group_private.h"
+#include "logs/logs_private.h"
 
 struct tide__template_result;
 
@@ -14,6 +15,7 @@ struct tide__template_queries {
     struct tide_arena *arena; /* Owns the results that are kept. NULL: none are. */
     struct tide__template_result *first;
     size_t count;
+    struct tide__template_logs logs;
 };
 
 /* Maximum memory for the results that are kept. None is added once a quarter of it is used. */

@@ -475,6 +475,83 @@ static void test_late_samples__groups_that_always_wait_leave_moments_out(void **
     assert_int_equal(w->run.state.eval_time_ns, now_ns - INTERVAL_MS * 1000000);
 }
 
+/* ---- Log lines ---- */
+
+#define LOG_STEPS 200
+#define LOG_DELAY_MS INT64_C(300000)
+
+/* Evaluates a group LOG_STEPS times, and counts how often each result on logs becomes outdated. */
+static void count_rechecks(int64_t interval_ms, struct tide__outage outage, int counts[LOG_STEPS])
+{
+    const int64_t first_ms = INT64_C(1700000000123);
+    struct tide__rule rules[] = {{.logql = TIDE_SLICE("x")},
+                                 {.alerts = true, .logql = TIDE_SLICE("x")},
+                                 {.name = TIDE_SLICE("on_samples")}};
+    const struct tide__group group = {.interval_ms = interval_ms, .rules = rules, .rule_count = 3};
+    struct tide__group_state state;
+
+    assert_int_equal(tide__rule_group_state_init(&state, &group), TIDE_OK);
+    state.rules[0].since_ms = first_ms;
+    if (outage.end_ms != 0)
+        state.outage = (struct tide__outage){.start_ms = first_ms + outage.start_ms,
+                                             .end_ms = first_ms + outage.end_ms};
+    for (int64_t step = 0; step < LOG_STEPS; step++) {
+        const int64_t now_ms = first_ms + step * interval_ms;
+
+        state.eval_time_ns = (now_ms - interval_ms) * 1000000;
+        tide__rule_group_recheck_logs(&state, LOG_DELAY_MS, now_ms * 1000000);
+        for (int64_t k = -1; k < LOG_STEPS; k++) {
+            const int64_t time_ms = first_ms + k * interval_ms;
+
+            if (!tide__time_ranges_overlap(&state.rules[0].outdated, time_ms, time_ms + 1))
+                continue;
+            assert_in_range(k, 0, step - 1);
+            assert_true(now_ms - time_ms >= LOG_DELAY_MS);
+            counts[k]++;
+        }
+        state.rules[0].outdated.count = 0;
+        assert_false(tide__rule_group_is_outdated(&state));
+    }
+    tide__rule_group_state_deinit(&state);
+}
+
+static void test_late_lines__each_result_is_recomputed_once_after_the_delay(void **state)
+{
+    static const int64_t intervals_ms[] = {7000, 60000, 300000, 420000, 3600000};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(intervals_ms) / sizeof(intervals_ms[0]); i++) {
+        int counts[LOG_STEPS] = {0};
+
+        count_rechecks(intervals_ms[i], (struct tide__outage){.end_ms = 0}, counts);
+        for (int64_t k = 0; k < LOG_STEPS; k++)
+            assert_in_range(
+                counts[k],
+                (LOG_STEPS - 1 - k) * intervals_ms[i] >= 2 * LOG_DELAY_MS + intervals_ms[i], 1);
+    }
+}
+
+static void test_late_lines__results_of_an_outage_are_recomputed_after_its_end(void **state)
+{
+    int counts[LOG_STEPS] = {0};
+
+    (void)state;
+    count_rechecks(60000, (struct tide__outage){.start_ms = 20 * 60000, .end_ms = 50 * 60000},
+                   counts);
+    for (int k = 0; k < 45; k++)
+        assert_int_equal(counts[k], k < 20 ? 1 : 2);
+}
+
+static void test_late_lines__groups_on_logs_always_wait(void **state)
+{
+    struct world *w = *state;
+
+    assert_int_equal(tide__run_due_ns(&w->ruler, &w->run, w->eval_time_ns, 0), w->eval_time_ns);
+    w->file.groups->reads_logs = true;
+    assert_int_equal(tide__run_due_ns(&w->ruler, &w->run, w->eval_time_ns, 0),
+                     w->eval_time_ns + w->settings.wait_ms * 1000000);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -504,6 +581,10 @@ int main(void)
             test_late_samples__groups_that_always_wait_leave_moments_out, setup, teardown),
         cmocka_unit_test_setup_teardown(test_evaluate__no_query_keeps_memory, setup, teardown),
         cmocka_unit_test_setup_teardown(test_evaluate__a_rule_waits_for_the_memory_of_others, setup,
+                                        teardown),
+        cmocka_unit_test(test_late_lines__each_result_is_recomputed_once_after_the_delay),
+        cmocka_unit_test(test_late_lines__results_of_an_outage_are_recomputed_after_its_end),
+        cmocka_unit_test_setup_teardown(test_late_lines__groups_on_logs_always_wait, setup,
                                         teardown),
     };
 

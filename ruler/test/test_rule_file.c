@@ -6,10 +6,12 @@
 
 #include <cmocka.h>
 
-#include "files/rules_private.h"
+#include "dependencies_private.h"
+#include "logs/logs_private.h"
 
 #include "tide/base/mem.h"
 
+#include <stdio.h>
 #include <string.h>
 
 static enum tide_err read_text(const char *text, struct tide__rule_file *out,
@@ -279,6 +281,117 @@ static void test_survives_each_failed_allocation(void **state)
     tide_test_mem_fail_nth(0);
 }
 
+/* ---- Rules on logs ---- */
+
+static enum tide_err read_alert(bool is_logql, const char *expr, struct tide__rule_file *out,
+                                struct tide_diag *diag)
+{
+    const struct tide__rule_defaults defaults = {.interval_ms = 60000, .is_logql = is_logql};
+    struct tide_buf text = {0};
+    enum tide_err err;
+
+    tide_buf_printf(&text, "groups: [{name: g, rules: [{alert: A, expr: '%s'}]}]", expr);
+    *diag = (struct tide_diag){{0}};
+    err = tide__rule_file_read(tide_buf_view(&text), &defaults, out, diag);
+    tide_buf_deinit(&text);
+    return err;
+}
+
+static void check_text(struct tide_slice text, const char *expected)
+{
+    char copy[256];
+
+    (void)snprintf(copy, sizeof(copy), "%.*s", TIDE_SLICE_ARGS(text));
+    assert_string_equal(copy, expected);
+}
+
+static void test_logql_becomes_a_call_that_reads_no_samples(void **state)
+{
+    struct tide__group_deps *deps;
+    struct tide__rule_file file;
+    struct tide_diag diag;
+
+    (void)state;
+    assert_int_equal(read_alert(true, "rate({a=\"b\"} |= `info(` [1m])>1", &file, &diag), TIDE_OK);
+    check_text(file.groups->rules->logql, "rate({a=\"b\"} |= `info(` [1m])>1");
+    check_text(file.groups->rules->query, "logql(\"rate({a=\\\"b\\\"} |= `info(` [1m])>1\")");
+    assert_true(file.groups->reads_logs);
+    assert_false(tide__rule_reads(file.groups->rules, tide_late_metric(TIDE_SLICE("up"))));
+    tide__rule_file_deinit(&file);
+
+    assert_int_equal(read_alert(false, "rate(x[2m]) / logql(`rate({a=\"b\"}[1h])`)", &file, &diag),
+                     TIDE_OK);
+    check_text(file.groups->rules->logql, "rate({a=\"b\"}[1h])");
+    assert_true(file.groups->reads_logs && !file.groups->is_logql);
+    /* A late sample of x changes two minutes of results, not all. */
+    assert_int_equal(tide__group_deps_new(file.groups, 1000, &deps), TIDE_OK);
+    assert_true(deps->rules[0].is_steady);
+    assert_in_range(deps->rules[0].needs.before_ms, 119999, 121000);
+    tide__group_deps_free(deps);
+    tide__rule_file_deinit(&file);
+}
+
+static void test_names_mistakes_in_logql(void **state)
+{
+    static const struct {
+        bool is_logql;
+        const char *expr, *says;
+    } cases[] = {
+        {true, "up == 0",
+         "rule 1, \"A\": could not parse expression: parse error at line 1, col 1"},
+        {true, "{a=\"b\"} |= \"c\"", "a rule needs a metric query"},
+        {false, "logql(`vector(1)`) + logql(`rate({a=\"b\"})`)", "parse error at line 1"},
+        {false, "logql(``)", "could not parse expression"},
+    };
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct tide__rule_file file;
+        struct tide_diag diag;
+
+        assert_int_equal(read_alert(cases[i].is_logql, cases[i].expr, &file, &diag),
+                         TIDE_ERR_INVALID);
+        if (strstr(diag.text, cases[i].says) == NULL)
+            fail_msg("%s: %s", cases[i].expr, diag.text);
+        tide__rule_file_deinit(&file);
+    }
+}
+
+static void test_finds_the_lines_behind_a_series(void **state)
+{
+    static const char *const cases[][2] = {
+        {"rate({a=\"b\"} |= \"x\" [1m]) > 1", "{a=\"b\"} |= \"x\" | pod=\"p\\\"\" | zone=\"z\""},
+        {"1 < sum by (pod) (rate({a=\"b\"}[1m])) / sum(rate({c=\"d\"}[1m]))",
+         "{a=\"b\"} | pod=\"p\\\"\""},
+        {"sum without (pod) (rate({a=\"b\"}[1m]))", "{a=\"b\"} | zone=\"z\""},
+        {"topk(3, sum(rate({a=\"b\"}[1m])))", "{a=\"b\"}"},
+        {"topk(3, label_replace(rate({a=\"b\"}[1m]), \"pod\", \"$1\", \"a\", \"(.*)\"))",
+         "{a=\"b\"} | zone=\"z\""},
+        {"max_over_time({a=\"b\"} | json | unwrap n | __error__=\"\" [1m]) by (zone)",
+         "{a=\"b\"} | json | __error__=\"\" | n!=\"\" | zone=\"z\""},
+    };
+    const struct tide_label pairs[] = {{TIDE_SLICE("__name__"), TIDE_SLICE("x")},
+                                       {TIDE_SLICE("k8s.node"), TIDE_SLICE("n")},
+                                       {TIDE_SLICE("offset"), TIDE_SLICE("1")},
+                                       {TIDE_SLICE("pod"), TIDE_SLICE("p\"")},
+                                       {TIDE_SLICE("zone"), TIDE_SLICE("z")}};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        struct tide_arena *arena = tide_arena_new(0);
+        struct tide_buf source = {0};
+        struct tide_logql query;
+
+        assert_int_equal(tide_logql_parse(tide_slice_str(cases[i][0]), NULL, arena, &query, NULL),
+                         TIDE_OK);
+        tide__logql_print_source(query.root, (struct tide_labels){pairs, 5}, &source);
+        check_text(tide_buf_view(&source), cases[i][1]);
+        tide_buf_deinit(&source);
+        tide_logql_release(&query);
+        tide_arena_free(arena);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -291,6 +404,9 @@ int main(void)
         cmocka_unit_test(test_labels_of_a_group_are_parsed_once),
         cmocka_unit_test(test_eval_times_match_prometheus),
         cmocka_unit_test(test_survives_each_failed_allocation),
+        cmocka_unit_test(test_logql_becomes_a_call_that_reads_no_samples),
+        cmocka_unit_test(test_names_mistakes_in_logql),
+        cmocka_unit_test(test_finds_the_lines_behind_a_series),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

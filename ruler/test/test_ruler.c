@@ -170,12 +170,12 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
 
 static void add_group(struct tide_ruler *ruler, const char *tenant, int number, const char *rule)
 {
+    const struct tide__managed_names names = {.tenant = tide_slice_str(tenant),
+                                              .file = TIDE_SLICE("file")};
     char text[128];
 
     (void)snprintf(text, sizeof(text), "name: g%d\ninterval: 1s\nrules:\n- {%s}\n", number, rule);
-    assert_int_equal(tide__managed_put(ruler, tide_slice_str(tenant), TIDE_SLICE("file"),
-                                       tide_slice_str(text), NULL),
-                     TIDE_OK);
+    assert_int_equal(tide__managed_put(ruler, &names, tide_slice_str(text), NULL), TIDE_OK);
 }
 
 /* Waits until a count is at least so high. Returns it. */

@@ -5,6 +5,7 @@ import tempfile
 import time
 import unittest
 
+import logs
 from tidemark import PROGRAM, Tidemark, v1_series
 
 # Expression, and what is said about it. Alerts that only do not fire now are right.
@@ -31,15 +32,23 @@ CASES = [
     ("up > 5 unless on () maintenance", None),
     ("up > 5 or nothing > 5", None),
     ("nothing > 5 or up > 5", None),
+    ('logql(`sum(rate({app="a"} |= "panic" [5m]))`) / sum(up) > 1', None),
+    ('logql(`sum(rate({app="a"}[1h]))`) / up > 1', 'no series on the left of "/" has the same labels as one on the right'),
+]
+LOGQL_CASES = [
+    ('rate({app="a"} |= "panic" [5m]) > 0', None),
+    ('rate({ap="a"} |= "panic" [5m]) > 0', 'note: no stream matches {ap="a"} in the last 1d'),
+    ('rate({app="a"}[1h]) > bool 5', "the alert always fires"),
+    ('rate({app="a"} | json [1h]) > 5', "the query fails: "),
 ]
 
 
 class Lint(unittest.TestCase):
-    def check(self, rules, tide):
+    def check(self, rules, tide, key="rule_files"):
         with tempfile.TemporaryDirectory() as folder:
             pathlib.Path(folder, "rules.yml").write_text("groups:\n- name: g\n  rules:\n" + rules, encoding="utf-8")
             config = pathlib.Path(folder, "tidemark.yaml")
-            config.write_text('ruler: {tenant: shop, rule_files: ["%s/rules.yml"]}\n' % folder, encoding="utf-8")
+            config.write_text('ruler: {tenant: shop, %s: ["%s/rules.yml"]}\n' % (key, folder), encoding="utf-8")
             done = subprocess.run([PROGRAM, "check-config", "--store", "http://%s:%d" % (tide.host, tide.port), config],
                                   capture_output=True, text=True, timeout=60, check=False)
             return done.returncode, done.stdout.replace(folder + "/", ""), done.stderr
@@ -53,9 +62,11 @@ class Lint(unittest.TestCase):
                                   *(({"__name__": "seconds_bucket", "le": le}, 0) for le in ("0.1", "0.5", "+Inf"))):
                 body += v1_series(labels, [(now_ms - (age_s + i * 30) * 1000, 1.0) for i in range(20)][::-1])
             self.assertEqual(tide.write(body, tenant="shop").status, 204)
-            for expr, said in CASES:
+            self.assertEqual(logs.push(tide, [({"app": "a"}, [((now_ms - 1200000) * 10 ** 6, "started")])], tenant="shop").status, 204)
+            cases = [(*case, "rule_files", "up") for case in CASES] + [(*case, "logql_rule_files", "vector(1)") for case in LOGQL_CASES]
+            for expr, said, key, first in cases:
                 with self.subTest(expr):
-                    code, out, errors = self.check("  - {record: 'made:by:rule', expr: up}\n  - alert: A\n    expr: '%s'\n" % expr, tide)
+                    code, out, errors = self.check("  - {record: 'made:by:rule', expr: %s}\n  - alert: A\n    expr: '%s'\n" % (first, expr), tide, key)
                     self.assertEqual(errors, "")
                     self.assertEqual(code, 0 if said is None or said.startswith("note: ") else 1, out)
                     if said is None:

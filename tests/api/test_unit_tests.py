@@ -1,6 +1,8 @@
 """tidemark test-rules passes files of unit tests that are right, and says what differs in others."""
+import json
 import os
 import pathlib
+import re
 import subprocess
 import tempfile
 import unittest
@@ -58,6 +60,7 @@ tests:
   - {eval_time: 5m, expr: "time()", exp_samples: [{value: 1704067500}]}
   - {eval_time: 5m, expr: "load", exp_samples: []}
 """
+NO_QUERY = "<error expanding template: the rule reads no logs, so logs needs a query as second argument>"
 
 
 class UnitTests(unittest.TestCase):
@@ -129,6 +132,43 @@ tests:
 - promql_expr_test: [{eval_time: 1m, expr: steps, exp_samples: [{labels: steps, value: 20}]}]
   alert_rule_test: [{eval_time: 1m, alertname: Gone, exp_alerts: [{exp_labels: {ns: a}}]}]
 """), (0, "1 tests, 0 failed\n", ""))
+
+    def test_the_example_for_logs(self):
+        text = (pathlib.Path(__file__).resolve().parents[2] / "docs/logs/rules.md").read_text(encoding="utf-8")
+        rules, tests = (re.search(r"```yaml\n(%s.*?)```" % start, text, re.S).group(1) for start in ("groups:", "logql_rule_files:"))
+        (self.folder / "logs.yml").write_text(rules)
+        self.assertEqual(self.run_tests(tests), (0, "1 tests, 0 failed\n", ""))
+        status, said, _ = self.run_tests(tests.replace("count: 12", "count: 10"))
+        self.assertEqual((status, 'alert "ManyErrors"' in said, "count_over_time" in said), (1, True, True), said)
+        for right, wrong, says in (("every: 5s", "every: 0s", "every must be above 0"), ("every: 5s", "every: 1y", "more than five years"),
+                                   ("logs.yml", "none*.yml", "logql_rule_files: no file matches")):
+            status, _, said = self.run_tests(tests.replace(right, wrong))
+            self.assertEqual((status, says in said), (1, True), said)
+
+    def test_lines_in_alerts(self):
+        def firing(name, *alerts):
+            return {"eval_time": "10m", "alertname": name, "exp_alerts": [{"exp_labels": labels, "exp_annotations": {"x": x}} for labels, x in alerts]}
+
+        def entries(**lines):
+            return [{"time": time[1:], "line": line} for time, line in lines.items()]
+
+        rules = {"Window": ('logql(`count_over_time({app="a"}[2m] offset 1m)`)', "{{ logs 9 }}"),
+                 "Joined": ('logql(`sum by (app) (rate({app="a"}[1m]))`) * on (app) group_left (team) up', "{{ logs 9 }}"),
+                 "Metric": ("up", """{{ printf "{app=%q} != `long`" $labels.app | logs 2 }}"""),
+                 "NoQuery": ("up", "{{ logs 1 }}"),
+                 "Long": ('logql(`rate({app="long"}[1m])`)', "{{ logs 1 | len }}"),
+                 "Many": ('logql(`sum by (n) (rate({app="many"} | logfmt [1m]))`)', '{{ if logs 1 | match "omitted" }}-{{ else }}+{{ end }}')}
+        (self.folder / "rules/a.yml").write_text(json.dumps({"groups": [{"name": "g", "rules": [
+            {"alert": name, "expr": expr, "annotations": {"x": text}} for name, (expr, text) in rules.items()]}]}))
+        up = {"app": "a", "team": "t"}
+        test = {"input_series": [{"series": 'up{app="a", team="t"}', "values": "1x10"}],
+                "input_streams": [{"labels": '{app="a"}', "entries": entries(_7m="7", _8m="8", _9m="9", _10m="10", _11m="11")},
+                                  {"labels": '{app="long"}', "entries": entries(_10m="x" * 5000)},
+                                  {"labels": '{app="many"}', "entries": [{"time": "10m", "line": "n=%d" % n} for n in range(10, 32)]}],
+                "alert_rule_test": [firing("Window", ({"app": "a"}, "8\n9")), firing("Joined", (up, "10")), firing("Metric", (up, "9\n10")),
+                                    firing("NoQuery", (up, NO_QUERY)), firing("Long", ({"app": "long"}, "1027")),
+                                    firing("Many", *(({"n": str(n)}, "+" if n < 30 else "-") for n in range(10, 32)))]}
+        self.assertEqual(self.run_tests(json.dumps({"rule_files": ["rules/a.yml"], "tests": [test]})), (0, "1 tests, 0 failed\n", ""))
 
     def test_says_what_differs(self):
         for right, wrong, says in (("is at 10, see", "is at 11, see", 'test 1 "one host" at 5m: alert "High"'),

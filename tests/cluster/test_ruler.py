@@ -6,12 +6,18 @@ import time
 import unittest
 import urllib.parse
 
+import logs
 from alertmanager import Alertmanager
 from cluster import Cluster
 from tidemark import v1_series
 from waiting import eventually, wait_until
 
-GROUPS = 13  # The last one is from a client.
+GROUPS = 14  # The last two are from clients, and the last one reads logs.
+LOG_GROUP = """name: g%d
+rules:
+- {record: "r:%d", expr: 'sum(count_over_time({app="a"}[1h]))'}
+- {alert: "A%d", expr: 'rate({app="a"}[1h]) > 0', annotations: {lines: "{{ logs 1 }}"}}
+"""
 GROUP = """- name: g%d
   rules:
   - {record: "r:%d", expr: "vector(time())"}
@@ -22,6 +28,7 @@ MORE = """ruler:
   alertmanagers: ["%s"]
   evaluation_interval: 1s
   resend_delay: 1s
+  max_ingestion_wait: 1s
 """
 
 
@@ -32,7 +39,7 @@ class Ruler(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             path = os.path.join(folder, "rules.yml")
             with open(path, "w") as f:
-                f.write("groups:\n" + "".join(GROUP % (n, n, n) for n in range(GROUPS - 1)))
+                f.write("groups:\n" + "".join(GROUP % (n, n, n) for n in range(GROUPS - 2)))
             with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, more=MORE % (path, manager.url)) as cluster:
                 self.run_with(cluster, manager)
 
@@ -77,9 +84,12 @@ class Ruler(unittest.TestCase):
     def run_with(self, cluster, manager):
         nodes = cluster.queriers
         self.assertEqual(nodes[0].write(v1_series({"__name__": "load"}, [(int(time.time() * 1000), 1.0)])).status, 204)
-        group = (GROUP % ((GROUPS - 1,) * 3))[2:].replace("\n  ", "\n")
+        group = (GROUP % ((GROUPS - 2,) * 3))[2:].replace("\n  ", "\n")
         wait_until(lambda: nodes[0].request("POST", "/config/v1/rules/client", body=group).status == 202)
+        wait_until(lambda: logs.push(nodes[0], [({"app": "a"}, [(time.time_ns() - 60 * logs.S, "failed")])]).status == 204)
+        wait_until(lambda: nodes[0].request("POST", "/loki/api/v1/rules/client", body=LOG_GROUP % ((GROUPS - 1,) * 3)).status == 202)
         wait_until(lambda: all(manager.told("A%d" % n) for n in range(GROUPS)))
+        wait_until(lambda: manager.told("A%d" % (GROUPS - 1))[-1]["annotations"] == {"lines": "failed"})
         before = self.evaluated(nodes)
 
         def busiest():

@@ -66,7 +66,7 @@ static void show_progress(struct backfill *b, int64_t next_ms)
 
 /* Sends a request about these groups, and parses the response. The caller frees *root.
  * start_ms  The start of the next step; negative: the groups are listed. */
-static enum tide_err request(struct backfill *b, const char *file, const char *group,
+static enum tide_err request(struct backfill *b, const char *file, const char *group, bool is_logql,
                              int64_t start_ms, json_t **root, struct tide_diag *diag)
 {
     struct tide_buf path = {0};
@@ -78,6 +78,8 @@ static enum tide_err request(struct backfill *b, const char *file, const char *g
     api_escape(&path, group);
     tide_buf_str(&path, "&rule=");
     api_escape(&path, b->rule);
+    if (is_logql)
+        tide_buf_str(&path, "&logql=true");
     if (start_ms >= 0)
         tide_buf_printf(&path, "&start=%.3f&end=%.3f", (double)start_ms / 1000,
                         (double)b->to_ms / 1000);
@@ -97,7 +99,7 @@ static const json_t *field(const json_t *root, const char *name)
 }
 
 static enum tide_err fill_group(struct backfill *b, const char *file, const char *name,
-                                struct tide_diag *diag)
+                                bool is_logql, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
@@ -105,7 +107,7 @@ static enum tide_err fill_group(struct backfill *b, const char *file, const char
         const int64_t start_ms = next_ms;
         json_t *root;
 
-        err = request(b, file, name, start_ms, &root, diag);
+        err = request(b, file, name, is_logql, start_ms, &root, diag);
         next_ms = json_integer_value(field(root, "nextMs"));
         if (err == TIDE_OK && next_ms <= start_ms)
             err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "the server makes no progress");
@@ -125,7 +127,7 @@ static enum tide_err fill_group(struct backfill *b, const char *file, const char
 static enum tide_err fill_groups(struct backfill *b, struct tide_diag *diag)
 {
     json_t *root;
-    enum tide_err err = request(b, b->file, b->group, -1, &root, diag);
+    enum tide_err err = request(b, b->file, b->group, false, -1, &root, diag);
     const json_t *groups = field(root, "groups");
 
     b->group_count = json_array_size(groups);
@@ -140,7 +142,7 @@ static enum tide_err fill_groups(struct backfill *b, struct tide_diag *diag)
 
         err = file == NULL || name == NULL
                   ? tide_diag_err(diag, TIDE_ERR_CORRUPT, "the list of groups is invalid")
-                  : fill_group(b, file, name, diag);
+                  : fill_group(b, file, name, json_is_true(json_object_get(group, "logql")), diag);
     }
     json_decref(root);
     return err;

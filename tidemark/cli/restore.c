@@ -269,7 +269,7 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
         return err;
     snprintf(tenant, sizeof(tenant), "%.*s", TIDE_SLICE_ARGS(tide_proto_slice(group->tenant)));
     options.tenant = tenant;
-    tide_buf_str(&path, "/config/v1/rules");
+    tide_buf_str(&path, group->is_logql ? "/loki/api/v1/rules" : "/config/v1/rules");
     add_escaped(&path, group->file);
     namespace_end = path.len;
     add_escaped(&path, group->name);

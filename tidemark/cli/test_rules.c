@@ -6,6 +6,8 @@
 #include "tide/base/log.h"
 #include "tide/ingest/ingest.h"
 #include "tide/ingester/ingester.h"
+#include "tide/logengine/engine.h"
+#include "tide/logingest/logingest.h"
 #include "tide/ruler/ruler.h"
 
 #include <errno.h>
@@ -95,6 +97,7 @@ static enum tide_err run_in(const char *folder, char **paths, size_t count, bool
 {
     const struct tide_ingester_options options = {.signals.of[TIDE_SIGNAL_METRICS] =
                                                       &tide_metrics_signal,
+                                                  .signals.of[TIDE_SIGNAL_LOGS] = &tide_logs_signal,
                                                   .data_dir = folder,
                                                   .shard_count = 1,
                                                   .loop_threads = 1,
@@ -110,11 +113,18 @@ static enum tide_err run_in(const char *folder, char **paths, size_t count, bool
         return err;
     err = tide_engine_new(&engine_options, &tests.engine);
     if (err == TIDE_OK) {
+        const struct tide_logs_engine_options logs_options = {
+            .promql = tests.engine, .local = {tide_logs_ingester_source(ingester), tests.engine}};
+
+        err = tide_logs_engine_new(&logs_options, &tests.logs);
+    }
+    if (err == TIDE_OK) {
         tests.source = tide_ingest_source(ingester);
         tests.sink = tide_ingester_sink(ingester);
         tests.identity_seed = tide_ingester_identity_seed(ingester);
         *passed = run_files(&tests, paths, count);
     }
+    tide_logs_engine_free(tests.logs);
     tide_engine_free(tests.engine);
     tide_ingester_close(ingester);
     return err;

@@ -484,6 +484,8 @@ static const struct config_key keys[] = {
     {"ruler.rule_files", CONFIG_STRINGS, NO_MEMBER, NULL, RULER,
      .help = "Files with recording and alerting rules, in Prometheus' format. Paths may contain "
              "`*` and `?`."},
+    {"ruler.logql_rule_files", CONFIG_STRINGS, NO_MEMBER, NULL, RULER,
+     .help = "Files with rules on logs, in Loki's format. Paths may contain `*` and `?`."},
     {"ruler.slo_files", CONFIG_STRINGS, NO_MEMBER, NULL, RULER,
      .help = "Files with service level objectives."},
     {"ruler.alertmanagers", CONFIG_YAML, NO_MEMBER, NULL, RULER,
@@ -497,12 +499,16 @@ static const struct config_key keys[] = {
      .help = "How far before its evaluation time a rule group reads data.",
      .also_known_as = "rule_query_offset"},
     {"ruler.max_ingestion_wait", CONFIG_DURATION, NO_MEMBER, "10s", RULER,
-     .help = "How long an evaluation may wait for samples that usually arrive late, at most 30s.",
+     .help = "How long an evaluation may wait for samples that usually arrive late, at most 30s. "
+             "Groups that read logs always wait this long.",
      .also_known_as = "wait_max"},
     {"ruler.backfill_window", CONFIG_DURATION, NO_MEMBER, "1d", RULER,
      .help = "How far back recording rules are evaluated again for late samples, and new "
              "objectives are backfilled.",
      .also_known_as = "repair_past"},
+    {"ruler.logs_recompute_delay", CONFIG_DURATION, NO_MEMBER, "5m", RULER,
+     .help = "Recording rules that read logs are evaluated once more after this time, for lines "
+             "that arrive late. 0s disables this."},
     {"ruler.outage_grace_period", CONFIG_DURATION, NO_MEMBER, "5m", RULER,
      .help = "After an outage, alerts wait at most this long for senders to catch up."},
     {"ruler.resend_delay", CONFIG_DURATION, NO_MEMBER, "1m", RULER,

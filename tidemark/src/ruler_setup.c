@@ -26,6 +26,7 @@ enum tide_err process_make_ruler(struct process *process, struct tide_diag *diag
     struct tide_ruler_settings *settings = NULL;
     struct tide_ruler_options options = {
         .engine = process->engine,
+        .logs = process->logs_engine,
         .source = process->source,
         .sink = process->sink,
         .identity_seed = process->identity_seed,

@@ -43,7 +43,11 @@ TIDE_CHECK_RESULT enum tide_err tide__alerts_write_json(struct tide_ruler *ruler
                                                         struct tide_json *json,
                                                         struct tide_diag *diag);
 
-/* ---- rule_group_config.c: Mimir's API for managing rule groups ---- */
+/* ---- rule_group_config.c: the APIs of Mimir and Loki for managing rule groups ---- */
+
+/* The groups below these paths are LogQL. Grafana uses the second one. */
+#define TIDE__LOKI_RULES "/loki/api/v1/rules"
+#define TIDE__LOKI_LEGACY_RULES "/api/prom/rules"
 
 void tide__handle_groups_get(void *context, struct tide_http_exchange *x);
 void tide__handle_group_post(void *context, struct tide_http_exchange *x);

@@ -1,5 +1,6 @@
-/* The HTTP API by which Grafana, mimirtool and others manage rule groups. Like Mimir's, it returns
- * errors in plain text. Sources: Mimir's documentation, "HTTP API"; clients find out by the text
+/* The HTTP APIs by which Grafana, mimirtool, lokitool and others manage rule groups: Mimir's for
+ * PromQL, and Loki's for LogQL. They differ only in their paths, and return errors in plain text.
+ * Sources: Mimir's documentation, "HTTP API"; Loki's, "Loki HTTP API". Clients find out by the text
  * "group does not exist" that there is such an API. */
 #include "api_private.h"
 
@@ -11,9 +12,7 @@
 
 /* The names in a path. */
 struct names {
-    struct tide_slice tenant;
-    struct tide_slice file; /* The namespace. Empty: none is given, as with name. */
-    struct tide_slice name;
+    struct tide__managed_names of;
     struct tide_buf file_text, name_text;
     struct tide_diag diag;
 };
@@ -43,8 +42,10 @@ static enum tide_err read_names(const struct tide_ruler *ruler, const struct tid
     const struct tide_slice rules = TIDE_SLICE("/rules");
     struct tide_slice path = tide_http_path(x), group = {0};
     const size_t at = tide_slice_find(path, rules) + rules.len;
-    enum tide_err err = ruler->options.tenant(x, &out->tenant, &out->diag);
+    enum tide_err err = ruler->options.tenant(x, &out->of.tenant, &out->diag);
 
+    out->of.is_logql = tide_slice_starts(path, TIDE_SLICE(TIDE__LOKI_RULES)) ||
+                       tide_slice_starts(path, TIDE_SLICE(TIDE__LOKI_LEGACY_RULES));
     path = (struct tide_slice){path.ptr + at, path.len - at};
     if (err != TIDE_OK || path.len == 0)
         return err;
@@ -53,10 +54,10 @@ static enum tide_err read_names(const struct tide_ruler *ruler, const struct tid
         if (path.ptr[i] == '/') {
             group = (struct tide_slice){path.ptr + i + 1, path.len - i - 1};
             path.len = i;
-            err = decode(group, &out->name_text, &out->name, &out->diag);
+            err = decode(group, &out->name_text, &out->of.name, &out->diag);
             break;
         }
-    return err == TIDE_OK ? decode(path, &out->file_text, &out->file, &out->diag) : err;
+    return err == TIDE_OK ? decode(path, &out->file_text, &out->of.file, &out->diag) : err;
 }
 
 /* ---- Responses ---- */
@@ -78,8 +79,8 @@ static void respond_to_change(struct tide_http_exchange *x, enum tide_err err, s
     struct tide_buf body = {0};
 
     if (err == TIDE_ERR_NOT_FOUND)
-        tide_diag_set(&names->diag, names->name.len > 0 ? "group does not exist"
-                                                        : "group namespace does not exist");
+        tide_diag_set(&names->diag, names->of.name.len > 0 ? "group does not exist"
+                                                           : "group namespace does not exist");
     if (err == TIDE_OK) {
         tide_buf_str(&body, "{\"status\":\"success\"}");
         tide_http_respond(x, 202, "application/json", &body);
@@ -133,16 +134,15 @@ void tide__handle_groups_get(void *context, struct tide_http_exchange *x)
     struct tide_arena *arena = tide_arena_new(0);
     struct tide__managed_groups groups = {.count = 0};
     struct tide_buf body = {0};
-    struct names names = {.file = {0}};
+    struct names names = {.of.file = {0}};
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : read_names(ruler, x, true, &names);
 
     if (err == TIDE_OK)
-        err = tide__managed_list(ruler, names.tenant, names.file, names.name, arena, &groups,
-                                 &names.diag);
-    if (err == TIDE_OK && names.name.len > 0 && groups.count == 0)
+        err = tide__managed_list(ruler, &names.of, arena, &groups, &names.diag);
+    if (err == TIDE_OK && names.of.name.len > 0 && groups.count == 0)
         err = tide_diag_err(&names.diag, TIDE_ERR_NOT_FOUND, "group does not exist");
     if (err == TIDE_OK)
-        err = write_groups(&groups, names.name.len > 0, &body);
+        err = write_groups(&groups, names.of.name.len > 0, &body);
     if (err == TIDE_OK) {
         tide_http_respond(x, 200, YAML_TYPE, &body);
     } else {
@@ -156,21 +156,21 @@ void tide__handle_groups_get(void *context, struct tide_http_exchange *x)
 void tide__handle_group_post(void *context, struct tide_http_exchange *x)
 {
     struct tide_ruler *ruler = context;
-    struct names names = {.file = {0}};
+    struct names names = {.of.file = {0}};
     enum tide_err err = read_names(ruler, x, false, &names);
 
     if (err == TIDE_OK)
-        err = tide__managed_put(ruler, names.tenant, names.file, tide_http_body(x), &names.diag);
+        err = tide__managed_put(ruler, &names.of, tide_http_body(x), &names.diag);
     respond_to_change(x, err, &names);
 }
 
 void tide__handle_groups_delete(void *context, struct tide_http_exchange *x)
 {
     struct tide_ruler *ruler = context;
-    struct names names = {.file = {0}};
+    struct names names = {.of.file = {0}};
     enum tide_err err = read_names(ruler, x, true, &names);
 
     if (err == TIDE_OK)
-        err = tide__managed_remove(ruler, names.tenant, names.file, names.name, &names.diag);
+        err = tide__managed_remove(ruler, &names.of, &names.diag);
     respond_to_change(x, err, &names);
 }

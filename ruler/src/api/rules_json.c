@@ -166,8 +166,9 @@ static enum tide_err get_states(struct tide_ruler *ruler, struct tide_slice tena
 /* ---- Rules ---- */
 
 /* is_missing  There is no ruler. */
-static void write_rule(struct tide_json *json, const struct tide__rule *rule,
-                       const Ruler__Rule *state, bool exclude_alerts, bool is_missing)
+static void write_rule(struct tide_json *json, const struct tide__group *group,
+                       const struct tide__rule *rule, const Ruler__Rule *state, bool exclude_alerts,
+                       bool is_missing)
 {
     const bool evaluated = state != NULL && state->evaluated_ns != 0;
     const bool failed = is_missing || (evaluated && state->error.len > 0);
@@ -176,7 +177,7 @@ static void write_rule(struct tide_json *json, const struct tide__rule *rule,
     if (rule->alerts)
         tide_json_field_str(json, "state", worst_state(state));
     tide_json_field_string(json, "name", rule->name);
-    tide_json_field_string(json, "query", rule->expr);
+    tide_json_field_string(json, "query", group->is_logql ? rule->logql : rule->expr);
     if (rule->alerts) {
         field_seconds(json, "duration", (double)rule->for_ms / 1000);
         field_seconds(json, "keepFiringFor", (double)rule->keep_firing_ms / 1000);
@@ -267,8 +268,9 @@ static void write_group(struct tide_json *json, const struct state_entry *entry,
     tide_json_field_array(json, "rules");
     for (size_t i = 0; i < group->rule_count; i++)
         if (shows_rule(filter, &group->rules[i], states->arena))
-            write_rule(json, &group->rules[i], entry->state == NULL ? NULL : entry->state->rules[i],
-                       filter->exclude_alerts, states->is_missing);
+            write_rule(json, group, &group->rules[i],
+                       entry->state == NULL ? NULL : entry->state->rules[i], filter->exclude_alerts,
+                       states->is_missing);
     tide_json_array_end(json);
     field_seconds(json, "interval", (double)group->interval_ms / 1000);
     tide_json_field_u64(json, "limit", group->limit);

@@ -7,6 +7,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/codec/json.h"
+#include "tide/http/api.h"
 #include "tide/proto/proto.h"
 
 #define NS_MS INT64_C(1000000)
@@ -18,17 +19,21 @@
 /* What a call selects. An empty name selects all. */
 struct request {
     struct tide_slice tenant, file, group, rule;
+    bool is_logql; /* For a step: a LogQL group may have the names of a PromQL group. */
     struct tide_diag diag;
 };
 
 static enum tide_err read_request(const struct tide_ruler *ruler,
                                   const struct tide_http_exchange *x, struct request *out)
 {
+    enum tide_err err;
+
     *out = (struct request){.file = {0}};
     (void)tide_http_param(x, "file", &out->file);
     (void)tide_http_param(x, "group", &out->group);
     (void)tide_http_param(x, "rule", &out->rule);
-    return ruler->options.tenant(x, &out->tenant, &out->diag);
+    err = tide_http_api_param_bool(x, "logql", &out->is_logql, &out->diag);
+    return err == TIDE_OK ? ruler->options.tenant(x, &out->tenant, &out->diag) : err;
 }
 
 static bool matches(struct tide_slice wanted, struct tide_slice name)
@@ -117,6 +122,8 @@ static enum tide_err write_groups(const struct tide__rule_set *set, const struct
             tide_json_object_begin(json);
             tide_json_field_string(json, "file", set->groups[g]->file);
             tide_json_field_string(json, "name", set->groups[g]->name);
+            if (set->groups[g]->is_logql)
+                tide_json_field_bool(json, "logql", true);
             tide_json_object_end(json);
         }
     tide_json_array_end(json);
@@ -214,8 +221,11 @@ static enum tide_err fill(struct tide_ruler *ruler, struct request *request,
 static enum tide_err step(struct tide_ruler *ruler, struct request *request,
                           struct tide__time_range times, struct tide_json *json)
 {
-    const size_t at =
-        tide__rule_set_find(&ruler->set, request->tenant, request->file, request->group);
+    const struct tide__group wanted = {.tenant = request->tenant,
+                                       .file = request->file,
+                                       .name = request->group,
+                                       .is_logql = request->is_logql};
+    const size_t at = tide__rule_set_find(&ruler->set, &wanted);
     struct tide__group_state state;
     enum tide_err err;
 

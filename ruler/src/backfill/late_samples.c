@@ -65,8 +65,11 @@ int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run 
 {
     const int64_t offset_ms = run->state.group->offset_ms;
     bool is_partial;
+    /* Shards do not measure the delay of logs, which most senders batch for some seconds. */
     const int64_t wait_ms =
-        tide__arrivals_wait_ms(run->tracker, ruler->settings->wait_ms, &is_partial);
+        run->state.group->reads_logs
+            ? ruler->settings->wait_ms
+            : tide__arrivals_wait_ms(run->tracker, ruler->settings->wait_ms, &is_partial);
     const int64_t due_ns = eval_time_ns + (wait_ms > offset_ms ? wait_ms - offset_ms : 0) * NS_MS;
     const int64_t pause_ms =
         tide__arrivals_pause_ms(run->tracker, data_ms(run->state.group, eval_time_ns));
@@ -81,6 +84,39 @@ static void mark_outdated(struct tide__group_state *state, int64_t from_ms, int6
         struct tide__rule_state *rule = &state->rules[i];
 
         if (!state->group->rules[i].alerts)
+            tide__time_ranges_add(&rule->outdated,
+                                  from_ms > rule->since_ms ? from_ms : rule->since_ms, to_ms);
+    }
+}
+
+void tide__rule_group_recheck_logs(struct tide__group_state *state, int64_t delay_ms,
+                                   int64_t eval_time_ns)
+{
+    const struct tide__group *group = state->group;
+    const int64_t last_ms = data_ms(group, state->eval_time_ns);
+    const int64_t next_ms = data_ms(group, eval_time_ns);
+    const int64_t back_ms = state->outage.end_ms - group->offset_ms;
+    int64_t from_ms, to_ms;
+
+    if (delay_ms == 0)
+        return;
+    /* The results of one delay are recomputed together, so that each line is read only once. */
+    from_ms = (last_ms / delay_ms - 1) * delay_ms;
+    to_ms = (next_ms / delay_ms - 1) * delay_ms;
+    /* Evaluations that were caught up after an outage ran before senders had sent their buffers. */
+    if (from_ms <= back_ms && back_ms < to_ms) {
+        const int64_t away_ms = state->outage.start_ms - group->offset_ms;
+        const int64_t oldest_ms = back_ms - TIDE__CATCH_UP_NS / NS_MS;
+        const int64_t first_ms = away_ms > oldest_ms ? away_ms : oldest_ms;
+
+        from_ms = first_ms < from_ms ? first_ms : from_ms;
+    }
+    if (to_ms > last_ms + 1)
+        to_ms = last_ms + 1;
+    for (size_t i = 0; i < group->rule_count; i++) {
+        struct tide__rule_state *rule = &state->rules[i];
+
+        if (!group->rules[i].alerts && group->rules[i].logql.len > 0)
             tide__time_ranges_add(&rule->outdated,
                                   from_ms > rule->since_ms ? from_ms : rule->since_ms, to_ms);
     }
@@ -116,6 +152,7 @@ enum tide_err tide__run_begin(const struct tide_ruler *ruler, struct tide__run *
     err = tide_buf_ok(&late);
     if (err == TIDE_OK)
         err = tide__rule_group_late(&run->state, env, list, count);
+    tide__rule_group_recheck_logs(&run->state, ruler->settings->logs_delay_ms, eval_time_ns);
     /* The store keeps the results that it has. They are compared with new ones afterwards. */
     if (run->repeats)
         mark_outdated(&run->state, time_ms, time_ms + 1);

@@ -2,6 +2,7 @@
  * has a result now is right. For others, lint looks for the smallest part of the expression that
  * has none. */
 #include "config_snapshot_private.h"
+#include "logs/logs_private.h"
 
 #include "tide/base/number.h"
 #include "tide/promql/parse.h"
@@ -210,6 +211,79 @@ static bool explain_selector(struct lint *l, const struct tide_expr *expr)
     return false;
 }
 
+/* ---- Logs ---- */
+
+/* Returns whether the streams of a printed selector have lines in a range before now. */
+static bool has_lines(struct lint *l, struct tide_slice selector, const char *range)
+{
+    struct tide_buf text = {0};
+
+    tide_buf_printf(&text, "sum(count_over_time(%.*s[%s]))", TIDE_SLICE_ARGS(selector), range);
+    tide__logql_call_print(tide_buf_view(&text), &l->expr);
+    l->expr.failed = l->expr.failed || text.failed;
+    tide_buf_deinit(&text);
+    return has_any(l);
+}
+
+/* Reports the stream selectors of an expression that match nothing. */
+static void check_streams(struct lint *l, const struct tide_logql_expr *expr)
+{
+    const struct tide_logql_expr *operand;
+    struct tide_buf text = {0};
+
+    for (size_t i = 0; (operand = tide__logql_operand(expr, i)) != NULL; i++)
+        check_streams(l, operand);
+    if (expr->kind != TIDE_LOGQL_RANGE || expr->u.range.op == TIDE_LOGQL_ABSENT_OVER_TIME)
+        return;
+    tide_logql_print_log(&(struct tide_logql_log){.matchers = expr->u.range.log.matchers,
+                                                  .matcher_count = expr->u.range.log.matcher_count},
+                         &text);
+    /* The short range usually suffices, and is much cheaper. Unlike a metric, a stream may have a
+     * line only when something is wrong. */
+    if (!has_lines(l, tide_buf_view(&text), "5m") && !has_lines(l, tide_buf_view(&text), RECENT))
+        note(l, "no stream matches %.*s in the last " RECENT,
+             TIDE_SLICE_ARGS(tide_buf_view(&text)));
+    tide_buf_deinit(&text);
+}
+
+/* Parses a LogQL expression of a valid rule, so only memory can be missing. */
+static bool parse_logql(struct lint *l, struct tide_slice text, struct tide_logql *out)
+{
+    const enum tide_err err = tide_logql_parse(text, NULL, l->arena, out, l->diag);
+
+    l->err = l->err == TIDE_OK ? err : l->err;
+    return err == TIDE_OK;
+}
+
+/* Returns whether a call of logql() has a result. It is usual that no line passes its filters. */
+static bool explain_logql(struct lint *l, const struct tide_expr *call, struct tide_slice text)
+{
+    struct tide_logql query;
+
+    if (has_result(l, call))
+        return true;
+    if (parse_logql(l, text, &query))
+        check_streams(l, query.root);
+    tide_logql_release(&query);
+    return false;
+}
+
+/* Returns whether the outermost operator of an expression is a comparison with `bool`. */
+static bool returns_bool(struct lint *l, const struct tide_expr *root)
+{
+    struct tide_slice text;
+    struct tide_logql query;
+    bool is_bool;
+
+    if (!tide__is_logql_call(root, &text))
+        return root->kind == TIDE_EXPR_BINARY && root->u.binary.return_bool;
+    is_bool = parse_logql(l, text, &query) && query.root->kind == TIDE_LOGQL_BINARY &&
+              query.root->u.binary.return_bool &&
+              tide_binary_op_is_comparison(query.root->u.binary.op);
+    tide_logql_release(&query);
+    return is_bool;
+}
+
 /* ---- Expressions ---- */
 
 static bool explain(struct lint *l, const struct tide_expr *expr);
@@ -311,8 +385,11 @@ static bool explain_call(struct lint *l, const struct tide_expr *expr)
 {
     const struct tide_call *call = &expr->u.call;
     struct tide_buf text = {0};
+    struct tide_slice logql;
     bool has_range = false;
 
+    if (tide__is_logql_call(expr, &logql))
+        return explain_logql(l, expr, logql);
     if (call->fn == TIDE_FN_ABSENT || call->fn == TIDE_FN_ABSENT_OVER_TIME ||
         call->fn == TIDE_FN_SCALAR)
         return true;
@@ -380,7 +457,7 @@ static void check_texts(struct lint *l, const struct tide__rule *rule, const str
                   "the label \"%.*s\" depends on the value, so each change creates a new alert and "
                   "restarts `for`; use an annotation",
                   TIDE_SLICE_ARGS(rule->labels[i].name));
-    if (rule->alerts && root->kind == TIDE_EXPR_BINARY && root->u.binary.return_bool)
+    if (rule->alerts && returns_bool(l, root))
         fault(l, "the alert always fires, because `bool` returns 0 where the comparison is false");
 }
 

@@ -175,12 +175,11 @@ static enum tide_err read_runs(struct tide_yaml *yaml, const struct yaml_node_s 
 
 /* ---- Lists ---- */
 
-/* Reads an item of a list into an element of an array. */
-typedef enum tide_err (*read_item)(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                   void *out);
-
-static enum tide_err read_items(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                read_item read, size_t size, void **out, size_t *out_count)
+enum tide_err tide__test_items_read(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                    enum tide_err (*read)(struct tide_yaml *yaml,
+                                                          const struct yaml_node_s *item,
+                                                          void *out),
+                                    size_t size, void **out, size_t *out_count)
 {
     size_t count;
     enum tide_err err = tide_yaml_items(yaml, node, &count);
@@ -196,8 +195,8 @@ static enum tide_err read_items(struct tide_yaml *yaml, const struct yaml_node_s
     return err;
 }
 
-static enum tide_err parse_labels(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                  struct tide_slice text, struct tide_labels *out)
+enum tide_err tide__test_labels_parse(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                      struct tide_slice text, struct tide_labels *out)
 {
     struct tide_diag why = {{0}};
     const enum tide_err err = tide_promql_parse_series(text, yaml->arena, out, &why);
@@ -226,7 +225,7 @@ static enum tide_err read_series(struct tide_yaml *yaml, const struct yaml_node_
     if (err == TIDE_OK && from.series.len == 0)
         return tide_yaml_fail(yaml, node, "an item of input_series needs a series");
     if (err == TIDE_OK)
-        err = parse_labels(yaml, node, from.series, &series->labels);
+        err = tide__test_labels_parse(yaml, node, from.series, &series->labels);
     return err == TIDE_OK ? read_runs(yaml, node, from.values, series) : err;
 }
 
@@ -379,7 +378,7 @@ static enum tide_err read_sample(struct tide_yaml *yaml, const struct yaml_node_
     if (err == TIDE_OK && from.value.len > 0 && !tide_yaml_parse_number(from.value, &sample->value))
         return tide_yaml_fail(yaml, node, "\"%.*s\" is not a number", TIDE_SLICE_ARGS(from.value));
     if (err == TIDE_OK && from.labels.len > 0)
-        err = parse_labels(yaml, node, from.labels, &labels);
+        err = tide__test_labels_parse(yaml, node, from.labels, &labels);
     else
         labels = (struct tide_labels){NULL, 0};
     if (err != TIDE_OK)
@@ -413,8 +412,8 @@ static enum tide_err read_query_check(struct tide_yaml *yaml, const struct yaml_
     enum tide_err err = tide_yaml_keys(yaml, node, keys, 3, &from);
 
     if (err == TIDE_OK)
-        err = read_items(yaml, from.samples, read_sample, sizeof(*check->samples),
-                         (void **)&check->samples, &check->sample_count);
+        err = tide__test_items_read(yaml, from.samples, read_sample, sizeof(*check->samples),
+                                    (void **)&check->samples, &check->sample_count);
     if (err != TIDE_OK)
         return err;
     check->time_ms = from.time_ms;
@@ -429,7 +428,7 @@ struct test_node {
     struct tide_slice name, external_url;
     int64_t interval_ms, start_ms;
     struct tide_labels external_labels;
-    const struct yaml_node_s *series, *alerts, *queries;
+    const struct yaml_node_s *series, *streams, *alerts, *queries, *logql_queries;
 };
 
 static enum tide_err read_time(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
@@ -478,8 +477,10 @@ static enum tide_err read_test(struct tide_yaml *yaml, const struct yaml_node_s 
         {"interval", tide_yaml_duration, offsetof(struct test_node, interval_ms)},
         {"start_timestamp", read_time, offsetof(struct test_node, start_ms)},
         {"input_series", tide_yaml_node, offsetof(struct test_node, series)},
+        {"input_streams", tide_yaml_node, offsetof(struct test_node, streams)},
         {"alert_rule_test", tide_yaml_node, offsetof(struct test_node, alerts)},
         {"promql_expr_test", tide_yaml_node, offsetof(struct test_node, queries)},
+        {"logql_expr_test", tide_yaml_node, offsetof(struct test_node, logql_queries)},
         {"external_labels", tide__yaml_labels, offsetof(struct test_node, external_labels)},
         {"external_url", tide_yaml_string, offsetof(struct test_node, external_url)},
     };
@@ -493,21 +494,29 @@ static enum tide_err read_test(struct tide_yaml *yaml, const struct yaml_node_s 
     test->external_labels = from.external_labels;
     test->external_url = from.external_url;
     if (err == TIDE_OK)
-        err = read_items(yaml, from.series, read_series, sizeof(*test->series),
-                         (void **)&test->series, &test->series_count);
+        err = tide__test_items_read(yaml, from.series, read_series, sizeof(*test->series),
+                                    (void **)&test->series, &test->series_count);
     if (err == TIDE_OK)
         drop_repeated_series(test);
     if (err == TIDE_OK)
-        err = read_items(yaml, from.alerts, read_alert_check, sizeof(*test->alerts),
-                         (void **)&test->alerts, &test->alert_count);
+        err = tide__test_items_read(yaml, from.streams, tide__test_stream_read,
+                                    sizeof(*test->streams), (void **)&test->streams,
+                                    &test->stream_count);
     if (err == TIDE_OK)
-        err = read_items(yaml, from.queries, read_query_check, sizeof(*test->queries),
-                         (void **)&test->queries, &test->query_count);
+        err = tide__test_items_read(yaml, from.alerts, read_alert_check, sizeof(*test->alerts),
+                                    (void **)&test->alerts, &test->alert_count);
+    if (err == TIDE_OK)
+        err = tide__test_items_read(yaml, from.queries, read_query_check, sizeof(*test->queries),
+                                    (void **)&test->queries, &test->query_count);
+    if (err == TIDE_OK)
+        err = tide__test_items_read(yaml, from.logql_queries, read_query_check,
+                                    sizeof(*test->logql_queries), (void **)&test->logql_queries,
+                                    &test->logql_query_count);
     return err;
 }
 
 struct file_node {
-    struct tide_yaml_strings rule_files, group_order;
+    struct tide_yaml_strings rule_files, logql_files, group_order;
     const struct yaml_node_s *tests, *fuzzy;
     int64_t interval_ms;
 };
@@ -518,6 +527,7 @@ static enum tide_err read_file(struct tide_yaml *yaml, const struct yaml_node_s 
     /* Values may always differ in their last digits, so fuzzy_compare changes nothing. */
     static const struct tide_yaml_key keys[] = {
         {"rule_files", tide_yaml_globs, offsetof(struct file_node, rule_files)},
+        {"logql_rule_files", tide_yaml_globs, offsetof(struct file_node, logql_files)},
         {"evaluation_interval", tide_yaml_duration, offsetof(struct file_node, interval_ms)},
         {"group_eval_order", tide_yaml_list, offsetof(struct file_node, group_order)},
         {"fuzzy_compare", tide_yaml_node, offsetof(struct file_node, fuzzy)},
@@ -531,6 +541,8 @@ static enum tide_err read_file(struct tide_yaml *yaml, const struct yaml_node_s 
     out->interval_ms = from.interval_ms > 0 ? from.interval_ms : INTERVAL_MS_DEFAULT;
     out->rule_files = from.rule_files.list;
     out->rule_file_count = from.rule_files.count;
+    out->logql_files = from.logql_files.list;
+    out->logql_file_count = from.logql_files.count;
     out->group_order = from.group_order.list;
     out->group_order_count = from.group_order.count;
     for (size_t i = 0; i < from.group_order.count && err == TIDE_OK; i++)
@@ -539,8 +551,8 @@ static enum tide_err read_file(struct tide_yaml *yaml, const struct yaml_node_s 
                 return tide_yaml_fail(yaml, root, "group_eval_order has \"%.*s\" twice",
                                       TIDE_SLICE_ARGS(out->group_order[i]));
     if (err == TIDE_OK)
-        err = read_items(yaml, from.tests, read_test, sizeof(*out->tests), (void **)&out->tests,
-                         &out->test_count);
+        err = tide__test_items_read(yaml, from.tests, read_test, sizeof(*out->tests),
+                                    (void **)&out->tests, &out->test_count);
     for (size_t i = 0; err == TIDE_OK && i < out->test_count; i++)
         if (out->tests[i].interval_ms <= 0)
             out->tests[i].interval_ms = out->interval_ms;

@@ -3,7 +3,9 @@
 #define TIDE_RULER_CHECK_TEST_FILE_PRIVATE_H
 
 #include "files/rules_private.h"
+#include "push_private.h"
 
+#include "tide/codec/yaml.h"
 #include "tide/model/histogram.h"
 
 /* Values that follow each other: `count` times the first one, or each with `step` added to the one
@@ -23,6 +25,21 @@ struct tide__test_series {
     struct tide__value_run *runs;
     size_t run_count;
     size_t place; /* Its index in the file. */
+};
+
+/* A log line, `count` times. */
+struct tide__test_entry {
+    int64_t time_ms, every_ms;
+    uint32_t count;
+    struct tide_slice line;
+    struct tide_labels metadata;
+};
+
+/* An item of input_streams. */
+struct tide__test_stream {
+    struct tide_labels labels;
+    struct tide__test_entry *entries;
+    size_t entry_count;
 };
 
 /* The alerts of one name that fire at a time. Each text has labels and annotations. */
@@ -55,16 +72,20 @@ struct tide__unit_test {
     struct tide_slice external_url;
     struct tide__test_series *series;
     size_t series_count;
+    struct tide__test_stream *streams;
+    size_t stream_count;
     struct tide__alert_check *alerts;
     size_t alert_count;
-    struct tide__query_check *queries;
-    size_t query_count;
+    struct tide__query_check *queries, *logql_queries;
+    size_t query_count, logql_query_count;
 };
 
 struct tide__test_file {
     struct tide_arena *arena;
     struct tide_slice *rule_files; /* Patterns of paths. */
     size_t rule_file_count;
+    struct tide_slice *logql_files;
+    size_t logql_file_count;
     int64_t interval_ms;            /* Between evaluations. */
     struct tide_slice *group_order; /* Names of groups. */
     size_t group_order_count;
@@ -80,6 +101,17 @@ TIDE_CHECK_RESULT enum tide_err tide__test_file_read(struct tide_slice text, con
                                                      struct tide_diag *diag);
 void tide__test_file_deinit(struct tide__test_file *file);
 
+/* Reads a list into an array in the arena, whose elements have `size` bytes. */
+TIDE_CHECK_RESULT enum tide_err tide__test_items_read(
+    struct tide_yaml *yaml, const struct yaml_node_s *node,
+    enum tide_err (*read)(struct tide_yaml *yaml, const struct yaml_node_s *item, void *out),
+    size_t size, void **out, size_t *out_count);
+/* Parses a text such as `x{a="b"}` of this node. */
+TIDE_CHECK_RESULT enum tide_err tide__test_labels_parse(struct tide_yaml *yaml,
+                                                        const struct yaml_node_s *node,
+                                                        struct tide_slice text,
+                                                        struct tide_labels *out);
+
 /* Appends an alert in the form of tide__alert_check.alerts. */
 void tide__test_alert_print(struct tide_labels labels, struct tide_labels annotations,
                             struct tide_buf *out);
@@ -88,5 +120,16 @@ TIDE_CHECK_RESULT enum tide_err tide__test_keep(struct tide_buf *text, struct ti
                                                 struct tide_slice *out);
 /* Sorts texts. */
 void tide__test_texts_sort(struct tide_slice *texts, size_t count);
+
+/* ---- test_streams.c ---- */
+
+/* Reads an item of input_streams into a struct tide__test_stream. */
+enum tide_err tide__test_stream_read(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                     void *out);
+/* Stores the entries of a stream, with their times counted from start_ms. Errors: those of pushes
+ * and of tide_logs_builder_add(). */
+TIDE_CHECK_RESULT enum tide_err tide__test_stream_push(const struct tide__test_stream *stream,
+                                                       const struct tide__appender *store,
+                                                       struct tide_slice tenant, int64_t start_ms);
 
 #endif

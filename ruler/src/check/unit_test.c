@@ -2,6 +2,7 @@
  * evaluated as the ruler does it. */
 #include "config_snapshot_private.h"
 #include "group_private.h"
+#include "logs/logs_private.h"
 #include "test_file_private.h"
 
 #include "tide/base/clock.h"
@@ -146,6 +147,22 @@ static enum tide_err load_until(struct run *run, int64_t ts_ms)
     for (; err == TIDE_OK && run->loaded_ms <= ts_ms; run->loaded_ms += run->test->interval_ms)
         err = load_step(run, run->loaded_ms);
     return err;
+}
+
+/* Stores all log lines at once. Unlike samples, they need not arrive in the order of their times.
+ */
+static enum tide_err load_streams(struct run *run)
+{
+    for (size_t i = 0; i < run->test->stream_count; i++) {
+        const enum tide_err err = tide__test_stream_push(&run->test->streams[i], &run->env.store,
+                                                         run->tenant, run->test->start_ms);
+
+        if (err != TIDE_OK)
+            return tide_diag_err(run->diag, err,
+                                 "test %zu: failed to store item %zu of input_streams: %s",
+                                 run->number, i + 1, tide_err_text(err));
+    }
+    return TIDE_OK;
 }
 
 /* ---- Rules ---- */
@@ -372,9 +389,10 @@ static void compare_result(struct run *run, const struct tide__query_check *chec
     put_samples(run->report, "got", got, count);
 }
 
-static enum tide_err check_query(struct run *run, const struct tide__query_check *check)
+static enum tide_err check_query(struct run *run, const struct tide__query_check *check,
+                                 struct tide_slice promql)
 {
-    const struct tide_engine_params params = {.expr = check->expr,
+    const struct tide_engine_params params = {.expr = promql,
                                               .tenant = run->tenant,
                                               .instant = true,
                                               .start_ms = run->test->start_ms + check->time_ms};
@@ -405,6 +423,19 @@ static enum tide_err check_query(struct run *run, const struct tide__query_check
     return err;
 }
 
+static enum tide_err check_logql_query(struct run *run, const struct tide__query_check *check)
+{
+    struct tide_buf call = {0};
+    enum tide_err err;
+
+    tide__logql_call_print(check->expr, &call);
+    err = tide_buf_ok(&call);
+    if (err == TIDE_OK)
+        err = check_query(run, check, tide_buf_view(&call));
+    tide_buf_deinit(&call);
+    return err;
+}
+
 /* ---- Tests ---- */
 
 static int64_t last_time(const struct tide__unit_test *test)
@@ -417,6 +448,9 @@ static int64_t last_time(const struct tide__unit_test *test)
     for (size_t i = 0; i < test->query_count; i++)
         if (test->queries[i].time_ms > last_ms)
             last_ms = test->queries[i].time_ms;
+    for (size_t i = 0; i < test->logql_query_count; i++)
+        if (test->logql_queries[i].time_ms > last_ms)
+            last_ms = test->logql_queries[i].time_ms;
     return last_ms;
 }
 
@@ -443,7 +477,9 @@ static enum tide_err run_steps(struct run *run)
                 err = check_alert(run, &test->alerts[i]);
     }
     for (size_t i = 0; err == TIDE_OK && i < test->query_count; i++)
-        err = check_query(run, &test->queries[i]);
+        err = check_query(run, &test->queries[i], test->queries[i].expr);
+    for (size_t i = 0; err == TIDE_OK && i < test->logql_query_count; i++)
+        err = check_logql_query(run, &test->logql_queries[i]);
     return err;
 }
 
@@ -461,6 +497,8 @@ static enum tide_err run_test(struct run *run, Ruler__Files *rules)
     err = tide__rule_set_make(&(struct tide__rule_set){0}, rules, NULL, &run->set, run->diag);
     if (err == TIDE_OK)
         err = make_groups(run);
+    if (err == TIDE_OK)
+        err = load_streams(run);
     if (err == TIDE_OK) {
         run->cursors = tide_mem_array(run->test->series_count + 1, sizeof(*run->cursors));
         err = run->cursors == NULL ? TIDE_ERR_NO_MEMORY : run_steps(run);
@@ -482,12 +520,20 @@ static enum tide_err gather_rules(const struct tide__test_file *file, Ruler__Fil
 {
     const struct tide_ruler_settings settings = {.rule_files = file->rule_files,
                                                  .rule_file_count = file->rule_file_count,
+                                                 .logql_files = file->logql_files,
+                                                 .logql_file_count = file->logql_file_count,
                                                  .interval_ms = file->interval_ms};
     const enum tide_err err = tide__rule_files_gather(&settings, file->arena, out, diag);
+    size_t logql_count = 0;
 
-    if (err == TIDE_OK && file->rule_file_count > 0 && out->n_files == 0)
+    for (size_t i = 0; i < out->n_files; i++)
+        logql_count += out->files[i]->logql_text.len > 0;
+    if (err == TIDE_OK && file->rule_file_count > 0 && out->n_files == logql_count)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "rule_files: no file matches \"%.*s\"",
                              TIDE_SLICE_ARGS(file->rule_files[0]));
+    if (err == TIDE_OK && file->logql_file_count > 0 && logql_count == 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "logql_rule_files: no file matches \"%.*s\"",
+                             TIDE_SLICE_ARGS(file->logql_files[0]));
     return err;
 }
 
@@ -514,6 +560,7 @@ enum tide_err tide_rule_tests_run(struct tide_rule_tests *tests, const char *pat
                           .number = i + 1,
                           .env = {.engine = tests->engine,
                                   .source = tests->source,
+                                  .logs = tests->logs,
                                   .store = {tests->sink, tests->identity_seed},
                                   .timeout_ms = TIMEOUT_MS,
                                   .whole = tests->whole},

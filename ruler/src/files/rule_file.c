@@ -1,5 +1,6 @@
 /* Parses and validates rule files and managed rule groups. */
 #include "group_private.h"
+#include "logs/logs_private.h"
 #include "yaml_fields_private.h"
 
 #include "tide/base/hash.h"
@@ -128,6 +129,55 @@ static size_t parsing_bytes(const struct tide_promql *query)
     return bytes;
 }
 
+/* Checks the arguments of the calls of logql() below a node, and keeps the first one. */
+static enum tide_err read_logql(struct reader *r, const struct tide_expr *expr,
+                                struct tide_arena *nodes, struct tide__rule *out,
+                                struct tide_diag *why)
+{
+    const struct tide_expr *child;
+    struct tide_slice text;
+    struct tide_logql query;
+    enum tide_err err = TIDE_OK;
+
+    if (!tide__is_logql_call(expr, &text)) {
+        for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++)
+            err = read_logql(r, child, nodes, out, why);
+        return err;
+    }
+    err = tide_logql_parse(text, NULL, nodes, &query, why);
+    if (err != TIDE_OK)
+        return err;
+    if (r->defaults->is_managed)
+        r->other_bytes += SELECTOR_BYTES + text.len * PATTERN_BYTES +
+                          query.regex_instructions * INSTRUCTION_BYTES;
+    if (r->other_bytes > r->memory_bytes_max) /* Many more calls may follow. */
+        err = tide_diag_err(why, TIDE_ERR_INVALID, "the rules need more than %zu MiB of memory",
+                            r->memory_bytes_max >> 20);
+    if (query.root->kind == TIDE_LOGQL_LOG)
+        err = tide_diag_err(why, TIDE_ERR_INVALID,
+                            "a rule needs a metric query, such as count_over_time() of this log "
+                            "query");
+    tide_logql_release(&query);
+    if (err != TIDE_OK || out->logql.len > 0)
+        return err;
+    out->logql = tide_arena_copy(r->yaml.arena, text);
+    return out->logql.ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+/* Copies the PromQL text that evaluates an expression. Its pointer is NULL without memory. */
+static struct tide_slice copy_as_promql(struct reader *r, struct tide_slice text)
+{
+    struct tide_buf call = {0};
+
+    if (!r->defaults->is_logql)
+        return tide_arena_copy(r->yaml.arena, text);
+    tide__logql_call_print(text, &call);
+    text =
+        call.failed ? (struct tide_slice){0} : tide_arena_copy(r->yaml.arena, tide_buf_view(&call));
+    tide_buf_deinit(&call);
+    return text;
+}
+
 static enum tide_err read_expr(struct reader *r, const struct yaml_node_s *node,
                                struct tide_slice text, struct tide__rule *out)
 {
@@ -139,18 +189,22 @@ static enum tide_err read_expr(struct reader *r, const struct yaml_node_s *node,
     if (text.len == 0)
         return tide_yaml_fail(&r->yaml, node, "field 'expr' must be set in rule");
     nodes = tide_arena_new(r->defaults->is_managed ? MEMORY_BYTES_MAX : 0);
-    err = nodes == NULL ? TIDE_ERR_NO_MEMORY : tide_promql_parse(text, nodes, &query, &why);
+    out->query = copy_as_promql(r, text);
+    err = nodes == NULL || out->query.ptr == NULL
+              ? TIDE_ERR_NO_MEMORY
+              : tide_promql_parse(out->query, nodes, &query, &why);
+    if (err == TIDE_OK) {
+        r->other_bytes += r->defaults->is_managed ? parsing_bytes(&query) : 0;
+        err = read_logql(r, query.root, nodes, out, &why);
+        if (err == TIDE_OK)
+            err = keep_expr(r, &query, out);
+        tide_promql_release(&query);
+    }
     if (err == TIDE_ERR_INVALID)
         err = tide_yaml_fail(&r->yaml, node, "could not parse expression: %s", why.text);
     if (err == TIDE_ERR_NO_MEMORY && nodes != NULL && r->defaults->is_managed &&
         tide_arena_bytes(nodes) > MEMORY_BYTES_MAX / 2)
         err = fail_memory(r, node);
-    if (err == TIDE_OK) {
-        r->other_bytes += r->defaults->is_managed ? parsing_bytes(&query) : 0;
-        out->query = tide_arena_copy(r->yaml.arena, text);
-        err = out->query.ptr == NULL ? TIDE_ERR_NO_MEMORY : keep_expr(r, &query, out);
-        tide_promql_release(&query);
-    }
     tide_arena_free(nodes);
     return err;
 }
@@ -278,6 +332,7 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
         .tenant = r->tenant,
         .file = r->file,
         .name = from.name,
+        .is_logql = r->defaults->is_logql,
         .interval_ms = from.interval_ms > 0 ? from.interval_ms : r->defaults->interval_ms,
         .offset_ms = from.offset_ms,
         .limit = from.limit,
@@ -295,7 +350,8 @@ static enum tide_err read_group(struct reader *r, const struct yaml_node_s *node
         r->rule_number = i + 1;
         (void)snprintf(r->yaml.where, sizeof(r->yaml.where),
                        "group \"%.*s\", rule %zu: ", TIDE_SLICE_ARGS(from.name), r->rule_number);
-        err = read_rule(r, item, &from.labels, &out->rules[out->rule_count++]);
+        err = read_rule(r, item, &from.labels, &out->rules[out->rule_count]);
+        out->reads_logs |= out->rules[out->rule_count++].logql.len > 0;
     }
     r->yaml.where[0] = '\0';
     return err;
@@ -320,26 +376,34 @@ static enum tide_err check_names(struct reader *r, const struct yaml_node_s *nod
     return TIDE_OK;
 }
 
+struct file_node {
+    const struct yaml_node_s *groups, *namespace;
+};
+
 static enum tide_err read_groups(struct reader *r, const struct yaml_node_s *root,
                                  struct tide__rule_file *out)
 {
-    static const struct tide_yaml_key keys[] = {{"groups", tide_yaml_node, 0}};
-    const struct yaml_node_s *groups = NULL;
+    /* Files for lokitool may name a namespace. It is ignored, since the path identifies a file. */
+    static const struct tide_yaml_key keys[] = {
+        {"groups", tide_yaml_node, offsetof(struct file_node, groups)},
+        {"namespace", tide_yaml_node, offsetof(struct file_node, namespace)},
+    };
+    struct file_node from = {NULL, NULL};
     size_t count = 0;
     enum tide_err err;
 
     if (root == NULL) /* An empty file. */
         return TIDE_OK;
-    err = tide_yaml_keys(&r->yaml, root, keys, 1, &groups);
+    err = tide_yaml_keys(&r->yaml, root, keys, r->defaults->is_logql ? 2 : 1, &from);
     if (err == TIDE_OK)
-        err = tide_yaml_items(&r->yaml, groups, &count);
+        err = tide_yaml_items(&r->yaml, from.groups, &count);
     if (err == TIDE_OK && count > TIDE__RULES_MAX)
         return tide_yaml_fail(&r->yaml, root, "the file has more than %u groups", TIDE__RULES_MAX);
     out->groups = tide_arena_new_array(r->yaml.arena, count + 1, sizeof(*out->groups));
     if (err == TIDE_OK && out->groups == NULL)
         err = TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
-        const struct yaml_node_s *item = tide_yaml_item(&r->yaml, groups, i);
+        const struct yaml_node_s *item = tide_yaml_item(&r->yaml, from.groups, i);
 
         if (!tide_yaml_is_null(item))
             err = read_group(r, item, &out->groups[out->group_count++]);

@@ -25,6 +25,7 @@ static struct tide_hash128 digest_of(struct tide_slice text,
 
     tide_buf_byte(&all, defaults->is_managed);
     tide_buf_byte(&all, defaults->is_slo);
+    tide_buf_byte(&all, defaults->is_logql);
     tide_buf_bytes(&all, defaults->tenant);
     tide_buf_bytes(&all, defaults->file);
     tide_buf_u64(&all, (uint64_t)defaults->interval_ms);
@@ -102,14 +103,17 @@ static enum tide_err add_files(struct tide__rule_set *set, const struct tide__ru
     if (files->interval_ms <= 0)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the rules have no interval");
     for (size_t i = 0; i < files->n_files && err == TIDE_OK; i++) {
+        const Ruler__Files__File *file = files->files[i];
         const struct tide__rule_defaults defaults = {.tenant = tide_proto_slice(files->tenant),
-                                                     .file =
-                                                         tide_proto_slice(files->files[i]->path),
+                                                     .file = tide_proto_slice(file->path),
                                                      .interval_ms = files->interval_ms,
                                                      .offset_ms = files->offset_ms,
-                                                     .is_slo = files->files[i]->is_slo};
+                                                     .is_slo = file->is_slo,
+                                                     .is_logql = file->logql_text.len > 0};
 
-        err = add_text(set, old, tide_proto_slice(files->files[i]->text), &defaults, diag);
+        err =
+            add_text(set, old, tide_proto_slice(defaults.is_logql ? file->logql_text : file->text),
+                     &defaults, diag);
     }
     return err;
 }
@@ -123,7 +127,8 @@ static enum tide_err add_managed(struct tide__rule_set *set, const struct tide__
                                                      .file = tide_proto_slice(group->file),
                                                      .interval_ms = set->interval_ms,
                                                      .offset_ms = set->offset_ms,
-                                                     .is_managed = true};
+                                                     .is_managed = true,
+                                                     .is_logql = group->is_logql};
         struct tide_diag why = {{0}};
         enum tide_err err = add_text(set, old, tide_proto_slice(group->text), &defaults, &why);
 
@@ -154,7 +159,9 @@ int tide__group_cmp(const struct tide__group *a, const struct tide__group *b)
 
     if (order == 0)
         order = tide_slice_cmp(a->name, b->name);
-    return order == 0 ? tide_slice_cmp(a->tenant, b->tenant) : order;
+    if (order == 0)
+        order = tide_slice_cmp(a->tenant, b->tenant);
+    return order == 0 ? a->is_logql - b->is_logql : order;
 }
 
 static int compare_groups(const void *a, const void *b)
@@ -188,15 +195,13 @@ static enum tide_err list_groups(struct tide__rule_set *set)
     return TIDE_OK;
 }
 
-size_t tide__rule_set_find(const struct tide__rule_set *set, struct tide_slice tenant,
-                           struct tide_slice file, struct tide_slice name)
+size_t tide__rule_set_find(const struct tide__rule_set *set, const struct tide__group *wanted)
 {
-    const struct tide__group wanted = {.tenant = tenant, .file = file, .name = name};
     size_t low = 0, high = set->group_count;
 
     while (low < high) {
         const size_t middle = low + (high - low) / 2;
-        const int order = tide__group_cmp(set->groups[middle], &wanted);
+        const int order = tide__group_cmp(set->groups[middle], wanted);
 
         if (order == 0)
             return middle;
@@ -206,6 +211,16 @@ size_t tide__rule_set_find(const struct tide__rule_set *set, struct tide_slice t
             high = middle;
     }
     return SIZE_MAX;
+}
+
+size_t tide__rule_set_find_stored(const struct tide__rule_set *set, const Ruler__Group *stored)
+{
+    const struct tide__group wanted = {.tenant = tide_proto_slice(stored->tenant),
+                                       .file = tide_proto_slice(stored->file),
+                                       .name = tide_proto_slice(stored->name),
+                                       .is_logql = stored->is_logql};
+
+    return tide__rule_set_find(set, &wanted);
 }
 
 /* ---- Rules by name ---- */

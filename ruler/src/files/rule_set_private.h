@@ -17,7 +17,7 @@ struct tide__named_rule {
 struct tide__rule_set {
     struct tide__set_file **files;
     size_t file_count;
-    struct tide__group **groups; /* By file, name and tenant. Each occurs once. */
+    struct tide__group **groups; /* Sorted by tide__group_cmp(). Each occurs once. */
     size_t group_count;
     struct tide__named_rule *named; /* All rules, sorted by key. */
     size_t named_count;
@@ -47,11 +47,13 @@ void tide__rule_set_deinit(struct tide__rule_set *set);
 /* Returns whether two sets share all their groups. */
 bool tide__rule_set_same(const struct tide__rule_set *a, const struct tide__rule_set *b);
 
-/* Compares two groups by file, name and tenant. */
+/* Compares two groups by file, name, tenant and language. */
 int tide__group_cmp(const struct tide__group *a, const struct tide__group *b);
-/* Returns the index of the group with these names, or SIZE_MAX if the set has none. */
-size_t tide__rule_set_find(const struct tide__rule_set *set, struct tide_slice tenant,
-                           struct tide_slice file, struct tide_slice name);
+/* Returns the index of the group that compares equal to this one, or SIZE_MAX if the set has none.
+ */
+size_t tide__rule_set_find(const struct tide__rule_set *set, const struct tide__group *wanted);
+/* Does the same for the group of a stored state. */
+size_t tide__rule_set_find_stored(const struct tide__rule_set *set, const Ruler__Group *stored);
 /* Finds the rules of a tenant by tide_late_metric() of their name. They are the items of set->named
  * from the returned index until before *end. */
 size_t tide__rule_set_named(const struct tide__rule_set *set, struct tide_slice tenant,

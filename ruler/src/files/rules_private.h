@@ -18,11 +18,13 @@ struct tide__named_text {
 struct tide__rule {
     bool alerts; /* An alerting rule, not a recording one. */
     struct tide_slice name;
-    struct tide_slice expr; /* In its canonical form, for display. */
+    /* PromQL in its canonical form. A LogQL expression is the argument of a call of logql(). */
+    struct tide_slice expr;
     /* The expression as it was written, which is evaluated. The canonical form sorts matchers, but
      * the labels of absent() depend on their order. */
     struct tide_slice query;
-    uint64_t *metrics; /* Metrics that the rule reads: tide_late_metric() of each. */
+    struct tide_slice logql; /* The argument of the first logql(). Empty: it reads no logs. */
+    uint64_t *metrics;       /* Metrics that the rule reads: tide_late_metric() of each. */
     size_t metric_count;
     bool any_metric; /* It may read others, too. */
     int64_t for_ms;
@@ -37,6 +39,10 @@ struct tide__group {
     struct tide_slice tenant;
     struct tide_slice file; /* The path that the user wrote, or the namespace. */
     struct tide_slice name;
+    /* Its expressions were written in LogQL. This identifies a group together with the three names,
+     * so Loki's clients and Mimir's never change each other's groups. */
+    bool is_logql;
+    bool reads_logs; /* One of its rules does. */
     int64_t interval_ms;
     int64_t offset_ms; /* The data is read this long before its evaluation time. */
     uint32_t limit;    /* Maximum number of results of a rule; 0: none. */
@@ -63,12 +69,14 @@ struct tide__rule_defaults {
     int64_t offset_ms;
     bool is_managed; /* The text is a single group, which a client manages over HTTP. */
     bool is_slo;     /* The text was made from an SLO file. */
+    bool is_logql;   /* Its expressions are LogQL. */
 };
 
 /* Reads a rule file. The caller calls tide__rule_file_deinit(), also after an error. Errors with
  * diag, which names line, column, group and rule: TIDE_ERR_INVALID; TIDE_ERR_NO_MEMORY;
  * TIDE_ERR_FORBIDDEN, a managed group is for a tenant that can only be read.
- * Source: Prometheus documentation, "Defining recording rules" and "Alerting rules". */
+ * Source: Prometheus documentation, "Defining recording rules" and "Alerting rules"; Loki
+ * documentation, "Alerting and recording rules". */
 TIDE_CHECK_RESULT enum tide_err tide__rule_file_read(struct tide_slice text,
                                                      const struct tide__rule_defaults *defaults,
                                                      struct tide__rule_file *out,

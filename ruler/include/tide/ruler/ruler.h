@@ -64,11 +64,13 @@ TIDE_CHECK_RESULT enum tide_err tide_ruler_lint(const struct tide_ruler_settings
                                                 struct tide_buf *report, uint64_t *faults,
                                                 struct tide_diag *diag);
 
+struct tide_logs_engine;
 struct tide_ruler;
 
 /* All are borrowed until free. */
 struct tide_ruler_options {
     struct tide_engine *engine;
+    struct tide_logs_engine *logs; /* For the lines in alerts. NULL: templates cannot read any. */
     const struct tide_source *source; /* Heads and blocks. */
     const struct tide_push_sink *sink;
     uint64_t identity_seed;
@@ -118,15 +120,16 @@ void tide_ruler_free(struct tide_ruler *ruler); /* NULL is allowed. */
 /* The same for the states of all groups. Each value is a ruler.Group. */
 #define TIDE_RULER_STATE_KEYS "ruler/state/"
 
-#define TIDE_RULER_ROUTES_MAX 16
+#define TIDE_RULER_ROUTES_MAX 24
 /* Writes the routes that list rules and alerts, manage rule groups and backfill rules, and returns
- * their number. Sources: Prometheus' HTTP API; Mimir's HTTP API, "Ruler". */
+ * their number. Sources: Prometheus' HTTP API; Mimir's and Loki's HTTP APIs, "Ruler". */
 size_t tide_ruler_routes(struct tide_ruler *ruler,
                          struct tide_http_route routes[TIDE_RULER_ROUTES_MAX]);
 
 /* Unit tests of rules. All pointers are borrowed. */
 struct tide_rule_tests {
     struct tide_engine *engine;
+    struct tide_logs_engine *logs;
     const struct tide_source *source;
     const struct tide_push_sink *sink;
     uint64_t identity_seed;
