@@ -238,6 +238,19 @@ static struct tide_labels labels_of(const struct tide__logs_pairs *pairs)
     return (struct tide_labels){pairs->items, pairs->count};
 }
 
+/* Returns the size of the pairs when they are packed, or a little more. */
+static size_t pairs_bytes(const struct tide__logs_pairs *pairs)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < pairs->count; i++) {
+        const size_t text_bytes = pairs->items[i].name.len + pairs->items[i].value.len;
+
+        bytes += text_bytes + (text_bytes < 128 ? 2 : 8);
+    }
+    return bytes;
+}
+
 /* ---- Streams ---- */
 
 /* Says in diag what is wrong with the labels of a stream, if anything. */
@@ -297,6 +310,9 @@ void tide__logs_stream(struct tide__logs_batch *batch)
 
     batch->stream = NULL;
     problem->text[0] = '\0';
+    /* The labels of a request's parameters are read again for each of its lines. */
+    if (!tide__logs_charge(batch, pairs_bytes(pairs) / 8))
+        return;
     for (size_t i = 0; i < pairs->count; i++)
         if (pairs->items[i].value.len > 0) /* A label without a value is none. */
             pairs->items[kept++] = pairs->items[i];
@@ -313,9 +329,7 @@ void tide__logs_stream(struct tide__logs_batch *batch)
 
         tide_labels_pack(labels_of(pairs), &batch->scratch);
         packed = take_scratch(batch);
-        /* The labels of a request's parameters are packed again for each of its lines. */
-        if (tide__logs_charge(batch, packed.len / 8))
-            batch->stream = tide_map_get(&batch->streams, packed);
+        batch->stream = tide_map_get(&batch->streams, packed);
         if (batch->stream == NULL)
             batch->stream = add_stream(batch, packed);
     }
@@ -391,19 +405,6 @@ static enum tide__client_error check_entry(struct tide__logs_batch *batch, int64
         return TIDE__CLIENT_ERROR_LIMIT;
     }
     return TIDE__CLIENT_ERROR_COUNT;
-}
-
-/* Returns the size of the pairs when they are packed, or a little more. */
-static size_t pairs_bytes(const struct tide__logs_pairs *pairs)
-{
-    size_t bytes = 0;
-
-    for (size_t i = 0; i < pairs->count; i++) {
-        const size_t text_bytes = pairs->items[i].name.len + pairs->items[i].value.len;
-
-        bytes += text_bytes + (text_bytes < 128 ? 2 : 8);
-    }
-    return bytes;
 }
 
 /* Returns the packed metadata of an entry of the current stream. */

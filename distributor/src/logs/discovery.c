@@ -126,24 +126,24 @@ enum {
     LVL = 512,
     SEV = 1024
 };
-#define LETTER(c, first, second, third)                                                            \
-    [(c)&31] = (uint64_t)(first) | (uint64_t)(second) << 16 | (uint64_t)(third) << 32
-static const uint64_t prefixes[32] = {LETTER('a', 0, FAT | WAR, TRA),
-                                      LETTER('b', 0, 0, DEB),
-                                      LETTER('c', CRI, 0, 0),
-                                      LETTER('d', DEB, 0, 0),
-                                      LETTER('e', ERR, DEB | LEV | SEV, 0),
-                                      LETTER('f', FAT, 0, INF),
-                                      LETTER('g', 0, 0, LOG),
-                                      LETTER('i', INF, 0, CRI),
-                                      LETTER('l', LEV | LOG | LVL, 0, LVL),
-                                      LETTER('n', 0, INF, 0),
-                                      LETTER('o', 0, LOG, 0),
-                                      LETTER('r', 0, CRI | ERR | TRA, ERR | WAR),
-                                      LETTER('s', SEV, 0, 0),
-                                      LETTER('t', TRA, 0, FAT),
-                                      LETTER('v', 0, LVL, LEV | SEV),
-                                      LETTER('w', WAR, 0, 0)};
+#define PLACES(first, second, third)                                                               \
+    ((uint64_t)(first) | (uint64_t)(second) << 16 | (uint64_t)(third) << 32)
+static const uint64_t prefixes[32] = {['a' & 31] = PLACES(0, FAT | WAR, TRA),
+                                      ['b' & 31] = PLACES(0, 0, DEB),
+                                      ['c' & 31] = PLACES(CRI, 0, 0),
+                                      ['d' & 31] = PLACES(DEB, 0, 0),
+                                      ['e' & 31] = PLACES(ERR, DEB | LEV | SEV, 0),
+                                      ['f' & 31] = PLACES(FAT, 0, INF),
+                                      ['g' & 31] = PLACES(0, 0, LOG),
+                                      ['i' & 31] = PLACES(INF, 0, CRI),
+                                      ['l' & 31] = PLACES(LEV | LOG | LVL, 0, LVL),
+                                      ['n' & 31] = PLACES(0, INF, 0),
+                                      ['o' & 31] = PLACES(0, LOG, 0),
+                                      ['r' & 31] = PLACES(0, CRI | ERR | TRA, ERR | WAR),
+                                      ['s' & 31] = PLACES(SEV, 0, 0),
+                                      ['t' & 31] = PLACES(TRA, 0, FAT),
+                                      ['v' & 31] = PLACES(0, LVL, LEV | SEV),
+                                      ['w' & 31] = PLACES(WAR, 0, 0)};
 
 /* Returns the first offset from `at` on at which such a prefix may begin, or the length. */
 static size_t find_prefix(struct tide_slice line, size_t at)
