@@ -21,6 +21,8 @@ BOUND_MS = 100
 GOOD_SERIES = 2000
 WRITE_SERIES = 200  # Series in one request of the good tenant.
 PACE_S = 0.02
+# A flood of logs has this many times the clients of other loads. With this pause, about half of its requests are rejected.
+LOGS_CLIENTS, LOGS_PAUSE_S = 24, 0.25
 GOOD_QUERIES = ("sum by (g) (rate(good_total[5m]))", "good_total{n=\"00007\"}", "count(good_total)", "1")
 
 
@@ -163,8 +165,20 @@ def bad_erasing(client, me):
         client.form("/api/v1/admin/tsdb/delete_series", ("match[]", '{text=~".*a[ab]{300}b%d_%d"}' % (me, n)))
 
 
+def bad_logs(client, me):
+    """Pushes 1 MB of log lines at a time. Its many clients overfill the queue, and pause only briefly after a rejection."""
+    lines = ["level=info msg=done user=%d trace_id=%032x path=/api/orders/%d duration=%.3fms" % (n % 97, random.getrandbits(128), n, random.random())
+             for n in range(400)]
+    body = json.dumps({"streams": [{"stream": {"app": "bad", "pod": "%d-%d" % (me, pod)},
+                                    "values": [["@%03d%03d" % (pod, n), line] for n, line in enumerate(random.sample(lines, len(lines)))]}
+                                   for pod in range(20)]}).encode()
+    while True:
+        if client.call("POST", "/loki/api/v1/push", body.replace(b"@", b"%d" % (time.time() * 1000)), "application/json") != 204:
+            time.sleep(random.uniform(0, 2 * LOGS_PAUSE_S))
+
+
 BAD = {"series": bad_series, "bodies": bad_bodies, "exemplars": bad_exemplars, "queries": bad_queries, "patterns": bad_patterns,
-       "selectors": bad_selectors, "deletions": bad_deletions, "erasing": bad_erasing}
+       "selectors": bad_selectors, "deletions": bad_deletions, "erasing": bad_erasing, "logs": bad_logs}
 
 
 def bad_client(port, kind, me):
@@ -193,7 +207,7 @@ def p99_ms(took):
 def measure(port, seconds, kinds, clients):
     """Returns the good tenant's latencies while the given clients run, as {"writes": …, "queries": …}."""
     bad = [multiprocessing.Process(target=bad_client, args=(port, kind, me), daemon=True)
-           for kind in kinds for me in range(clients)]
+           for kind in kinds for me in range(clients * (LOGS_CLIENTS if kinds == ["logs"] else 1))]
     for process in bad:
         process.start()
     time.sleep(1 if bad else 0)
@@ -213,6 +227,12 @@ def measure(port, seconds, kinds, clients):
     return found
 
 
+def log_requests(server):
+    """Returns how many requests with logs were stored so far, and how many got 5xx."""
+    metrics = server.metrics()
+    return [metrics['tide_http_requests_total{pool="logs",code="%s"}' % code] for code in ("2xx", "5xx")]
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--seconds", type=float, default=8, help="of each measurement")
@@ -227,8 +247,11 @@ def main():
         alone = measure(server.port, options.seconds, [], 0)
         print(json.dumps({"beside": "nobody", **alone}), flush=True)
         for kinds in rounds:
+            before = log_requests(server)
             found = measure(server.port, options.seconds, kinds, options.clients if len(kinds) == 1 else 1)
-            print(json.dumps({"beside": "all" if len(kinds) > 1 else kinds[0], **found}), flush=True)
+            stored, rejected = (int(now - then) for now, then in zip(log_requests(server), before))
+            flood = {"logs": {"stored": stored, "rejected": rejected}} if "logs" in kinds else {}
+            print(json.dumps({"beside": "all" if len(kinds) > 1 else kinds[0], **found, **flood}), flush=True)
             for what, figures in found.items():
                 worst = max(worst, figures["p99_ms"] / max(BOUND_MS, 2 * alone[what]["p99_ms"]), figures["refused"] > 0 and 2)
             while server.get("/api/v1/status/active_queries", tenant="bad").json()["data"]:
