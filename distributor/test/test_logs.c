@@ -331,6 +331,9 @@ static void test_logs__levels_are_found_in_fields_before_words(void **state)
         {"{\"msg\":\"error\",\"log.level\": \"INFO\"}", "info"},
         {"{\"msg\":\"debug\",\"a\":{\"Severity\":\"wrn\"}}", "warn"},
         {"{\"log\":\"x err y\"}", "error"},
+        {"fatal", "fatal"},
+        {"x: debug", "debug"},
+        {"(TRACE)", "trace"},
         {"level=", "unknown"}};
     const struct tide_label pairs[] = {{TIDE_SLICE("LEVEL"), TIDE_SLICE("notice")},
                                        {TIDE_SLICE("detected_level"), TIDE_SLICE("WRN")}};
@@ -343,6 +346,13 @@ static void test_logs__levels_are_found_in_fields_before_words(void **state)
 
         if (!tide_slice_eq(level, tide_slice_str(cases[i][1])))
             fail_msg("%s: %.*s", cases[i][0], TIDE_SLICE_ARGS(level));
+    }
+    for (int blanks = 0; blanks < 40; blanks++) { /* Lines are searched in blocks. */
+        char line[50];
+
+        snprintf(line, sizeof(line), "%*sErr", blanks, "");
+        assert_true(tide_slice_eq(
+            tide__logs_level(none, (struct tide_labels){NULL, 0}, tide_slice_str(line)), error));
     }
     assert_true(tide_slice_eq(tide__logs_level(none, (struct tide_labels){pairs, 1}, error),
                               TIDE_SLICE("notice")));

@@ -64,18 +64,17 @@ static inline bool tide__logs_next_field(struct tide__logs_batch *batch, struct 
     return ok;
 }
 
-/* Returns the bytes of the last field with this number, or an empty slice. */
+/* Returns the bytes of the first field with this number, or an empty slice. */
 static inline struct tide_slice tide__logs_field_bytes(struct tide__logs_batch *batch,
                                                        struct tide_slice bytes, uint32_t number)
 {
     struct tide_wire message = tide_wire_of(bytes);
-    struct tide_slice found = {NULL, 0};
     struct tide__logs_field field;
 
     while (tide__logs_next_field(batch, &message, &field))
         if (field.number == number)
-            found = field.bytes;
-    return found;
+            return field.bytes;
+    return (struct tide_slice){NULL, 0};
 }
 
 #endif

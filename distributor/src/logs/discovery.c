@@ -110,53 +110,49 @@ struct tide_slice tide__logs_level_of_pairs(struct tide_labels pairs)
 
 /* ---- Lines ---- */
 
-/* A line is searched once, for the first three letters of the words that matter: the levels, and
- * "lev", "log", "lvl" and "sev" of the fields. Each such prefix has a bit. The table gives for a
- * letter the prefixes that have it in the first, second and third place, in 16 bits each. */
-enum {
-    CRI = 1,
-    DEB = 2,
-    ERR = 4,
-    FAT = 8,
-    INF = 16,
-    TRA = 32,
-    WAR = 64,
-    LEV = 128,
-    LOG = 256,
-    LVL = 512,
-    SEV = 1024
-};
-#define PLACES(first, second, third)                                                               \
-    ((uint64_t)(first) | (uint64_t)(second) << 16 | (uint64_t)(third) << 32)
-static const uint64_t prefixes[32] = {['a' & 31] = PLACES(0, FAT | WAR, TRA),
-                                      ['b' & 31] = PLACES(0, 0, DEB),
-                                      ['c' & 31] = PLACES(CRI, 0, 0),
-                                      ['d' & 31] = PLACES(DEB, 0, 0),
-                                      ['e' & 31] = PLACES(ERR, DEB | LEV | SEV, 0),
-                                      ['f' & 31] = PLACES(FAT, 0, INF),
-                                      ['g' & 31] = PLACES(0, 0, LOG),
-                                      ['i' & 31] = PLACES(INF, 0, CRI),
-                                      ['l' & 31] = PLACES(LEV | LOG | LVL, 0, LVL),
-                                      ['n' & 31] = PLACES(0, INF, 0),
-                                      ['o' & 31] = PLACES(0, LOG, 0),
-                                      ['r' & 31] = PLACES(0, CRI | ERR | TRA, ERR | WAR),
-                                      ['s' & 31] = PLACES(SEV, 0, 0),
-                                      ['t' & 31] = PLACES(TRA, 0, FAT),
-                                      ['v' & 31] = PLACES(0, LVL, LEV | SEV),
-                                      ['w' & 31] = PLACES(WAR, 0, 0)};
+/* Sixteen bytes, which compilers map to SSE2 or NEON. */
+typedef int8_t block __attribute__((vector_size(16)));
+/* A block is searched for prefixes of three letters, so two more bytes are read. */
+#define WINDOW_BYTES (sizeof(block) + 2)
 
-/* Returns the first offset from `at` on at which such a prefix may begin, or the length. */
+/* Returns the block at `bytes`, with its letters in lower case. */
+static block load_lower(const uint8_t *bytes)
+{
+    block loaded;
+
+    memcpy(&loaded, bytes, sizeof(loaded));
+    return loaded | 0x20;
+}
+
+/* Marks where the first three letters of a level or of a field's name are. */
+static block mark_prefixes(const uint8_t window[WINDOW_BYTES])
+{
+    const block a = load_lower(window), b = load_lower(window + 1), c = load_lower(window + 2);
+
+#define IS(first, third) ((a == (first)) & (c == (third)))
+    return ((b == 'a') & (IS('f', 't') | IS('w', 'r'))) |
+           ((b == 'e') & (IS('d', 'b') | IS('l', 'v') | IS('s', 'v'))) |
+           ((b == 'r') & (IS('c', 'i') | IS('e', 'r') | IS('t', 'a'))) |
+           ((b == 'n') & IS('i', 'f')) | ((b == 'v') & IS('l', 'l'));
+#undef IS
+}
+
+/* Returns the first offset from `at` on at which such a prefix begins, or the length. */
 static size_t find_prefix(struct tide_slice line, size_t at)
 {
-    uint64_t first = 0, second = 0; /* The prefixes of which one and two letters have been read. */
+    for (; at < line.len; at += sizeof(block)) {
+        uint8_t padded[WINDOW_BYTES];
+        const uint8_t *window = line.ptr + at;
+        uint64_t halves[2];
+        block marks;
 
-    for (; at < line.len; at++) {
-        const uint64_t letter = prefixes[line.ptr[at] & 31];
-
-        if ((second & letter >> 32) != 0)
-            return at - 2;
-        second = first & letter >> 16;
-        first = letter;
+        if (line.len - at < WINDOW_BYTES)
+            window = memcpy(memset(padded, 0, sizeof(padded)), window, line.len - at);
+        marks = mark_prefixes(window);
+        memcpy(halves, &marks, sizeof(halves));
+        if ((halves[0] | halves[1]) != 0)
+            return at + (size_t)((const uint8_t *)memchr(halves, 0xff, sizeof(halves)) -
+                                 (const uint8_t *)halves);
     }
     return line.len;
 }
@@ -207,18 +203,23 @@ static struct tide_slice level_of_line(struct tide_slice line)
     for (size_t at = find_prefix(line, 0); at < line.len; at = find_prefix(line, at + 1)) {
         const struct spelling *found;
         struct tide_slice word;
+        /* log.level and log_level are found by their second word. */
+        const size_t start = at >= 4 && memcmp(line.ptr + at - 4, "log", 3) == 0 &&
+                                     (line.ptr[at - 1] == '.' || line.ptr[at - 1] == '_')
+                                 ? at - 4
+                                 : at;
 
-        if (at > 0 && (separators[line.ptr[at - 1]] & BEFORE) == 0)
+        if (start > 0 && (separators[line.ptr[start - 1]] & BEFORE) == 0)
             continue;
-        word = word_at(line, at);
-        found = field_index(word) < COUNT(fields) ? value_at(line, at + word.len) : NULL;
+        word = word_at(line, start);
+        found = field_index(word) < COUNT(fields) ? value_at(line, start + word.len) : NULL;
         if (found != NULL)
             return found->level;
         found = first_word == NULL ? spelling_of(word) : NULL;
         if (found == NULL || !found->in_text)
             continue;
         first_word = found;
-        if (line.ptr[0] != '{' && memchr(word.ptr, '=', line.len - at) == NULL)
+        if (line.ptr[0] != '{' && memchr(word.ptr, '=', line.len - start) == NULL)
             break; /* No field can follow. */
     }
     return first_word != NULL ? first_word->level : TIDE_SLICE("unknown");
