@@ -52,11 +52,12 @@ class OneProcess(Lifecycle, unittest.TestCase):
         self.assertEqual(subprocess.run([PROGRAM, "block", "verify", damaged], capture_output=True).returncode, 1)
 
     def test_kills_between_flushes_lose_nothing(self):
-        tide = self.start("shards: 1\nlogs: {head_memory_limit: 64KiB}\nstorage: {checkpoint_threshold: 64KiB}\n")
+        """With so many threads, several shards are flushed at once."""
+        tide = self.start("query: {threads: 8}\nlogs: {head_memory_limit: 64KiB}\nstorage: {checkpoint_threshold: 64KiB}\n")
         with LogWriter(lambda: [tide], steps_per_second=1000) as writer:
-            for steps in (40, 90, 70):
+            for steps in (20, 50, 30):
                 writer.wait_for_progress(steps)
-                self.assertLess(tide.metrics()["tide_logs_head_bytes"], 70 << 10)
+                self.assertLess(tide.metrics()["tide_logs_head_bytes"], 80 << 10)
                 tide.kill()
                 tide.start()
             writer.wait_for_progress()

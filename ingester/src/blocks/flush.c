@@ -1,6 +1,6 @@
 /* Flushes heads to blocks, for the shards that this node leads, and runs garbage collection. One
- * worker does it, one shard after another; requests flush several at once. It costs a few percent
- * of the CPU time that ingesting the samples has cost. */
+ * worker does it, one shard after another; requests and bulk signals flush several at once. It
+ * costs a few percent of the CPU time that ingesting the samples has cost. */
 #include "blocks_private.h"
 
 #include "tide/base/assert.h"
@@ -17,6 +17,8 @@
 #include <unistd.h>
 
 #define POLL_MS 1000
+/* The pause between rounds of a bulk signal, in which requests get the lock. */
+#define BULK_POLL_MS 5
 /* Pause after a failure, doubled each time. Until then the heads keep all samples. */
 #define RETRY_MS_MIN 2000
 #define RETRY_MS_MAX 20000
@@ -39,6 +41,12 @@ TIDE_GAUGE(unusable, "tide_ingester_object_store_unavailable", "",
 TIDE_HISTOGRAM_SECONDS(flush_seconds, "tide_ingester_flush_duration_seconds", "",
                        "Duration of flushing the heads of one shard to blocks.");
 
+/* The pause after failed flushes. */
+struct retry {
+    uint32_t failures; /* Consecutive ones. */
+    int64_t at_ms;     /* tide_clock_mono_ms() before which nothing is due. */
+};
+
 struct flusher {
     struct tide_ingester *ingester;
     struct tide_objects *objects;
@@ -53,10 +61,9 @@ struct flusher {
     struct tide_worker *worker;
 
     /* Guarded by the lock. */
-    uint32_t next; /* The shard that is looked at next. */
+    uint32_t next, next_bulk; /* The shard that is looked at next. */
     struct dirty_tracker dirty;
-    uint32_t retries; /* Consecutive failed flushes. */
-    int64_t retry_ms; /* tide_clock_mono_ms() before which nothing is due. */
+    struct retry retry, bulk_retry;
 
     /* The same for sweeping, and for looking at the store. Requests change them, too. */
     _Atomic int64_t sweep_ms, look_ms;
@@ -178,8 +185,19 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
 
 /* ---- The shards that are due ---- */
 
-/* Flushes the signals of a shard that are due. Sets *soon if some may be due before the shard
- * changes. */
+/* Logs and counts a failed flush. Returns TIDE_OK if another replica will do it. */
+static enum tide_err report_flush(uint32_t shard, enum tide_err err, const struct tide_diag *cause)
+{
+    if (err == TIDE_OK || err == TIDE_ERR_CANCELED || err == TIDE_ERR_NOT_LEADER)
+        return TIDE_OK;
+    tide_metric_add(&failures, 1);
+    tide_log(TIDE_LOG_WARN, "ingester", "failed to flush samples to blocks; they stay in memory",
+             "shard=%u error=%s", shard, cause->text[0] != '\0' ? cause->text : tide_err_text(err));
+    return err;
+}
+
+/* Flushes the signals of a shard that are due, except for bulk signals. Sets *soon if some may be
+ * due before the shard changes. */
 static enum tide_err flush_signals(struct flusher *flusher, struct tide_shard *shard, bool *soon,
                                    struct tide_diag *diag)
 {
@@ -189,14 +207,12 @@ static enum tide_err flush_signals(struct flusher *flusher, struct tide_shard *s
         end_seal(shard);
     *soon = false;
     for (uint32_t id = 0; err == TIDE_OK && id < TIDE_SIGNALS; id++) {
-        struct flush_job job = {
-            .shard = shard, .signal = tide__signal(flusher->ingester, id), .cut_ms = INT64_MIN};
+        struct flush_job job = {.shard = shard, .signal = tide__signal(flusher->ingester, id)};
         bool own_soon = false;
 
-        if (job.signal != NULL && !tide__is_bulk(job.signal))
-            job.cut_ms = tide__flush_cut(shard, job.signal, &own_soon, &job.evicts);
-        else if (job.signal != NULL && tide__bulk_is_due(shard, job.signal, &job.head_bytes_min))
-            job.cut_ms = INT64_MAX;
+        if (job.signal == NULL || tide__is_bulk(job.signal))
+            continue;
+        job.cut_ms = tide__flush_cut(shard, job.signal, &own_soon, &job.evicts);
         *soon = *soon || own_soon;
         if (job.cut_ms != INT64_MIN)
             err = flush_shard(flusher, job, diag);
@@ -230,15 +246,65 @@ static enum tide_err flush_due(struct flusher *flusher)
         if (soon && !tide__shard_is_empty(shard))
             flusher->dirty.seen[id] = 0;
         tide__shard_release(shard);
-        if (err == TIDE_ERR_CANCELED || err == TIDE_ERR_NOT_LEADER)
-            err = TIDE_OK; /* Another replica will do it. */
-        if (err == TIDE_OK)
-            continue;
-        tide_metric_add(&failures, 1);
-        tide_log(TIDE_LOG_WARN, "ingester",
-                 "failed to flush samples to blocks; they stay in memory", "shard=%u error=%s", id,
-                 cause.text[0] != '\0' ? cause.text : tide_err_text(err));
+        err = report_flush(id, err, &cause);
     }
+    return err;
+}
+
+/* ---- Bulk signals ---- */
+
+/* Flushes that run at the same time, each in another shard. */
+struct bulk_round {
+    struct flusher *flusher;
+    struct flush_job jobs[REQUESTS_MAX];
+    enum tide_err results[REQUESTS_MAX];
+    unsigned count;
+};
+
+static void flush_bulk_job(void *context, unsigned i)
+{
+    struct bulk_round *round = context;
+    struct tide_diag cause = {{0}};
+
+    round->results[i] = flush_shard(round->flusher, round->jobs[i], &cause);
+    round->results[i] = report_flush(round->jobs[i].shard->id, round->results[i], &cause);
+    tide__shard_release(round->jobs[i].shard);
+}
+
+/* Flushes the next few shards in which a bulk signal is due: one for each loop thread, since those
+ * follow the number of cores. Sets *flushed if there were any. */
+static enum tide_err flush_bulk(struct flusher *flusher, const struct tide_signal *signal,
+                                bool *flushed)
+{
+    struct tide_ingester *ingester = flusher->ingester;
+    const uint32_t count = ingester->shard_count, first = flusher->next_bulk;
+    struct bulk_round round = {.flusher = flusher};
+    enum tide_err err = TIDE_OK;
+
+    if (signal->bulk_bytes(ingester->contexts[signal->id]) == 0 ||
+        atomic_load_explicit(&flusher->stop, memory_order_relaxed) ||
+        tide_raft_node_health(ingester->node) != TIDE_OK)
+        return TIDE_OK;
+    for (uint32_t i = 0;
+         i < count && round.count < REQUESTS_MAX && round.count < ingester->options.loop_threads;
+         i++) {
+        struct flush_job job = {.shard = tide__shard_use(ingester, (first + i) % count),
+                                .signal = signal,
+                                .cut_ms = INT64_MAX};
+
+        if (job.shard == NULL)
+            continue;
+        flusher->next_bulk = job.shard->id + 1;
+        if (tide__shard_proposes(job.shard) &&
+            tide__bulk_is_due(job.shard, signal, &job.head_bytes_min))
+            round.jobs[round.count++] = job;
+        else
+            tide__shard_release(job.shard);
+    }
+    tide_thread_parallel_for(round.count, flush_bulk_job, &round);
+    for (unsigned i = 0; i < round.count; i++)
+        err = err != TIDE_OK ? err : round.results[i];
+    *flushed = *flushed || round.count > 0;
     return err;
 }
 
@@ -256,19 +322,31 @@ static void sweep(struct flusher *flusher)
                  "error=%s", diag.text);
 }
 
-static void run_locked(struct flusher *flusher)
+static void retry_update(struct retry *retry, enum tide_err err)
+{
+    if (err == TIDE_OK)
+        retry->failures = 0;
+    else
+        retry->at_ms =
+            tide_clock_mono_ms() + tide_backoff_ms(retry->failures++, RETRY_MS_MIN, RETRY_MS_MAX);
+}
+
+/* Returns whether a bulk signal may have more to flush. It gets only one round in each turn, so
+ * that other signals do not wait for long. */
+static bool run_locked(struct flusher *flusher)
 {
     const int64_t now_ms = tide_clock_mono_ms();
+    bool flushed = false;
 
     if (!tide_objects_is_configured(flusher->objects))
-        return;
-    if (now_ms >= flusher->retry_ms) {
-        if (flush_due(flusher) == TIDE_OK) {
-            flusher->retries = 0;
-        } else {
-            flusher->retry_ms = tide_clock_mono_ms() +
-                                tide_backoff_ms(flusher->retries++, RETRY_MS_MIN, RETRY_MS_MAX);
-        }
+        return false;
+    if (now_ms >= flusher->retry.at_ms)
+        retry_update(&flusher->retry, flush_due(flusher));
+    for (uint32_t id = 0; id < TIDE_SIGNALS && now_ms >= flusher->bulk_retry.at_ms; id++) {
+        const struct tide_signal *signal = tide__signal(flusher->ingester, id);
+
+        if (signal != NULL && tide__is_bulk(signal))
+            retry_update(&flusher->bulk_retry, flush_bulk(flusher, signal, &flushed));
     }
     tide__replaced_gc(flusher->ingester);
     if (now_ms >= flusher->sweep_ms) {
@@ -277,19 +355,21 @@ static void run_locked(struct flusher *flusher)
     }
     if (now_ms >= flusher->look_ms)
         (void)!check_object_store(flusher, NULL); /* It has logged what is wrong. */
+    return flushed;
 }
 
 static int64_t turn(void *context)
 {
     struct flusher *flusher = context;
+    bool more;
 
     /* Writes come first. But with a lower priority than queries, memory could fill up faster than
      * samples leave it. */
     tide_thread_lower_priority();
     pthread_rwlock_wrlock(&flusher->lock);
-    run_locked(flusher);
+    more = run_locked(flusher);
     pthread_rwlock_unlock(&flusher->lock);
-    return POLL_MS;
+    return more ? BULK_POLL_MS : POLL_MS;
 }
 
 /* Removes blocks that a killed process has not finished. */
