@@ -448,11 +448,8 @@ static void test_metric_query__has_the_operators_of_logql(void **state)
     instant.instant = true;
     instant.start_ns = T0 + 30 * S;
     expect_params(&instant, "{app=\"a\"} 2;");
-    instant.start_ns -= 1; /* Times are not rounded to milliseconds. */
-    instant.expr = TIDE_SLICE(A " + 0");
-    expect_params(&instant, "{} 2;");
-    instant.start_ns = T0 + 31 * S - 1;
-    expect_params(&instant, "{} 2;");
+    fake_add(&fake, 0, ++instant.start_ns, "late"); /* Steps keep their nanoseconds. */
+    expect_params(&instant, "{app=\"a\"} 3;");
     instant.expr = TIDE_SLICE(ALL);
     expect_error(instant, TIDE_ERR_INVALID, "not supported as instant queries");
     expect_error(params_of("sum by (k) (rate(" ALL " | json [1m]))"), TIDE_ERR_INVALID,
