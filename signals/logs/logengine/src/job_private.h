@@ -23,14 +23,21 @@ struct tide__job {
     const struct tide_logql_pipeline *pipeline;
     unsigned threads; /* From 1 to TIDE__THREADS_MAX. */
     struct tide_logs_stats stats;
+    struct tide__lost_shards *lost; /* NULL: the job never starts again. */
 };
 
 /* Runs a request. The sink gets its records only after the source has been read without an error.
+ * If the request names shards, the records have nothing of those that are reported as missing,
+ * because the querier will read these again.
  * Errors, with diag: those of tide_logs_query() and of the sink. */
 TIDE_CHECK_RESULT enum tide_err tide__job_execute(const struct tide_logs_local *local,
                                                   const struct tide__request *request,
                                                   struct tide_query_limits *limits,
                                                   struct tide__sink sink, struct tide_diag *diag);
+
+/* Errors: TIDE_ERR_UNAVAILABLE if a shard went missing, so that the job will start again without
+ * it. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide__job_check_shards(const struct tide__job *job);
 
 /* Each kind of request has one of these. job->select is complete except for its hints. */
 TIDE_CHECK_RESULT enum tide_err tide__job_hits(struct tide__job *job);

@@ -82,6 +82,8 @@ static enum tide_err next_part(struct reader *reader, struct tide_logs_part *par
     const struct tide__consumer *consumer = &scan->consumer;
     enum tide_err err = tide_query_check(scan->job->limits);
 
+    if (err == TIDE_OK)
+        err = tide__job_check_shards(scan->job);
     if (err != TIDE_OK)
         return err;
     pthread_mutex_lock(&scan->lock);

@@ -40,19 +40,25 @@ int fake_compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
-static bool is_selected(const struct fake_source *fake, const struct tide_logs_select *select,
-                        const struct fake_entry *entry)
+static bool has_shard(const struct tide_logs_select *select, uint32_t shard)
+{
+    for (size_t i = 0; i < select->shard_count; i++)
+        if (select->shards[i] == shard)
+            return true;
+    return select->shards == NULL;
+}
+
+static bool is_selected(const struct tide_logs_select *select, const struct fake_entry *entry)
 {
     return entry->time_ns >= select->start_ns && entry->time_ns < select->end_ns &&
-           entry->received_ms >= select->received_from_ms &&
-           !(fake->lacks_stream_0 && entry->stream == 0) &&
+           entry->received_ms >= select->received_from_ms && has_shard(select, entry->stream) &&
            tide_matchers_match(select->matchers, select->matcher_count, fake_stream(entry->stream));
 }
 
 static enum tide_err check_shards(const struct fake_source *fake,
                                   const struct tide_logs_select *select)
 {
-    if (!fake->lacks_stream_0)
+    if (!fake->loses_shard_0 || !has_shard(select, 0))
         return TIDE_OK;
     if (select->limits->missing == NULL)
         return TIDE_ERR_NOT_LEADER;
@@ -138,7 +144,7 @@ static enum tide_err fake_scan(void *context, const struct tide_logs_select *sel
                           .needs_lines = select->hints.needs_lines,
                           .part_entries = fake->part_entries};
     for (size_t i = 0; i < fake->count; i++)
-        if (is_selected(fake, select, &fake->entries[i]))
+        if (is_selected(select, &fake->entries[i]))
             scan->sorted[scan->count++] = &fake->entries[i];
     qsort(scan->sorted, scan->count, sizeof(struct fake_entry *), fake_compare);
     *out = (struct tide_logs_scan){scan, scan_next, scan_read, free, free};
@@ -157,7 +163,7 @@ static enum tide_err fake_streams(void *context, const struct tide_logs_select *
     (void)diag;
     for (const struct fake_entry *e = fake->entries;
          err == TIDE_OK && e < fake->entries + fake->count; e++)
-        if (is_selected(fake, select, e))
+        if (is_selected(select, e))
             err = sink(sink_context,
                        &(struct tide_logs_stream_stats){fake_stream(e->stream), e->time_ns,
                                                         e->time_ns, 1, 1, strlen(e->line)});
@@ -172,7 +178,7 @@ static enum tide_err fake_labels(void *context, const struct tide_logs_select *s
 
     (void)diag;
     for (const struct fake_entry *e = fake->entries; e < fake->entries + fake->count; e++)
-        for (size_t i = 0; i < 2 && is_selected(fake, select, e); i++) {
+        for (size_t i = 0; i < 2 && is_selected(select, e); i++) {
             const struct tide_label *pair = &fake_stream(e->stream).pairs[i];
 
             if ((name.len == 0 || tide_slice_eq(name, pair->name)) &&
@@ -203,7 +209,7 @@ void fake_reset(struct fake_source *fake)
     fake->count = 0;
     fake->part_entries = FAKE_PART_MAX;
     fake->scan_err = TIDE_OK;
-    fake->lacks_stream_0 = false;
+    fake->loses_shard_0 = false;
 }
 
 void fake_add(struct fake_source *fake, unsigned stream, int64_t time_ns, const char *format, ...)

@@ -27,7 +27,8 @@ struct fake_source {
     size_t part_entries; /* From 1 to FAKE_PART_MAX. */
     struct tide_changes changes;
     enum tide_err scan_err; /* Scans fail with this. */
-    bool lacks_stream_0;    /* Its shard is reported as missing. */
+    /* Stream i is in shard i. Shard 0 is reported as missing, but a read gets its entries. */
+    bool loses_shard_0;
 };
 
 /* Empties a zeroed or used source. */

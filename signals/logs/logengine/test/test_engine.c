@@ -1,5 +1,7 @@
 #include "support_source.h"
 
+#include "job_private.h"
+
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/logengine/engine.h"
@@ -496,17 +498,39 @@ static void count_missing(void *context, uint32_t shard, enum tide_err why, cons
     ++*(int *)context;
 }
 
-static void test_cache__keeps_results_with_and_without_a_shard_apart(void **state)
+static enum tide_err count_series(void *context, struct tide_slice record)
 {
+    *(int *)context += record.ptr[0] != TIDE__RECORD_STATS;
+    return TIDE_OK;
+}
+
+/* The querier reads a missing shard elsewhere, so its entries would count twice. */
+static void test_job__returns_nothing_of_a_missing_shard(void **state)
+{
+    static const uint32_t shards[] = {0, 1, 3};
+    const struct tide_logs_local local = {&fake.source, promql};
+    struct tide__request request = {.kind = TIDE__AGGREGATE,
+                                    .tenant = TIDE_SLICE("t"),
+                                    .shards = shards,
+                                    .shard_count = 3,
+                                    .expr = TIDE_SLICE("rate(" ALL "[30s])"),
+                                    .start_ns = T0,
+                                    .step_ns = 30 * S,
+                                    .step_count = 3};
     int missing = 0;
 
     (void)state;
     add_few();
     limits.missing = count_missing;
     limits.missing_context = &missing;
-    for (int i = 0; i < 4; i++) {
-        fake.lacks_stream_0 = i % 2 == 0;
-        expect(A, i % 2 == 0 ? "{} _ 1 _;" : "{} 1 2 _;");
+    for (int i = 0; i < 4; i++) { /* The last two find results in the cache. */
+        int series = 0;
+
+        fake.loses_shard_0 = i % 2 == 0;
+        assert_int_equal(tide__job_execute(&local, &request, &limits,
+                                           (struct tide__sink){count_series, &series}, NULL),
+                         TIDE_OK);
+        assert_int_equal(series, 2 + i % 2);
         assert_int_equal(missing, i / 2 + 1);
     }
 }
@@ -739,7 +763,7 @@ int main(void)
         TEST(test_range_aggregation__agrees_with_a_plain_evaluator),
         TEST(test_metric_query__has_the_operators_of_logql),
         TEST(test_logql_function__is_an_instant_vector_in_promql),
-        TEST(test_cache__keeps_results_with_and_without_a_shard_apart),
+        TEST(test_job__returns_nothing_of_a_missing_shard),
         TEST(test_query__keeps_to_its_limits),
         TEST(test_indexes__give_labels_volumes_and_plans),
         TEST(test_federation__labels_the_streams_of_each_tenant),

@@ -26,12 +26,6 @@ struct cached {
     struct tide_buf bytes; /* First the old result, then the new one. */
     bool is_too_large;
     bool *is_valid; /* For each new pane: the old result has all its entries. */
-
-    /* The handler of missing shards that the limits had. */
-    void (*missing)(void *context, uint32_t shard, enum tide_err why, const char *detail);
-    void *missing_context;
-    bool hides_missing;
-    atomic_bool is_incomplete; /* A shard was missing. Relaxed: it is read after the scans. */
 };
 
 bool tide__aggregation_is_cacheable(const struct tide__aggregation *aggregation)
@@ -39,6 +33,9 @@ bool tide__aggregation_is_cacheable(const struct tide__aggregation *aggregation)
     const struct tide__job *job = aggregation->job;
     const struct tide__windows *windows = &aggregation->windows;
 
+    /* The source of a single process may leave out data, and tell only the querier. */
+    if (job->request->shards == NULL && job->limits->missing != NULL)
+        return false;
     return !job->request->no_cache && job->local->source->changes != NULL &&
            tide_engine_cache_item_bytes_max(job->local->engine) > 0 && windows->count > 1 &&
            windows->count <= STEPS_MAX && windows->start_ns >= 0;
@@ -65,15 +62,6 @@ static enum tide_err make_key(struct cached *cached)
     cached->key = tide_hash128(tide_buf_view(&buf), 1); /* PromQL has the seed 0. */
     tide_buf_deinit(&buf);
     return err;
-}
-
-static void on_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)
-{
-    struct cached *cached = context;
-
-    atomic_store_explicit(&cached->is_incomplete, true, memory_order_relaxed);
-    if (!cached->hides_missing)
-        cached->missing(cached->missing_context, shard, why, detail);
 }
 
 /* ---- The old result ---- */
@@ -217,25 +205,13 @@ static enum tide_err use_old(struct cached *cached, uint64_t epoch)
     return err;
 }
 
-/* Fills the tables. The old result and several scans must have the same shards, so a missing one
- * makes everything be scanned at once. */
 static enum tide_err fill(struct cached *cached)
 {
     struct tide__aggregation *aggregation = cached->aggregation;
-    struct tide__job *job = aggregation->job;
     uint64_t epoch;
 
-    if (tide_engine_cache_get(job->local->engine, cached->key, &cached->bytes, &epoch)) {
-        enum tide_err err = tide_buf_ok(&cached->bytes);
-
-        cached->hides_missing = true;
-        if (err == TIDE_OK)
-            err = use_old(cached, epoch);
-        cached->hides_missing = false;
-        if (err != TIDE_OK || !atomic_load_explicit(&cached->is_incomplete, memory_order_relaxed))
-            return err;
-        tide__aggregation_clear(aggregation);
-    }
+    if (tide_engine_cache_get(aggregation->job->local->engine, cached->key, &cached->bytes, &epoch))
+        return cached->bytes.failed ? TIDE_ERR_NO_MEMORY : use_old(cached, epoch);
     return tide__aggregation_scan(aggregation, aggregation->windows.start_ns + 1,
                                   aggregation->windows.end_ns);
 }
@@ -260,28 +236,20 @@ static enum tide_err keep_record(void *context, struct tide_slice record)
 enum tide_err tide__aggregation_run_cached(struct tide__aggregation *aggregation)
 {
     struct tide__job *job = aggregation->job;
-    struct tide_query_limits *limits = job->limits;
     const uint64_t epoch = tide_epoch_end(); /* Changes that the scans miss get a later one. */
-    struct cached cached = {.aggregation = aggregation,
-                            .missing = limits->missing,
-                            .missing_context = limits->missing_context};
+    struct cached cached = {.aggregation = aggregation};
     enum tide_err err = make_key(&cached);
 
-    if (limits->missing != NULL) {
-        limits->missing = on_missing;
-        limits->missing_context = &cached;
-    }
     if (err == TIDE_OK)
         err = fill(&cached);
-    limits->missing = cached.missing;
-    limits->missing_context = cached.missing_context;
+    if (err == TIDE_OK)
+        err = tide__job_check_shards(job);
     tide_buf_deinit(&cached.bytes);
     tide_buf_varint(&cached.bytes, job->request->start_ns);
     tide_buf_uvarint(&cached.bytes, aggregation->windows.count);
     if (err == TIDE_OK)
         err = tide__aggregation_send(aggregation, (struct tide__sink){keep_record, &cached});
-    if (err == TIDE_OK && !cached.is_too_large && !cached.bytes.failed &&
-        !atomic_load_explicit(&cached.is_incomplete, memory_order_relaxed))
+    if (err == TIDE_OK && !cached.is_too_large && !cached.bytes.failed)
         tide_engine_cache_put(job->local->engine, cached.key, job->request->tenant, epoch,
                               &cached.bytes);
     tide_buf_deinit(&cached.bytes);
