@@ -57,7 +57,7 @@ static enum tide_err pass_absent(struct tide__values *values, const struct tide_
         values->present[i / 64] ^= UINT64_C(1) << (i % 64);
         values->values[i] = 1;
     }
-    return call->take(call->context, out);
+    return call->take(call->context, out, 1);
 }
 
 static enum tide_err pass_all(struct tide__values *values, const struct tide_logql_call *call,
@@ -76,7 +76,7 @@ static enum tide_err pass_all(struct tide__values *values, const struct tide_log
             err = tide__values_compute(values, series);
         tide__series_clear(values->table, series);
         if (err == TIDE_OK)
-            err = call->take(call->context, out);
+            err = call->take(call->context, out, values->table->series.count);
     }
     tide_arena_free(arena);
     return err;
@@ -178,7 +178,7 @@ static enum tide_err evaluate_operators(struct evaluation *evaluation,
     enum tide_err err = run_promql(evaluation, expr, true, &params, &result, diag);
 
     for (size_t i = 0; err == TIDE_OK && i < result->series_count; i++)
-        err = call->take(call->context, &result->series[i]);
+        err = call->take(call->context, &result->series[i], result->series_count);
     tide_engine_result_free(result);
     return err;
 }

@@ -561,6 +561,26 @@ static void test_query__keeps_to_its_limits(void **state)
     expect_error(params_of(by_value), TIDE_ERR_UNAVAILABLE, "the source fails");
 }
 
+/* A matrix of all series and steps would have 8 MB. */
+static void test_metric_query__is_split_into_intervals(void **state)
+{
+    struct tide_logs_params params = params_of("count(count_over_time(" ALL " | logfmt [2s]))");
+    struct tide_logs_result *result;
+
+    (void)state;
+    for (int i = -1; i < 1000; i++)
+        fake_add(&fake, 0, T0 + i * S, "id=%d", i);
+    params.step_ns = S;
+    params.end_ns = T0 + 999 * S;
+    limits.memory_bytes_max = 6u << 20;
+    result = query(&params);
+    assert_int_equal(result->metric->series[0].count, 1000);
+    for (size_t i = 0; i < 1000; i++)
+        assert_true(result->metric->series[0].values[i] == 2);
+    assert_true(limits.memory_peak_bytes < 3u << 20);
+    tide_logs_result_free(result);
+}
+
 /* ---- Indexes and tenants ---- */
 
 /* Prints volumes as `{a="b"} streams entries bytes [bytes of steps];`, then texts. Frees the
@@ -765,6 +785,7 @@ int main(void)
         TEST(test_logql_function__is_an_instant_vector_in_promql),
         TEST(test_job__returns_nothing_of_a_missing_shard),
         TEST(test_query__keeps_to_its_limits),
+        TEST(test_metric_query__is_split_into_intervals),
         TEST(test_indexes__give_labels_volumes_and_plans),
         TEST(test_federation__labels_the_streams_of_each_tenant),
         TEST(test_tail__delivers_late_entries_and_bursts_once),

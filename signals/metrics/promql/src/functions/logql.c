@@ -1,18 +1,31 @@
 /* logql(), whose value comes from the engine for logs. */
-#include "eval_private.h"
+#include "split_by_interval_private.h"
 
 #include "tide/base/assert.h"
 
+/* The rows count as dense, whatever their points, because splitting reads the logs again. */
+static enum tide_err check_size(struct tide__matrix *m, size_t rows)
+{
+    return tide__interval_check(
+        m->eval, &(struct tide__size){.step_count = m->step_count,
+                                      .rows = rows,
+                                      .points = rows * m->step_count,
+                                      .step_bytes = rows * m->step_count * sizeof(double),
+                                      .done = 1});
+}
+
 /* Implements tide_logql_call.take; context is the matrix. */
-static enum tide_err add_row(void *context, const struct tide_result_series *series)
+static enum tide_err add_row(void *context, const struct tide_result_series *series, size_t count)
 {
     struct tide__matrix *m = context;
     struct tide__eval *eval = m->eval;
     const struct tide__grid *grid = eval->grid;
     struct tide__row row = {0};
     void *memory = NULL;
-    enum tide_err err = tide_labels_copy(eval->arena, series->labels, &row.labels);
+    enum tide_err err = m->row_count == 0 ? check_size(m, count) : TIDE_OK;
 
+    if (err == TIDE_OK)
+        err = tide_labels_copy(eval->arena, series->labels, &row.labels);
     if (err == TIDE_OK)
         err = tide__charge_arena(eval, eval->arena, &eval->arena_charged);
     if (err == TIDE_OK)

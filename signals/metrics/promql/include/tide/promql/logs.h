@@ -15,9 +15,9 @@ struct tide_logql_call {
     unsigned threads_max;
     bool no_cache;
     struct tide_query_limits *limits;
-    /* Receives a series, which is borrowed during the call. Its points are floats at the times of
-     * steps. No two series have the same labels. An error ends the evaluation. */
-    enum tide_err (*take)(void *context, const struct tide_result_series *series);
+    /* Receives one of `count` series, which is borrowed during the call. Its points are floats at
+     * the times of steps. No two series have the same labels. An error ends the evaluation. */
+    enum tide_err (*take)(void *context, const struct tide_result_series *series, size_t count);
     void *context;
 };
 
