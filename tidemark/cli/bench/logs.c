@@ -257,7 +257,7 @@ static enum tide_err measure_all(const struct tide_log_fleet *fleet, struct api 
 
     tide_log_fleet_trace_id(fleet, pushes / 3, 7, trace_id);
     (void)snprintf(range, sizeof(range), "%lldms",
-                   (long long)((fleet->end_ns - fleet->start_ns) / 1000000 + 1));
+                   (long long)(fleet->end_ns - fleet->start_ns) / 1000000 + 1);
     printf("\n%-32s %11s %11s\n", "query over all of it", "first", "repeated");
     for (size_t i = 0; i < sizeof(queries) / sizeof(queries[0]) && err == TIDE_OK; i++)
         err = measure(fleet, &queries[i], api, wrong, diag);
