@@ -105,6 +105,17 @@ class Capacity(unittest.TestCase):
         self.assertAlmostEqual(two["eachNode"]["diskBytes"] / year["eachNode"]["diskBytes"], 2, delta=0.1)
         self.assertEqual(two["eachNode"]["memoryBytes"], year["eachNode"]["memoryBytes"])
 
+    def test_logs_add_to_metrics_or_stand_alone(self):
+        words = ("--replicas", "1", "--cost", "line_block_bytes=0.1")
+        logs = ("--logs", "100GB", "--logs-retention", "9d")
+        alone, metrics, both = ask(*words, *logs), ask(*words, "--series", "1M"), ask(*words, *logs, "--series", "1M")
+        self.assertAlmostEqual(alone["eachNode"]["blocksBytes"], 100e9)
+        self.assertAlmostEqual(both["eachNode"]["blocksBytes"] - metrics["eachNode"]["blocksBytes"], 100e9, delta=1)
+        for key in ("cores", "memoryBytes", "diskBytes", "receivedBytesPerSecond"):
+            self.assertGreater(both["eachNode"][key], max(alone["eachNode"][key], metrics["eachNode"][key]), key)
+        in_s3 = ask(*words, *logs, "--store", "s3")
+        self.assertEqual((in_s3["eachNode"]["blocksBytes"], round(in_s3["blocks"]["s3Bytes"])), (0, 100e9))
+
     def test_churn_costs_an_index_entry_for_each_new_series(self):
         args = ("--series", "10k", "--interval", "5m", "--retention", "28d", "--long-range", "28d", "--long-series", "100",
                 "--cost", "block_bytes=1", "--cost", "index_bytes=20", "--cost", "create_bytes=5")

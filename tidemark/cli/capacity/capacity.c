@@ -13,6 +13,7 @@
 
 static const char usage[] =
     "Usage: tidemark capacity --series N [options]\n"
+    "       tidemark capacity --logs SIZE [options]\n"
     "       tidemark capacity --from URL [options]\n"
     "\n"
     "Estimates the machines that Tidemark needs for a workload, with their cores, memory, disk "
@@ -38,6 +39,10 @@ static const char usage[] =
     "measured.\n"
     "  --watch DURATION       How long --from measures (default: 30s).\n"
     "  --tenant NAME, --http-config-file FILE  For --from, as in `tidemark import`.\n"
+    "Logs:\n"
+    "  --logs SIZE            Uncompressed log lines per day, such as 200GB.\n"
+    "  --logs-retention DURATION  Their retention (default: 30d).\n"
+    "  --logs-scanned SIZE    Lines that queries read per day (default: 10 times --logs).\n"
     "Blocks:\n"
     "  --store disk|s3        On the disks of the replicas, or once in S3 (default: disk).\n"
     "  --downsample           Add data downsampled to 5 minutes and 1 hour.\n"
@@ -59,7 +64,8 @@ struct arguments {
     int64_t interval_ms, retention_ms, lifetime_ms, long_range_ms, watch_ms;
     int64_t row_retention_ms[CAPACITY_RESOLUTIONS];
     double churn, queries, samples_read, long_queries, cores; /* NAN: not given. */
-    uint64_t memory_bytes, disk_bytes;
+    int64_t logs_retention_ms;
+    uint64_t memory_bytes, disk_bytes, logs_bytes, logs_scanned_bytes;
     struct option_texts from, costs;
     struct http_client_options client;
     const char *store, *prices, *profile;
@@ -83,9 +89,13 @@ static enum tide_err read_retention(const char *name, const char *text, int64_t 
 
 static enum tide_err check_arguments(const struct arguments *a, struct tide_diag *diag)
 {
-    if (a->series == 0 && a->from.count == 0)
+    if (a->series == 0 && a->from.count == 0 && a->logs_bytes == 0)
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "say how large the load is: --series, --logs, or --from a running server");
+    if (a->logs_bytes == 0 && (a->logs_retention_ms > 0 || a->logs_scanned_bytes > 0))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "say how large the load is: --series, or --from a running server");
+                             "--logs-retention and --logs-scanned need --logs");
     if (!isnan(a->churn) && a->lifetime_ms > 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --churn or --lifetime");
     if (strcmp(a->store, "disk") != 0 && strcmp(a->store, "s3") != 0)
@@ -113,7 +123,8 @@ static enum tide_err check_arguments(const struct arguments *a, struct tide_diag
 static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
                                     struct tide_diag *diag)
 {
-    const char *retention = NULL, *retention_5m = NULL, *retention_1h = NULL;
+    const char *retention = NULL, *retention_5m = NULL, *retention_1h = NULL,
+               *logs_retention = NULL;
     const struct option_row rows[] = {
         {"--series", OPTION_COUNT, &a->series},
         {"--interval", OPTION_DURATION, &a->interval_ms},
@@ -129,6 +140,9 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         {"--retention-1h", OPTION_TEXT, &retention_1h},
         {"--queries", OPTION_NUMBER, &a->queries},
         {"--samples-read", OPTION_NUMBER, &a->samples_read},
+        {"--logs", OPTION_BYTES, &a->logs_bytes},
+        {"--logs-retention", OPTION_TEXT, &logs_retention},
+        {"--logs-scanned", OPTION_BYTES, &a->logs_scanned_bytes},
         {"--from", OPTION_TEXTS, &a->from},
         {"--watch", OPTION_DURATION, &a->watch_ms},
         {"--tenant", OPTION_TEXT, &a->client.tenant},
@@ -151,6 +165,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         err = read_retention("--retention-5m", retention_5m, &a->row_retention_ms[0], diag);
     if (err == TIDE_OK)
         err = read_retention("--retention-1h", retention_1h, &a->row_retention_ms[1], diag);
+    if (err == TIDE_OK)
+        err = read_retention("--logs-retention", logs_retention, &a->logs_retention_ms, diag);
     return err == TIDE_OK ? check_arguments(a, diag) : err;
 }
 
@@ -205,8 +221,15 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
     load->retention_s = choose(seconds_of(a->retention_ms), 365 * 86400.0, &asked->retention);
     load->churn_per_hour = choose(a->lifetime_ms > 0 ? 3600 / seconds_of(a->lifetime_ms) : a->churn,
                                   0.02, &asked->churn);
-    load->queries_per_s = choose(a->queries, 10, &asked->queries);
+    load->queries_per_s =
+        choose(a->queries, a->series > 0 || a->from.count > 0 ? 10 : 0, &asked->queries);
     load->samples_read = choose(a->samples_read, NAN, &asked->samples_read);
+    load->logs_bytes_per_day = (double)a->logs_bytes;
+    load->logs_retention_s =
+        choose(seconds_of(a->logs_retention_ms), 30 * 86400.0, &asked->logs_retention);
+    load->logs_scanned_bytes_per_day =
+        choose(a->logs_scanned_bytes == 0 ? NAN : (double)a->logs_scanned_bytes,
+               10 * load->logs_bytes_per_day, &asked->logs_scanned);
     load->replicas = a->replicas;
     load->zones = a->zones;
     if (a->from.count > 0)

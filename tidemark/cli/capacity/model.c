@@ -112,6 +112,9 @@ struct capacity_blocks capacity_blocks(const struct capacity_load *load,
                                        created_per_s(load) * costs->create_cpu +
                                        entries_per_s(load, BLOCK_RANGE_S) * costs->index_cpu)};
 
+    /* Blocks of logs cover a day, and are deleted as a whole. */
+    blocks.logs_bytes_per_day = load->logs_bytes_per_day * costs->line_block_bytes;
+    blocks.logs_bytes = blocks.logs_bytes_per_day * (load->logs_retention_s / DAY_S + 1);
     for (int i = 0; load->downsample && i < CAPACITY_RESOLUTIONS; i++) {
         const double rows = row_bytes_per_s(load, costs, row_lengths_s[i]);
 
@@ -155,7 +158,7 @@ static struct capacity_query query_of(const struct capacity_load *load,
 {
     const struct capacity_costs *costs = costs_of(model, nodes);
     const double range_s = load->long_range_s, row_s = row_length_of(load);
-    const double share = load->long_series / load->series;
+    const double share = load->long_series / fmax(load->series, 1);
     /* Only merged block ranges are downsampled. */
     const double rows_s = row_s > 0 ? fmax(0, range_s - UNMERGED * BLOCK_RANGE_S) : 0;
     const double blocks = shards_of(nodes) * (1 + range_s / BLOCK_RANGE_S);
@@ -167,6 +170,8 @@ static struct capacity_query query_of(const struct capacity_load *load,
                                         rows_s / fmax(load->interval_s, row_s / ROW_SAMPLES_READ)),
         .row_s = rows_s > 0 ? row_s : 0};
 
+    if (load->series == 0)
+        return (struct capacity_query){.series = 0};
     q.read_bytes = blocks * costs->cold_block_bytes +
                    slices_of(load, nodes, q.samples) * costs->cold_slice_bytes +
                    entries * costs->cold_entry_bytes + q.samples * costs->block_bytes;
@@ -207,7 +212,7 @@ static struct capacity_s3 s3_of(const struct capacity_load *load,
     const double read = unmerged + rows * merged;
 
     return (struct capacity_s3){
-        .bytes = blocks.samples_bytes + blocks.rows_bytes,
+        .bytes = blocks.samples_bytes + blocks.rows_bytes + blocks.logs_bytes,
         .writes = CAPACITY_MONTH_S *
                   (objects + written / S3_PART_BYTES + shards_of(nodes) / S3_LIST_EACH_S),
         .reads = CAPACITY_MONTH_S *
@@ -237,6 +242,25 @@ static double query_cores(const struct capacity_load *load, const struct capacit
 
     return load->queries_per_s * (costs->query_cpu + series_read * costs->select_cpu +
                                   load->samples_read * costs->read_cpu);
+}
+
+/* Adds what logs need on each node. */
+static void add_logs(const struct capacity_load *load, const struct capacity_costs *costs,
+                     uint32_t nodes, double copies, struct capacity_use *use)
+{
+    const struct capacity_blocks blocks = capacity_blocks(load, costs);
+    const double rate = load->logs_bytes_per_day / DAY_S;
+    const double crossing = rate * costs->line_copied_bytes * (copies - 1.0 / nodes);
+    const double share = load->s3 ? 0 : copies / nodes;
+
+    use->cores += (rate * costs->line_write_cpu +
+                   load->logs_scanned_bytes_per_day / DAY_S * costs->line_scan_cpu) /
+                  nodes;
+    use->memory_bytes += costs->lines_memory_bytes;
+    use->blocks_bytes += share * blocks.logs_bytes;
+    use->disk_bytes += share * blocks.logs_bytes + LOGS_OF_MEMORY * costs->lines_memory_bytes;
+    use->received_bytes += (rate * costs->line_sent_bytes + crossing) / nodes;
+    use->sent_bytes += crossing / nodes;
 }
 
 /* Calculates what each of `nodes` nodes needs, if the load is divided equally. */
@@ -271,6 +295,8 @@ static struct capacity_use use_of(const struct capacity_load *load,
     use.memory_bytes = costs->idle_bytes + use.series_bytes + use.chunks_bytes + use.queries_bytes;
     use.disk_bytes = use.blocks_bytes + use.compaction_bytes + use.chunks_bytes + costs->log_bytes +
                      LOGS_OF_MEMORY * (use.series_bytes + use.chunks_bytes);
+    if (load->logs_bytes_per_day > 0)
+        add_logs(load, costs, nodes, copies, &use);
     return use;
 }
 

@@ -38,12 +38,16 @@ struct capacity_load {
     double long_range_s;
     double long_series; /* That it selects at one time; at most `series`. */
     double long_queries_per_hour;
+    /* Logs, in bytes of their lines. `series` may be 0 if there are any. */
+    double logs_bytes_per_day, logs_retention_s;
+    double logs_scanned_bytes_per_day; /* What queries read. */
 };
 
 /* One copy of all blocks. */
 struct capacity_blocks {
     double samples_bytes, rows_bytes;                 /* When the retention is reached. */
     double samples_bytes_per_day, rows_bytes_per_day; /* After compaction. */
+    double logs_bytes, logs_bytes_per_day;
     double import_cpu_per_day; /* To write a day of old samples in bulk, and to compact them. */
 };
 

@@ -16,16 +16,18 @@
 struct row {
     const char *text, *key; /* For people, and in JSON. */
     double value;
-    enum { ROW_COUNT, ROW_SECONDS, ROW_SHARE } kind;
+    enum { ROW_COUNT, ROW_SECONDS, ROW_SHARE, ROW_BYTES } kind;
     enum origin origin;
 };
-#define ROWS_MAX 12
+#define METRIC_ROWS 12
+#define LOG_ROWS 3
+#define ROWS_MAX (METRIC_ROWS + LOG_ROWS)
 
 static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
 {
     const struct asked *asked = answer->asked;
     const struct capacity_load *load = &asked->load;
-    const struct row all[ROWS_MAX] = {
+    const struct row all[METRIC_ROWS] = {
         {"series", "series", load->series, ROW_COUNT, asked->series},
         {"interval of samples", "intervalSeconds", load->interval_s, ROW_SECONDS, asked->interval},
         {"retention", "retentionSeconds", load->retention_s, ROW_SECONDS, asked->retention},
@@ -44,9 +46,19 @@ static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
          asked->row_retention[0]},
         {"retention at 1h", "retention1hSeconds", load->row_retention_s[1], ROW_SECONDS,
          asked->row_retention[1]}};
+    const struct row logs[LOG_ROWS] = {
+        {"log lines a day", "logBytesPerDay", load->logs_bytes_per_day, ROW_BYTES, ORIGIN_GIVEN},
+        {"retention of logs", "logRetentionSeconds", load->logs_retention_s, ROW_SECONDS,
+         asked->logs_retention},
+        {"log lines scanned a day", "logBytesScannedPerDay", load->logs_scanned_bytes_per_day,
+         ROW_BYTES, asked->logs_scanned}};
+    const size_t count = load->series == 0  ? 0
+                         : load->downsample ? METRIC_ROWS
+                                            : METRIC_ROWS - CAPACITY_RESOLUTIONS;
 
     memcpy(rows, all, sizeof(all));
-    return load->downsample ? ROWS_MAX : ROWS_MAX - CAPACITY_RESOLUTIONS;
+    memcpy(&rows[count], logs, sizeof(logs));
+    return count + (load->logs_bytes_per_day > 0 ? LOG_ROWS : 0);
 }
 
 static const char *origin_text(enum origin origin)
@@ -131,6 +143,8 @@ static const char *row_text(const struct row *row, char text[65])
         return count_text(row->value, text);
     case ROW_SECONDS:
         return duration_text(row->value, text);
+    case ROW_BYTES:
+        return bytes_text(row->value, text);
     case ROW_SHARE:
         (void)snprintf(text, 65, "%.3g %%", 100 * row->value);
     }
@@ -243,6 +257,23 @@ static void print_query(const struct answer *answer)
                "Raise that limit, or select fewer series.\n");
 }
 
+static void print_logs(const struct answer *answer)
+{
+    const struct capacity_plan *plan = answer->plan;
+    const struct capacity_costs *costs =
+        plan->nodes == 1 ? &answer->model->alone : &answer->model->cluster;
+    char a[48], b[48], c[48];
+
+    printf("\nBlocks of logs, one copy: %s (%s a day). Logs take %s of each node's memory.\n",
+           bytes_text(plan->blocks.logs_bytes, a), bytes_text(plan->blocks.logs_bytes_per_day, b),
+           bytes_text(costs->lines_memory_bytes, c));
+    printf("That is with %.2f bytes for a byte of a line, which depends on your lines (--cost "
+           "line_block_bytes=…).\n",
+           costs->line_block_bytes);
+    printf("A search for a text in the lines of a day takes %s of CPU time.\n",
+           time_text(answer->asked->load.logs_bytes_per_day * costs->line_scan_cpu, a));
+}
+
 static void print_running(const struct running *running)
 {
     char day[48];
@@ -267,8 +298,12 @@ void print_table(const struct answer *answer)
     print_nodes(answer);
     if (answer->prices != NULL)
         print_money(answer);
-    print_parts(answer);
-    print_query(answer);
+    if (answer->asked->load.series > 0) {
+        print_parts(answer);
+        print_query(answer);
+    }
+    if (answer->asked->load.logs_bytes_per_day > 0)
+        print_logs(answer);
     printf("\nThe load:\n\n");
     for (size_t i = 0; i < count; i++)
         printf("%-24s %12s   %s\n", rows[i].text, row_text(&rows[i], text),
@@ -344,6 +379,8 @@ static void json_blocks(struct tide_json *json, const struct answer *answer)
     field_number(json, "samplesBytesPerDay", plan->blocks.samples_bytes_per_day);
     field_number(json, "rowsBytes", plan->blocks.rows_bytes);
     field_number(json, "rowsBytesPerDay", plan->blocks.rows_bytes_per_day);
+    field_number(json, "logsBytes", plan->blocks.logs_bytes);
+    field_number(json, "logsBytesPerDay", plan->blocks.logs_bytes_per_day);
     field_number(json, "importCpuSecondsPerDay", plan->blocks.import_cpu_per_day);
     field_number(json, "s3Bytes", plan->s3.bytes);
     field_number(json, "s3WritesPerMonth", plan->s3.writes);
