@@ -2,6 +2,7 @@
 import json
 import socket
 import struct
+import time
 import urllib.parse
 
 from waiting import TIMEOUT_S
@@ -45,13 +46,15 @@ class Tail:
 
     def frame(self):
         """Returns the opcode and the payload of the next frame that is not a heartbeat."""
-        while True:
+        deadline = time.monotonic() + TIMEOUT_S
+        while time.monotonic() < deadline:
             first, length = self.file.read(2)
             if length > 125:
                 length = int.from_bytes(self.file.read(2 if length == 126 else 8), "big")
             payload = self.file.read(length)
             if first & 15 != PING:
                 return first & 15, payload
+        raise AssertionError("the tail has sent only heartbeats for %d s" % TIMEOUT_S)
 
     def message(self):
         opcode, payload = self.frame()
