@@ -211,7 +211,7 @@ static enum tide_err call_from_json(const struct tide__call *c)
     enum tide_err err = tide__run_count(c->run, c->args[0].u.text.len / 4);
 
     *c->out = (struct tide__value){0};
-    if (err != TIDE_OK)
+    if (err != TIDE_OK || c->args[0].u.text.len == 0)
         return err;
     if (runner->json == NULL)
         runner->json = tide_json_reader_new();

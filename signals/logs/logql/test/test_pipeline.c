@@ -114,6 +114,8 @@ static void test_parsers__extract_labels(void **state)
         {"| json | drop __error_details__", "{\"a\":1,\"b\":oops}", "__error__=JSONParserErr a=1"},
         {"| json", "{\"a\":\"b",
          "__error__=JSONParserErr __error_details__=a string is not closed"},
+        {"| json | keep app, pod, b | drop __error_details__", "{\"a\":{x},\"b\":1}",
+         "__error__=JSONParserErr"},
         {"| json | drop __error_details__", "[1]", "__error__=JSONParserErr"},
         {"| json | drop __error__", "", "__error_details__=the line is not a JSON object"},
         {"| json x=`a.b[1][\"c d\"]`, y=\"a.b\", z=\"n\", a=\"q.r\", app",

@@ -143,16 +143,22 @@ static struct tide_slice label_value(struct tide_logql_runner *r, const struct t
     return string->is_ascii ? text : tide__string_clean(r, text);
 }
 
+/* Returns whether fields that are not needed may be skipped, with the mistakes in them. */
+static bool may_skip(const struct tide_logql_pipeline *p)
+{
+    return p->parsed_enough != SIZE_MAX;
+}
+
 /* ---- json without arguments ---- */
 
-/* Returns whether a needed name begins with the runner's `name`. */
+/* Returns whether the object with the runner's `name` must be read. */
 static bool prefix_is_needed(const struct tide_logql_runner *r)
 {
     const struct tide_logql_pipeline *p = r->pipeline;
     const struct tide_slice prefix = tide_buf_view(&r->name);
     size_t low = 0, high = p->needed_count;
 
-    if (p->needs_all)
+    if (!may_skip(p))
         return true;
     TIDE_SEARCH(low, high, mid, tide_slice_cmp(p->needed[mid], prefix) < 0);
     return low < p->needed_count && tide_slice_starts(p->needed[low], prefix);
@@ -163,7 +169,7 @@ static bool prefix_is_needed(const struct tide_logql_runner *r)
 static bool flatten(struct scanner *s, size_t depth)
 {
     struct tide_logql_runner *r = s->runner;
-    struct tide_slice key;
+    struct tide_slice key = {0};
 
     for (bool is_first = true; next_member(s, is_first, &key); is_first = false) {
         struct tide__string value;
@@ -198,7 +204,7 @@ static bool flatten(struct scanner *s, size_t depth)
 static bool follow(struct scanner *s, const struct tide__step *step)
 {
     struct tide__string unused;
-    struct tide_slice key;
+    struct tide_slice key = {0};
 
     if (step->index != SIZE_MAX) {
         if (!take(s, '['))
@@ -260,7 +266,7 @@ void tide__run_json(struct tide_logql_runner *r, const struct tide_logql_stage *
         return;
     }
     for (size_t i = 0; i < stage->param_count && tide__runner_work(r, r->line.len); i++)
-        if (tide__is_needed(r->pipeline, stage->params[i].name))
+        if (!may_skip(r->pipeline) || tide__is_needed(r->pipeline, stage->params[i].name))
             extract(r, &stage->params[i]);
     if (stage->param_count > 0)
         return;
@@ -277,7 +283,7 @@ void tide__run_json(struct tide_logql_runner *r, const struct tide_logql_stage *
 static void read_packed(struct scanner *s, struct tide_slice *line)
 {
     struct tide_logql_runner *r = s->runner;
-    struct tide_slice key;
+    struct tide_slice key = {0};
 
     if (!take(s, '{'))
         (void)fail(s, "the line is not a JSON object");

@@ -28,7 +28,8 @@ struct tide_logql_pipeline {
     struct tide_slice *needed;
     size_t needed_count;
     uint64_t needed_lengths; /* Bit i is set if the length of a needed name may be i modulo 64. */
-    /* As in Loki, json and logfmt stop reading a line when this many labels have been set. */
+    /* As in Loki, json and logfmt stop reading a line when this many labels have been set. It
+     * is SIZE_MAX unless the grouping is `by`. */
     size_t parsed_enough;
     bool keeps_parser_errors; /* They are labels like others, and no errors of a row. */
 

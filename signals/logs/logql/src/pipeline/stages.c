@@ -23,7 +23,7 @@ static void run_regexp(struct tide_logql_runner *r, const struct tide_logql_stag
         const struct tide_slice name = tide__name_of_key(r, stage->group_names[i]);
 
         if (name.len > 0)
-            tide__set_extracted(r, name, groups[i], false);
+            tide__set_extracted(r, name, groups[i].len == 0 ? TIDE_SLICE("") : groups[i], false);
     }
     if (err != TIDE_END)
         tide__runner_fail(r, err);
