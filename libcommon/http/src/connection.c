@@ -496,6 +496,20 @@ static void follow_subscription(struct tide__http_conn *conn, bool is_readable)
     }
 }
 
+/* Reads bodies with logs only while the loop has nothing else to do. Otherwise each other request
+ * would wait for a MiB from each sender of logs. Returns whether the priority was lowered now. */
+static bool update_priority(struct tide__http_conn *conn)
+{
+    const bool is_low =
+        conn->phase == TIDE__HTTP_BODY && tide__http_body_quota(conn->x) == TIDE__HTTP_QUOTA_LOGS;
+    const int priority = is_low ? TIDE__HTTP_PRIORITY_LOW : TIDE__HTTP_PRIORITY_NORMAL;
+
+    /* A connection that lingers discards the rest of the same body. */
+    if (conn->phase == TIDE__HTTP_LINGER || event_get_priority(&conn->readable) == priority)
+        return false;
+    return event_priority_set(&conn->readable, priority) == 0 && is_low;
+}
+
 static void on_readable(evutil_socket_t fd, short what, void *context)
 {
     struct tide__http_conn *conn = context;
@@ -527,7 +541,7 @@ static void on_readable(evutil_socket_t fd, short what, void *context)
         }
         if (is_waiting(conn) && conn->in.len >= AHEAD_BYTES_MAX)
             watch_reads(conn, false);
-        if (got <= 0 || (size_t)got < wanted)
+        if (update_priority(conn) || got <= 0 || (size_t)got < wanted)
             break;
     }
     read_rest(conn);

@@ -331,11 +331,16 @@ static struct event_base *new_base(void)
     struct event_config *config = event_config_new();
     struct event_base *base = NULL;
 
-    if (config != NULL && event_config_set_flag(config, EVENT_BASE_FLAG_NOLOCK) == 0)
+    /* After each event with a low priority, the loop looks for others that have arrived. */
+    if (config != NULL && event_config_set_flag(config, EVENT_BASE_FLAG_NOLOCK) == 0 &&
+        event_config_set_max_dispatch_interval(config, NULL, 1, TIDE__HTTP_PRIORITY_LOW) == 0)
         base = event_base_new_with_config(config);
     if (config != NULL)
         event_config_free(config);
-    return base;
+    if (base == NULL || event_base_priority_init(base, TIDE__HTTP_PRIORITIES) == 0)
+        return base;
+    event_base_free(base);
+    return NULL;
 }
 
 static bool open_pipe(int fds[2])

@@ -14,6 +14,9 @@
 /* Size of a read buffer that all connections of a loop share. */
 #define TIDE__HTTP_SCRATCH_BYTES ((size_t)16 << 10)
 
+/* Priorities of events. Libevent gives new ones that in the middle of the range. */
+enum { TIDE__HTTP_PRIORITY_NORMAL = 1, TIDE__HTTP_PRIORITY_LOW, TIDE__HTTP_PRIORITIES };
+
 /* Phases of a connection: IDLE -> HEAD -> BODY -> RESPONSE -> IDLE, or RESPONSE -> LINGER ->
  * CLOSED. Between HEAD and BODY there may be LOGIN. With TLS, HANDSHAKE comes first. A connection
  * for gRPC alternates between IDLE and STREAMS. Any phase may go to CLOSED. */

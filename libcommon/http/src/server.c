@@ -4,6 +4,7 @@
 #include "tide/base/cond.h"
 #include "tide/base/listen.h"
 #include "tide/base/mem.h"
+#include "tide/base/thread.h"
 
 #include <signal.h>
 #include <sys/resource.h>
@@ -83,7 +84,9 @@ static enum tide_err init(struct tide_http_server *server, const struct tide_htt
     for (int i = 0; i < TIDE_HTTP_POOL_COUNT; i++) {
         err = tide__http_pool_start(&server->pools[i], options->pool_threads[i],
                                     options->pool_queue_max[i],
-                                    i == TIDE_HTTP_POOL_QUERY || i == TIDE_HTTP_POOL_LOGS);
+                                    i == TIDE_HTTP_POOL_QUERY  ? tide_thread_lower_priority
+                                    : i == TIDE_HTTP_POOL_LOGS ? tide_thread_background_priority
+                                                               : NULL);
         if (err != TIDE_OK)
             return err;
     }

@@ -200,7 +200,7 @@ struct tide__http_pool {
     const struct tide_http_options *options; /* Its concurrent_max applies as well, unless this is
                                                 NULL. */
     uint32_t work_max;
-    bool low_priority;
+    void (*set_priority)(void); /* Of each new thread; may be NULL. */
 };
 
 /* Requests whose passwords are being checked (authenticate.c). */
@@ -330,10 +330,10 @@ static inline struct tide_http_exchange *tide__http_exchange_of(struct tide_fair
     return TIDE_CONTAINER_OF(item, struct tide_http_exchange, queued);
 }
 
-/* Starts a pool. low_priority: its threads get lower priority. */
+/* Starts a pool. Each of its threads calls set_priority, unless that is NULL. */
 TIDE_CHECK_RESULT enum tide_err tide__http_pool_start(struct tide__http_pool *pool,
                                                       uint32_t tenant_threads, uint32_t queue_max,
-                                                      bool low_priority);
+                                                      void (*set_priority)(void));
 /* Queues an exchange. Returns false if the queue is full. */
 bool tide__http_pool_push(struct tide__http_pool *pool, struct tide_http_exchange *x);
 /* Marks the calling thread as waiting for a client, so that the pool replaces it. Returns false if

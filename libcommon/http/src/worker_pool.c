@@ -3,7 +3,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
-#include "tide/base/thread.h"
 
 /* Maximum number of threads per pool that may wait for slow clients and be replaced. Further ones
  * keep their place in the pool. */
@@ -152,8 +151,8 @@ static void *work(void *argument)
     struct tide_http_exchange *x;
 
     self.pool = pool;
-    if (pool->low_priority)
-        tide_thread_lower_priority();
+    if (pool->set_priority != NULL)
+        pool->set_priority();
     pthread_mutex_lock(&pool->lock);
     while ((x = next_locked(pool)) != NULL) {
         thread->taken = x->id;
@@ -250,7 +249,7 @@ bool tide_http_slot_release(struct tide_http_slot *slot)
 }
 
 enum tide_err tide__http_pool_start(struct tide__http_pool *pool, uint32_t tenant_threads,
-                                    uint32_t queue_max, bool low_priority)
+                                    uint32_t queue_max, void (*set_priority)(void))
 {
     bool started = true;
 
@@ -258,7 +257,7 @@ enum tide_err tide__http_pool_start(struct tide__http_pool *pool, uint32_t tenan
     pthread_cond_init(&pool->arrived, NULL);
     pool->tenant_threads = tenant_threads;
     pool->work_max = tenant_threads + (tenant_threads < 4 ? 1 : tenant_threads / 4);
-    pool->low_priority = low_priority;
+    pool->set_priority = set_priority;
     pool->queue.max = queue_max > 0 ? queue_max : 1;
     pool->thread_max = pool->work_max + OVERFLOW_THREADS_MAX + STALLED_MAX;
     pool->threads = tide_mem_array(pool->thread_max, sizeof(*pool->threads));

@@ -46,7 +46,7 @@ static void test_worker_pool__adds_no_more_threads_than_fit(void **state)
     tide__http_metrics_register();
     assert_int_equal(sem_init(&done, 0, 0), 0);
     x.route = &route;
-    assert_int_equal(tide__http_pool_start(&pool, 1, 1, false), TIDE_OK);
+    assert_int_equal(tide__http_pool_start(&pool, 1, 1, NULL), TIDE_OK);
     assert_true(tide__http_pool_push(&pool, &x));
     sem_wait(&done);
     tide__http_pool_stop(&pool);
