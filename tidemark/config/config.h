@@ -74,13 +74,13 @@ struct config {
     int64_t http_idle_timeout_ms, http_read_timeout_ms, http_drain_ms;
     bool http_tenant_required, http_status_flags;
 
+    struct tide_logs_discovery logs_discovery;
     uint64_t write_body_bytes_max, write_decoded_bytes_max, write_in_flight_bytes_max;
     uint32_t labels_per_series_max, label_name_bytes_max, label_value_bytes_max;
 
     struct tide_otlp_options otlp;
     struct config_strings otlp_promoted, otlp_ignored;
     const char *otlp_grpc_listen;
-    struct tide_logs_discovery logs_discovery;
 
     int64_t query_timeout_ms, query_lookback_ms, query_slow_ms;
     const char *query_max_source_resolution;

@@ -9,7 +9,7 @@
 /* While memory is short, the share shrinks by this factor. */
 #define SHORT_DIVISOR 8u
 /* No bulk signal is flushed into a catalog with this many blocks. The rest is for other signals. */
-#define BLOCKS_MAX (TIDE__BLOCKS_MAX / 4 * 3)
+#define BLOCKS_MAX ((size_t)TIDE__BLOCKS_MAX / 4 * 3)
 
 uint64_t tide__bulk_share(const struct tide_ingester *ingester)
 {
