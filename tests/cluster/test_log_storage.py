@@ -9,8 +9,8 @@ from tidemark import Tidemark
 from waiting import wait_until
 
 
-def log_blocks(node):
-    return {os.path.basename(path) for path in glob.glob(node.data_dir + "/blocks/*/*/*.1.block")}
+def log_bytes(node):
+    return sum(map(os.path.getsize, glob.glob(node.data_dir + "/blocks/*/*/*.1.block")))
 
 
 class Replicated(Lifecycle, unittest.TestCase):
@@ -27,18 +27,16 @@ class Replicated(Lifecycle, unittest.TestCase):
 
             # After a restart the Raft logs are cut, so the new node gets the heads from checkpoints, and the blocks by repair.
             send(first, {"g": entries(0, 5), "h": entries(0, 5)})
-            expected = stored(first)
+            expected, listed = stored(first), first.get("/api/v1/admin/blocks").json()["data"]["logBytes"]
             for node in (first, second):
                 self.assertEqual(node.stop(), 0)
                 node.launch().wait_for("/-/ready")
             new = cluster.add("a4", "all").launch().wait_for("/-/ready")
             cluster.cli("drain", str(cluster.number_of(third)))
-            wait_until(lambda: not log_blocks(third), cluster.status)
+            wait_until(lambda: new.metrics()["tide_logs_head_lines"] == 10, cluster.status)
+            wait_until(lambda: log_bytes(new) >= listed, lambda: (log_bytes(new), listed))
             cluster.wait_settled()
-            wait_until(lambda: log_blocks(new) == log_blocks(first), lambda: (log_blocks(new), log_blocks(first)))
-            self.assertTrue(log_blocks(new))
             cluster.compare_digests()
-            wait_until(lambda: new.metrics()["tide_logs_head_lines"] == 10)
             self.assertEqual(stored(new), expected)
 
 

@@ -290,12 +290,11 @@ static void test_logingest__agrees_with_a_list_of_lines(void **state)
  * went on from a checkpoint. */
 static void test_logingest__keeps_what_arrives_during_a_flush(void **state)
 {
+    static _Atomic bool stop;
     Store__Seal seal = STORE__SEAL__INIT;
     Store__Publish publish = STORE__PUBLISH__INIT;
-    struct flush_job job = {.signal = &tide_logs_signal,
-                            .cut_ms = INT64_MAX,
-                            .dir = store.dir,
-                            .stop = &(_Atomic bool){false}};
+    struct flush_job job = {
+        .signal = &tide_logs_signal, .cut_ms = INT64_MAX, .dir = store.dir, .stop = &stop};
     struct tide_buf item = {0};
 
     (void)state;
