@@ -374,7 +374,9 @@ static void test_hints__promise_only_what_holds_for_stored_entries(void **state)
 static void test_rows__have_categories_and_say_when_labels_repeat(void **state)
 {
     static const uint8_t categories[] = {TIDE_LOGQL_STREAM, TIDE_LOGQL_METADATA, TIDE_LOGQL_PARSED};
-    static const char *const lines[] = {"", "", "x=1", "", ""};
+    static const char *const lines[] = {"",    "",          "x=1",      "",    "",
+                                        "y=1", "y=1",       "y=2",      "z=2", "z=2 y=1",
+                                        "z=2", "z=\"\\n\"", "z=\"\\t\""};
     struct tide_logs_batch batch;
     struct tide_logql_row row;
     struct running r;
@@ -392,7 +394,9 @@ static void test_rows__have_categories_and_say_when_labels_repeat(void **state)
         struct tide_logql_labels labels;
 
         assert_int_equal(tide_logql_runner_next(r.runner, &row), TIDE_OK);
-        assert_int_equal(row.same_labels, i == 1 || i == 4);
+        assert_int_equal(row.same_labels, i == 1 || i == 4 || i == 6);
+        if (i > 4)
+            continue;
         labels = tide_logql_runner_labels(r.runner);
         assert_int_equal(labels.count, i == 2 ? 3 : 1);
         assert_memory_equal(labels.categories, categories, labels.count);

@@ -49,6 +49,9 @@ struct tide__line_error {
 #define TIDE__WINDOW_ROWS 1024u
 #define TIDE__WINDOW_BYTES (64u << 10)
 
+/* With more labels, rows seldom repeat them all. */
+#define TIDE__PREVIOUS_LABELS_MAX 4u
+
 struct tide_logql_runner {
     const struct tide_logql_pipeline *pipeline;
     struct tide_query_limits *limits;
@@ -62,7 +65,9 @@ struct tide_logql_runner {
     size_t from, to;
     bool backward;
     bool reads_metadata;
-    bool had_stream_labels; /* The previous row had the labels of the stream and no others. */
+    /* The labels of the previous row's output that are not the stream's. SIZE_MAX: not known. */
+    struct tide__label previous[TIDE__PREVIOUS_LABELS_MAX];
+    size_t previous_count;
     /* The window: the rows that have passed the leading filters, and how many were processed. */
     uint32_t rows[TIDE__WINDOW_ROWS];
     size_t row_count, rows_done;

@@ -131,7 +131,7 @@ enum tide_err tide_logql_runner_begin(struct tide_logql_runner *r,
     r->to = to;
     r->backward = backward;
     r->row_count = r->rows_done = 0;
-    r->had_stream_labels = false;
+    r->previous_count = SIZE_MAX;
     if (!tide__labels_reset(&r->labels, batch->stream))
         tide__runner_fail(r, TIDE_ERR_NO_MEMORY);
     r->reads_metadata = metadata_matters(r);
@@ -204,6 +204,35 @@ static bool has_error(const struct tide_logql_runner *r)
     return r->error.name.len > 0 && !(r->error.of_parser && r->pipeline->keeps_parser_errors);
 }
 
+/* Returns whether the row certainly has the labels of the previous one, and remembers them. That is
+ * possible if their texts last as long as the batch. */
+static bool repeats_labels(struct tide_logql_runner *r)
+{
+    const struct tide_logql_grouping *grouping = &r->pipeline->grouping;
+    const size_t known = r->previous_count;
+    bool same = known != SIZE_MAX;
+    size_t count = 0;
+
+    r->previous_count = SIZE_MAX;
+    if (r->labels.stream_changed || has_error(r))
+        return false;
+    for (size_t i = r->batch.stream.count; i < r->labels.count; i++) {
+        const struct tide__label *label = &r->labels.items[i];
+
+        if (!label->present || tide__names_have(grouping->labels, grouping->label_count,
+                                                label->pair.name) == grouping->without)
+            continue;
+        if (r->has_texts || count == TIDE__PREVIOUS_LABELS_MAX)
+            return false;
+        same = same && count < known && label->category == r->previous[count].category &&
+               tide__same_name(label->pair.value, r->previous[count].pair.value) &&
+               tide__same_name(label->pair.name, r->previous[count].pair.name);
+        r->previous[count++] = *label;
+    }
+    r->previous_count = count;
+    return same && count == known;
+}
+
 enum tide_err tide_logql_runner_next(struct tide_logql_runner *r, struct tide_logql_row *out)
 {
     while (r->err == TIDE_OK) {
@@ -225,8 +254,7 @@ enum tide_err tide_logql_runner_next(struct tide_logql_runner *r, struct tide_lo
                                     .line = r->line,
                                     .value = r->value,
                                     .error = has_error(r) ? r->error.name : (struct tide_slice){0},
-                                    .same_labels = r->had_stream_labels && !r->labels.changed};
-        r->had_stream_labels = !r->labels.changed;
+                                    .same_labels = repeats_labels(r)};
         return TIDE_OK;
     }
     return r->err;
