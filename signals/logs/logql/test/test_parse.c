@@ -174,6 +174,7 @@ static void test_parse__refuses_what_is_too_large(void **state)
                    {"{a=`b`}|", "x=1 ", 502, "nested deeper than 500"},
                    {"{a=`b`}", "|json", 1001, "more than 1000 stages"},
                    {"{a=`b`}|drop x", ",x", 1000, "more than 1000 arguments"},
+                   {"sum by (x", ",x", 1000, "more than 1000 labels"},
                    {"{a=`b`}", "|~`x`", 251, "more than 250 regular expressions"},
                    {"1", "        ", 70000, "at most 524288"}};
 
@@ -230,6 +231,20 @@ static void test_format__splits_long_queries(void **state)
     assert_string_equal(reprint(tide_slice_str(one_line), tide_logql_format), expected);
 }
 
+static void test_format__indents_at_most_twelve_levels(void **state)
+{
+    struct tide_buf text = {0};
+    const char *result;
+
+    (void)state;
+    for (int i = 0; i < 81; i++)
+        tide_buf_str(&text, i < 40 ? "sum(" : i == 40 ? "1" : ")");
+    result = reprint(tide_buf_view(&text), tide_logql_format);
+    assert_non_null(strstr(result, "\n                        sum("));
+    assert_null(strstr(result, "                         "));
+    tide_buf_deinit(&text);
+}
+
 static void test_parse__survives_each_failed_allocation(void **state)
 {
     (void)state;
@@ -253,6 +268,7 @@ int main(void)
         cmocka_unit_test(test_parse__refuses_what_is_too_large),
         cmocka_unit_test(test_parse__takes_only_log_queries_if_asked_to),
         cmocka_unit_test(test_format__splits_long_queries),
+        cmocka_unit_test(test_format__indents_at_most_twelve_levels),
         cmocka_unit_test(test_parse__survives_each_failed_allocation),
     };
 

@@ -12,6 +12,8 @@
 /* Limits for all regular expressions of a query. Each may take a MiB while it runs. */
 #define REGEX_COUNT_MAX 250u
 #define REGEX_INSTRUCTIONS_MAX 2000000u
+/* Most names of a grouping or a vector matching. Engines compare such lists with each other. */
+#define NAMES_MAX 1000u
 
 static struct tide_logql_expr *parse_expr(struct tide__parser *p, int precedence_min);
 
@@ -100,6 +102,8 @@ static void parse_labels(struct tide__parser *p, struct tide_slice **labels, siz
     if (tide__logql_take(p, ")"))
         return;
     do {
+        if (*count == NAMES_MAX)
+            tide__logql_fail(p, p->token.start, "a list has more than %u labels", NAMES_MAX);
         *labels = tide__logql_grow(p, *labels, *count, sizeof(**labels));
         if (*labels == NULL)
             return;

@@ -11,6 +11,8 @@
 #define LINE_BYTES_MAX 100
 /* The indentation of something that is printed on one line. */
 #define ONE_LINE SIZE_MAX
+/* Deeper levels are not indented further, or the spaces could be a hundred times the query. */
+#define INDENT_MAX 12u
 
 const char *tide_logql_range_op_text(enum tide_logql_range_op op)
 {
@@ -101,7 +103,7 @@ static void line_break(size_t indent, const char *instead, struct tide_buf *out)
 
 static size_t deeper(size_t indent)
 {
-    return indent == ONE_LINE ? ONE_LINE : indent + 1;
+    return indent >= INDENT_MAX ? indent : indent + 1;
 }
 
 /* ---- Log queries ---- */
