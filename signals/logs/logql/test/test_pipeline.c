@@ -114,7 +114,7 @@ static void test_parsers__extract_labels(void **state)
         {"| json | drop __error_details__", "{\"a\":1,\"b\":oops}", "__error__=JSONParserErr a=1"},
         {"| json", "{\"a\":\"b",
          "__error__=JSONParserErr __error_details__=a string is not closed"},
-        {"| json | keep app, pod, b | drop __error_details__", "{\"a\":{x},\"b\":1}",
+        {"| json | keep app, pod, b | drop __error_details__", "{\"z\":{x},\"b\":1}",
          "__error__=JSONParserErr"},
         {"| json | drop __error_details__", "[1]", "__error__=JSONParserErr"},
         {"| json | drop __error__", "", "__error_details__=the line is not a JSON object"},
@@ -448,25 +448,39 @@ static void test_runner__keeps_to_the_limits_of_the_query(void **state)
     builder_deinit(&builder);
 }
 
-/* A query must end within a batch, too. */
-static void test_runner__notices_cancellation_between_rows(void **state)
+static void test_runner__notices_cancellation_within_a_batch(void **state)
 {
-    struct tide_query_limits limits = {0};
+    /* The start of a query, a part that is repeated with a number, and the end. */
+    static const char *const queries[][3] = {
+        {"{a=`b`} | line_format `{{range 1000000000}}{{end}}", "%d", "`"},
+        {"{a=`b`} | __error__=``", ", __error__!=`%d`", ""},
+        {"sum by (a", ", a%d", ") (rate({a=`b`}[1m]))"}};
     struct tide_logs_batch batch;
-    struct tide_logql_row row;
-    struct running r;
 
     (void)state;
-    repeated_line("", "%zu", 1);
+    while (builder.count < BUILDER_ROWS_MAX)
+        builder_line(&builder, TIDE_SLICE(""));
     batch = builder_batch(&builder);
-    assert_int_equal(
-        running_begin(&r, TIDE_SLICE("{a=`b`} | line_format `{{range 1000000000}}{{end}}`"),
-                      &limits),
-        TIDE_OK);
-    assert_int_equal(tide_logql_runner_begin(r.runner, &batch, 0, 1, false), TIDE_OK);
-    limits.canceled = true;
-    assert_int_equal(tide_logql_runner_next(r.runner, &row), TIDE_ERR_CANCELED);
-    running_end(&r);
+    for (size_t i = 0; i < COUNT(queries); i++) {
+        struct tide_query_limits limits = {0};
+        struct tide_buf text = {0};
+        struct tide_logql_row row;
+        struct running r;
+        enum tide_err err;
+
+        tide_buf_str(&text, queries[i][0]);
+        for (int k = 0; k < 400; k++)
+            tide_buf_printf(&text, queries[i][1], k);
+        tide_buf_str(&text, queries[i][2]);
+        assert_int_equal(running_begin(&r, tide_buf_view(&text), &limits), TIDE_OK);
+        err = tide_logql_runner_begin(r.runner, &batch, 0, batch.count, false);
+        limits.canceled = true;
+        while (err == TIDE_OK)
+            err = tide_logql_runner_next(r.runner, &row);
+        assert_int_equal(err, TIDE_ERR_CANCELED);
+        running_end(&r);
+        tide_buf_deinit(&text);
+    }
     builder_deinit(&builder);
 }
 
@@ -535,7 +549,7 @@ int main(void)
         cmocka_unit_test(test_hints__promise_only_what_holds_for_stored_entries),
         cmocka_unit_test(test_rows__have_categories_and_say_when_labels_repeat),
         cmocka_unit_test(test_runner__keeps_to_the_limits_of_the_query),
-        cmocka_unit_test(test_runner__notices_cancellation_between_rows),
+        cmocka_unit_test(test_runner__notices_cancellation_within_a_batch),
         cmocka_unit_test(test_runner__allocates_nothing_for_further_lines),
         cmocka_unit_test(test_runner__survives_each_failed_allocation),
     };

@@ -197,6 +197,8 @@ bool tide__passes_label_filter(struct tide_logql_runner *r, const struct tide_lo
     const struct tide__label *label;
     struct tide_slice value;
 
+    if (!tide__runner_work(r, 16))
+        return false;
     if (filter->kind == TIDE_LOGQL_FILTER_OR)
         return tide__passes_label_filter(r, filter->lhs) ||
                tide__passes_label_filter(r, filter->rhs);
@@ -213,7 +215,7 @@ bool tide__passes_label_filter(struct tide_logql_runner *r, const struct tide_lo
         return true;
     label = tide__labels_get(&r->labels, filter->name);
     value = label == NULL ? TIDE_SLICE("") : label->pair.value;
-    if (!tide__runner_work(r, 1 + value.len))
+    if (!tide__runner_work(r, value.len))
         return false;
     if (filter->kind == TIDE_LOGQL_FILTER_STRING)
         return tide__value_matches(r, filter->matcher, filter->prefilter, value);

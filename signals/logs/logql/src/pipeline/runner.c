@@ -196,7 +196,8 @@ static bool passes_stages(struct tide_logql_runner *r)
             return false;
     if (r->error.name.len > 0 || r->error.details.len > 0)
         tide__add_error_labels(r);
-    return r->err == TIDE_OK;
+    /* This is the work of tide_logql_runner_labels(), which cannot fail. */
+    return tide__runner_work(r, 4 * (p->grouping.label_count + r->labels.count));
 }
 
 static bool has_error(const struct tide_logql_runner *r)
