@@ -3,6 +3,8 @@ steady rate, first alone and then while the bad tenant does one of the things be
 with 1 if a p99 latency more than doubled and exceeds BOUND_MS."""
 
 import argparse
+import asyncio
+import contextlib
 import http.client
 import json
 import multiprocessing
@@ -21,8 +23,8 @@ BOUND_MS = 100
 GOOD_SERIES = 2000
 WRITE_SERIES = 200  # Series in one request of the good tenant.
 PACE_S = 0.02
-# A flood of logs has this many times the clients of other loads. With this pause, about half of its requests are rejected.
-LOGS_CLIENTS, LOGS_PAUSE_S = 24, 0.25
+# Each client of a flood of logs has many connections, which together overfill the queue. They pause briefly after a rejection.
+LOGS_CONNECTIONS, LOGS_PAUSE_S = 16, 0.5
 GOOD_QUERIES = ("sum by (g) (rate(good_total[5m]))", "good_total{n=\"00007\"}", "count(good_total)", "1")
 
 
@@ -166,15 +168,33 @@ def bad_erasing(client, me):
 
 
 def bad_logs(client, me):
-    """Pushes 1 MB of log lines at a time. Its many clients overfill the queue, and pause only briefly after a rejection."""
+    """Pushes 1 MB of log lines at a time on each connection. As many processes would slow down the good tenant by themselves."""
     lines = ["level=info msg=done user=%d trace_id=%032x path=/api/orders/%d duration=%.3fms" % (n % 97, random.getrandbits(128), n, random.random())
              for n in range(400)]
     body = json.dumps({"streams": [{"stream": {"app": "bad", "pod": "%d-%d" % (me, pod)},
                                     "values": [["@%03d%03d" % (pod, n), line] for n, line in enumerate(random.sample(lines, len(lines)))]}
                                    for pod in range(20)]}).encode()
-    while True:
-        if client.call("POST", "/loki/api/v1/push", body.replace(b"@", b"%d" % (time.time() * 1000)), "application/json") != 204:
-            time.sleep(random.uniform(0, 2 * LOGS_PAUSE_S))
+    length = len(body.replace(b"@", b"0" * 13))
+    head = b"POST /loki/api/v1/push HTTP/1.1\r\nHost: localhost\r\nX-Scope-OrgID: bad\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n" % length
+
+    async def push_until_rejected():
+        reader, writer = await asyncio.open_connection("127.0.0.1", client.port)
+        with contextlib.closing(writer):
+            while True:
+                writer.write(head + body.replace(b"@", b"%d" % (time.time() * 1000)))
+                if not (await reader.readuntil(b"\r\n\r\n")).startswith(b"HTTP/1.1 204"):
+                    return
+
+    async def connection():
+        while True:
+            with contextlib.suppress(OSError, asyncio.IncompleteReadError):
+                await push_until_rejected()
+            await asyncio.sleep(random.uniform(0, 2 * LOGS_PAUSE_S))
+
+    async def flood():
+        await asyncio.gather(*(connection() for _ in range(LOGS_CONNECTIONS)))
+
+    asyncio.run(flood())
 
 
 BAD = {"series": bad_series, "bodies": bad_bodies, "exemplars": bad_exemplars, "queries": bad_queries, "patterns": bad_patterns,
@@ -182,7 +202,8 @@ BAD = {"series": bad_series, "bodies": bad_bodies, "exemplars": bad_exemplars, "
 
 
 def bad_client(port, kind, me):
-    os.nice(19)  # The clients' own work is not measured.
+    # The clients' own work is not measured. Those for logs must keep up with the server's threads for logs.
+    os.nice(10 if kind == "logs" else 19)
     BAD[kind](Client(port, "bad"), me)
 
 
@@ -207,7 +228,7 @@ def p99_ms(took):
 def measure(port, seconds, kinds, clients):
     """Returns the good tenant's latencies while the given clients run, as {"writes": …, "queries": …}."""
     bad = [multiprocessing.Process(target=bad_client, args=(port, kind, me), daemon=True)
-           for kind in kinds for me in range(clients * (LOGS_CLIENTS if kinds == ["logs"] else 1))]
+           for kind in kinds for me in range(clients)]
     for process in bad:
         process.start()
     time.sleep(1 if bad else 0)
