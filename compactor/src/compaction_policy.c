@@ -329,17 +329,38 @@ static void plan_day(struct planner *p, size_t first, size_t end)
         merge_smallest(p, first, end, TIER_GROWTH, TIER_GROWTH);
 }
 
-/* Plans each day by itself. Only days with little data share a block. */
+/* Returns the end of the blocks from `first` on that are in the same range of a level. */
+static size_t range_end(const struct planner *p, size_t first, size_t end, unsigned level)
+{
+    const int64_t range = p->blocks[first].ranges[level - 1];
+
+    while (first < end && p->blocks[first].ranges[level - 1] == range)
+        first++;
+    return first;
+}
+
+/* Plans each day of a block range by itself. When the range is over, its tiny blocks become one. */
+static void plan_days(struct planner *p, size_t first, size_t end)
+{
+    const int64_t range = p->blocks[first].ranges[BLOCK_RANGES - 1];
+    const uint32_t merges = p->out->merges;
+
+    for (size_t day = first, next; day < end; day = next) {
+        next = range_end(p, day, end, DAYS);
+        plan_day(p, day, next);
+    }
+    if (p->out->merges == merges && range < tide__range_of(p->options->now_ms, TIDE_BLOCK_RANGE_MS))
+        merge_smallest(p, first, part(p, first, end, is_small), 2, 1);
+}
+
 static void plan_tiers(struct planner *p, size_t count)
 {
     const size_t wide = part(p, 0, count, is_in_one_day);
 
     qsort(p->blocks, wide, sizeof(*p->blocks), by_range);
     for (size_t first = 0, end; first < wide; first = end) {
-        end = first + 1;
-        while (end < wide && p->blocks[end].ranges[DAYS - 1] == p->blocks[first].ranges[DAYS - 1])
-            end++;
-        plan_day(p, first, end);
+        end = range_end(p, first, wide, BLOCK_RANGES);
+        plan_days(p, first, end);
     }
     if (wide < count)
         plan_wide(p, wide, count);

@@ -117,6 +117,7 @@ static bool step(struct store *s)
     assert_true(!plan.next_erases || merged == 1);
     assert_true(plan.next_erases || merged > 1 ||
                 block_range(result.min_ms) != block_range(result.max_ms));
+    result.merged = s->options.size_tiered; /* There, a result may span days and stays whole. */
     s->written += result.bytes;
     s->merges++;
     s->count = kept;
@@ -439,6 +440,15 @@ static void test_policy__size_tiers_rewrite_little_and_stay_within_days(void **s
     s->options.all = true;
     run(s);
     assert_int_equal(s->written, 0);
+    test_free(s);
+
+    s = store_new(1); /* Tiny days are merged within their block range. */
+    s->options.size_tiered = true;
+    for (int64_t day = -28; day < 2; day++)
+        bring(s, START_MS + day * TIDE__DAY_MS, START_MS + day * TIDE__DAY_MS + 1, 500);
+    s->options.now_ms += 2 * TIDE__DAY_MS;
+    run(s);
+    assert_int_equal(s->count, 2 + 2);
     test_free(s);
 
     s = run_tiers(8u << 20, HOUR_MS / 15); /* 2.8 GiB a day. */
