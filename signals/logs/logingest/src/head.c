@@ -6,15 +6,11 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-/* A record counts as this much larger than it is. That is about what each query spends on a push
- * besides its bytes, so a head of one-line pushes is flushed when it has some thousands. */
-#define RECORD_OVERHEAD_BYTES 1024u
-
 /* Adds a record to the totals, or subtracts it if sign is -1. */
 static void count_locked(struct log_head *head, const struct record *record, int sign)
 {
     const uint64_t factor = (uint64_t)(int64_t)sign;
-    const uint64_t bytes = factor * (record->len + RECORD_OVERHEAD_BYTES);
+    const uint64_t bytes = factor * record->weight;
 
     head->bytes += bytes;
     head->lines += factor * record->lines;

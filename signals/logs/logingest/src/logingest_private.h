@@ -36,6 +36,7 @@ struct record {
     uint64_t lines;         /* 0 for a tombstone. */
     int64_t min_ns, max_ns; /* Both inclusive. */
     int64_t received_ms;    /* For live tail, by this node's clock. Not replicated. */
+    uint64_t weight;        /* The bytes that it counts as in the memory of its head. */
     size_t len;
     uint8_t bytes[]; /* The push, or a message store.Catalog with the tombstone. */
 };

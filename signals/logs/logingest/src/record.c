@@ -4,6 +4,13 @@
 #include "tide/base/mem.h"
 
 #define LAST_MS (INT64_MAX / TIDE_NS_PER_MS - 1)
+/* A record counts as this much larger than it is. That is about what each query spends on a push
+ * besides its bytes, so a head of one-line pushes is flushed when it has some thousands. */
+#define OVERHEAD_BYTES 1024u
+/* The work of flushes and queries follows the uncompressed size. So however well a push compresses,
+ * it counts as at least this part of that size, plus some bytes for each line. */
+#define RATIO_MAX 16u
+#define LINE_BYTES_MIN 8u
 
 int64_t tide__first_ns(int64_t time_ms)
 {
@@ -25,6 +32,7 @@ static struct record *record_new(enum record_kind kind, struct tide_slice bytes)
     atomic_init(&record->refs, 1);
     record->kind = kind;
     record->len = bytes.len;
+    record->weight = bytes.len + OVERHEAD_BYTES;
     memcpy(record->bytes, bytes.ptr, bytes.len);
     return record;
 }
@@ -39,9 +47,12 @@ void tide__record_unref(struct record *record)
 struct record *tide__record_of_push(struct tide_slice bytes, const struct tide_logs_push *push)
 {
     struct record *record = record_new(RECORD_PUSH, bytes);
+    const uint64_t least = push->bytes / RATIO_MAX + push->count * LINE_BYTES_MIN;
 
     if (record == NULL)
         return NULL;
+    if (least > bytes.len)
+        record->weight = least + OVERHEAD_BYTES;
     record->lines = push->count;
     record->min_ns = push->min_ns;
     record->max_ns = push->max_ns;

@@ -261,13 +261,14 @@ static enum tide_err flush_head(void *context, const struct tide_flush *flush,
         .tenant = head->tenant, .end_ns = INT64_MAX, .hints = TIDE_LOGS_HINTS_NONE};
     struct tide_logs_view *view = NULL;
     struct snapshot snapshot;
-    size_t sealed = 0, bytes = 0;
+    size_t sealed = 0;
+    uint64_t bytes = 0;
     enum tide_err err = tide__snapshot_take(head, NULL, &snapshot);
 
     TIDE_ASSERT(flush->cut_ms == INT64_MAX); /* The heads of a bulk signal are flushed whole. */
     while (sealed < snapshot.count &&
            is_sealed(snapshot.records[sealed], &snapshot.deferred_sequence))
-        bytes += snapshot.records[sealed++]->len;
+        bytes += snapshot.records[sealed++]->weight;
     if (bytes >= LARGE_FLUSH_BYTES)
         pthread_mutex_lock(flush->large);
     if (sealed > 0)
