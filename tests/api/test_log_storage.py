@@ -58,7 +58,7 @@ class OneProcess(Lifecycle, unittest.TestCase):
         with LogWriter(lambda: [tide], steps_per_second=1000) as writer:
             for steps in (20, 50, 30):
                 writer.wait_for_progress(steps)
-                self.assertLess(tide.metrics()["tide_logs_head_bytes"], 80 << 10)
+                self.assertLess(tide.metrics()["tide_logs_head_bytes"], 110 << 10)
                 tide.kill()
                 tide.start()
             writer.wait_for_progress()

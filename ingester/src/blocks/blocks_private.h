@@ -46,6 +46,9 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
 uint64_t tide__bulk_share(const struct tide_ingester *ingester);
 /* Returns the size at which the heads of a bulk signal in one shard are flushed. Threads: any. */
 uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester);
+/* Returns the size of these heads, and sets *heads to the number with items. Threads: any. */
+uint64_t tide__bulk_shard_bytes(struct shard_state *state, const struct tide_signal *signal,
+                                uint64_t *heads);
 /* Returns whether heads of a bulk signal should be flushed now: those with at least
  * *head_bytes_min. */
 bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal,

@@ -3,6 +3,9 @@
  * as the shard has used its part of the memory, and all at a fixed interval. */
 #include "blocks_private.h"
 
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+
 /* Heads are flushed when all shards together would take this part of the share. The rest is for
  * pushes that arrive while the flusher works through the shards. */
 #define FLUSH_DIVISOR 2u
@@ -10,6 +13,7 @@
 #define SHORT_DIVISOR 8u
 /* No bulk signal is flushed into a catalog with this many blocks. The rest is for other signals. */
 #define BLOCKS_MAX ((size_t)TIDE__BLOCKS_MAX / 4 * 3)
+#define WARNING_INTERVAL_MS 60000
 
 uint64_t tide__bulk_share(const struct tide_ingester *ingester)
 {
@@ -32,6 +36,46 @@ uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester)
     return tide__bulk_share(ingester) / FLUSH_DIVISOR / (shards == 0 ? 1 : shards);
 }
 
+uint64_t tide__bulk_shard_bytes(struct shard_state *state, const struct tide_signal *signal,
+                                uint64_t *heads)
+{
+    uint64_t bytes = 0;
+
+    *heads = 0;
+    pthread_rwlock_rdlock(&state->lock);
+    TIDE__EACH_HEAD (head, state) {
+        const struct tide_head_usage usage =
+            head->signal == signal ? tide__state_head_usage(head) : (struct tide_head_usage){0};
+
+        *heads += usage.items > 0;
+        bytes += usage.bytes;
+    }
+    pthread_rwlock_unlock(&state->lock);
+    return bytes;
+}
+
+/* Returns whether the catalog takes more blocks of bulk signals, and logs it if not. */
+static bool has_room(const struct tide_shard *shard, struct shard_state *state)
+{
+    static _Atomic int64_t next_warning_ms; /* Relaxed: it orders nothing. */
+    size_t count;
+
+    pthread_rwlock_rdlock(&state->lock);
+    count = state->blocks.count;
+    pthread_rwlock_unlock(&state->lock);
+    if (count < BLOCKS_MAX)
+        return true;
+    if (tide_clock_mono_ms() >= atomic_load_explicit(&next_warning_ms, memory_order_relaxed)) {
+        atomic_store_explicit(&next_warning_ms, tide_clock_mono_ms() + WARNING_INTERVAL_MS,
+                              memory_order_relaxed);
+        tide_log(TIDE_LOG_ERROR, "ingester",
+                 "a shard has too many blocks to flush logs, which will be rejected: shorten "
+                 "logs.retention, or delete logs",
+                 "shard=%u blocks=%zu", shard->id, count);
+    }
+    return false;
+}
+
 bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal,
                        uint64_t *head_bytes_min)
 {
@@ -40,22 +84,13 @@ bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signa
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
     const int64_t published_ms =
         atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
-    uint64_t heads = 0, bytes = 0;
-    bool has_room;
+    uint64_t heads;
+    const uint64_t bytes = tide__bulk_shard_bytes(state, signal, &heads);
+    const bool may_flush = heads > 0 && has_room(shard, state);
 
-    pthread_rwlock_rdlock(&state->lock);
-    has_room = state->blocks.count < BLOCKS_MAX;
-    TIDE__EACH_HEAD (head, state) {
-        const struct tide_head_usage usage =
-            head->signal == signal ? tide__state_head_usage(head) : (struct tide_head_usage){0};
-
-        heads += usage.items > 0;
-        bytes += usage.bytes;
-    }
-    pthread_rwlock_unlock(&state->lock);
     tide__state_unref(state);
     *head_bytes_min = 0;
-    if (heads == 0 || !has_room)
+    if (!may_flush)
         return false;
     /* If the time was set back, the last flush counts as very long ago. */
     if (now_ms != INT64_MIN && published_ms != INT64_MIN &&

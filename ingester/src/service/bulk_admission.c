@@ -21,23 +21,31 @@ TIDE_COUNTER(by_memory, "tide_ingester_log_pushes_limited_total", "resource=\"me
 TIDE_COUNTER(by_queue, "tide_ingester_log_pushes_limited_total", "resource=\"queue\"", HELP);
 TIDE_COUNTER(by_disk, "tide_ingester_log_pushes_limited_total", "resource=\"disk\"", HELP);
 
-static bool is_small(struct tide_shard *shard, const struct tide_signal *signal,
-                     struct tide_slice push)
+/* Returns whether a push is accepted although most of the share is used. has_reserve: some is left.
+ */
+static bool is_exempt(struct tide_shard *shard, const struct tide_signal *signal,
+                      struct tide_slice push, bool has_reserve)
 {
+    const uint64_t flush_bytes = tide__bulk_flush_bytes(shard->ingester);
     struct shard_state *state;
     struct head *head;
     struct tide_slice tenant;
-    bool has_new_series, small;
+    uint64_t head_bytes, heads;
+    bool has_new_series, exempt;
 
     if (!signal->peek(push, &tenant, &has_new_series))
         return true; /* It will be rejected as invalid. */
     state = tide__shard_state(shard);
     head = tide__state_head_use(state, signal->id, tenant);
-    small = head == NULL || tide__state_head_usage(head).bytes <=
-                                tide__bulk_flush_bytes(shard->ingester) / SMALL_DIVISOR;
+    head_bytes = head == NULL ? 0 : tide__state_head_usage(head).bytes;
+    /* A shard that is not even due for a flush must not wait for others: their leaders may have
+     * more memory than this node, and be in no hurry. */
+    exempt =
+        (has_reserve && head_bytes <= flush_bytes / SMALL_DIVISOR) ||
+        (head_bytes < flush_bytes && tide__bulk_shard_bytes(state, signal, &heads) < flush_bytes);
     tide__state_head_unref(head);
     tide__state_unref(state);
-    return small;
+    return exempt;
 }
 
 static bool has_disk_space(const struct tide_ingester *ingester)
@@ -65,8 +73,7 @@ enum tide_err tide__admit_bulk(struct tide_shard *shard, const struct tide_signa
         tide_metric_add(&by_disk, 1);
         return TIDE_ERR_DISK_FULL;
     }
-    if (used >= share ||
-        (used >= share - share / RESERVE_DIVISOR && !is_small(shard, signal, push))) {
+    if (used >= share - share / RESERVE_DIVISOR && !is_exempt(shard, signal, push, used < share)) {
         tide__flusher_wake(ingester);
         tide_metric_add(&by_memory, 1);
         return TIDE_ERR_BUSY;

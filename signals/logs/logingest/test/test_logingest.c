@@ -374,6 +374,26 @@ static void test_logingest__takes_only_its_share(void **state)
     assert_int_equal(push_as("a", store.now_ms, 1), TIDE_ERR_DISK_FULL);
 }
 
+/* The added bytes stand for shards that other nodes lead. */
+static void test_logingest__a_full_shard_does_not_keep_others_out(void **state)
+{
+    (void)state;
+    store.options.bulk.memory_bytes_max = 32u << 10;
+    reopen();
+    atomic_fetch_add(&logs_state()->head_bytes, 1u << 20);
+    push(store.now_ms, 1);
+    atomic_store(&store.percent, 85);
+    assert_int_equal(push_as("other", store.now_ms, 1), TIDE_ERR_BUSY);
+    atomic_fetch_sub(&logs_state()->head_bytes, 1u << 20);
+}
+
+static void test_logingest__counts_lines_that_compress_well(void **state)
+{
+    (void)state;
+    push(store.now_ms, LINES_MAX);
+    assert_true(logs_state()->head_bytes >= 8 * LINES_MAX);
+}
+
 static void test_logingest__is_split_at_a_key(void **state)
 {
     (void)state;
@@ -455,6 +475,10 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_logingest__is_flushed_by_size, setup, teardown),
         cmocka_unit_test_setup_teardown(test_logingest__takes_only_its_share, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_logingest__a_full_shard_does_not_keep_others_out,
+                                        setup, teardown),
+        cmocka_unit_test_setup_teardown(test_logingest__counts_lines_that_compress_well, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_logingest__is_split_at_a_key, setup, teardown),
         cmocka_unit_test_setup_teardown(test_logingest__survives_any_change_of_a_checkpoint, setup,
                                         teardown),
