@@ -235,8 +235,9 @@ static bool render_values(struct renderer *renderer, const struct tide__logs_dec
         memcpy(to, decoded->templates + decoded->template_offsets[number],
                decoded->offsets[i + 1] - decoded->offsets[i]);
         tide__logs_clocks_begin(&renderer->clocks, time_ns);
-        for (size_t j = renderer->first_fields[number]; j < renderer->first_fields[number + 1];
-             j++) {
+        /* An invalid reference is not replaced, so no later one may be followed to it. */
+        for (size_t j = renderer->first_fields[number];
+             is_valid && j < renderer->first_fields[number + 1]; j++) {
             const struct field *field = &renderer->fields[j];
 
             if (field->kind == TIDE__LOGS_ID)
