@@ -1,5 +1,6 @@
 /* Finds the duplicates among overlapping runs in two steps. Their timestamps are compared first.
- * Only entries whose timestamp is in several runs are then compared, by a hash of 128 bits. */
+ * Only entries whose timestamp is in several runs are then compared, by a hash of 128 bits. Both
+ * tables hold only what the part's own runs have; other runs are looked up in them. */
 #include "scan_private.h"
 
 #include "tide/base/mem.h"
@@ -17,18 +18,25 @@ struct entry_key {
     int64_t time_ns;
 };
 
-struct first_arrival {
-    struct tide_map_node node;
-    struct entry_key key;
-    uint64_t sequence;
-    size_t origin;
+struct tide__entry_slot {
+    struct tide_hash128 hash;          /* Of an entry_key. */
+    const struct tide__overlap *first; /* The earliest known run that has it. NULL: free. */
 };
+
+static size_t slots_for(size_t entries)
+{
+    size_t count = 2;
+
+    while (count < entries + entries / 2 + 1)
+        count *= 2;
+    return count;
+}
 
 static enum tide_err charge(struct tide__duplicates *d)
 {
     return tide__recharge(d->limits, &d->charged,
-                          d->slot_count * sizeof(*d->slots) + tide_map_bytes(&d->entries) +
-                              d->entries.count * sizeof(struct first_arrival));
+                          d->slot_count * sizeof(*d->slots) +
+                              d->entry_slot_count * sizeof(*d->entry_slots));
 }
 
 enum tide_err tide__duplicates_init(struct tide__duplicates *d, const struct tide__part *part,
@@ -44,20 +52,17 @@ enum tide_err tide__duplicates_init(struct tide__duplicates *d, const struct tid
         entries += part->overlaps[i].is_own ? part->overlaps[i].run->count : 0;
     /* Senders choose the timestamps and lines, and must not be able to make them collide. */
     d->seed = tide_hash_keyed(TIDE_SLICE("duplicates"));
-    for (d->slot_count = 2; d->slot_count < entries + entries / 2 + 1;)
-        d->slot_count *= 2;
+    d->slot_count = slots_for(entries);
     err = charge(d);
     if (err != TIDE_OK)
         return err;
     d->slots = tide_mem_array(d->slot_count, sizeof(*d->slots));
-    d->arena = tide_arena_new(0);
-    return d->slots == NULL || d->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    return d->slots == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 void tide__duplicates_deinit(struct tide__duplicates *d)
 {
-    tide_map_clear(&d->entries, NULL);
-    tide_arena_free(d->arena);
+    tide_mem_free(d->entry_slots);
     tide_mem_free(d->slots);
     tide__discharge(d->limits, &d->charged);
 }
@@ -94,17 +99,47 @@ void tide__duplicates_add_times(struct tide__duplicates *d, struct tide__part *p
     }
 }
 
-enum tide_err tide__duplicates_add_entries(struct tide__duplicates *d,
-                                           const struct tide__overlap *overlap,
-                                           const struct tide_logs_batch *batch, bool *kept)
+enum tide_err tide__duplicates_end_times(struct tide__duplicates *d, const struct tide__part *part)
+{
+    size_t entries = 0;
+    enum tide_err err;
+
+    for (size_t i = 0; i < part->overlap_count; i++) {
+        const struct tide__overlap *o = &part->overlaps[i];
+
+        entries += o->collides && o->is_own ? o->run->count : 0;
+        d->others_collide |= o->collides && !o->is_own;
+    }
+    if (entries == 0)
+        return TIDE_OK;
+    d->entry_slot_count = slots_for(entries);
+    err = charge(d);
+    if (err != TIDE_OK)
+        return err;
+    d->entry_slots = tide_mem_array(d->entry_slot_count, sizeof(*d->entry_slots));
+    return d->entry_slots == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
+static struct tide__entry_slot *entry_slot_of(const struct tide__duplicates *d,
+                                              struct tide_hash128 hash)
+{
+    struct tide__entry_slot *slots = d->entry_slots;
+    size_t i = (size_t)hash.lo & (d->entry_slot_count - 1);
+
+    while (slots[i].first != NULL && (slots[i].hash.lo != hash.lo || slots[i].hash.hi != hash.hi))
+        i = (i + 1) & (d->entry_slot_count - 1);
+    return &slots[i];
+}
+
+void tide__duplicates_add_entries(struct tide__duplicates *d, const struct tide__overlap *overlap,
+                                  const struct tide_logs_batch *batch, bool *kept)
 {
     const uint64_t stream = tide_labels_fingerprint(batch->stream, d->seed);
-    const uint64_t sequence = overlap->run->sequence;
-    const size_t origin = overlap->chunk->origin;
 
     for (size_t i = 0; i < batch->count; i++) {
         struct tide_logs_entry entry;
-        struct first_arrival *first;
+        struct tide__entry_slot *slot;
+        struct tide_hash128 hash;
         struct entry_key key;
 
         if (!kept[i] || slot_of(d, overlap->run->key, batch->times_ns[i])->first != SHARED)
@@ -112,20 +147,11 @@ enum tide_err tide__duplicates_add_entries(struct tide__duplicates *d,
         entry = tide_logs_batch_entry(batch, i);
         key = (struct entry_key){tide_hash128(entry.line, tide_hash64(entry.metadata, d->seed)),
                                  stream, entry.time_ns};
-        first = tide_map_get(&d->entries, TIDE_MAP_KEY(key));
-        if (first == NULL) {
-            first = tide_arena_alloc(d->arena, sizeof(*first));
-            if (first == NULL)
-                return TIDE_ERR_NO_MEMORY;
-            first->key = key;
-            if (tide_map_insert(&d->entries, &first->node, TIDE_MAP_KEY(first->key)) != TIDE_OK)
-                return TIDE_ERR_NO_MEMORY;
-        } else if (tide__arrived_before(first->sequence, first->origin, sequence, origin)) {
+        hash = tide_hash128((struct tide_slice){(const uint8_t *)&key, sizeof(key)}, d->seed);
+        slot = entry_slot_of(d, hash);
+        if (slot->first != NULL && tide__overlap_is_earlier(slot->first, overlap))
             kept[i] = false;
-            continue;
-        }
-        first->sequence = sequence;
-        first->origin = origin;
+        else if (slot->first != NULL || overlap->is_own)
+            *slot = (struct tide__entry_slot){hash, overlap};
     }
-    return charge(d);
 }

@@ -79,12 +79,6 @@ static enum tide_err candidates_gather(struct tide__part *part, struct tide__chu
     return TIDE_OK;
 }
 
-static bool is_earlier(const struct tide__overlap *a, const struct tide__overlap *b)
-{
-    return tide__arrived_before(a->run->sequence, a->chunk->origin, b->run->sequence,
-                                b->chunk->origin);
-}
-
 /* Keeps those of some connected runs that matter: the own ones, and those that arrived before one
  * of them; but none if these have a single origin. */
 static void group_keep(struct tide__part *part, size_t first, size_t end)
@@ -95,12 +89,13 @@ static void group_keep(struct tide__part *part, size_t first, size_t end)
     bool has_several_origins = false;
 
     for (size_t i = first; i < end; i++)
-        if (part->overlaps[i].is_own && (!last.is_own || is_earlier(&last, &part->overlaps[i])))
+        if (part->overlaps[i].is_own &&
+            (!last.is_own || tide__overlap_is_earlier(&last, &part->overlaps[i])))
             last = part->overlaps[i];
     for (size_t i = first; last.is_own && i < end; i++) {
         const struct tide__overlap overlap = part->overlaps[i];
 
-        if (!overlap.is_own && !is_earlier(&overlap, &last))
+        if (!overlap.is_own && !tide__overlap_is_earlier(&overlap, &last))
             continue;
         has_several_origins |= overlap.chunk->origin != last.chunk->origin;
         part->overlaps[kept++] = overlap;

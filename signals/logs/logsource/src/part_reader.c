@@ -170,7 +170,7 @@ static enum tide_err run_read(struct reading *r, const struct tide__run *run,
     for (size_t i = 0; reader->tombstones[i] != NULL; i++)
         deleted_mark(reader->tombstones[i], batch, reader->kept);
     if (overlap != NULL)
-        err = tide__duplicates_add_entries(&r->duplicates, overlap, batch, reader->kept);
+        tide__duplicates_add_entries(&r->duplicates, overlap, batch, reader->kept);
     if (memchr(reader->kept, false, batch->count) != NULL)
         *kept = reader->kept;
     return err;
@@ -267,16 +267,26 @@ static enum tide_err other_times_add(struct reading *r, struct tide__overlap *ov
     return overlap->is_own ? TIDE_OK : times_add(r, overlap);
 }
 
-/* The part's own pushes are read in the order of their arrival, so they need not be known before.
- */
 static enum tide_err entries_add(struct reading *r, struct tide__overlap *overlap)
 {
     struct tide_logs_batch batch;
     const bool *kept;
 
-    if (!overlap->collides || (overlap->is_own && overlap->chunk->push != NULL))
-        return TIDE_OK;
-    return run_read(r, overlap->run, overlap, &batch, &kept);
+    return overlap->collides ? run_read(r, overlap->run, overlap, &batch, &kept) : TIDE_OK;
+}
+
+/* The part's own pushes are read in the order of their arrival, so only the runs of other parts
+ * need to know them before. */
+static enum tide_err own_entries_add(struct reading *r, struct tide__overlap *overlap)
+{
+    return overlap->is_own && (overlap->chunk->push == NULL || r->duplicates.others_collide)
+               ? entries_add(r, overlap)
+               : TIDE_OK;
+}
+
+static enum tide_err other_entries_add(struct reading *r, struct tide__overlap *overlap)
+{
+    return overlap->is_own ? TIDE_OK : entries_add(r, overlap);
 }
 
 static enum tide_err overlaps_compare(struct reading *r)
@@ -286,7 +296,11 @@ static enum tide_err overlaps_compare(struct reading *r)
 
     if (err == TIDE_OK)
         err = overlaps_each(r, times_only, other_times_add);
-    return err == TIDE_OK ? overlaps_each(r, all_columns(r->hints), entries_add) : err;
+    if (err == TIDE_OK)
+        err = tide__duplicates_end_times(&r->duplicates, r->part);
+    if (err == TIDE_OK)
+        err = overlaps_each(r, all_columns(r->hints), own_entries_add);
+    return err == TIDE_OK ? overlaps_each(r, all_columns(r->hints), other_entries_add) : err;
 }
 
 /* ---- The part's own chunks ---- */

@@ -12,6 +12,9 @@
 #define PART_BYTES_FIRST ((size_t)256 << 10)
 #define PART_BYTES_MAX ((size_t)4 << 20)
 #define REMOTE_PART_BYTES_MAX ((size_t)32 << 20)
+/* A part also decodes the earlier chunks that overlap it, so it may grow to their size. But its
+ * last chunk is the one that reaches this many entries, which bounds the tables of duplicates.c. */
+#define PART_ENTRIES_MAX ((size_t)1 << 19)
 /* Opening a chunk takes about as long as decoding this much. */
 #define CHUNK_COST_BYTES 512u
 
@@ -41,6 +44,7 @@ struct tide__scan {
     struct tide__chunk **loaded;
     size_t loaded_count, loaded_capacity;
     size_t part_bytes;
+    size_t compared_bytes; /* Of the chunks of other parts that overlap the last one. */
     size_t charged;
 };
 
@@ -200,7 +204,9 @@ static int by_chunk(const void *a, const void *b)
 static enum tide_err part_fill(struct tide__scan *scan, struct tide__part *part, int64_t *end,
                                struct tide_diag *diag)
 {
-    size_t bytes = 0, bytes_max = PART_BYTES_MAX;
+    size_t bytes = 0, entries = 0;
+    size_t bytes_max =
+        scan->compared_bytes > PART_BYTES_MAX ? scan->compared_bytes : PART_BYTES_MAX;
     enum tide_err err = TIDE_OK;
 
     while (err == TIDE_OK) {
@@ -213,15 +219,31 @@ static enum tide_err part_fill(struct tide__scan *scan, struct tide__part *part,
         chunk = part->chunks[part->chunk_count++] =
             tide__chunk_ref(heap_pop(&scan->ready).is.chunk);
         *end = end_of(scan, chunk->span) > *end ? end_of(scan, chunk->span) : *end;
-        for (size_t i = 0; i < chunk->run_count; i++)
+        for (size_t i = 0; i < chunk->run_count; i++) {
             part->bytes += chunk->runs[i].bytes;
-        if (chunk->block != NULL && chunk->block->file->blob.remote)
+            entries += chunk->runs[i].count;
+        }
+        if (chunk->block != NULL && chunk->block->file->blob.remote &&
+            bytes_max < REMOTE_PART_BYTES_MAX)
             bytes_max = REMOTE_PART_BYTES_MAX;
         bytes += chunk->bytes + CHUNK_COST_BYTES;
-        err = bytes >= scan->part_bytes || bytes >= bytes_max ? TIDE_END : ready_fill(scan, diag);
+        err = bytes >= scan->part_bytes || bytes >= bytes_max || entries >= PART_ENTRIES_MAX
+                  ? TIDE_END
+                  : ready_fill(scan, diag);
     }
     scan->part_bytes = 2 * (bytes < bytes_max ? bytes : bytes_max);
     return err == TIDE_END ? TIDE_OK : err;
+}
+
+static size_t compared_bytes(const struct tide__part *part)
+{
+    size_t bytes = 0;
+
+    for (size_t i = 0; i < part->overlap_count; i++)
+        if (!part->overlaps[i].is_own &&
+            (i == 0 || part->overlaps[i].chunk != part->overlaps[i - 1].chunk))
+            bytes += part->overlaps[i].chunk->bytes + CHUNK_COST_BYTES;
+    return bytes;
 }
 
 enum tide_err tide__scan_next(struct tide__scan *scan, struct tide__part **out,
@@ -245,6 +267,7 @@ enum tide_err tide__scan_next(struct tide__scan *scan, struct tide__part **out,
     if (err == TIDE_OK) {
         qsort(part->chunks, part->chunk_count, sizeof(void *), by_chunk);
         err = tide__overlaps_find(part, scan->loaded, scan->loaded_count);
+        scan->compared_bytes = compared_bytes(part);
     }
     if (err == TIDE_OK)
         err = tide__recharge(scan->read.view->select.limits, &part->charged,

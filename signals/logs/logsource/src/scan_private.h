@@ -6,8 +6,6 @@
 
 #include "view_private.h"
 
-#include "tide/base/map.h"
-
 /* A run that overlaps one of the same stream, or at least with the same key, from another origin.
  */
 struct tide__overlap {
@@ -29,10 +27,11 @@ struct tide__part {
 };
 
 /* Returns whether the entries of a run arrived before those of another. The order is total. */
-static inline bool tide__arrived_before(uint64_t sequence, size_t origin, uint64_t other_sequence,
-                                        size_t other_origin)
+static inline bool tide__overlap_is_earlier(const struct tide__overlap *a,
+                                            const struct tide__overlap *b)
 {
-    return sequence != other_sequence ? sequence < other_sequence : origin < other_origin;
+    return a->run->sequence != b->run->sequence ? a->run->sequence < b->run->sequence
+                                                : a->chunk->origin < b->chunk->origin;
 }
 
 /* ---- Planning (scan.c, overlaps.c). One thread. ---- */
@@ -62,15 +61,16 @@ tide__overlaps_find(struct tide__part *part, struct tide__chunk *const *loaded, 
 
 /* ---- Duplicates (duplicates.c) ---- */
 
-/* The timestamps and entries of a part's overlapping runs. Empty if all but `limits` is zero.
+/* The timestamps and entries of a part's own overlapping runs. Empty if all but `limits` is zero.
  * Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */
 struct tide__duplicates {
     struct tide_query_limits *limits;
     uint64_t seed;
     struct tide__time_slot *slots; /* A hash table of the timestamps of the part's own runs. */
     size_t slot_count;
-    struct tide_map entries; /* The first arrival of each entry with a colliding timestamp. */
-    struct tide_arena *arena;
+    struct tide__entry_slot *entry_slots; /* One of their entries with a colliding timestamp. */
+    size_t entry_slot_count;
+    bool others_collide; /* Runs of other parts do. */
     size_t charged;
 };
 
@@ -82,12 +82,15 @@ void tide__duplicates_deinit(struct tide__duplicates *duplicates);
  * first, and marks the runs that collide. The batch has at most as many entries as the run. */
 void tide__duplicates_add_times(struct tide__duplicates *duplicates, struct tide__part *part,
                                 struct tide__overlap *overlap, const struct tide_logs_batch *batch);
-/* Records the entries of a colliding run for which `kept` is set, and clears it for those that are
- * known to have arrived before. The batch has all columns. A run may be added again. */
-TIDE_CHECK_RESULT enum tide_err tide__duplicates_add_entries(struct tide__duplicates *duplicates,
-                                                             const struct tide__overlap *overlap,
-                                                             const struct tide_logs_batch *batch,
-                                                             bool *kept);
+/* Call it between the last timestamps and the first entries. */
+TIDE_CHECK_RESULT enum tide_err tide__duplicates_end_times(struct tide__duplicates *duplicates,
+                                                           const struct tide__part *part);
+/* Compares the entries of a colliding run for which `kept` is set, and clears it for those that are
+ * known to have arrived before. The batch has all columns. A run of another part counts only for
+ * the own runs that were added before it. A run may be added again. */
+void tide__duplicates_add_entries(struct tide__duplicates *duplicates,
+                                  const struct tide__overlap *overlap,
+                                  const struct tide_logs_batch *batch, bool *kept);
 
 /* ---- Reading parts (part_reader.c). Threads: any, each with its own reader. ---- */
 

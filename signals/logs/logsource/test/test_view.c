@@ -178,6 +178,82 @@ static void test_scan__reads_an_earlier_chunk_only_if_its_runs_overlap(void **un
     world_free(world);
 }
 
+/* Pushes entries of one stream and time that differ by a number, from `first` on. */
+static void stuck_clock_push(struct world *world, int64_t time_ns, size_t first, size_t count)
+{
+    struct records records = {.of = NULL};
+
+    for (size_t n = first; n < first + count; n++)
+        records_add(&records, (struct record){.entry = {.time_ns = time_ns,
+                                                        .line = {(const uint8_t *)&n, sizeof(n)}}});
+    world_push(world, records.of, count);
+    records_deinit(&records);
+}
+
+static void test_scan__needs_no_memory_for_the_entries_of_other_parts(void **unused)
+{
+    struct world *world = world_new(1);
+    struct tide_query_limits limits = {.memory_bytes_max = 2u << 20};
+    struct tide_logs_select select = ALL;
+    struct readers r = {.entries = 0};
+    struct tide_logs_part part;
+    const size_t known = 7;
+    uint8_t *large = calloc(1, 300000);
+    const struct record last[] = {
+        {.entry = {.time_ns = 1, .line = {large, 300000}}},
+        {.entry = {.time_ns = 2, .line = {(const uint8_t *)&known, sizeof(known)}}},
+        {.entry = {.time_ns = 2, .line = TIDE_SLICE("new")}}};
+    void *scratch = NULL;
+
+    (void)unused;
+    for (size_t i = 0; i < 40; i++)
+        stuck_clock_push(world, 2, 1000 * i, 1000);
+    world_push(world, last, 3); /* It begins first, and fills the first part. */
+    select.limits = &limits;
+    assert_int_equal(tide_logs_view_scan(world_view(world, &select), &r.scan, NULL), TIDE_OK);
+    assert_int_equal(r.scan.next(r.scan.state, &part, NULL), TIDE_OK);
+    assert_int_equal(r.scan.read(r.scan.state, &part, &scratch, batch_count, &r, NULL), TIDE_OK);
+    assert_int_equal(r.entries, 2);
+    r.scan.close(r.scan.state);
+    r.scan.scratch_free(scratch);
+    free(large);
+    world_free(world);
+}
+
+/* Returns the number of parts after the only push has been sent 1,000 times. Each of them decodes
+ * all earlier ones. */
+static size_t retried_parts_count(struct world *world)
+{
+    struct tide_logs_select select = ALL;
+    struct tide_logs_scan scan;
+    struct tide_logs_part part;
+    void *scratch = NULL;
+    size_t count = 0;
+
+    for (; world->push_count < 1000; world->push_count++) {
+        world->pushes[world->push_count] = world->pushes[0];
+        world->pushes[world->push_count].sequence = ++world->index;
+    }
+    assert_int_equal(tide_logs_view_scan(world_view(world, &select), &scan, NULL), TIDE_OK);
+    for (; scan.next(scan.state, &part, NULL) == TIDE_OK; count++)
+        assert_int_equal(scan.read(scan.state, &part, &scratch, NULL, NULL, NULL), TIDE_OK);
+    scan.close(scan.state);
+    world->push_count = 0;
+    return count;
+}
+
+static void test_scan__parts_grow_with_their_overlaps_up_to_a_number_of_entries(void **unused)
+{
+    struct world *world = world_new(1);
+
+    (void)unused;
+    entries_push(world, 0, 100, 0, 1, 10000);
+    assert_in_range(retried_parts_count(world), 1, 16);
+    stuck_clock_push(world, 0, 0, 20000);
+    assert_in_range(retried_parts_count(world), 20000 * 1000 / 550000, 45);
+    world_free(world);
+}
+
 static void test_labels__follow_time_ranges_and_tombstones(void **unused)
 {
     struct world *world = days_new(false);
@@ -454,6 +530,8 @@ int main(void)
         cmocka_unit_test(test_scan__opens_only_the_blocks_that_it_reaches),
         cmocka_unit_test(test_scan__skips_chunks_by_metadata_and_streams),
         cmocka_unit_test(test_scan__reads_an_earlier_chunk_only_if_its_runs_overlap),
+        cmocka_unit_test(test_scan__needs_no_memory_for_the_entries_of_other_parts),
+        cmocka_unit_test(test_scan__parts_grow_with_their_overlaps_up_to_a_number_of_entries),
         cmocka_unit_test(test_labels__follow_time_ranges_and_tombstones),
         cmocka_unit_test(test_flush__gives_sparse_days_a_common_block),
         cmocka_unit_test(test_compact__copies_dense_chunks_and_erases_only_what_matches),
