@@ -43,6 +43,7 @@ void tide__log_head_free(void *context)
         tide__record_unref(head->records[i]);
     }
     tide_mem_free(head->records);
+    tide__flushed_forget(head);
     tide_changes_deinit(&head->changes);
     pthread_mutex_destroy(&head->lock);
     tide_mem_free(head);
@@ -110,12 +111,6 @@ void tide__log_head_invalidate(void *context, int64_t min_ms, int64_t max_ms)
 
 /* ---- Snapshots ---- */
 
-static bool is_selected(const struct record *record, const struct tide_logs_select *select)
-{
-    return record->max_ns >= select->start_ns && record->min_ns < select->end_ns &&
-           (record->kind == RECORD_TOMBSTONE || record->received_ms >= select->received_from_ms);
-}
-
 enum tide_err tide__snapshot_take(struct log_head *head, const struct tide_logs_select *select,
                                   struct snapshot *out)
 {
@@ -124,11 +119,8 @@ enum tide_err tide__snapshot_take(struct log_head *head, const struct tide_logs_
                              .last_sequence = head->last_sequence,
                              .deferred_sequence = head->deferred_sequence};
     for (size_t i = 0; out->records != NULL && i < head->count; i++) {
-        if (select != NULL && !is_selected(head->records[i], select))
-            continue;
-        /* Relaxed: the head has a reference while its lock is held. */
-        atomic_fetch_add_explicit(&head->records[i]->refs, 1, memory_order_relaxed);
-        out->records[out->count++] = head->records[i];
+        if (select == NULL || tide__record_is_selected(head->records[i], select))
+            out->records[out->count++] = tide__record_ref(head->records[i]);
     }
     pthread_mutex_unlock(&head->lock);
     return out->records == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;

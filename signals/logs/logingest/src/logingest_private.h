@@ -9,6 +9,13 @@
 
 #include <stdatomic.h>
 
+/* Records that have just left the heads of an ingester (flushed.c). */
+struct flushed {
+    pthread_mutex_t lock;           /* Level 4 in docs/LOCKS.md. Guards the rest. */
+    struct flushed_record *records; /* In the order of the flushes. */
+    size_t count, capacity, bytes;
+};
+
 /* The signal's state for an ingester. */
 struct logs {
     struct tide_open_blocks *blocks;      /* NULL without an object store. */
@@ -18,6 +25,8 @@ struct logs {
     /* Of all heads on this node. Relaxed: they order nothing. */
     _Atomic uint64_t head_bytes, head_lines;
     _Atomic uint64_t applied_lines, flushed_lines;
+
+    struct flushed flushed;
 
     pthread_mutex_t decoder_lock; /* Only ever tried. Guards the decoder. */
     struct tide_logs_decoder *decoder;
@@ -44,6 +53,20 @@ struct record {
 static inline struct tide_slice tide__record_bytes(const struct record *record)
 {
     return (struct tide_slice){record->bytes, record->len};
+}
+
+/* Relaxed: the caller, or a list that it has locked, has a reference. */
+static inline struct record *tide__record_ref(struct record *record)
+{
+    atomic_fetch_add_explicit(&record->refs, 1, memory_order_relaxed);
+    return record;
+}
+
+static inline bool tide__record_is_selected(const struct record *record,
+                                            const struct tide_logs_select *select)
+{
+    return record->max_ns >= select->start_ns && record->min_ns < select->end_ns &&
+           (record->kind == RECORD_TOMBSTONE || record->received_ms >= select->received_from_ms);
 }
 
 /* Both return a record with one reference and without a sequence, or NULL if there is no memory. */
@@ -103,6 +126,18 @@ void tide__snapshot_deinit(struct snapshot *snapshot);
 /* Adds the first `count` records to a view, which borrows them. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__snapshot_fill(const struct snapshot *snapshot, size_t count,
                                                     uint32_t shard, struct tide_logs_view *view);
+
+/* ---- flushed.c ---- */
+
+/* Keeps the newest of the first `sealed` records of a head, and the tombstones after them, unless
+ * there is no memory. The applier calls it before it drops them. */
+void tide__flushed_keep(const struct log_head *head, size_t sealed);
+void tide__flushed_forget(const struct log_head *head);
+/* Adds the selected ones to a snapshot of their head. Since that was taken before, no push is
+ * missed, but one may be there twice. Errors: TIDE_ERR_NO_MEMORY. Threads: any. */
+TIDE_CHECK_RESULT enum tide_err tide__flushed_take(const struct log_head *head,
+                                                   const struct tide_logs_select *select,
+                                                   struct snapshot *snapshot);
 
 /* ---- checkpoint.c: the operations of tide_signal with these names ---- */
 

@@ -29,6 +29,8 @@ static void logs_close(void *context)
     tide_open_blocks_free(logs->blocks);
     tide_logs_decoder_free(logs->decoder);
     pthread_mutex_destroy(&logs->decoder_lock);
+    tide_mem_free(logs->flushed.records); /* They have gone with their heads. */
+    pthread_mutex_destroy(&logs->flushed.lock);
     tide_mem_free(logs);
 }
 
@@ -41,6 +43,7 @@ static enum tide_err logs_open(struct tide_ingester *ingester,
     if (logs == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&logs->decoder_lock, NULL);
+    pthread_mutex_init(&logs->flushed.lock, NULL);
     atomic_init(&logs->ready.ingester, ingester);
     logs->source = tide_logs_ingester_source_when_ready(&logs->ready);
     logs->decoder = tide_logs_decoder_new();
@@ -214,6 +217,7 @@ static enum tide_err delete_step(void *context, const struct tide_deletion *dele
     struct log_head *head = context;
     struct record *record;
 
+    tide__flushed_forget(head); /* A tail must not show deleted lines. */
     if (!deletion->items || head->count == 0)
         return TIDE_OK;
     record = tide__record_of_tombstone(deletion->tombstone);
@@ -289,8 +293,12 @@ static enum tide_err flush_commit(void *context, const struct tide_flush_commit 
 {
     struct log_head *head = context;
     const uint64_t lines = head->lines;
+    size_t sealed = 0;
 
     (void)commit;
+    while (sealed < head->count && is_sealed(head->records[sealed], &head->deferred_sequence))
+        sealed++;
+    tide__flushed_keep(head, sealed);
     tide__log_head_drop(head, is_sealed, &head->deferred_sequence);
     atomic_fetch_add_explicit(&head->logs->flushed_lines, lines - head->lines,
                               memory_order_relaxed);

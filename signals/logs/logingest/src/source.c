@@ -69,7 +69,9 @@ static enum tide_err fill(struct read *read, struct tide_logs_view *view)
 
         if (head != NULL)
             err = tide__snapshot_take(head, &read->select, snapshot);
-        if (snapshot->count == 0)
+        if (head != NULL && err == TIDE_OK && read->select.received_from_ms > 0)
+            err = tide__flushed_take(head, &read->select, snapshot);
+        if (err != TIDE_OK || snapshot->count == 0)
             continue;
         err = tide__snapshot_fill(snapshot, snapshot->count, tide_pinned_shard(pinned, i), view);
         add_selectors(read, tide_pinned_shard(pinned, i), view);

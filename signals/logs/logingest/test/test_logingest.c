@@ -217,11 +217,14 @@ static enum tide_err count_lines(void *context, const struct tide_logs_batch *ba
     return TIDE_OK;
 }
 
-static void expect_model(void)
+/* Expects the lines from `first` on. */
+static void expect_lines(int64_t received_from_ms, unsigned first)
 {
     const struct tide_logs_source *source = tide_logs_ingester_source(store.ingester);
-    const struct tide_logs_select select = {
-        .tenant = TIDE_SLICE("a"), .end_ns = INT64_MAX, .hints = TIDE_LOGS_HINTS_NONE};
+    const struct tide_logs_select select = {.tenant = TIDE_SLICE("a"),
+                                            .end_ns = INT64_MAX,
+                                            .received_from_ms = received_from_ms,
+                                            .hints = TIDE_LOGS_HINTS_NONE};
     unsigned counts[LINES_MAX] = {0};
     struct tide_logs_scan scan;
     struct tide_logs_part part;
@@ -236,8 +239,13 @@ static void expect_model(void)
     scan.scratch_free(scratch);
     scan.close(scan.state);
     for (unsigned n = 0; n < store.count; n++)
-        if (counts[n] != store.lines[n].is_stored)
+        if (counts[n] != (n >= first && store.lines[n].is_stored))
             fail_msg("line %u is there %u times", n, counts[n]);
+}
+
+static void expect_model(void)
+{
+    expect_lines(0, 0);
 }
 
 static struct logs *logs_state(void)
@@ -323,6 +331,49 @@ static void test_logingest__keeps_what_arrives_during_a_flush(void **state)
     flush();
     assert_int_equal(logs_state()->head_lines, 0);
     expect_model();
+}
+
+static void test_logingest__shows_flushed_pushes_to_a_tail(void **state)
+{
+    int64_t from_ms;
+
+    (void)state;
+    push(store.now_ms - DAY_MS, 8);
+    for (from_ms = tide_clock_wall_ms() + 1; tide_clock_wall_ms() < from_ms;)
+        tide_clock_sleep_ms(1);
+    store.now_ms = from_ms;
+    push(store.now_ms - DAY_MS, 16);
+    delete_lines(1, false, true, 0);
+    push(store.now_ms + 60000, 8); /* These are found in the block, too. */
+    flush();
+    push(store.now_ms - DAY_MS, 8);
+    expect_lines(from_ms, 8);
+    flush();
+    expect_lines(from_ms, 8);
+    expect_model();
+
+    delete_lines(2, false, false, 0);
+    assert_int_equal(logs_state()->flushed.bytes, 0);
+}
+
+static void test_logingest__keeps_few_flushed_pushes(void **state)
+{
+    static struct record *records[4000];
+    struct record record = {.refs = 1, .len = 7u << 10, .received_ms = INT64_MAX};
+    const struct log_head head = {.logs = logs_state(), .records = records, .count = 4000};
+    const struct flushed *flushed = &head.logs->flushed;
+
+    (void)state;
+    for (size_t i = 0; i < head.count; i++)
+        records[i] = &record;
+    for (size_t i = 1; i < 12; i++) {
+        tide__flushed_keep(&head, head.count);
+        assert_int_equal(flushed->bytes, (i < 8 ? i : 8) * (2u << 20));
+    }
+    tide__flushed_forget(&head);
+    record.received_ms = store.now_ms - 60000;
+    tide__flushed_keep(&head, head.count);
+    assert_int_equal(record.refs, 1);
 }
 
 static void test_logingest__is_flushed_by_size(void **state)
@@ -473,6 +524,9 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_logingest__keeps_what_arrives_during_a_flush, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(test_logingest__shows_flushed_pushes_to_a_tail, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(test_logingest__keeps_few_flushed_pushes, setup, teardown),
         cmocka_unit_test_setup_teardown(test_logingest__is_flushed_by_size, setup, teardown),
         cmocka_unit_test_setup_teardown(test_logingest__takes_only_its_share, setup, teardown),
         cmocka_unit_test_setup_teardown(test_logingest__a_full_shard_does_not_keep_others_out,

@@ -1,0 +1,107 @@
+/* Keeps the newest pushes of a flush for live tail, which may not have seen them yet: blocks do not
+ * know when an entry arrived. This is local to a node, and in no digest or checkpoint. */
+#include "logingest_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+
+/* Twice the longest pause between two polls. Expired pushes are freed by the next flush. */
+#define KEEP_MS 10000
+#define BYTES_MAX ((size_t)16 << 20)
+/* Of one flush, so that a busy head does not displace all others. */
+#define FLUSH_BYTES_MAX (BYTES_MAX / 8)
+
+struct flushed_record {
+    const struct log_head *head; /* Only compared. */
+    struct record *record;
+};
+
+/* So there are at most 16,384 records for a poll to go through. */
+static size_t cost(const struct record *record)
+{
+    return record->len + 1024;
+}
+
+/* Removes the records of a head, which may be NULL, and the first ones while they have expired or
+ * take too much. So a tombstone never goes before the pushes that it applies to. */
+static void prune_locked(struct flushed *flushed, const struct log_head *head)
+{
+    const int64_t oldest_ms = tide_clock_wall_ms() - KEEP_MS;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < flushed->count; i++) {
+        const struct flushed_record item = flushed->records[i];
+
+        if (item.head != head &&
+            (kept > 0 || (item.record->received_ms >= oldest_ms && flushed->bytes <= BYTES_MAX))) {
+            flushed->records[kept++] = item;
+            continue;
+        }
+        flushed->bytes -= cost(item.record);
+        tide__record_unref(item.record);
+    }
+    flushed->count = kept;
+}
+
+void tide__flushed_keep(const struct log_head *head, size_t sealed)
+{
+    struct flushed *flushed = &head->logs->flushed;
+    const int64_t oldest_ms = tide_clock_wall_ms() - KEEP_MS;
+    size_t first = sealed;
+
+    for (size_t bytes = 0; first > 0 && bytes < FLUSH_BYTES_MAX; first--) {
+        const struct record *record = head->records[first - 1];
+
+        if (record->kind == RECORD_PUSH && record->received_ms < oldest_ms)
+            break;
+        bytes += cost(record);
+    }
+    if (first == sealed)
+        return;
+    pthread_mutex_lock(&flushed->lock);
+    if (tide_mem_grow((void **)&flushed->records, &flushed->capacity,
+                      flushed->count + head->count - first, sizeof(*flushed->records)) == TIDE_OK) {
+        for (size_t i = first; i < head->count; i++) {
+            struct record *record = head->records[i];
+
+            if (i >= sealed && record->kind == RECORD_PUSH)
+                continue;
+            flushed->records[flushed->count++] =
+                (struct flushed_record){head, tide__record_ref(record)};
+            flushed->bytes += cost(record);
+        }
+    }
+    prune_locked(flushed, NULL);
+    pthread_mutex_unlock(&flushed->lock);
+}
+
+void tide__flushed_forget(const struct log_head *head)
+{
+    struct flushed *flushed = &head->logs->flushed;
+
+    pthread_mutex_lock(&flushed->lock);
+    prune_locked(flushed, head);
+    pthread_mutex_unlock(&flushed->lock);
+}
+
+enum tide_err tide__flushed_take(const struct log_head *head, const struct tide_logs_select *select,
+                                 struct snapshot *snapshot)
+{
+    struct flushed *flushed = &head->logs->flushed;
+    size_t capacity = snapshot->count;
+    enum tide_err err = TIDE_OK;
+
+    pthread_mutex_lock(&flushed->lock);
+    for (size_t i = 0; err == TIDE_OK && i < flushed->count; i++) {
+        const struct flushed_record item = flushed->records[i];
+
+        if (item.head != head || !tide__record_is_selected(item.record, select))
+            continue;
+        err = tide_mem_grow((void **)&snapshot->records, &capacity, snapshot->count + 1,
+                            sizeof(struct record *));
+        if (err == TIDE_OK)
+            snapshot->records[snapshot->count++] = tide__record_ref(item.record);
+    }
+    pthread_mutex_unlock(&flushed->lock);
+    return err;
+}
