@@ -10,7 +10,8 @@ struct evaluation {
     struct tide__query *query;
     /* Each step is this much later than PromQL, which counts milliseconds, has it. */
     int64_t shift_ns;
-    bool drops_empty_labels; /* Metrics have no such labels. */
+    /* Metrics have no such labels, so some operators of PromQL drop them and others do not. */
+    bool drops_empty_labels;
 };
 
 /* ---- Leaves ---- */
@@ -243,7 +244,10 @@ enum tide_err tide__metric_query(struct tide__query *query, const struct tide_lo
                                  const struct tide_logs_params *params,
                                  struct tide_engine_result **out)
 {
-    struct evaluation evaluation = {.query = query, .shift_ns = params->start_ns % TIDE_NS_PER_MS};
+    struct tide__leaf leaf;
+    struct evaluation evaluation = {.query = query,
+                                    .shift_ns = params->start_ns % TIDE_NS_PER_MS,
+                                    .drops_empty_labels = !tide__leaf_of(expr, &leaf)};
     struct tide_engine_params promql = {.instant = params->instant,
                                         .start_ms = tide_logs_ms(params->start_ns),
                                         .no_cache = params->no_cache};

@@ -13,12 +13,13 @@
  * for so long, but only a limited number of them. */
 #define REMEMBER_MS 60000
 #define REMEMBERED_MAX 50000u
-/* A tail with more entries in one round cannot keep up. Their identities take 40 MB. */
+/* A tail with more entries in one round cannot keep up. Their identities take 44 MB. */
 #define ROUND_ENTRIES_MAX 500000u
 
 struct seen {
     struct tide_map_node node; /* The key is the identity. */
     int64_t expiry_ms;
+    int64_t time_ms;
     uint32_t round; /* The last one that had the entry. */
     uint32_t poll;  /* The one that has added it. */
 };
@@ -115,7 +116,7 @@ static enum tide_err see(struct tide_logs_tail *tail, struct tide__result *resul
     if (seen == NULL)
         return TIDE_ERR_NO_MEMORY;
     tide_map_touch(&tail->seen, &seen->node);
-    /* Blocks return an entry until its timestamp has passed. */
+    seen->time_ms = time_ms;
     seen->expiry_ms = (time_ms > now_ms ? time_ms : now_ms) + REMEMBER_MS;
     seen->round = tail->round;
     if (is_new)
@@ -191,7 +192,9 @@ static void end_round(struct tide_logs_tail *tail)
         if (seen->round == tail->round ||
             (seen->expiry_ms > tail->round_clock_ms && tail->seen.count <= REMEMBERED_MAX))
             break;
-        forget(tail, seen);
+        /* Blocks return an entry until its timestamp has passed. */
+        if (seen->time_ms < tail->round_clock_ms - OVERLAP_MS)
+            forget(tail, seen);
     }
     tail->next = first_page(tail, tail->round_clock_ms);
     tail->round_clock_ms = 0;

@@ -459,6 +459,15 @@ static void test_metric_query__has_the_operators_of_logql(void **state)
     expect_error(params_of("rate(" ALL "[290y] offset 290y)"), TIDE_ERR_INVALID, "out of range");
 }
 
+static void test_metric_query__matches_series_with_empty_labels(void **state)
+{
+#define BY_E "(e) (count_over_time({app=\"a\"} | logfmt e [30s]))"
+    (void)state;
+    add_few();
+    expect("sum by " BY_E, "{e=\"\"} 1 2 _;");
+    expect("sum by " BY_E " / avg by " BY_E " > bool 0", "{} 1 1 _;");
+}
+
 static void test_logql_function__is_an_instant_vector_in_promql(void **state)
 {
     static const char *const cases[][2] = {
@@ -715,6 +724,29 @@ static void test_tail__delivers_late_entries_and_bursts_once(void **state)
     tide_logs_tail_free(tail);
 }
 
+/* Six tenants make more entries than a tail remembers otherwise. */
+static void test_tail__remembers_entries_until_their_time_has_passed(void **state)
+{
+    static uint8_t delivered[FAKE_ENTRIES_MAX];
+    struct tide_logs_params params = params_of(ALL);
+    struct tide_logs_tail *tail;
+
+    (void)state;
+    params.tenant = TIDE_SLICE("t|u|v|w|x|y");
+    assert_int_equal(tide_logs_tail_new(engine, &params, &tail, NULL), TIDE_OK);
+    assert_int_equal(drain(tail, delivered), 0);
+    for (int i = 0; i < 8400; i++)
+        fake_add(&fake, 0, INT64_MAX / 2 + i, "%d", i);
+    assert_int_equal(drain(tail, delivered), 6 * 8400);
+    fake.count = 0; /* A head no longer returns them, */
+    assert_int_equal(drain(tail, delivered), 0);
+    fake.count = 100; /* but a block does. */
+    for (size_t i = 0; i < fake.count; i++)
+        fake.entries[i].received_ms = INT64_MAX;
+    assert_int_equal(drain(tail, delivered), 0);
+    tide_logs_tail_free(tail);
+}
+
 /* ---- Failures ---- */
 
 static enum tide_err run_kind(size_t kind, struct tide_logs_result **out)
@@ -782,6 +814,7 @@ int main(void)
         TEST(test_log_query__stops_when_its_entries_are_certain),
         TEST(test_range_aggregation__agrees_with_a_plain_evaluator),
         TEST(test_metric_query__has_the_operators_of_logql),
+        TEST(test_metric_query__matches_series_with_empty_labels),
         TEST(test_logql_function__is_an_instant_vector_in_promql),
         TEST(test_job__returns_nothing_of_a_missing_shard),
         TEST(test_query__keeps_to_its_limits),
@@ -789,6 +822,7 @@ int main(void)
         TEST(test_indexes__give_labels_volumes_and_plans),
         TEST(test_federation__labels_the_streams_of_each_tenant),
         TEST(test_tail__delivers_late_entries_and_bursts_once),
+        TEST(test_tail__remembers_entries_until_their_time_has_passed),
         TEST(test_query__survives_each_failed_allocation),
     };
 
