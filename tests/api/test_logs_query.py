@@ -207,6 +207,17 @@ class LiveTail(Shared):
             lines += tail.lines_until("last")
         self.assertEqual([line for line in lines if not line.startswith("old")], ["late"] + [line for _, line in burst] + ["last"])
 
+    def test_late_lines_that_are_flushed_between_two_polls(self):
+        with Tail(self.tide, '{app="flushed"}', delay_for=1) as tail:
+            self.push("flushed", [(T0, "late")])
+            self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+            self.push("flushed", [(time.time_ns(), "last")])
+            self.assertEqual(tail.lines_until("last"), ["late", "last"])
+
+    def test_the_range_is_limited_whatever_its_end(self):
+        with Tail(self.tide, '{app="x"}', {"X-Scope-OrgID": "small"}, start=1, end=2) as tail:
+            self.assertIn("max_total_query_length", tail.error)
+
     def test_control_frames(self):
         with Tail(self.tide, '{app="none"}') as tail:
             tail.send(TEXT, b"ignored")

@@ -60,6 +60,8 @@ static enum tide_err count_tail(struct call *call, struct tail *tail)
 
 static enum tide_err tail_init(struct call *call, struct tail *tail)
 {
+    /* Before the default start is set, which may be as long ago as the limit allows. */
+    const int64_t now_ms = tide_clock_wall_ms();
     struct tide_logs_params params;
     enum tide_err err = tide__loki_params(call, &params);
 
@@ -79,8 +81,8 @@ static enum tide_err tail_init(struct call *call, struct tail *tail)
         err = tide__loki_entry_limit(call, "limit", &params);
     if (err == TIDE_OK)
         err = tide__loki_admit(call, &params, true);
-    if (err == TIDE_OK)
-        err = tide__range_check(call, tide_logs_ms(params.end_ns - params.start_ns));
+    if (err == TIDE_OK) /* A tail ignores `end`. */
+        err = tide__range_check(call, now_ms - tide_logs_ms(params.start_ns));
     if (err == TIDE_OK)
         err = count_tail(call, tail);
     if (err == TIDE_OK)
