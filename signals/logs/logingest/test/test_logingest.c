@@ -333,6 +333,30 @@ static void test_logingest__keeps_what_arrives_during_a_flush(void **state)
     expect_model();
 }
 
+/* Flushed pushes are kept for ten seconds after their arrival, and a slow machine takes longer. So
+ * this push gets a later arrival, once its real one is checked. */
+static void push_fresh(int64_t time_ms, unsigned count)
+{
+    struct shard_state *shard;
+    struct log_head *logs;
+    struct record *last;
+    struct head *head;
+    int64_t received_ms;
+
+    push(time_ms, count);
+    shard = tide__shard_state(store.ingester->shards[0]);
+    head = tide__state_head_use(shard, TIDE_SIGNAL_LOGS, TIDE_SLICE("a"));
+    logs = head->data;
+    pthread_mutex_lock(&logs->lock);
+    last = logs->records[logs->count - 1];
+    received_ms = last->received_ms;
+    last->received_ms += DAY_MS;
+    pthread_mutex_unlock(&logs->lock);
+    tide__state_head_unref(head);
+    tide__state_unref(shard);
+    assert_in_range(received_ms, store.now_ms, tide_clock_wall_ms());
+}
+
 static void test_logingest__shows_flushed_pushes_to_a_tail(void **state)
 {
     int64_t from_ms;
@@ -342,11 +366,11 @@ static void test_logingest__shows_flushed_pushes_to_a_tail(void **state)
     for (from_ms = tide_clock_wall_ms() + 1; tide_clock_wall_ms() < from_ms;)
         tide_clock_sleep_ms(1);
     store.now_ms = from_ms;
-    push(store.now_ms - DAY_MS, 16);
+    push_fresh(store.now_ms - DAY_MS, 16);
     delete_lines(1, false, true, 0);
-    push(store.now_ms + 60000, 8); /* These are found in the block, too. */
+    push_fresh(store.now_ms + 60000, 8); /* These are found in the block, too. */
     flush();
-    push(store.now_ms - DAY_MS, 8);
+    push_fresh(store.now_ms - DAY_MS, 8);
     expect_lines(from_ms, 8);
     flush();
     expect_lines(from_ms, 8);
