@@ -9,6 +9,10 @@ from tidemark import Tidemark
 from waiting import wait_until
 
 
+def head_lines(node):
+    return node.metrics()["tide_logs_head_lines"]
+
+
 def log_bytes(node):
     return sum(map(os.path.getsize, glob.glob(node.data_dir + "/blocks/*/*/*.1.block")))
 
@@ -33,7 +37,8 @@ class Replicated(Lifecycle, unittest.TestCase):
                 node.launch().wait_for("/-/ready")
             new = cluster.add("a4", "all").launch().wait_for("/-/ready")
             cluster.cli("drain", str(cluster.number_of(third)))
-            wait_until(lambda: new.metrics()["tide_logs_head_lines"] == 10, cluster.status)
+            # A push that was repeated after an election may be in the heads twice.
+            wait_until(lambda: head_lines(new) == head_lines(first) >= 10, cluster.status)
             wait_until(lambda: log_bytes(new) >= listed, lambda: (log_bytes(new), listed))
             cluster.wait_settled()
             cluster.compare_digests()
