@@ -6,6 +6,7 @@ import unittest
 
 import logs
 from cluster import Cluster
+from log_lifecycle import answered
 from logs import S
 from tidemark import Tidemark, v1_series
 
@@ -49,7 +50,7 @@ class LogQueries(unittest.TestCase):
 
     def push(self, tenant, pushed):
         for node in self.writers:
-            reply = logs.push(node, pushed, tenant=tenant)
+            reply = answered(lambda: logs.push(node, pushed, tenant=tenant))
             self.assertEqual(reply.status, 204, reply)
 
     def ask(self, tenant, path, **params):
@@ -99,8 +100,9 @@ class LogQueries(unittest.TestCase):
             return [sum(node.metrics()["tide_logs_query_cache_hit_panes_total"] for node in nodes)
                     for nodes in ([self.alone], self.cluster.ingesters)]
 
+        requests = v1_series({"__name__": "requests", "app": "1"}, [((END - 150) * 1000, 8.0)])
         for node in self.writers:
-            self.assertEqual(node.write(v1_series({"__name__": "requests", "app": "1"}, [((END - 150) * 1000, 8.0)]), tenant="join").status, 204)
+            self.assertEqual(answered(lambda: node.write(requests, tenant="join")).status, 204)
         before = reused()
         for errors in (1, 2, 3):
             self.push("join", [({"app": "1"}, [((START + 100 * errors) * S, "error")])])
