@@ -6,7 +6,7 @@ import unittest
 
 import logs
 from cluster import Cluster
-from log_lifecycle import answered
+from log_lifecycle import answered, block_status
 from logs import S
 from tidemark import Tidemark, v1_series
 
@@ -71,9 +71,9 @@ class LogQueries(unittest.TestCase):
 
     def compact(self):
         for node in self.writers:
-            reply = node.request("POST", "/api/v1/admin/compact?wait=true")
+            reply = answered(lambda: node.request("POST", "/api/v1/admin/compact?wait=true"))
             self.assertEqual(reply.status, 204, reply)
-            self.assertGreater(node.get("/api/v1/admin/blocks").json()["data"]["blocks"], 0)
+            self.assertGreater(block_status(node)["blocks"], 0)
 
     def test_results_are_those_of_one_process_in_memory_and_in_blocks(self):
         self.push("a", streams(1))

@@ -4,7 +4,7 @@ import os
 import unittest
 
 from cluster import Cluster
-from log_lifecycle import Lifecycle, entries, send, stored
+from log_lifecycle import Lifecycle, block_status, entries, send, stored
 from tidemark import Tidemark
 from waiting import wait_until
 
@@ -31,7 +31,7 @@ class Replicated(Lifecycle, unittest.TestCase):
 
             # After a restart the Raft logs are cut, so the new node gets the heads from checkpoints, and the blocks by repair.
             send(first, {"g": entries(0, 5), "h": entries(0, 5)})
-            expected, listed = stored(first), first.get("/api/v1/admin/blocks").json()["data"]["logBytes"]
+            expected, listed = stored(first), block_status(first)["logBytes"]
             for node in (first, second):
                 self.assertEqual(node.stop(), 0)
                 node.launch().wait_for("/-/ready")

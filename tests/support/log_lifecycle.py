@@ -47,6 +47,15 @@ def admin(tide, call):
     assert reply.status // 100 == 2, reply
 
 
+def block_status(tide):
+    """Returns the sums of the blocks of all shards. A response leaves out those that are electing a leader."""
+    def complete():
+        status = answered(lambda: tide.get("/api/v1/admin/blocks")).json()["data"]
+        return status["unreachableShards"] == 0 and status
+
+    return wait_until(complete, tide.log)
+
+
 class Lifecycle:
     """A part of a unittest.TestCase."""
 
@@ -80,6 +89,6 @@ class Lifecycle:
         self.assertEqual(stored(other), expected)
 
         admin(tide, "compact?wait=true")
-        status = tide.get("/api/v1/admin/blocks").json()["data"]
+        status = block_status(tide)
         self.assertEqual((status["deletions"], status["samples"]), (0, 1))
         self.assertEqual(stored(tide), expected)
