@@ -27,9 +27,10 @@ NOT_RUN = {
     r"(python3 )?bench/|tidemark bench (load|.* --(overload|history)) ": "is a benchmark that needs a quiet machine for minutes",
     r"tidemark capacity .* --profile ": "needs a profile that was measured on a quiet machine; tests/api/test_capacity.py has one",
     r"helm |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; helm/test.sh tests the chart",
-    r"mimirtool |exporters:|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",
+    r"mimirtool |lokitool |apiVersion: 1|exporters:|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",
     r"loki\.write |pipeline:|sinks:|output\.elasticsearch:": "belongs to a sender of logs that Debian 12 does not have",
     r"module\(load=": "is rsyslog's, which tests/api/test_log_senders.py runs with it",
+    r"tidemark logs --follow |curl -NG ": "never ends; tests/api/test_logs_query.py tests live tail",
     r"curl .*&token=": "has the token of an imaginary cluster",
 }
 # These commands would take minutes. The options are appended.
@@ -56,6 +57,7 @@ rules:
     labels: {severity: page}
     annotations: {summary: "{{ $labels.instance }} is down"}
 """
+LOG_RULES = re.search(r"```yaml\n(groups:.*?)```", (ROOT / "docs/logs/rules.md").read_text(encoding="utf-8"), re.S)[1]
 PROMETHEUS = """global: {scrape_interval: 200ms}
 scrape_configs: [{job_name: self, static_configs: [{targets: ["localhost:9090"]}]}]
 remote_write: [{url: "http://localhost:9009/api/v1/write", queue_config: {batch_send_deadline: 100ms}}]
@@ -68,6 +70,10 @@ FILES = {
     "group.yml": GROUP,
     "rules.yml": "groups:\n  - " + textwrap.indent(GROUP, "    ").lstrip(),
     "with-rules.yml": "ruler: {rule_files: [example.yml]}\n",
+    "with-log-rules.yml": "ruler: {logql_rule_files: [example.yml]}\n",
+    "log-group.yml": """{name: errors, rules: [{alert: Errors, expr: 'rate({env="prod"} |= "error" [5m]) > 1'}]}\n""",
+    "logs.yml": LOG_RULES,
+    "/etc/tidemark/log-rules/logs.yml": LOG_RULES,
     "keys.json": json.dumps({"keys": [{"kty": "OKP", "crv": "Ed25519", "x": "WGZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmZmY"}]}),
     "/etc/tidemark/web.yaml": "{}\n",
     "/etc/tidemark/password": "secret\n",
@@ -174,6 +180,8 @@ class OnMachines(unittest.TestCase):
                 # The chart passes its value `config` on to Tidemark.
                 self.site.write("example.yml", textwrap.dedent(example.text.partition("\n")[2]) if keys == {"config"} else example.text)
                 check = next((command for known, command in YAML_CHECKS.items() if keys & set(known.split())), None)
+                if example.text == LOG_RULES:
+                    check = "tidemark check-config with-log-rules.yml"
                 self.site["spare"].run(check or "tidemark check-config example.yml")
                 if check is None:
                     self.try_server("tidemark run --config.file example.yml")
