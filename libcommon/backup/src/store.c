@@ -195,7 +195,7 @@ static enum tide_err store_add(void *context, const struct tide_backup_upload *u
 {
     struct store *store = context;
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_block_entry entry;
+    struct tide_block_entry entry = {.shard = 0};
     struct tide_block_name name;
     enum tide_err err;
 
