@@ -60,6 +60,7 @@ class VictoriaLogs(Tidemark):
         return [self.program, "-storageDataPath", self.data_dir, "-httpListenAddr", "%s:%d" % (self.host, self.port), "-search.maxQueryDuration", "10m"]
 
     def stored_bytes(self):
+        self.stop()  # Small parts stay in memory until then.
         return sum(path.stat().st_size for path in pathlib.Path(self.data_dir).rglob("*") if path.is_file())
 
     def count(self, _, query, start_s):
@@ -108,7 +109,7 @@ def write(store, requests):
     used = -1
     while store.cpu_seconds() - used > 0.05:
         used = store.cpu_seconds()
-        time.sleep(6)  # VictoriaLogs writes its parts to disk every five seconds.
+        time.sleep(6)  # VictoriaLogs has background work every few seconds.
 
 
 def measure(store, requests, entries, queries, start_s):
@@ -117,15 +118,14 @@ def measure(store, requests, entries, queries, start_s):
         before = store.cpu_seconds()
         write(store, requests)
         report = {"store": store.name, "cpu_s_per_gb": round((store.cpu_seconds() - before) * 1e9 / sum(len(e[2]) for e in entries), 1),
-                  "bytes_per_line": round(store.stored_bytes() / len(entries), 1), "memory_mib": memory_peak_bytes(store) >> 20,
-                  "query_cpu_ms": {}, "lines": {}}
+                  "memory_mib": memory_peak_bytes(store) >> 20, "query_cpu_ms": {}, "lines": {}}
         for name, *texts in queries:
             before, runs = store.cpu_seconds(), 0
             while runs < 50 and store.cpu_seconds() - before < 1:  # The kernel counts CPU time in steps of 10 ms.
                 report["lines"][name] = store.count(*texts, start_s)
                 runs += 1
             report["query_cpu_ms"][name] = round((store.cpu_seconds() - before) * 1000 / runs, 1)
-        return report
+        return {**report, "bytes_per_line": round(store.stored_bytes() / len(entries), 1)}
     finally:
         store.close()
 
