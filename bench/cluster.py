@@ -117,7 +117,7 @@ def main():
     parser.add_argument("--restart-scrapes", type=int, default=15)
     parser.add_argument("--gigabytes", type=float, default=5, help="size of the blocks of the node that is replaced (default: %(default)s)")
     parser.add_argument("--paced-seconds", type=float, default=30, help="of the steady stream before it is replaced")
-    parser.add_argument("--fortnights", type=int, default=26, help="that are on disk before the last one is merged (default: %(default)s)")
+    parser.add_argument("--block-ranges", type=int, default=26, help="that are on disk before the last one is merged (default: %(default)s)")
     parser.add_argument("--weeks-series", type=int, default=2000, help="series with old samples, one a minute (default: %(default)s)")
     parser.add_argument("--parts-series", type=int, default=1_000_000, help="series of queries in parts (default: %(default)s)")
     parser.add_argument("--only", action="append",

@@ -128,7 +128,7 @@ def measure_replace(options, new_cluster):
 
 def measure_disk(options, new_cluster):
     """Compares the disk space of three ingesters with that of one process that has the same samples: at rest, at most while several
-    fortnights are written and merged at once, and at most while another one is written and merged day by day."""
+    block ranges are written and merged at once, and at most while another one is written and merged day by day."""
     end_s = int(time.time()) // (14 * DAY_S) * 14 * DAY_S - 14 * DAY_S
     series = max(1, options.weeks_series // 10)  # A year of them.
     rest, most, importing = {}, {}, {}
@@ -140,7 +140,7 @@ def measure_disk(options, new_cluster):
                 return sum(map(disk_bytes, nodes))
 
             with During(used) as using:
-                fill(options, writer, LARGE, series, 14 * options.fortnights, end_s)
+                fill(options, writer, LARGE, series, 14 * options.block_ranges, end_s)
                 merge(reader)
             importing[name] = max(using.results)
             tidy(nodes, reader)

@@ -249,7 +249,7 @@ static void test_policy__writes_what_comes_in_time_twice(void **state)
 }
 
 /* Some samples are three weeks late, always. */
-static void test_policy__cuts_what_is_of_several_fortnights(void **state)
+static void test_policy__cuts_what_is_of_several_block_ranges(void **state)
 {
     struct store *s = store_new(9);
 
@@ -465,7 +465,7 @@ int main(void)
         cmocka_unit_test(test_policy__splits_before_it_merges),
         cmocka_unit_test(test_policy__leaves_what_is_alone),
         cmocka_unit_test(test_policy__writes_what_comes_in_time_twice),
-        cmocka_unit_test(test_policy__cuts_what_is_of_several_fortnights),
+        cmocka_unit_test(test_policy__cuts_what_is_of_several_block_ranges),
         cmocka_unit_test(test_policy__waits_for_late_blocks),
         cmocka_unit_test(test_policy__merges_many_small_ones_at_once),
         cmocka_unit_test(test_policy__bounds_what_late_samples_cost),

@@ -138,7 +138,7 @@ static void test_flush__samples_far_apart_share_slices(void **state)
 
 /* Otherwise merges would have to cut the blocks. One sample is millions of years older, and must
  * not make the search for block ranges long. */
-static void test_flush__large_blocks_end_with_a_fortnight(void **state)
+static void test_flush__large_blocks_end_with_a_block_range(void **state)
 {
     struct flush_store *a = *state;
     const int64_t end_ms = (flush_now_ms / TIDE_BLOCK_RANGE_MS - 1) * TIDE_BLOCK_RANGE_MS;
@@ -166,7 +166,7 @@ static void test_flush__large_blocks_end_with_a_fortnight(void **state)
 }
 
 /* Each series has a single chunk, which is still open. */
-static void test_flush__blocks_of_short_series_end_with_a_fortnight(void **state)
+static void test_flush__blocks_of_short_series_end_with_a_block_range(void **state)
 {
     struct flush_store *a = *state;
     const int64_t end_ms = (flush_now_ms / TIDE_BLOCK_RANGE_MS - 1) * TIDE_BLOCK_RANGE_MS;
@@ -902,9 +902,9 @@ int main(void)
                                         flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__samples_far_apart_share_slices, flush_setup,
                                         flush_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__large_blocks_end_with_a_fortnight, flush_setup,
-                                        flush_teardown),
-        cmocka_unit_test_setup_teardown(test_flush__blocks_of_short_series_end_with_a_fortnight,
+        cmocka_unit_test_setup_teardown(test_flush__large_blocks_end_with_a_block_range,
+                                        flush_setup, flush_teardown),
+        cmocka_unit_test_setup_teardown(test_flush__blocks_of_short_series_end_with_a_block_range,
                                         flush_setup, flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__a_store_has_one_owner, flush_setup,
                                         flush_teardown),

@@ -137,7 +137,7 @@ static int64_t ended_after(struct store *store, int first_series, int64_t at_ms,
     return before_ms;
 }
 
-static void test_flush_policy__a_backfill_with_churn_leaves_by_fortnights(void **state)
+static void test_flush_policy__a_backfill_with_churn_leaves_by_block_ranges(void **state)
 {
     struct store *store = &((struct flush_store *)*state)->store;
     const int64_t end_ms = (flush_now_ms / TIDE_BLOCK_RANGE_MS - 2) * TIDE_BLOCK_RANGE_MS;
@@ -315,7 +315,7 @@ int main(void)
         cmocka_unit_test(test_flush_policy__samples_that_vanish_change_nothing),
         cmocka_unit_test(test_flush_policy__the_next_backfill_is_awaited_again),
         cmocka_unit_test_setup_teardown(
-            test_flush_policy__a_backfill_with_churn_leaves_by_fortnights, flush_setup,
+            test_flush_policy__a_backfill_with_churn_leaves_by_block_ranges, flush_setup,
             flush_teardown),
         cmocka_unit_test(test_flush_policy__short_memory_takes_all_old_samples),
         cmocka_unit_test(test_flush_policy__series_are_evicted_when_new_series_are_refused),

@@ -86,7 +86,7 @@ class Blocks(unittest.TestCase):
         self.assertEqual(self.flush_and_count("h"), 70)
         self.assertEqual(self.value("histogram_sum(sum_over_time(h[60h]))"), 35)
 
-    def test_samples_of_very_many_fortnights_move_to_blocks(self):
+    def test_samples_of_very_many_block_ranges_move_to_blocks(self):
         """With a page for each, the page table would be too large, and the compactor would have a range for each."""
         count, step, value = 500000, 28 * 24 * HOUR, field_double(1, 1.0)
         samples = b"".join(field_bytes(2, value + field_varint(2, i * step)) for i in range(1 - count, 1))

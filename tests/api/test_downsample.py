@@ -14,7 +14,7 @@ from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_series
 from waiting import wait_until
 
 DAY = 86400000
-FORTNIGHT = 14 * DAY
+BLOCK_RANGE = 14 * DAY
 STEP = 60000 # Of scrapes.
 
 # Functions whose windows consist of whole rows.
@@ -56,8 +56,8 @@ def write_all(tide, start, end, tenant=None):
 class Downsample(unittest.TestCase):
     def setUp(self):
         now = int(time.time() * 1000)
-        self.first = (now // FORTNIGHT - 5) * FORTNIGHT + 9 * DAY # Five days of one fortnight, and the next whole.
-        self.end = (now // FORTNIGHT - 3) * FORTNIGHT
+        self.first = (now // BLOCK_RANGE - 5) * BLOCK_RANGE + 9 * DAY # Five days of one block range, and the next whole.
+        self.end = (now // BLOCK_RANGE - 3) * BLOCK_RANGE
 
     def start(self, config, **options):
         tide = Tidemark(config=config, **options)
@@ -184,7 +184,7 @@ class Downsample(unittest.TestCase):
         tide = self.start(on % ("0s", ""), env=clock.env)
         write_all(tide, self.first, self.end)
         self.compact(tide)
-        self.assertEqual(self.row_blocks(tide), [5, 5, 60, 60]) # Of two fortnights.
+        self.assertEqual(self.row_blocks(tide), [5, 5, 60, 60]) # Of two block ranges.
         files = tide.block_files()
         self.assertEqual(subprocess.run([PROGRAM, "block", "verify", *files], stdout=subprocess.DEVNULL).returncode, 0)
         told = subprocess.run([PROGRAM, "block", "inspect", "--json", *files], stdout=subprocess.PIPE, check=True).stdout

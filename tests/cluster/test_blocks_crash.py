@@ -16,7 +16,7 @@ from tidemark import PROGRAM, Tidemark, no_room_for_chunks, v1_series
 
 SECONDS = float(os.environ.get("BLOCKS_SECONDS", "25"))
 
-# The most blocks of a shard after all merges: some fortnights, and one with samples across their borders.
+# The most blocks of a shard after all merges: some block ranges, and one with samples across their borders.
 BLOCKS_MAX = 6
 # A kill waits until one of these files exists, which shows that a step is finished or half finished.
 MOMENTS = {"a block is being built": "archive/*", "a block is in the store": "blocks/*/*/*-0-*.block",

@@ -17,7 +17,7 @@ from steps import Load, Watcher
 SECONDS = float(os.environ.get("BLOCKS_SECONDS", "30"))
 
 SHARDS = 4
-# The most blocks of a shard after all merges: some fortnights, and one with samples across their borders.
+# The most blocks of a shard after all merges: some block ranges, and one with samples across their borders.
 BLOCKS_MAX = 6
 
 

@@ -22,7 +22,7 @@ from waiting import TIMEOUT_S, wait_until
 SECONDS = float(os.environ.get("OWN_DISKS_SECONDS", "15"))
 SHARDS = 4
 DISK_MIB = 256
-# The most blocks of a shard after all merges: some fortnights, and one with samples across their borders.
+# The most blocks of a shard after all merges: some block ranges, and one with samples across their borders.
 BLOCKS_MAX = 6
 
 

@@ -5,16 +5,16 @@ import re
 from tidemark import STALE_BITS, field_bytes, field_varint, histogram, snappy, v1_metadata, v1_series, v2_request
 
 MINUTE, HOUR, DAY = 60000, 3600000, 86400000
-FORTNIGHT = 14 * DAY
+BLOCK_RANGE = 14 * DAY
 OTHERS = {"__name__": "other"} # What is deleted beside the rest.
 
 
 class Data:
-    """Samples from the start of a completed fortnight until now."""
+    """Samples from the start of a completed block range until now."""
 
     def __init__(self, now):
         self.now = now
-        self.old = (now // FORTNIGHT - 2) * FORTNIGHT
+        self.old = (now // BLOCK_RANGE - 2) * BLOCK_RANGE
         self.ended = self.old + 3 * DAY
 
     def histograms(self, start, step, count):
