@@ -177,7 +177,7 @@ static enum tide_err flush_shard(struct flusher *flusher, struct flush_job m,
     tide_buf_deinit(&m.blocks);
     tide_metric_observe(&flush_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
     if (err == TIDE_OK)
-        tide_log(TIDE_LOG_INFO, "ingester", "flushed samples to blocks",
+        tide_log(TIDE_LOG_INFO, "ingester", "flushed heads to blocks",
                  "shard=%u blocks=%u seconds=%.3f signal=%s", shard->id, m.count,
                  (double)(tide_clock_mono_ns() - start_ns) / 1e9, signal->name);
     return err;
