@@ -5,8 +5,8 @@
  *
  * Level 1 has all formats of the first programs. Level 2 adds pushes with results of rules, pushes
  * that name their HA replicas, and shard settings with per-tenant series limits. Level 3 adds
- * pushes that replace results in blocks, and tombstones for these results. Level 4 adds logs: their
- * pushes, blocks, tombstones and retention.
+ * pushes that replace results in blocks, and tombstones for these results. Level 4 adds logs and
+ * traces: their pushes, blocks, tombstones and retention.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -26,6 +26,8 @@
 #define TIDE_FORMAT_SPANS 3u
 /* The level from which logs are stored. */
 #define TIDE_FORMAT_LOGS 4u
+/* The level from which traces are stored. */
+#define TIDE_FORMAT_TRACES 4u
 
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that
  * simulate the next version (format.c). */

@@ -1,0 +1,1 @@
+tide_library(tracemodel DEPS base labels signal)

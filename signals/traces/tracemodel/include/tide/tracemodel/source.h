@@ -1,0 +1,107 @@
+/* The interface through which queries read the traces of this process: heads and blocks. A trace is
+ * in one shard, but its spans may have arrived at any times. A source joins them, so a query always
+ * sees a trace as a whole, and once. */
+#ifndef TIDE_TRACEMODEL_SOURCE_H
+#define TIDE_TRACEMODEL_SOURCE_H
+
+#include "tide/signal/query_limits.h"
+#include "tide/tracemodel/span.h"
+
+/* Parts of a span that a query may do without. Ids, times, name, kind, status, resource and scope
+ * are always read. */
+enum tide_span_column {
+    TIDE_SPAN_COLUMN_ATTRIBUTES = 1,
+    TIDE_SPAN_COLUMN_EVENTS = 2,
+    TIDE_SPAN_COLUMN_LINKS = 4,
+    TIDE_SPAN_COLUMN_REST = 8, /* Status message, trace state, flags and dropped counts. */
+    TIDE_SPAN_COLUMNS_ALL = 15,
+};
+
+/* Conditions that all hold for one span. A zeroed one holds for every span. */
+struct tide_span_condition {
+    struct tide_slice service, name; /* Empty: any. */
+    int64_t duration_min_ns;         /* Inclusive. */
+    bool is_error;
+    /* For each of these, the span, its resource or scope, or one of its events or links has an
+     * attribute with the key. If its value is a string here, that attribute is this string, or is
+     * not a string. Other values say nothing. */
+    const struct tide_attribute *attributes;
+    size_t attribute_count;
+};
+
+/* What a query needs. A reader may use it to skip work, and may also ignore it: the query applies
+ * its filters to all traces that it gets. */
+struct tide_traces_hints {
+    unsigned columns; /* A set of tide_span_column. Those that were not read are empty. */
+    /* Each trace of the result has a span for each of these conditions. */
+    const struct tide_span_condition *conditions;
+    size_t condition_count;
+};
+
+/* Everything is borrowed until the read ends. */
+struct tide_traces_select {
+    struct tide_slice tenant;
+    const uint32_t *shards; /* NULL: all. */
+    size_t shard_count;
+    /* A trace is selected if one of its spans starts in this range. The start is inclusive, the end
+     * is not. A selected trace also has its spans outside of the range. */
+    int64_t start_ns, end_ns;
+    struct tide_traces_hints hints;
+    /* A trace with more spans, or with more bytes in its spans, is truncated. Both are above 0. */
+    size_t spans_per_trace_max, bytes_per_trace_max;
+    struct tide_query_limits *limits; /* May be NULL. */
+};
+
+/* A part of a scan that is read at once: some thousand spans. */
+struct tide_traces_part {
+    /* The first span of no trace of this part, or of a later one, starts after this time. So a
+     * search for the newest traces knows when to stop. */
+    int64_t bound_ns;
+    void *state;
+};
+
+/* The selected traces, roughly the newest first. Each is in exactly one part. Parts are found as
+ * they are requested, so a scan that ends early does not open all blocks. */
+struct tide_traces_scan {
+    void *state;
+    /* Gets the next part, or returns TIDE_END. Pass each part to `read`. Threads: one at a time. */
+    enum tide_err (*next)(void *state, struct tide_traces_part *out, struct tide_diag *diag);
+    /* Passes the traces of a part to sink, in any order, and releases the part. With a NULL sink it
+     * only does the latter. *scratch is NULL at first, and keeps the buffers of one thread between
+     * reads. Threads: several may read at once, and while another calls `next`. */
+    enum tide_err (*read)(void *state, struct tide_traces_part *part, void **scratch,
+                          tide_trace_sink sink, void *context, struct tide_diag *diag);
+    void (*scratch_free)(void *scratch); /* NULL is allowed. */
+    void (*close)(void *state);
+};
+
+struct tide_span_operation {
+    struct tide_slice service, name;
+    uint8_t kind; /* enum tide_span_kind */
+};
+
+/* Receives an operation, which is borrowed during the call. An error ends the read. */
+typedef enum tide_err (*tide_span_operation_sink)(void *context,
+                                                  const struct tide_span_operation *operation);
+
+/* Errors of all operations, with diag: those of tide_ingester_pin(), of tide_query_check() and
+ * tide_query_charge(), of the object store and of sinks; TIDE_ERR_CORRUPT; TIDE_ERR_UNAVAILABLE,
+ * the query must start again. Threads: any. */
+struct tide_traces_source {
+    void *context;
+    enum tide_err (*scan)(void *context, const struct tide_traces_select *select,
+                          struct tide_traces_scan *out, struct tide_diag *diag);
+    /* Passes the trace with an id to sink, if one of the selected shards has it. It ignores the
+     * times and conditions of the selection. */
+    enum tide_err (*lookup)(void *context, const struct tide_traces_select *select,
+                            struct tide_trace_id id, tide_trace_sink sink, void *sink_context,
+                            struct tide_diag *diag);
+    /* Passes the operations of a service, or of all services if `service` is empty. It decodes no
+     * spans. An operation may be passed several times, and may be from outside of the time range.
+     */
+    enum tide_err (*operations)(void *context, const struct tide_traces_select *select,
+                                struct tide_slice service, tide_span_operation_sink sink,
+                                void *sink_context, struct tide_diag *diag);
+};
+
+#endif

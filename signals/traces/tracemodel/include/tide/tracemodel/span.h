@@ -1,0 +1,118 @@
+/* Spans and traces, as in OpenTelemetry's trace.proto.
+ *
+ * Spans that are equal in all fields, and in their resource and scope, count once. Different spans
+ * with the same id are all kept, because Zipkin's clients and servers share one. Everything in
+ * these structs is borrowed, and all `attributes` are packed (attributes.h). Threads: any. */
+#ifndef TIDE_TRACEMODEL_SPAN_H
+#define TIDE_TRACEMODEL_SPAN_H
+
+#include "tide/base/hash.h"
+#include "tide/tracemodel/attributes.h"
+
+/* No tenant's limit on a span, with its resource and scope, can be higher. */
+#define TIDE_SPAN_BYTES_MAX ((size_t)4 << 20)
+
+/* The 16 bytes of an id as a big-endian number. An id of 64 bits has a `hi` of 0. Never all 0. */
+struct tide_trace_id {
+    uint64_t hi, lo;
+};
+
+static inline bool tide_trace_id_eq(struct tide_trace_id a, struct tide_trace_id b)
+{
+    return a.hi == b.hi && a.lo == b.lo;
+}
+
+/* Returns the key that decides the shard of a trace. Senders choose ids, so it is a hash, with the
+ * identity seed of the store. */
+uint32_t tide_trace_id_key(struct tide_trace_id id, uint64_t identity_seed);
+/* Reads 1 to 32 hexadecimal digits. Returns false for other text. */
+bool tide_trace_id_parse(struct tide_slice text, struct tide_trace_id *out);
+
+/* Both have the numbers of OTLP. */
+enum tide_span_kind {
+    TIDE_SPAN_KIND_UNSPECIFIED,
+    TIDE_SPAN_KIND_INTERNAL,
+    TIDE_SPAN_KIND_SERVER,
+    TIDE_SPAN_KIND_CLIENT,
+    TIDE_SPAN_KIND_PRODUCER,
+    TIDE_SPAN_KIND_CONSUMER,
+};
+
+enum tide_span_status {
+    TIDE_SPAN_STATUS_UNSET,
+    TIDE_SPAN_STATUS_OK,
+    TIDE_SPAN_STATUS_ERROR,
+};
+
+/* Spans often share a resource and a scope, but equal ones may also have different addresses. */
+struct tide_span_resource {
+    struct tide_slice attributes;
+    /* The string attribute service.name, or "unknown_service" if it is missing or empty. */
+    struct tide_slice service;
+    struct tide_slice schema_url;
+    uint32_t dropped_attributes;
+};
+
+struct tide_span_scope {
+    struct tide_slice name, version, attributes, schema_url;
+    uint32_t dropped_attributes;
+};
+
+/* Returns the value for tide_span_resource.service. */
+struct tide_slice tide_span_service(struct tide_slice resource_attributes);
+
+struct tide_span {
+    uint64_t id, parent_id; /* Big-endian numbers. A root has the parent 0. */
+    int64_t start_ns;       /* Since the Unix epoch; not negative. The timestamp of the span. */
+    int64_t duration_ns;    /* Not negative, and the end does not overflow. */
+    const struct tide_span_resource *resource; /* Never NULL. */
+    const struct tide_span_scope *scope;       /* Never NULL. */
+    struct tide_slice name;
+    struct tide_slice attributes;
+    struct tide_slice events; /* Packed by tide_span_event_pack(), one after the other. */
+    struct tide_slice links;  /* Packed by tide_span_link_pack(), one after the other. */
+    struct tide_slice status_message;
+    struct tide_slice trace_state;
+    uint32_t flags;
+    uint32_t dropped_attributes, dropped_events, dropped_links;
+    uint8_t kind;   /* enum tide_span_kind */
+    uint8_t status; /* enum tide_span_status */
+};
+
+struct tide_span_event {
+    int64_t time_ns; /* Since the Unix epoch; not negative. */
+    struct tide_slice name, attributes;
+    uint32_t dropped_attributes;
+};
+
+struct tide_span_link {
+    struct tide_trace_id trace_id; /* May be 0. */
+    uint64_t span_id;
+    struct tide_slice trace_state, attributes;
+    uint32_t flags, dropped_attributes;
+};
+
+/* The time of an event is packed relative to the start of its span, which compresses better. */
+void tide_span_event_pack(struct tide_buf *out, int64_t span_start_ns,
+                          const struct tide_span_event *event);
+void tide_span_link_pack(struct tide_buf *out, const struct tide_span_link *link);
+/* Both return false at the end, or if the bytes are invalid; the reader has then failed. */
+bool tide_span_event_next(struct tide_reader *events, int64_t span_start_ns,
+                          struct tide_span_event *out);
+bool tide_span_link_next(struct tide_reader *links, struct tide_span_link *out);
+
+/* Orders the spans of a trace by start, then by id, then by all other fields. Returns 0 exactly for
+ * duplicates. */
+int tide_span_compare(const struct tide_span *a, const struct tide_span *b);
+
+struct tide_trace {
+    struct tide_trace_id id;
+    const struct tide_span *spans; /* In the order of tide_span_compare(), without duplicates. */
+    size_t span_count;             /* Above 0. */
+    bool is_truncated;             /* More spans are stored than a limit allows to be read. */
+};
+
+/* Receives a trace, which is borrowed during the call. An error ends the read. */
+typedef enum tide_err (*tide_trace_sink)(void *context, const struct tide_trace *trace);
+
+#endif
