@@ -390,8 +390,10 @@ def rule_rename(system, model):
     if model.expressions:
         model.renames += 1
         load_rule(system, model)
-        if system.clustered:  # Its rulers read their files one after the other.
-            model.overlaps.append((max(model.data.results, default=0), system.now()))
+        # The group continues from its stored state, which is one evaluation behind its results if the ruler was killed between the two.
+        # The rulers of a cluster also read their files one after the other.
+        last = max(model.data.results, default=0)
+        model.overlaps.append((last - RULE_INTERVAL, system.now() if system.clustered else last))
 
 
 @operation(1)
