@@ -56,7 +56,7 @@ VMAGENT = """
 -remoteWrite.tlsCertFile=,,%(dir)s/grafana.pem -remoteWrite.tlsKeyFile=,,%(dir)s/grafana.key
 """
 KEY = b"0123456789abcdef0123456789abcdef"
-RIGHTS = ("read", "write", "rules", "admin")
+RIGHTS = ("read", "write", "rules", "dashboards", "admin")
 NOW = int(time.time())
 
 

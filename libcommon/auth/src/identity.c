@@ -117,6 +117,7 @@ bool tide__right_add(struct tide_slice name, uint32_t *rights)
     } known[] = {{"read", TIDE_RIGHT_READ},
                  {"write", TIDE_RIGHT_WRITE},
                  {"rules", TIDE_RIGHT_RULES},
+                 {"dashboards", TIDE_RIGHT_DASHBOARDS},
                  {"admin", TIDE_RIGHT_ADMIN}};
 
     for (size_t i = 0; i < sizeof(known) / sizeof(known[0]); i++)

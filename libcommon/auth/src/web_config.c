@@ -35,9 +35,9 @@ static enum tide_err read_rights(struct tide_yaml *yaml, const struct yaml_node_
 
     for (size_t i = 0; i < names.count && err == TIDE_OK; i++)
         if (!tide__right_add(names.list[i], out))
-            return tide_yaml_fail(yaml, node,
-                                  "rights: \"%.*s\" is not one of read, write, rules, admin",
-                                  TIDE_SLICE_ARGS(names.list[i]));
+            return tide_yaml_fail(
+                yaml, node, "rights: \"%.*s\" is not one of read, write, rules, dashboards, admin",
+                TIDE_SLICE_ARGS(names.list[i]));
     return err;
 }
 

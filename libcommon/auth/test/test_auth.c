@@ -245,7 +245,7 @@ static void test_auth__errors_name_the_key(void **state)
         {"users: [{username: a, certificate: b, tenants: [a]}]", "user \"a\" has no rights"},
         {"users: [{username: a, certificate: b, tenants: ['a/b'], rights: [read]}]", "tenants: "},
         {"users: [{username: a, certificate: b, tenants: [a], rights: [delete]}]",
-         "rights: \"delete\" is not one of read, write, rules, admin"},
+         "rights: \"delete\" is not one of read, write, rules, dashboards, admin"},
         {"users: [{username: a, bearer_token: hunter2, tenants: [a], rights: [read]}]",
          "the bearer_token of \"a\" is not a SHA-256 hash"},
         {"basic_auth_users: {a: " SECRET "}\nusers: [{username: a, certificate: b, tenants: [a], "

@@ -140,6 +140,7 @@ static void check_rights(struct tide_http_exchange *x)
         [TIDE_HTTP_READ_ALL] = {"read", TIDE_RIGHT_READ, true},
         [TIDE_HTTP_WRITE] = {"write", TIDE_RIGHT_WRITE, false},
         [TIDE_HTTP_CHANGE_RULES] = {"rules", TIDE_RIGHT_RULES, false},
+        [TIDE_HTTP_DASHBOARDS] = {"dashboards", TIDE_RIGHT_DASHBOARDS, false},
         [TIDE_HTTP_ADMIN] = {"admin", TIDE_RIGHT_ADMIN, false},
         [TIDE_HTTP_ADMIN_ALL] = {"admin", TIDE_RIGHT_ADMIN, true}};
     const enum tide_http_permission need = x->route->route.needs;
@@ -159,7 +160,7 @@ static bool concerns_a_tenant(const struct tide_http_exchange *x)
     const enum tide_http_permission need = x->route->route.needs;
 
     return need == TIDE_HTTP_READ || need == TIDE_HTTP_WRITE || need == TIDE_HTTP_CHANGE_RULES ||
-           need == TIDE_HTTP_ADMIN;
+           need == TIDE_HTTP_DASHBOARDS || need == TIDE_HTTP_ADMIN;
 }
 
 /* Sets x->tenant. Refuses the request if its sender may not use the tenant. This holds for calls

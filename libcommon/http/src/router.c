@@ -79,15 +79,9 @@ void tide__http_routes_deinit(struct tide_http_server *server)
 void tide_http_routes_write(const struct tide_http_exchange *x, struct tide_json *json)
 {
     const struct tide_http_server *server = x->server;
-    static const char *const needs[TIDE_HTTP_PERMISSION_COUNT] = {"",
-                                                                  "nothing",
-                                                                  "user",
-                                                                  "read",
-                                                                  "read of all tenants",
-                                                                  "write",
-                                                                  "rules",
-                                                                  "admin",
-                                                                  "admin of all tenants"};
+    static const char *const needs[TIDE_HTTP_PERMISSION_COUNT] = {
+        "",      "nothing", "user",       "read",  "read of all tenants",
+        "write", "rules",   "dashboards", "admin", "admin of all tenants"};
 
     tide_json_array_begin(json);
     for (size_t i = 0; i < server->options.route_count; i++) {

@@ -11,9 +11,10 @@
 enum tide_right {
     TIDE_RIGHT_READ = 1,
     TIDE_RIGHT_WRITE = 2,
-    TIDE_RIGHT_RULES = 4, /* Change recording and alerting rules. */
-    TIDE_RIGHT_ADMIN = 8, /* Delete data. */
-    TIDE_RIGHTS_ALL = 15
+    TIDE_RIGHT_RULES = 4,       /* Change recording and alerting rules. */
+    TIDE_RIGHT_ADMIN = 8,       /* Delete data. */
+    TIDE_RIGHT_DASHBOARDS = 16, /* Upload and delete dashboards. */
+    TIDE_RIGHTS_ALL = 31
 };
 
 /* A user of the file, or the holder of a signed token. Immutable and reference-counted. */

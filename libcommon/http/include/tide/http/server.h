@@ -43,6 +43,7 @@ enum tide_http_permission {
     TIDE_HTTP_READ_ALL,      /* Reading what concerns all tenants. */
     TIDE_HTTP_WRITE,         /* Writing samples of a tenant. */
     TIDE_HTTP_CHANGE_RULES,  /* Changing the rules of a tenant. */
+    TIDE_HTTP_DASHBOARDS,    /* Changing the dashboards of a tenant. */
     TIDE_HTTP_ADMIN,         /* Deleting data of a tenant. */
     TIDE_HTTP_ADMIN_ALL,     /* Admin calls that concern all tenants. */
     TIDE_HTTP_PERMISSION_COUNT
