@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 /* An upper bound on the number of rows in the table. */
-#define CONFIG_KEYS_MAX 192
+#define CONFIG_KEYS_MAX 256
 
 /* The command line of a command that loads a configuration. All strings are borrowed. */
 struct config_flags {
@@ -81,6 +81,7 @@ struct config {
     struct tide_otlp_options otlp;
     struct config_strings otlp_promoted, otlp_ignored;
     const char *otlp_grpc_listen;
+    const char *jaeger_compact_listen, *jaeger_binary_listen, *jaeger_tenant;
 
     int64_t query_timeout_ms, query_lookback_ms, query_slow_ms;
     const char *query_max_source_resolution;
@@ -94,6 +95,7 @@ struct config {
 
     int64_t metrics_interval_ms;
     const char *tracing_endpoint;
+    bool tracing_store;
     double tracing_sampling_fraction;
 
     uint64_t checkpoint_log_bytes, disk_free_bytes_min, memory_bytes_max, copy_bytes_per_s;

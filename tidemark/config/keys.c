@@ -307,6 +307,17 @@ static const struct config_key keys[] = {
      .help = "The maximum size of a log line and its structured metadata together.",
      .tenant = "max_log_entry_size", .min = KIB, .max = 4 * MIB,
      .also_known_as = "max_line_size max_structured_metadata_size"},
+    {"limits.trace_ingestion_rate", CONFIG_SIZE, LIMIT(traces_bytes_per_s_max), "0", SHARED,
+     .help = "The maximum size of the spans of a tenant per second, uncompressed, over all "
+             "distributors. 0 means no limit.",
+     .tenant = "trace_ingestion_rate", .also_known_as = "rate_limit_bytes"},
+    {"limits.trace_ingestion_burst_size", CONFIG_SIZE, LIMIT(traces_burst_bytes_max), "0", SHARED,
+     .help = "The size of the spans that a tenant may send at once. 0 means ten times "
+             "`trace_ingestion_rate`.",
+     .tenant = "trace_ingestion_burst_size", .also_known_as = "burst_size_bytes"},
+    {"limits.max_span_size", CONFIG_SIZE, LIMIT(span_bytes_max), "1MiB", SHARED,
+     .help = "The maximum size of a span together with its resource and scope.",
+     .tenant = "max_span_size", .min = KIB, .max = 4 * MIB},
     {NULL, CONFIG_INTEGER, LIMIT(labels_per_series_max), NULL, SHARED,
      .help = "Overrides `write.max_label_names_per_series`, unless it is 0.",
      .tenant = "max_label_names_per_series", .max = 1024,
@@ -395,6 +406,18 @@ static const struct config_key keys[] = {
     {"logs.min_free_disk_space", CONFIG_SIZE, AT(logs_share.disk_free_bytes_min), NULL, 0,
      .help = "With less free disk space, pushes of logs get 503. Samples are still accepted.",
      .min = MIB, .default_help = "`storage.min_free_disk_space` plus 1/16 of the disk, at most 1GiB"},
+
+    /* ---- traces: queries ---- */
+
+    {"traces.max_spans_per_trace", CONFIG_INTEGER, LIMIT(spans_per_trace_max), "100000", SHARED,
+     .help = "Queries truncate a trace with more spans, and say so.",
+     .tenant = "max_spans_per_trace", .min = 1, .max = 10000000},
+    {"traces.max_bytes_per_trace", CONFIG_SIZE, LIMIT(bytes_per_trace_max), "32MiB", SHARED,
+     .help = "Queries truncate a trace whose spans are larger together, and say so.",
+     .tenant = "max_bytes_per_trace", .min = KIB, .max = 1024 * MIB},
+    {"traces.max_search_limit", CONFIG_INTEGER, LIMIT(traces_search_max), "5000", SHARED,
+     .help = "The highest `limit` that a search for traces may have.",
+     .tenant = "max_search_limit", .min = 1, .max = 1000000, .also_known_as = "max_result_limit"},
 
     /* ---- self_scrape, tracing ---- */
 

@@ -32,7 +32,7 @@ struct member {
     uint32_t shard_count;
     struct tide_push_client *sink;
     /* Logs have their own, so that samples never wait behind them, on a stream or for a retry. */
-    struct tide_push_client *logs_sink;
+    struct tide_push_client *bulk_sink;
     struct tide_cluster_source *source;
 };
 
@@ -220,7 +220,7 @@ static enum tide_err open_remote(struct member *member)
         member->config->metrics_interval_ms > 0)
         err = tide_push_client_new(&sink, &member->sink);
     if (err == TIDE_OK && (member->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0)
-        err = tide_push_client_new(&sink, &member->logs_sink);
+        err = tide_push_client_new(&sink, &member->bulk_sink);
     if (err == TIDE_OK && (member->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)
         err = tide_cluster_source_new(&source, &member->source);
     return err;
@@ -262,8 +262,8 @@ void member_end_writes(struct member *member)
 {
     if (member != NULL && member->sink != NULL)
         tide_push_client_shutdown(member->sink, END_MS);
-    if (member != NULL && member->logs_sink != NULL)
-        tide_push_client_shutdown(member->logs_sink, END_MS);
+    if (member != NULL && member->bulk_sink != NULL)
+        tide_push_client_shutdown(member->bulk_sink, END_MS);
 }
 
 void member_close(struct member *member)
@@ -272,7 +272,7 @@ void member_close(struct member *member)
         return;
     tide_cluster_source_free(member->source);
     tide_push_client_free(member->sink);
-    tide_push_client_free(member->logs_sink);
+    tide_push_client_free(member->bulk_sink);
     node_close(node_set(member, NULL));
     tide_objects_migration_set_peerstore(cluster_settings_objects(member->cluster_settings), NULL);
     tide_peerstore_free(member->blocks);
@@ -284,9 +284,9 @@ void member_close(struct member *member)
 
 /* ---- Accessors ---- */
 
-const struct tide_push_sink *member_logs_sink(const struct member *member)
+const struct tide_push_sink *member_bulk_sink(const struct member *member)
 {
-    return tide_push_client_sink(member->logs_sink);
+    return tide_push_client_sink(member->bulk_sink);
 }
 
 const struct tide_push_sink *member_sink(const struct member *member)

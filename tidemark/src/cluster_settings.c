@@ -394,15 +394,18 @@ uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tena
     return bytes_max;
 }
 
-struct tide_logs_window cluster_settings_logs_window(void *context, struct tide_slice tenant)
+struct tide_write_window cluster_settings_write_window(void *context, struct tide_slice tenant,
+                                                       enum tide_signal_id signal)
 {
     struct cluster_settings *cluster_settings = context;
     const struct config *now = &cluster_settings->now;
-    struct tide_logs_window window;
+    struct tide_write_window window;
 
     pthread_mutex_lock(&cluster_settings->lock);
     window.age_ms_max =
-        tide_retention_of(now->tenants, now->tenant_count, now->retention, tenant).logs.time_ms;
+        tide_retention_for(
+            tide_retention_of(now->tenants, now->tenant_count, now->retention, tenant), signal)
+            .time_ms;
     window.ahead_ms_max = now->ahead_max_ms;
     pthread_mutex_unlock(&cluster_settings->lock);
     return window;

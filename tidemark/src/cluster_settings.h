@@ -45,8 +45,9 @@ struct tide_limits *cluster_settings_limits(const struct cluster_settings *clust
 uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant,
                                            enum tide_signal_id signal);
 bool cluster_settings_downsamples(void *context);
-/* Implements tide_distributor_options.logs_window. */
-struct tide_logs_window cluster_settings_logs_window(void *context, struct tide_slice tenant);
+/* Implements tide_distributor_options.window. */
+struct tide_write_window cluster_settings_write_window(void *context, struct tide_slice tenant,
+                                                       enum tide_signal_id signal);
 /* Returns own with the settings that apply now; the caller calls config_deinit(). Errors with diag:
  * those of config_with_settings(). */
 TIDE_CHECK_RESULT enum tide_err cluster_settings_config(struct cluster_settings *cluster_settings,

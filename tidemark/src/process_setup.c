@@ -190,7 +190,7 @@ static enum tide_err make_distributor(struct process *process)
 {
     const struct tide_distributor_options options = {
         .sink = process->sink,
-        .logs_sink = process->member == NULL ? NULL : member_logs_sink(process->member),
+        .bulk_sink = process->member == NULL ? NULL : member_bulk_sink(process->member),
         .identity_seed = process->identity_seed,
         .limits = process_write_limits(process->config),
         .tenant_limits = cluster_settings_limits(process->cluster_settings),
@@ -201,8 +201,8 @@ static enum tide_err make_distributor(struct process *process)
         .admit_context = process,
         .otlp = &process->config->otlp,
         .logs_discovery = process->config->logs_discovery,
-        .logs_window = cluster_settings_logs_window,
-        .logs_window_context = process->cluster_settings};
+        .window = cluster_settings_write_window,
+        .window_context = process->cluster_settings};
 
     return tide_distributor_new(&options, &process->distributor);
 }

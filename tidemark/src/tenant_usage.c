@@ -63,6 +63,8 @@ static void gather(void *context, const struct tide_tenant_usage *of)
     out->bytes_per_s = (uint64_t)(of->bytes_per_s[TIDE_RATE_SAMPLES] + 0.5);
     out->log_bytes_per_s = (uint64_t)(of->per_s[TIDE_RATE_LOG_BYTES] + 0.5);
     out->log_body_bytes_per_s = (uint64_t)(of->bytes_per_s[TIDE_RATE_LOG_BYTES] + 0.5);
+    out->trace_bytes_per_s = (uint64_t)(of->per_s[TIDE_RATE_TRACE_BYTES] + 0.5);
+    out->trace_body_bytes_per_s = (uint64_t)(of->bytes_per_s[TIDE_RATE_TRACE_BYTES] + 0.5);
     out->refusals =
         tide_arena_new_array(g->arena, of->refusal_count + 1, sizeof(Shard__Refusals *));
     g->failed = out->tenant.data == NULL || out->refusals == NULL;
@@ -132,6 +134,9 @@ static void share(const struct process *process, const struct gathered *own,
         tide_usage_share_set(
             process->tenant_usage, tenant, TIDE_RATE_LOG_BYTES,
             share_of(here->log_body_bytes_per_s, everywhere->log_body_bytes_per_s));
+        tide_usage_share_set(
+            process->tenant_usage, tenant, TIDE_RATE_TRACE_BYTES,
+            share_of(here->trace_body_bytes_per_s, everywhere->trace_body_bytes_per_s));
     }
 }
 
@@ -194,6 +199,9 @@ static void print_used(void *context, const struct tide_tenant_usage *of)
     if (own.logs_bytes_per_s_max != 0)
         print_sample(p->out, "tide_tenant_limit_usage", of->tenant, "log_ingestion_rate",
                      of->per_s[TIDE_RATE_LOG_BYTES]);
+    if (own.traces_bytes_per_s_max != 0)
+        print_sample(p->out, "tide_tenant_limit_usage", of->tenant, "trace_ingestion_rate",
+                     of->per_s[TIDE_RATE_TRACE_BYTES]);
 }
 
 static void print_refused(void *context, const struct tide_tenant_usage *of)
@@ -313,6 +321,8 @@ enum tide_err process_limits_show(const struct process *process, struct tide_sli
             tide_json_field_u64(json, "used", usage.samples_per_s);
         } else if (strcmp(limit.name, "log_ingestion_rate") == 0) {
             tide_json_field_u64(json, "used", usage.log_bytes_per_s);
+        } else if (strcmp(limit.name, "trace_ingestion_rate") == 0) {
+            tide_json_field_u64(json, "used", usage.trace_bytes_per_s);
         }
         show_refusals(&usage, limit.name, json);
         tide_json_object_end(json);

@@ -197,7 +197,7 @@ static void send_round(struct tide__request *base)
     struct log_request *request = (struct log_request *)base;
     const struct tide_distributor_options *options = &base->distributor->options;
     const struct tide_push_sink *sink =
-        options->logs_sink != NULL ? options->logs_sink : options->sink;
+        options->bulk_sink != NULL ? options->bulk_sink : options->sink;
     struct push *pushes = request->pushes;
 
     for (size_t i = 0; i < request->push_count; i++)
@@ -256,10 +256,10 @@ static struct tide__logs_rules rules_of(const struct tide__request *base,
         .now_ns = tide_clock_wall_ns(),
         .arrival_ns = &base->distributor->logs_arrival_ns,
         .max_ns = INT64_MAX - 1}; /* INT64_MAX stands for times that are out of range. */
-    struct tide_logs_window window = {0, 0};
+    struct tide_write_window window = {0, 0};
 
-    if (options->logs_window != NULL)
-        window = options->logs_window(options->logs_window_context, base->tenant);
+    if (options->window != NULL)
+        window = options->window(options->window_context, base->tenant, TIDE_SIGNAL_LOGS);
     if (window.age_ms_max > 0 && window.age_ms_max < tide_logs_ms(rules.now_ns))
         rules.min_ns = rules.now_ns - window.age_ms_max * TIDE_NS_PER_MS;
     if (window.ahead_ms_max > 0 && window.ahead_ms_max < tide_logs_ms(rules.max_ns - rules.now_ns))

@@ -170,6 +170,8 @@ static enum tide_err sum_up(const struct tide__usage_totals *usages, struct tide
             out->bytes_per_s += usage->bytes_per_s;
             out->log_bytes_per_s += usage->log_bytes_per_s;
             out->log_body_bytes_per_s += usage->log_body_bytes_per_s;
+            out->trace_bytes_per_s += usage->trace_bytes_per_s;
+            out->trace_body_bytes_per_s += usage->trace_body_bytes_per_s;
         }
         err = add_refusals(process_report, usage, arena, out);
     }

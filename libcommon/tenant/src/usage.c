@@ -135,16 +135,19 @@ static void advance(struct bucket *bucket, double rate, double burst, size_t byt
 bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
                       const struct tide_tenant_limits *limits, size_t bytes, int64_t now_ms)
 {
-    const bool is_logs = rate == TIDE_RATE_LOG_BYTES;
+    const struct {
+        uint64_t per_s, burst;
+    } max[TIDE_RATES] = {
+        [TIDE_RATE_SAMPLES] = {limits->samples_per_s_max, limits->samples_burst_max},
+        [TIDE_RATE_LOG_BYTES] = {limits->logs_bytes_per_s_max, limits->logs_burst_bytes_max},
+        [TIDE_RATE_TRACE_BYTES] = {limits->traces_bytes_per_s_max, limits->traces_burst_bytes_max}};
     struct entry *entry;
     bool admits = true;
 
     pthread_mutex_lock(&usage->lock);
     entry = find_or_add(usage, tenant, now_ms);
     if (entry != NULL) {
-        advance(&entry->buckets[rate],
-                (double)(is_logs ? limits->logs_bytes_per_s_max : limits->samples_per_s_max),
-                (double)(is_logs ? limits->logs_burst_bytes_max : limits->samples_burst_max), bytes,
+        advance(&entry->buckets[rate], (double)max[rate].per_s, (double)max[rate].burst, bytes,
                 now_ms);
         admits = entry->buckets[rate].left >= 1;
         if (now_ms > entry->seen_ms)

@@ -1,6 +1,6 @@
-/* The distributor: receives write requests, validates them, hashes each series or log stream to its
- * shard and responds when the shards have the data on disk. Source: Prometheus Remote-Write 1.0
- * and 2.0 specifications. */
+/* The distributor: receives write requests, validates them, hashes each series, log stream or trace
+ * to its shard and responds when the shards have the data on disk. Source: Prometheus
+ * Remote-Write 1.0 and 2.0 specifications. */
 #ifndef TIDE_DISTRIBUTOR_DISTRIBUTOR_H
 #define TIDE_DISTRIBUTOR_DISTRIBUTOR_H
 
@@ -10,6 +10,7 @@
 #include "tide/http/server.h"
 #include "tide/model/push.h"
 #include "tide/relabel/tenant_relabel.h"
+#include "tide/signal/catalog.h"
 #include "tide/tenant/tenant.h"
 #include "tide/tenant/usage.h"
 
@@ -21,14 +22,16 @@ struct tide_logs_discovery {
     bool levels;       /* The structured metadata detected_level. */
 };
 
-/* How far the timestamps of log entries may be behind and ahead of the clock. 0: no limit. */
-struct tide_logs_window {
+/* How far the timestamps of log entries and spans may be behind and ahead of the clock. 0: no
+ * limit.
+ */
+struct tide_write_window {
     int64_t age_ms_max, ahead_ms_max;
 };
 
 struct tide_distributor_options {
     const struct tide_push_sink *sink;      /* Borrowed until free. */
-    const struct tide_push_sink *logs_sink; /* The same for logs. NULL: they go to `sink`, too. */
+    const struct tide_push_sink *bulk_sink; /* The same for logs and traces. NULL: `sink`. */
     uint64_t identity_seed; /* Seeds the identities of series. It is the same in the whole cluster
                                and never changes. */
     struct tide_write_limits limits;
@@ -42,7 +45,7 @@ struct tide_distributor_options {
     /* Limit for the bodies of all in-flight requests, as they were received. When
      * it is reached, requests are rejected with TIDE_ERR_UNAVAILABLE. While several tenants have
      * requests, one that has used its share is rejected with TIDE_ERR_LIMIT. The sender may try
-     * again at once in both cases. Logs have as much again for themselves. 0: 64 MiB. */
+     * again at once in both cases. Logs and traces each have as much again. 0: 64 MiB. */
     uint64_t in_flight_bytes_max;
     /* Called before a body is decoded, to reject requests while memory or disk space is short. Any
      * result but TIDE_OK rejects the request with this error, and diag says why. May be NULL. */
@@ -51,9 +54,10 @@ struct tide_distributor_options {
     const struct tide_otlp_options
         *otlp; /* How OTLP is translated. Borrowed; NULL: the defaults. */
     struct tide_logs_discovery logs_discovery;
-    /* Called for each request with logs. NULL: any timestamp is accepted. */
-    struct tide_logs_window (*logs_window)(void *context, struct tide_slice tenant);
-    void *logs_window_context;
+    /* Called for each request with logs or spans. NULL: any timestamp is accepted. */
+    struct tide_write_window (*window)(void *context, struct tide_slice tenant,
+                                       enum tide_signal_id signal);
+    void *window_context;
 };
 
 TIDE_CHECK_RESULT enum tide_err tide_distributor_new(const struct tide_distributor_options *options,

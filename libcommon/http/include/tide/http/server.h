@@ -20,8 +20,9 @@ enum tide_http_pool {
     TIDE_HTTP_POOL_ADMIN,
     TIDE_HTTP_POOL_PROBE, /* For health checks, and for cancelling queries: never waits behind
                              slower work. */
-    /* For the ingestion of logs: like TIDE_HTTP_POOL_WRITE, but its threads have a low priority,
-     * and its bodies have their own memory, a quarter of bodies_bytes_max in addition to it. */
+    /* For the ingestion of logs and traces: like TIDE_HTTP_POOL_WRITE, but its threads have a low
+     * priority, and its bodies have their own memory, a quarter of bodies_bytes_max in addition to
+     * it. */
     TIDE_HTTP_POOL_LOGS,
     TIDE_HTTP_POOL_COUNT
 };

@@ -26,6 +26,13 @@ struct tide_tenant_limits {
     uint64_t logs_entry_bytes_max;                       /* Of a line and its metadata. */
     uint32_t logs_query_entries_max;                     /* The highest `limit` of a log query. */
     uint32_t logs_tails_max;                             /* Live tails at a time in each querier. */
+
+    /* Limits on traces. Sizes are those of spans in OTLP. keys.c says what 0 means for each. */
+    uint64_t traces_bytes_per_s_max, traces_burst_bytes_max; /* Over all distributors. */
+    uint64_t span_bytes_max;                                 /* With its resource and scope. */
+    uint64_t bytes_per_trace_max; /* A query truncates a trace at this size, */
+    uint32_t spans_per_trace_max; /* or at this number of spans. */
+    uint32_t traces_search_max;   /* The highest `limit` of a search. */
 };
 
 /* Blocked queries. */

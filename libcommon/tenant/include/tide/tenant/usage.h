@@ -12,10 +12,10 @@ TIDE_CHECK_RESULT enum tide_err tide_usage_new(struct tide_usage **out);
 void tide_usage_free(struct tide_usage *usage); /* NULL is allowed. */
 
 /* The rates that have a limit. */
-enum tide_rate { TIDE_RATE_SAMPLES, TIDE_RATE_LOG_BYTES, TIDE_RATES };
+enum tide_rate { TIDE_RATE_SAMPLES, TIDE_RATE_LOG_BYTES, TIDE_RATE_TRACE_BYTES, TIDE_RATES };
 
 /* Counts a request with a body of `bytes`, and returns whether the tenant's rate limit admits it.
- * If so, pass the number of samples or bytes of logs to tide_usage_add(). That may overdraw the
+ * If so, pass the number of samples or of stored bytes to tide_usage_add(). That may overdraw the
  * limit; later requests are then rejected until the debt is repaid. */
 bool tide_usage_admit(struct tide_usage *usage, struct tide_slice tenant, enum tide_rate rate,
                       const struct tide_tenant_limits *limits, size_t bytes, int64_t now_ms);
@@ -29,7 +29,7 @@ void tide_usage_add(struct tide_usage *usage, struct tide_slice tenant, enum tid
 void tide_usage_reject(struct tide_usage *usage, struct tide_slice tenant, const char *limit,
                        uint64_t count, const char *text, int64_t now_ms);
 
-#define TIDE_USAGE_LIMITS_MAX 16u
+#define TIDE_USAGE_LIMITS_MAX 24u
 #define TIDE_USAGE_TEXT_BYTES 256u
 struct tide_rejections {
     const char *limit;

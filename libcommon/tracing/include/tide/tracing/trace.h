@@ -50,8 +50,12 @@ void tide_trace_end(const struct tide_trace_span *span, const char *name, enum t
 /* ---- Exporting ---- */
 
 struct tide_tracing_options {
-    const char *endpoint; /* Base URL of a collector with OTLP/HTTP. Copied, like the next one. */
-    const char *instance; /* Names this process. */
+    const char *endpoint; /* Base URL of a collector with OTLP/HTTP, or NULL. Copied. */
+    const char *instance; /* Names this process. Copied. */
+    /* Also receives each export, in OTLP/JSON, and returns whether it is stored. It must record no
+     * spans itself. Called on the exporter's thread. May be NULL. */
+    bool (*store)(void *context, struct tide_slice request);
+    void *store_context;
     double sampling_fraction; /* Of the requests without a trace that start one: 0 to 1. */
 };
 
