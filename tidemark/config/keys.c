@@ -419,6 +419,24 @@ static const struct config_key keys[] = {
      .help = "The highest `limit` that a search for traces may have.",
      .tenant = "max_search_limit", .min = 1, .max = 1000000, .also_known_as = "max_result_limit"},
 
+    /* ---- span_metrics ---- */
+
+    {"span_metrics.interval", CONFIG_DURATION, LIMIT(span_metrics_interval_ms), "15s", SHARED,
+     .help = "The time between two samples of span metrics and of the service graph, rounded up "
+             "to whole seconds. 0 turns them off.",
+     .tenant = "span_metrics_interval", .max = 60000, .also_known_as = "collection_interval"},
+    {"span_metrics.max_label_sets", CONFIG_INTEGER, LIMIT(span_metrics_label_sets_max), "3000",
+     SHARED,
+     .help = "The maximum number of label sets in the span metrics and the service graph of a "
+             "tenant. Each has 34 series. Further ones are counted in overflow series.",
+     .tenant = "span_metrics_max_label_sets", .min = 1, .max = 20000,
+     .also_known_as = "max_active_series aggregation_cardinality_limit"},
+    {"span_metrics.remembered_spans", CONFIG_INTEGER, LIMIT(span_metrics_spans_remembered),
+     "1500000", SHARED,
+     .help = "How many of a tenant's latest spans the shards remember together, to count a "
+             "retried span once and to pair the ends of a call. Each takes up to 100 bytes.",
+     .tenant = "span_metrics_remembered_spans", .min = 1000, .max = 100000000},
+
     /* ---- self_scrape, tracing ---- */
 
     {"self_scrape.interval", CONFIG_DURATION, AT(metrics_interval_ms), "15s", 0,

@@ -1,1 +1,1 @@
-tide_library(tracemodel DEPS base labels signal)
+tide_library(tracemodel DEPS base labels signal tenant)

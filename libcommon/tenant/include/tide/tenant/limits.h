@@ -33,6 +33,9 @@ struct tide_tenant_limits {
     uint64_t bytes_per_trace_max; /* A query truncates a trace at this size, */
     uint32_t spans_per_trace_max; /* or at this number of spans. */
     uint32_t traces_search_max;   /* The highest `limit` of a search. */
+
+    int64_t span_metrics_interval_ms; /* 0: there are no span metrics. */
+    uint32_t span_metrics_label_sets_max, span_metrics_spans_remembered;
 };
 
 /* Blocked queries. */
