@@ -1,7 +1,9 @@
 /* Parses request parameters: times, durations, time ranges and the query. */
 #include "querier_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/number.h"
+#include "tide/base/units.h"
 
 #include <math.h>
 
@@ -117,5 +119,96 @@ enum tide_err tide__param_range(struct call *call, bool ordered, int64_t *start_
         *start_ms = *end_ms;
         *end_ms = later_ms;
     }
+    return err;
+}
+
+/* ---- The APIs for logs and traces ---- */
+
+#define SINCE_MS_DEFAULT 3600000
+/* An integer with more digits is in nanoseconds. */
+#define SECONDS_DIGITS_MAX 10
+
+struct tide_slice tide__param_text(const struct call *call, const char *name)
+{
+    struct tide_slice text;
+
+    return tide_http_param(call->x, name, &text) ? text : TIDE_SLICE("");
+}
+
+static int64_t clamp(int64_t value, int64_t max)
+{
+    return value < 0 ? 0 : value > max ? max : value;
+}
+
+static int64_t ns_of(int64_t ms)
+{
+    return clamp(ms, TIDE__TIME_NS_MAX / TIDE_NS_PER_MS) * TIDE_NS_PER_MS;
+}
+
+enum tide_err tide__param_invalid(struct call *call, const char *name, const char *expected)
+{
+    return tide_diag_err(
+        &call->diag, TIDE_ERR_INVALID, "invalid parameter \"%s\": \"%.*s\" is not %s", name,
+        TIDE_SLICE_ARGS(tide_slice_cut_utf8(tide__param_text(call, name), 100)), expected);
+}
+
+enum tide_err tide__param_time_ns(struct call *call, const char *name, int64_t *ns)
+{
+    const struct tide_slice text = tide__param_text(call, name);
+    int64_t value;
+
+    if ((text.len > SECONDS_DIGITS_MAX && tide_number_parse_i64(text, &value)) ||
+        tide_time_parse_rfc3339_ns(text, &value))
+        *ns = clamp(value, TIDE__TIME_NS_MAX);
+    else if (tide_time_parse(text, &value))
+        *ns = ns_of(value);
+    else if (text.len > 0)
+        return tide__param_invalid(call, name, "a time in nanoseconds, in seconds or in RFC 3339");
+    return TIDE_OK;
+}
+
+enum tide_err tide__param_count(struct call *call, const char *name, uint32_t *count)
+{
+    const struct tide_slice text = tide__param_text(call, name);
+    int64_t value;
+
+    if (text.len == 0)
+        return TIDE_OK;
+    if (!tide_number_parse_i64(text, &value) || value <= 0 || value > UINT32_MAX)
+        return tide__param_invalid(call, name, "a positive integer of 32 bits");
+    *count = (uint32_t)value;
+    return TIDE_OK;
+}
+
+enum tide_err tide__param_range_ns(struct call *call, int64_t *start_ns, int64_t *end_ns)
+{
+    const int64_t now_ns = tide_clock_wall_ns();
+    int64_t since_ms = 0;
+    enum tide_err err = tide__param_duration(call, "since", false, SINCE_MS_DEFAULT, &since_ms);
+
+    *end_ns = now_ns;
+    if (err == TIDE_OK)
+        err = tide__param_time_ns(call, "end", end_ns);
+    *start_ns = clamp(clamp(*end_ns, now_ns) - ns_of(since_ms), TIDE__TIME_NS_MAX);
+    if (err == TIDE_OK)
+        err = tide__param_time_ns(call, "start", start_ns);
+    if (err == TIDE_OK && *end_ns < *start_ns)
+        err = tide_diag_err(&call->diag, TIDE_ERR_INVALID,
+                            "end timestamp must not be before start time");
+    return err;
+}
+
+enum tide_err tide__param_step_ns(struct call *call, int64_t range_ns, int64_t steps_default,
+                                  int64_t *step_ns)
+{
+    const int64_t range_ms = range_ns / TIDE_NS_PER_MS;
+    const int64_t default_s = range_ms / 1000 / steps_default;
+    int64_t step_ms = 0;
+    enum tide_err err = tide__param_duration(call, "step", false,
+                                             default_s > 0 ? default_s * 1000 : 1000, &step_ms);
+
+    if (err == TIDE_OK)
+        err = tide__step_check(call, range_ms, step_ms);
+    *step_ns = ns_of(step_ms);
     return err;
 }

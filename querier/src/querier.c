@@ -55,6 +55,44 @@ struct tide_querier_limits tide__process_limits(struct tide_querier *querier)
     return bounds;
 }
 
+/* ---- Routes ---- */
+
+static void handle_query_route(void *context, struct tide_http_exchange *x)
+{
+    const struct query_route *route = context;
+    struct call call;
+    enum tide_err err;
+
+    if (tide__query_begin(&call, route->querier, x) != TIDE_OK)
+        return;
+    err = route->serve(&call);
+    if (err != TIDE_OK)
+        tide__call_fail(&call, err);
+    tide__call_finish(&call);
+}
+
+/* Adds a table of endpoints after the first `count` routes, and returns the new count. */
+static size_t add_endpoints(struct tide_querier *querier, const struct endpoint *endpoints,
+                            struct tide_http_route *routes, size_t count)
+{
+    for (const struct endpoint *e = endpoints; e->methods != NULL; e++, count++) {
+        TIDE_ASSERT(count < TIDE_QUERIER_ROUTES_MAX);
+        routes[count] = (struct tide_http_route){.methods = e->methods,
+                                                 .path = e->path,
+                                                 .needs = e->needs,
+                                                 .pool = TIDE_HTTP_POOL_QUERY,
+                                                 .body_bytes_max = TIDE__FORM_BYTES_MAX,
+                                                 .handler = e->handler,
+                                                 .context = querier};
+        if (e->serve != NULL) {
+            querier->query_routes[count] = (struct query_route){querier, e->serve};
+            routes[count].handler = handle_query_route;
+            routes[count].context = &querier->query_routes[count];
+        }
+    }
+    return count;
+}
+
 size_t tide_querier_routes(struct tide_querier *querier,
                            struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX])
 {
@@ -124,11 +162,9 @@ size_t tide_querier_routes(struct tide_querier *querier,
         {"POST,PUT", "/api/v1/admin/tsdb/clean_tombstones", TIDE_HTTP_ADMIN_ALL,
          TIDE_HTTP_POOL_QUERY, tide__handle_clean_tombstones},
     };
-    const size_t count = sizeof(table) / sizeof(table[0]);
+    size_t count = sizeof(table) / sizeof(table[0]);
 
-    _Static_assert(sizeof(table) / sizeof(table[0]) + TIDE__LOKI_ROUTES_MAX <=
-                       TIDE_QUERIER_ROUTES_MAX,
-                   "too many routes");
+    _Static_assert(sizeof(table) / sizeof(table[0]) <= TIDE_QUERIER_ROUTES_MAX, "too many routes");
     for (size_t i = 0; i < count; i++)
         routes[i] = (struct tide_http_route){.methods = table[i].methods,
                                              .path = table[i].path,
@@ -137,5 +173,7 @@ size_t tide_querier_routes(struct tide_querier *querier,
                                              .body_bytes_max = TIDE__FORM_BYTES_MAX,
                                              .handler = table[i].handler,
                                              .context = querier};
-    return count + (querier->options.logs == NULL ? 0 : tide__loki_routes(querier, &routes[count]));
+    if (querier->options.logs != NULL)
+        count = add_endpoints(querier, tide__loki_endpoints, routes, count);
+    return count;
 }

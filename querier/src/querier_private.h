@@ -25,9 +25,26 @@ struct call;
 struct share;
 struct tide_top_k;
 
+/* An endpoint of the APIs for logs and traces. It has one of the two functions. */
+struct endpoint {
+    const char *methods; /* NULL ends a table. */
+    const char *path;
+    enum tide_http_permission needs;
+    /* Runs as a query. It responds, or returns an error that is explained in call->diag. */
+    enum tide_err (*serve)(struct call *call);
+    void (*handler)(void *querier, struct tide_http_exchange *x);
+};
+
+/* The context of a route that has endpoint.serve. */
+struct query_route {
+    struct tide_querier *querier;
+    enum tide_err (*serve)(struct call *call);
+};
+
 struct tide_querier {
     struct tide_querier_options options;
     struct tide_source source; /* The source of the options, for several tenants at once. */
+    struct query_route query_routes[TIDE_QUERIER_ROUTES_MAX];
     int64_t started_ms;
     struct tide_query_budget budget; /* For all calls together. */
     pthread_mutex_t active_lock;     /* Guards the next two fields, and the links of the list. */
@@ -237,6 +254,28 @@ TIDE_CHECK_RESULT enum tide_err tide__param_query(struct call *call, struct tide
 TIDE_CHECK_RESULT enum tide_err tide__param_range(struct call *call, bool ordered,
                                                   int64_t *start_ms, int64_t *end_ms);
 
+/* The following are for the APIs of logs and traces. Their errors are TIDE_ERR_INVALID, explained
+ * in call->diag. */
+
+/* The year 2116. Later times are clamped, so that the difference of two cannot overflow. */
+#define TIDE__TIME_NS_MAX (INT64_MAX / 2)
+/* Returns a parameter, or an empty slice if it is absent. */
+struct tide_slice tide__param_text(const struct call *call, const char *name);
+/* Explains that a parameter is not what is expected, such as "a number", and returns the error. */
+enum tide_err tide__param_invalid(struct call *call, const char *name, const char *expected);
+/* Reads seconds, nanoseconds or RFC 3339, and leaves *ns unchanged if the parameter is absent. */
+TIDE_CHECK_RESULT enum tide_err tide__param_time_ns(struct call *call, const char *name,
+                                                    int64_t *ns);
+/* Reads a number above 0, and leaves *count unchanged if it is absent. */
+TIDE_CHECK_RESULT enum tide_err tide__param_count(struct call *call, const char *name,
+                                                  uint32_t *count);
+/* Reads the time range from start, end and since. The default is the last hour. */
+TIDE_CHECK_RESULT enum tide_err tide__param_range_ns(struct call *call, int64_t *start_ns,
+                                                     int64_t *end_ns);
+/* Reads the step. The default is whole seconds, and divides the range into about steps_default. */
+TIDE_CHECK_RESULT enum tide_err tide__param_step_ns(struct call *call, int64_t range_ns,
+                                                    int64_t steps_default, int64_t *step_ns);
+
 /* ---- request_lifecycle.c ---- */
 
 /* A successful response, {"status":"success","data": … }. It is streamed once it is large. */
@@ -267,16 +306,19 @@ void tide__json_labels(struct tide_json *json, struct tide_labels labels);
 
 /* ---- prometheus/query.c ---- */
 
+/* Sets the tenant and the threads of a query and evaluates it, again while shards have no leader.
+ * Errors with diag: those of tide_engine_query(). */
+TIDE_CHECK_RESULT enum tide_err tide__promql_run(struct call *call,
+                                                 struct tide_engine_params *params,
+                                                 struct tide_engine_result **out,
+                                                 struct tide_diag *diag);
 /* Writes the fields resultType and result, with the first series_count series. */
 void tide__write_result(struct response *response, const struct tide_engine_result *result,
                         size_t series_count);
 
 /* ---- loki/request.c ---- */
 
-#define TIDE__LOKI_ROUTES_MAX 16
-/* Writes the routes of Loki's API and returns their number. */
-size_t tide__loki_routes(struct tide_querier *querier,
-                         struct tide_http_route routes[TIDE__LOKI_ROUTES_MAX]);
+extern const struct endpoint tide__loki_endpoints[];
 
 /* ---- query_stats.c ---- */
 

@@ -1,5 +1,6 @@
 #include "attribute_values_private.h"
 
+#include "tide/base/base64.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/codec/json.h"
@@ -93,23 +94,6 @@ static const char *read_any(struct tide_slice record, struct any *out)
 
 /* ---- Scalars ---- */
 
-static void add_base64(struct tide_slice bytes, struct tide_buf *out)
-{
-    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-    for (size_t i = 0; i < bytes.len; i += 3) {
-        const size_t left = bytes.len - i;
-        const uint32_t group = (uint32_t)bytes.ptr[i] << 16 |
-                               (left > 1 ? (uint32_t)bytes.ptr[i + 1] << 8 : 0) |
-                               (left > 2 ? bytes.ptr[i + 2] : 0);
-
-        tide_buf_byte(out, (uint8_t)digits[group >> 18]);
-        tide_buf_byte(out, (uint8_t)digits[group >> 12 & 63]);
-        tide_buf_byte(out, left > 1 ? (uint8_t)digits[group >> 6 & 63] : '=');
-        tide_buf_byte(out, left > 2 ? (uint8_t)digits[group & 63] : '=');
-    }
-}
-
 /* Appends a number as Go's encoding/json writes it. */
 static void add_double(uint64_t bits, struct tide_buf *out)
 {
@@ -142,7 +126,7 @@ static void add_scalar(const struct any *any, struct tide_buf *out)
         add_double(any->number, out);
         break;
     case BYTES:
-        add_base64(any->bytes, out);
+        tide_base64_encode(any->bytes, out);
         break;
     default:
         tide_buf_slice(out, any->bytes);

@@ -192,9 +192,9 @@ enum tide_err tide__loki_detected_fields(struct call *call)
     if (err == TIDE_OK)
         err = tide__loki_entry_limit(call, "line_limit", &request.params);
     if (err == TIDE_OK)
-        err = tide__loki_count(call, "field_limit", &limit); /* The older name. */
+        err = tide__param_count(call, "field_limit", &limit); /* The older name. */
     if (err == TIDE_OK)
-        err = tide__loki_count(call, "limit", &limit);
+        err = tide__param_count(call, "limit", &limit);
     if (err == TIDE_OK)
         err = tide__loki_admit(call, &request.params, true);
     if (err == TIDE_OK)

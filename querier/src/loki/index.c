@@ -238,7 +238,7 @@ static enum tide_err read_aggregation(struct list *names, struct loki_request *r
                                       size_t *labels_min)
 {
     struct call *call = names->call;
-    const struct tide_slice by = tide__loki_param(call, "aggregateBy");
+    const struct tide_slice by = tide__param_text(call, "aggregateBy");
     const bool by_name = tide_slice_eq(by, TIDE_SLICE("labels"));
     bool has_targets;
     enum tide_err err = TIDE_OK;
@@ -246,7 +246,7 @@ static enum tide_err read_aggregation(struct list *names, struct loki_request *r
     if (!by_name && by.len > 0 && !tide_slice_eq(by, TIDE_SLICE("series")))
         return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
                              "invalid parameter \"aggregateBy\": neither series nor labels");
-    add_target_labels(names, tide__loki_param(call, "targetLabels"));
+    add_target_labels(names, tide__param_text(call, "targetLabels"));
     has_targets = names->count > 0;
     if (!has_targets && !by_name)
         err = add_selector_labels(names, request->params.expr);
@@ -326,8 +326,8 @@ static enum tide_err volume(struct call *call, bool has_steps)
     enum tide_err err = tide__loki_params(call, &request.params);
 
     request.params.limit = TIDE__LOKI_LIMIT_DEFAULT;
-    if (err == TIDE_OK && !tide_slice_eq(tide__loki_param(call, "limit"), TIDE_SLICE("0")))
-        err = tide__loki_count(call, "limit", &request.params.limit);
+    if (err == TIDE_OK && !tide_slice_eq(tide__param_text(call, "limit"), TIDE_SLICE("0")))
+        err = tide__param_count(call, "limit", &request.params.limit);
     if (err == TIDE_OK && has_steps)
         err = tide__loki_step(call, &request.params);
     if (err == TIDE_OK)

@@ -12,13 +12,6 @@
 
 /* ---- params.c. The errors are TIDE_ERR_INVALID, explained in call->diag. ---- */
 
-/* Returns a parameter, or an empty slice if it is absent. */
-struct tide_slice tide__loki_param(const struct call *call, const char *name);
-/* Reads a time, and leaves *ns unchanged if it is absent. */
-TIDE_CHECK_RESULT enum tide_err tide__loki_time(struct call *call, const char *name, int64_t *ns);
-/* Reads a number above 0, and leaves *count unchanged if it is absent. */
-TIDE_CHECK_RESULT enum tide_err tide__loki_count(struct call *call, const char *name,
-                                                 uint32_t *count);
 /* Sets what all requests to the engine have: tenant, threads, the query, and the time range from
  * start, end and since. */
 TIDE_CHECK_RESULT enum tide_err tide__loki_params(struct call *call, struct tide_logs_params *out);

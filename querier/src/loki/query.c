@@ -17,7 +17,7 @@ static bool is_word(struct tide_slice text, const char *word)
 
 static enum tide_err read_log_params(struct call *call, struct tide_logs_params *params)
 {
-    const struct tide_slice direction = tide__loki_param(call, "direction");
+    const struct tide_slice direction = tide__param_text(call, "direction");
     int64_t interval_ms = 0;
     enum tide_err err = tide__param_duration(call, "interval", false, 0, &interval_ms);
 
@@ -37,7 +37,7 @@ static enum tide_err read_params(struct call *call, bool instant, struct tide_lo
     enum tide_err err = tide__loki_params(call, params);
 
     if (err == TIDE_OK && instant) {
-        err = tide__loki_time(call, "time", &params->end_ns);
+        err = tide__param_time_ns(call, "time", &params->end_ns);
         params->start_ns = params->end_ns;
         params->instant = true;
     } else if (err == TIDE_OK) {
@@ -141,7 +141,7 @@ enum tide_err tide__loki_explain(struct call *call)
     struct loki_request request = {.run = run_explain};
     struct tide_logs_result *result = NULL;
     struct response response;
-    enum tide_err err = read_params(call, tide__loki_param(call, "time").len > 0, &request.params);
+    enum tide_err err = read_params(call, tide__param_text(call, "time").len > 0, &request.params);
 
     call->limits.series_max = 0; /* Queries that read too much can be explained, too. */
     if (err == TIDE_OK)
@@ -182,7 +182,7 @@ enum tide_err tide__loki_format_query(struct call *call)
     struct tide_logql parsed;
     struct tide_buf text = {0};
     struct response response;
-    enum tide_err err = tide_logql_parse(tide__loki_param(call, "query"), &call->limits,
+    enum tide_err err = tide_logql_parse(tide__param_text(call, "query"), &call->limits,
                                          call->arena, &parsed, &call->diag);
 
     if (err == TIDE_ERR_INVALID) {

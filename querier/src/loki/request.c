@@ -101,75 +101,24 @@ enum tide_err tide__loki_run(struct call *call, const struct loki_request *reque
 
 /* ---- Routes ---- */
 
-/* Runs `serve` as a query. */
-static void handle(void *querier, struct tide_http_exchange *x,
-                   enum tide_err (*serve)(struct call *call))
-{
-    struct call call;
-    enum tide_err err;
-
-    if (tide__query_begin(&call, querier, x) != TIDE_OK)
-        return;
-    err = serve(&call);
-    if (err != TIDE_OK)
-        tide__call_fail(&call, err);
-    tide__call_finish(&call);
-}
-
-#define HANDLER(name)                                                                              \
-    static void handle_##name(void *querier, struct tide_http_exchange *x)                         \
-    {                                                                                              \
-        handle(querier, x, tide__loki_##name);                                                     \
-    }
-
-HANDLER(query)
-HANDLER(query_range)
-HANDLER(explain)
-HANDLER(format_query)
-HANDLER(labels)
-HANDLER(series)
-HANDLER(stats)
-HANDLER(volume)
-HANDLER(volume_range)
-HANDLER(detected_labels)
-HANDLER(detected_fields)
-HANDLER(tail)
-
-size_t tide__loki_routes(struct tide_querier *querier,
-                         struct tide_http_route routes[TIDE__LOKI_ROUTES_MAX])
-{
-    static const struct {
-        const char *methods;
-        const char *path;
-        enum tide_http_permission needs;
-        void (*handler)(void *context, struct tide_http_exchange *x);
-    } table[TIDE__LOKI_ROUTES_MAX] = {
-        {"GET,POST", "/loki/api/v1/query", TIDE_HTTP_READ, handle_query},
-        {"GET,POST", "/loki/api/v1/query_range", TIDE_HTTP_READ, handle_query_range},
-        {"GET,POST", "/loki/api/v1/explain", TIDE_HTTP_READ, handle_explain},
-        {"GET,POST", "/loki/api/v1/format_query", TIDE_HTTP_AUTHENTICATED, handle_format_query},
-        {"GET,POST", "/loki/api/v1/labels", TIDE_HTTP_READ, handle_labels},
-        {"GET,POST", "/loki/api/v1/label", TIDE_HTTP_READ, handle_labels},
-        {"GET,POST", "/loki/api/v1/label/*/values", TIDE_HTTP_READ, handle_labels},
-        {"GET,POST", "/loki/api/v1/series", TIDE_HTTP_READ, handle_series},
-        {"GET,POST", "/loki/api/v1/index/stats", TIDE_HTTP_READ, handle_stats},
-        {"GET,POST", "/loki/api/v1/index/volume", TIDE_HTTP_READ, handle_volume},
-        {"GET,POST", "/loki/api/v1/index/volume_range", TIDE_HTTP_READ, handle_volume_range},
-        {"GET,POST", "/loki/api/v1/detected_labels", TIDE_HTTP_READ, handle_detected_labels},
-        {"GET,POST", "/loki/api/v1/detected_fields", TIDE_HTTP_READ, handle_detected_fields},
-        {"GET,POST", "/loki/api/v1/detected_field/*/values", TIDE_HTTP_READ,
-         handle_detected_fields},
-        {"GET", "/loki/api/v1/tail", TIDE_HTTP_READ, handle_tail},
-        {"GET", "/loki/api/v1/status/buildinfo", TIDE_HTTP_AUTHENTICATED, tide__handle_version},
-    };
-
-    for (size_t i = 0; i < TIDE__LOKI_ROUTES_MAX; i++)
-        routes[i] = (struct tide_http_route){.methods = table[i].methods,
-                                             .path = table[i].path,
-                                             .needs = table[i].needs,
-                                             .pool = TIDE_HTTP_POOL_QUERY,
-                                             .body_bytes_max = TIDE__FORM_BYTES_MAX,
-                                             .handler = table[i].handler,
-                                             .context = querier};
-    return TIDE__LOKI_ROUTES_MAX;
-}
+const struct endpoint tide__loki_endpoints[] = {
+    {"GET,POST", "/loki/api/v1/query", TIDE_HTTP_READ, tide__loki_query, NULL},
+    {"GET,POST", "/loki/api/v1/query_range", TIDE_HTTP_READ, tide__loki_query_range, NULL},
+    {"GET,POST", "/loki/api/v1/explain", TIDE_HTTP_READ, tide__loki_explain, NULL},
+    {"GET,POST", "/loki/api/v1/format_query", TIDE_HTTP_AUTHENTICATED, tide__loki_format_query,
+     NULL},
+    {"GET,POST", "/loki/api/v1/labels", TIDE_HTTP_READ, tide__loki_labels, NULL},
+    {"GET,POST", "/loki/api/v1/label", TIDE_HTTP_READ, tide__loki_labels, NULL},
+    {"GET,POST", "/loki/api/v1/label/*/values", TIDE_HTTP_READ, tide__loki_labels, NULL},
+    {"GET,POST", "/loki/api/v1/series", TIDE_HTTP_READ, tide__loki_series, NULL},
+    {"GET,POST", "/loki/api/v1/index/stats", TIDE_HTTP_READ, tide__loki_stats, NULL},
+    {"GET,POST", "/loki/api/v1/index/volume", TIDE_HTTP_READ, tide__loki_volume, NULL},
+    {"GET,POST", "/loki/api/v1/index/volume_range", TIDE_HTTP_READ, tide__loki_volume_range, NULL},
+    {"GET,POST", "/loki/api/v1/detected_labels", TIDE_HTTP_READ, tide__loki_detected_labels, NULL},
+    {"GET,POST", "/loki/api/v1/detected_fields", TIDE_HTTP_READ, tide__loki_detected_fields, NULL},
+    {"GET,POST", "/loki/api/v1/detected_field/*/values", TIDE_HTTP_READ, tide__loki_detected_fields,
+     NULL},
+    {"GET", "/loki/api/v1/tail", TIDE_HTTP_READ, tide__loki_tail, NULL},
+    {"GET", "/loki/api/v1/status/buildinfo", TIDE_HTTP_AUTHENTICATED, NULL, tide__handle_version},
+    {NULL, NULL, TIDE_HTTP_UNDECLARED, NULL, NULL},
+};

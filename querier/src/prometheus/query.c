@@ -156,6 +156,21 @@ static void write_plan(struct call *call, const struct tide_engine_plan *plan)
     tide__response_end(&response, NULL, 0, NULL, 0);
 }
 
+enum tide_err tide__promql_run(struct call *call, struct tide_engine_params *params,
+                               struct tide_engine_result **out, struct tide_diag *diag)
+{
+    enum tide_err err;
+
+    params->tenant = call->tenant;
+    params->threads_max = tide__call_threads(call);
+    do {
+        diag->text[0] = '\0';
+        err = tide_engine_query(call->querier->options.engine, params,
+                                call->querier->options.source, &call->limits, out, diag);
+    } while (tide__call_retry(call, &err));
+    return err;
+}
+
 static void evaluate(struct call *call, struct run *run)
 {
     const int64_t start_ns = tide_clock_mono_ns();
@@ -164,13 +179,7 @@ static void evaluate(struct call *call, struct run *run)
     struct tide_diag diag = {{0}};
     enum tide_err err;
 
-    params->tenant = call->tenant;
-    params->threads_max = tide__call_threads(call);
-    do {
-        diag.text[0] = '\0';
-        err = tide_engine_query(call->querier->options.engine, params,
-                                call->querier->options.source, &call->limits, &result, &diag);
-    } while (tide__call_retry(call, &err));
+    err = tide__promql_run(call, params, &result, &diag);
     run->eval_ns = tide_clock_mono_ns() - start_ns;
     tide_metric_observe(params->instant ? &instant_seconds : &range_seconds,
                         (double)run->eval_ns / 1e9);

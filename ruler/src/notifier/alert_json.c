@@ -2,35 +2,16 @@
 #include "labels_private.h"
 #include "ruler_private.h"
 
+#include "tide/base/rfc3339.h"
+
 #include <stdio.h>
-#include <time.h>
-
-/* Appends a time by RFC 3339, with as many decimals as it needs. 0 is shown as Go's zero time. */
-static void write_time(int64_t ns, struct tide_buf *out)
-{
-    const time_t seconds = (time_t)(ns / 1000000000);
-    char decimals[16];
-    int len = snprintf(decimals, sizeof(decimals), ".%09lld", (long long)(ns % 1000000000));
-    struct tm tm;
-
-    if (ns <= 0 || gmtime_r(&seconds, &tm) == NULL) {
-        tide_buf_str(out, "0001-01-01T00:00:00Z");
-        return;
-    }
-    while (len > 0 && (decimals[len - 1] == '0' || decimals[len - 1] == '.'))
-        len--;
-    tide_buf_printf(out, "%04d-%02d-%02dT%02d:%02d:%02d%.*sZ", tm.tm_year + 1900, tm.tm_mon + 1,
-                    tm.tm_mday, tm.tm_hour, tm.tm_min, tm.tm_sec, len, decimals);
-}
 
 void tide__json_field_time(struct tide_json *json, const char *key, int64_t ns)
 {
-    struct tide_buf text = {0};
+    char text[TIDE_RFC3339_TEXT_MAX];
 
-    write_time(ns, &text);
-    tide_json_field_string(json, key, tide_buf_view(&text));
-    json->out->failed = json->out->failed || text.failed;
-    tide_buf_deinit(&text);
+    /* 0 is shown as Go's zero time. */
+    tide_json_field_str(json, key, ns > 0 ? tide_rfc3339_format(ns, text) : "0001-01-01T00:00:00Z");
 }
 
 static void field_labels(struct tide_json *json, const char *key, struct tide_labels labels)

@@ -5,6 +5,8 @@
 
 #include "tide/base/slice.h"
 
+#define TIDE_NS_PER_MS INT64_C(1000000)
+
 /* Reads a number as Go's strconv.ParseFloat() does, also "1_000" and "0x1p-2". */
 bool tide_units_parse_number(struct tide_slice text, double *out);
 /* Reads a duration as Go's time.ParseDuration() does, such as "-1h2.5s". It has no days. */

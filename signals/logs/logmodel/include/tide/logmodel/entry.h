@@ -4,12 +4,11 @@
 #ifndef TIDE_LOGMODEL_ENTRY_H
 #define TIDE_LOGMODEL_ENTRY_H
 
+#include "tide/base/units.h"
 #include "tide/labels/labels.h"
 
 /* No tenant's limit on an entry, its line and metadata together, can be higher. */
 #define TIDE_LOGS_ENTRY_BYTES_MAX ((size_t)4 << 20)
-
-#define TIDE_NS_PER_MS INT64_C(1000000)
 
 /* Timestamps are not negative, so this rounds down. The catalog and retention use milliseconds. */
 static inline int64_t tide_logs_ms(int64_t time_ns)

@@ -1,0 +1,18 @@
+#include "tide/base/base64.h"
+
+void tide_base64_encode(struct tide_slice bytes, struct tide_buf *out)
+{
+    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+
+    for (size_t i = 0; i < bytes.len; i += 3) {
+        const size_t left = bytes.len - i;
+        const uint32_t group = (uint32_t)bytes.ptr[i] << 16 |
+                               (left > 1 ? (uint32_t)bytes.ptr[i + 1] << 8 : 0) |
+                               (left > 2 ? bytes.ptr[i + 2] : 0);
+
+        tide_buf_byte(out, (uint8_t)digits[group >> 18]);
+        tide_buf_byte(out, (uint8_t)digits[group >> 12 & 63]);
+        tide_buf_byte(out, left > 1 ? (uint8_t)digits[group >> 6 & 63] : '=');
+        tide_buf_byte(out, left > 2 ? (uint8_t)digits[group & 63] : '=');
+    }
+}
