@@ -1,10 +1,23 @@
 /* Bundles the application. Usage: node build.mjs OUT. The names of scripts and styles contain a hash, so browsers may keep them for ever. */
-import { build } from "esbuild";
+import { build, transform } from "esbuild";
 import { copyFileSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { basename } from "node:path";
+import { basename, resolve } from "node:path";
 import { gzipSync } from "node:zlib";
 
-const BYTES_MAX = 400 * 1024; // All files together, compressed.
+const FIRST_PAGE_BYTES_MAX = 300000; // All that the browser loads for the first page, compressed.
+const TARGET = ["chrome111", "firefox121", "safari16.4"];
+
+/* A style sheet that a module imports becomes a part of it, so the two arrive together. The Content-Security-Policy allows constructed sheets. */
+const stylesInModules = {
+  name: "styles in modules",
+  setup(bundler) {
+    bundler.onLoad({ filter: /\/src\/.*\.css$/ }, async ({ path }) => {
+      if (path === resolve("src/style.css")) return undefined;
+      const { code } = await transform(readFileSync(path, "utf8"), { loader: "css", minify: true, target: TARGET, sourcefile: path });
+      return { contents: `const sheet = new CSSStyleSheet(); sheet.replaceSync(${JSON.stringify(code)}); document.adoptedStyleSheets.push(sheet);` };
+    });
+  },
+};
 
 /* Returns the text of a package's licence, or its name if the package has no text. */
 function licence(folder) {
@@ -24,7 +37,8 @@ const { metafile } = await build({
   splitting: true,
   minify: true,
   format: "esm",
-  target: ["chrome111", "firefox121", "safari16.4"],
+  target: TARGET,
+  plugins: [stylesInModules],
   jsx: "automatic",
   jsxImportSource: "preact",
   legalComments: "none",
@@ -36,15 +50,23 @@ const files = Object.keys(metafile.outputs);
 const address = (file) => "assets/" + basename(file);
 const entry = (source) => files.find((file) => metafile.outputs[file].entryPoint === source);
 
-/* The browser fetches the modules of the application while it paints the frame. */
-const modules = new Set([entry("src/main.tsx")]);
-for (const file of modules) for (const { path, kind } of metafile.outputs[file].imports) if (kind === "import-statement") modules.add(path);
+/* Returns the files of some sources, with all that they import at once. */
+function needed(...sources) {
+  const found = new Set(sources.map(entry));
+  for (const file of found) for (const { path, kind } of metafile.outputs[file].imports) if (kind === "import-statement") found.add(path);
+  return [...found];
+}
+
+/* The browser fetches the modules of the first page while it paints the frame. */
+const modules = needed("src/main.tsx", "src/query.tsx");
+const links = Object.entries(JSON.parse(readFileSync("src/pages.json", "utf8")))
+  .flatMap(([group, pages]) => Object.entries(pages).map(([name, title]) => `<a class="nav-${group}" href="#${name}">${title}</a>`));
 
 const parts = {
   "begin.js": address(entry("src/begin.ts")),
   "style.css": address(entry("src/style.css")),
-  "<!-- modules -->": [...modules].map((file) => `<link rel="modulepreload" href="${address(file)}">`).join("\n"),
-  "<!-- pages -->": Object.entries(JSON.parse(readFileSync("src/pages.json", "utf8"))).map(([name, title]) => `<a href="#${name}">${title}</a>`).join(""),
+  "<!-- modules -->": modules.map((file) => `<link rel="modulepreload" href="${address(file)}">`).join("\n"),
+  "<!-- pages -->": links.join(""),
 };
 writeFileSync(out + "/index.html", Object.entries(parts).reduce((page, [from, to]) => page.replace(from, to), readFileSync("src/index.html", "utf8")));
 copyFileSync("src/icon.svg", out + "/icon.svg");
@@ -53,6 +75,7 @@ copyFileSync("src/icon.svg", out + "/icon.svg");
 const packages = [...new Set(Object.keys(metafile.inputs).flatMap((file) => file.match(/^node_modules\/((@[^/]+\/)?[^/]+)/)?.[1] ?? []))].sort();
 writeFileSync(out + "/../licences.txt", packages.map((name) => `${name}\n\n${licence("node_modules/" + name)}\n`).join("\n"));
 
-const bytes = files.reduce((sum, file) => sum + gzipSync(readFileSync(file)).length, 0);
-console.log(`web: ${files.length} files, ${Math.round(bytes / 1024)} KiB compressed`);
-if (bytes > BYTES_MAX) throw new Error(`the application has ${bytes} bytes compressed, more than ${BYTES_MAX}`);
+const compressed = (some) => some.reduce((sum, file) => sum + gzipSync(readFileSync(file)).length, 0);
+const first = compressed([out + "/index.html", ...needed("src/begin.ts", "src/style.css", "src/main.tsx", "src/query.tsx", "src/editor.tsx")]);
+console.log(`web: ${files.length} files, ${Math.round(compressed(files) / 1000)} KB compressed, ${Math.round(first / 1000)} KB for the first page`);
+if (first > FIRST_PAGE_BYTES_MAX) throw new Error(`the first page has ${first} bytes compressed, more than ${FIRST_PAGE_BYTES_MAX}`);

@@ -1,37 +1,50 @@
 /* The frame of all pages: navigation, settings, and the page that the address names. */
-import { render, type FunctionComponent } from "preact";
+import { render, type ComponentType } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import { ApiError, get } from "./api";
-import { AlertsPage } from "./alerts";
-import { CardinalityPage } from "./cardinality";
-import { ClusterPage } from "./cluster";
-import { ExplorePage } from "./explore";
-import { ActivityPage } from "./activity";
-import { SlosPage } from "./slos";
-import titles from "./pages.json";
-import { Dialog, Empty, useLoaded } from "./parts";
+import groups from "./pages.json";
+import { Dialog, Empty, later, useLoaded } from "./parts";
 import { usePlace, type Place } from "./place";
-import { QueryPage } from "./query";
 import { changeSettings, useSettings, type Settings } from "./settings";
-import { StoragePage } from "./storage";
+
+type Component = ComponentType<{ place: Place }>;
 
 interface Page {
-  page: FunctionComponent<{ place: Place }>;
+  page: Component;
   /** Every process of a cluster can show this page, and not only those that answer queries. */
   anywhere?: boolean;
 }
 
-/* Their titles are in a file of their own, because index.html has them, too. */
+/* The titles are in a file of their own, because index.html has them, too. */
+const titles = { ...groups.main, ...groups.more };
+
+/** The code and the styles of a page are loaded when it is opened. */
+const lazy = (load: () => Promise<Component>) => later(async () => ({ default: await load() }));
+
 const PAGES: Record<keyof typeof titles, Page> = {
-  query: { page: QueryPage },
-  explore: { page: ExplorePage },
-  cardinality: { page: CardinalityPage },
-  alerts: { page: AlertsPage },
-  slos: { page: SlosPage },
-  activity: { page: ActivityPage, anywhere: true },
-  storage: { page: StoragePage, anywhere: true },
-  cluster: { page: ClusterPage, anywhere: true },
+  query: { page: lazy(async () => (await import("./query")).QueryPage) },
+  alerts: { page: lazy(async () => (await import("./alerts")).AlertsPage) },
+  slos: { page: lazy(async () => (await import("./slos")).SlosPage) },
+  explore: { page: lazy(async () => (await import("./explore")).ExplorePage) },
+  cardinality: { page: lazy(async () => (await import("./cardinality")).CardinalityPage) },
+  activity: { page: lazy(async () => (await import("./activity")).ActivityPage), anywhere: true },
+  storage: { page: lazy(async () => (await import("./storage")).StoragePage), anywhere: true },
+  cluster: { page: lazy(async () => (await import("./cluster")).ClusterPage), anywhere: true },
 };
+
+/** On a small screen, the pages about Tidemark itself are behind a button. */
+function Navigation({ name }: { name: string }) {
+  const [expanded, setExpanded] = useState(false);
+  const links = (group: Record<string, string>, kind: string) => Object.entries(group).map(([key, text]) => (
+    <a key={key} class={kind} href={`#${key}`} aria-current={key === name ? "page" : undefined} onClick={() => setExpanded(false)}>{text}</a>));
+  return (
+    <nav aria-label="Pages" class={expanded ? "expanded" : ""}>
+      {links(groups.main, "nav-main")}
+      <button type="button" class="plain" aria-expanded={expanded} onClick={() => setExpanded(!expanded)}>More</button>
+      {links(groups.more, "nav-more")}
+    </nav>
+  );
+}
 
 function App() {
   const place = usePlace();
@@ -60,7 +73,7 @@ function App() {
     <>
       <header class="top">
         <a class="brand" href="#query"><img src="icon.svg" alt="" width="24" height="24" />Tidemark</a>
-        <nav aria-label="Pages">{Object.entries(titles).map(([key, text]) => <a key={key} href={`#${key}`} aria-current={key === name ? "page" : undefined}>{text}</a>)}</nav>
+        <Navigation name={name} />
         <button type="button" class="plain" onClick={() => setOpen(true)}>{settings.tenant ? `Settings (${settings.tenant})` : "Settings"}</button>
       </header>
       <main><h1 class="hidden">{title}</h1>{isMissing ? <NoQueries /> : <Page key={`${name} ${settings.tenant}`} place={place} />}</main>

@@ -1,11 +1,10 @@
 /* One query with its result. */
-import type { ComponentType } from "preact";
-import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
 import { ApiError, post, type Result, type Series } from "./api";
 import type { EditorProps } from "./editor";
 import { csvOf, download } from "./export";
 import { plural, spanText } from "./format";
-import { Choice, Problem, useLoaded } from "./parts";
+import { Choice, later, Problem, useLoaded } from "./parts";
 import type { Panel as PanelState, Style, View } from "./place";
 import { GraphResult, TableResult, type Exemplar } from "./results";
 import { gridOf } from "./series";
@@ -72,18 +71,6 @@ function Shown({ data, panel, series, onZoom }: { data: Reply; panel: PanelState
   return <GraphResult series={series} times={data.times} style={panel.style} expr={panel.expr} exemplars={data.exemplars} onZoom={onZoom} />;
 }
 
-/** Returns a component whose code is loaded when it is first shown. Until then `Waiting` is in its place. */
-function later<T extends object>(load: () => Promise<{ default: ComponentType<T> }>, Waiting: ComponentType<T>): ComponentType<T> {
-  let loaded: ComponentType<T> | null = null;
-  return (props: T) => {
-    const [Loaded, set] = useState(() => loaded);
-    useEffect(() => {
-      if (!Loaded) void load().then((module) => set(() => (loaded = module.default)));
-    }, []);
-    return Loaded ? <Loaded {...props} /> : <Waiting {...props} />;
-  };
-}
-
 /** The field until the editor is loaded, which then goes on at the same character. */
 function PlainField({ label, hint, value, caret, onChange }: EditorProps) {
   const field = useRef<HTMLTextAreaElement>(null);
@@ -98,7 +85,7 @@ function PlainField({ label, hint, value, caret, onChange }: EditorProps) {
 }
 
 const Editor = later<EditorProps>(() => import("./editor"), PlainField);
-const Tree = later<{ expr: string; moment: Moment }>(() => import("./tree"), () => null);
+const Tree = later<{ expr: string; moment: Moment }>(() => import("./tree"));
 
 export function Panel(props: PanelProps) {
   const { panel, draft, moment } = props;

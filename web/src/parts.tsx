@@ -1,5 +1,5 @@
 /* Small components that several pages use. */
-import type { ComponentChildren } from "preact";
+import type { ComponentChildren, ComponentType } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import { ApiError } from "./api";
 
@@ -92,6 +92,20 @@ export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, keys: un
     };
   }, [...keys, again]);
   return { ...state, reload: () => setAgain((n) => n + 1) };
+}
+
+/** Returns a component whose code is loaded when it is first shown. Until then `Waiting` is in its place. */
+export function later<T extends object>(load: () => Promise<{ default: ComponentType<T> }>, Waiting: ComponentType<T> = () => null): ComponentType<T> {
+  let loaded: ComponentType<T> | null = null;
+  return (props: T) => {
+    const [Loaded, set] = useState(() => loaded);
+    const [error, setError] = useState<unknown>(null);
+    useEffect(() => {
+      if (!Loaded) load().then((module) => set(() => (loaded = module.default)), setError);
+    }, []);
+    if (error) return <Problem what="Cannot load this part of the application. Reload the page." error={error} />;
+    return Loaded ? <Loaded {...props} /> : <Waiting {...props} />;
+  };
 }
 
 export const isKind = (error: unknown, kind: string): boolean => error instanceof ApiError && error.kind === kind;

@@ -2,6 +2,7 @@
  * links (g0.expr=…), so links can be exchanged. Their times are absolute and in UTC: a link shows the same moment everywhere. */
 import { useLayoutEffect, useState } from "preact/hooks";
 import { durationText, parseDuration, parseTime, timeText } from "./format";
+import { latestRange } from "./range";
 
 export interface Place {
   page: string;
@@ -38,7 +39,7 @@ export const present = (): number => Math.ceil(Date.now() / 1000);
 
 /** Reads the address. If it has a query without a time, the query shows the present, and the time is added. */
 function read(): Place {
-  const [page, text] = location.hash.slice(1).split("?", 2);
+  const [page, text] = location.hash.slice(1).split(/\?(.*)/s);
   const params = new URLSearchParams(text ?? "");
   if (params.get("g0.expr") && !params.has("g0.end_input") && !params.has("g0.moment_input")) {
     params.set("g0.end_input", timeText(present(), true));
@@ -99,11 +100,12 @@ export function queryOf(place: Place): Query {
     });
   }
   const end = params.get("g0.end_input") ?? params.get("g0.moment_input");
+  const before = latestRange(); /* Only an address without a query has no end. */
   return {
     panels: panels.length > 0 ? panels : [NEW_PANEL],
-    range: parseDuration(params.get("g0.range_input") ?? "") ?? 3600,
-    end: parseTime(end ?? "", true) ?? present(),
-    live: place.live,
+    range: parseDuration(params.get("g0.range_input") ?? "") ?? (end === null ? before.range : 3600),
+    end: parseTime(end ?? "", true) ?? before.end ?? present(),
+    live: end === null ? before.end === null : place.live,
     step: parseDuration(params.get("g0.res_step") ?? params.get("g0.step_input") ?? ""),
   };
 }

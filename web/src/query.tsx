@@ -3,6 +3,7 @@ import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { Panel, type Moment } from "./panel";
 import { Dialog } from "./parts";
 import { go, NEW_PANEL, present, queryHref, queryOf, type Panel as PanelState, type Place, type Query } from "./place";
+import { keepRange } from "./range";
 import { chooseStep } from "./series";
 import { forgetRecent, remember, remembered, toggleFavourite, useSettings } from "./settings";
 import { Start } from "./start";
@@ -20,6 +21,7 @@ export function QueryPage({ place }: { place: Place }) {
   const moment = useMemo((): Moment => ({ end: query.end, range: query.range, step }), [query.end, query.range, step, runs]);
   const expressions = JSON.stringify(query.panels.map((panel) => panel.expr));
 
+  keepRange({ range: query.range, end: query.live ? null : query.end });
   useLayoutEffect(() => setDrafts(JSON.parse(expressions)), [expressions]);
 
   /* Whoever follows the present gets it anew with each change. */
@@ -48,7 +50,7 @@ export function QueryPage({ place }: { place: Place }) {
 
   return (
     <>
-      {!empty && <TimeBar query={query} refresh={refresh} onRefresh={setRefresh} onChange={change} />}
+      {!empty && <TimeBar time={query} refresh={refresh} onRefresh={setRefresh} onChange={change} />}
       <div class="panels">
         {query.panels.map((panel, n) => (
           <Panel key={n} panel={panel} number={n + 1} draft={drafts[n] ?? ""} moment={moment} onDraft={(text) => setDrafts(setDraft(n, text))} onRun={() => run()}

@@ -1,63 +1,12 @@
 /* Uses the pages in a real browser as a person would. test_web.py starts the servers and sets their addresses: ALONE is an empty process,
- * CLUSTER a cluster with a DISTRIBUTOR, and RULER has an alert that always fires. CHROMIUM is the path of the browser. */
-import axe from "axe-core";
+ * CLUSTER a cluster with a DISTRIBUTOR, and RULER has an alert that always fires. */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFile } from "node:fs/promises";
-import { after, before, test } from "node:test";
-import { chromium } from "playwright-core";
+import { test } from "node:test";
+import { checkAccess, checkHarmless, checkWidth, HOSTILE, open, PHONE, row, write } from "./browser.mjs";
 
-const { ALONE, CLUSTER, DISTRIBUTOR, RULER, CHROMIUM } = process.env;
-const HOSTILE = '"><img src=x onerror=document.title="stolen"><script>document.title="stolen"</script>';
-
-const DESK = { viewport: { width: 1280, height: 800 } };
-
-let browser, usual; /* Most tests share a context, and thus the compiled scripts. */
-before(async () => {
-  browser = await chromium.launch({ executablePath: CHROMIUM, timeout: 120000 });
-  usual = await browser.newContext(DESK);
-});
-after(() => browser.close());
-
-/** Opens a page. The test fails if the page reports an error, which a violation of the Content-Security-Policy does, too. */
-async function open(t, address, options) {
-  const context = options ? await browser.newContext({ ...DESK, ...options }) : usual;
-  const page = await context.newPage();
-  const errors = [];
-  page.setDefaultTimeout(120000);
-  page.on("pageerror", (error) => errors.push(error.message));
-  /* If a test fails, this tells whether the page had got its answers. The page itself aborts requests that it no longer needs. */
-  page.on("requestfailed", (request) => request.failure().errorText !== "net::ERR_ABORTED" && t.diagnostic(`${request.url()}: ${request.failure().errorText}`));
-  page.on("response", (response) => response.status() >= 429 && t.diagnostic(`${response.url()}: status ${response.status()}`));
-  /* The policy also stops Chromium from copying the colour of a text in the editor that is typed over. That is no error of the page. */
-  page.on("console", (message) => message.type() === "error" && !/Failed to load resource|Applying inline style/.test(message.text()) && errors.push(message.text()));
-  await page.addInitScript(() => document.addEventListener("securitypolicyviolation", (event) => {
-    if (!event.target.matches?.(".editor")) console.error(`forbidden by the policy: ${event.violatedDirective} ${event.blockedURI}`);
-  }));
-  await page.addInitScript(() => { /* Each test begins without settings and recent queries. */
-    if (location.protocol === "about:" || sessionStorage.length > 0) return;
-    localStorage.clear();
-    sessionStorage.setItem("begun", "yes");
-  });
-  t.after(async () => {
-    await (options ? context : page).close();
-    assert.deepEqual(errors, []);
-  });
-  await page.goto(address);
-  return page;
-}
-
-async function checkAccess(page, where) {
-  await page.evaluate(axe.source);
-  /* Links that begin with # lead to other pages here, and not to a place of this one. */
-  const { violations } = await page.evaluate(() => window.axe.run({ rules: { "skip-link": { enabled: false } } }));
-  assert.deepEqual(violations.map(({ id, nodes }) => `${where}: ${id}: ${nodes.map((node) => node.html.slice(0, 200)).join(" ")}`), []);
-}
-
-const write = async (base, text) => assert.equal((await fetch(base + "/api/v1/import/prometheus", { method: "POST", body: text })).status, 204);
-
-/** Waits until the legend or the table has a row with this text. */
-const row = (page, text) => page.locator("tbody tr", { hasText: text }).first().waitFor();
+const { ALONE, CLUSTER, DISTRIBUTOR, RULER } = process.env;
 
 /** Waits until the editor has replaced the plain field, which has no completion. */
 async function loadedEditor(page) {
@@ -308,22 +257,24 @@ test("labels, names and errors are shown as text", async (t) => {
   for (const tab of ["graph", "table"]) {
     const page = await open(t, `${ALONE}/#query?g0.expr=hostile&g0.tab=${tab}`);
     await row(page, HOSTILE);
-    assert.equal(await page.locator('img[src="x"]').count(), 0);
-    assert.doesNotMatch(await page.title(), /stolen/);
+    await checkHarmless(page);
   }
   const page = await open(t, `${ALONE}/#query?g0.expr=${encodeURIComponent(`hostile{a="${HOSTILE}`)}`);
   await page.getByRole("alert").waitFor();
-  assert.equal(await page.locator('img[src="x"]').count(), 0);
+  await checkHarmless(page);
 });
 
 test("each page fits a small screen, and is accessible in the dark", async (t) => {
   await write(CLUSTER, `hostile{a=${JSON.stringify(HOSTILE)}} 1\n`);
-  const page = await open(t, CLUSTER + "/#query?g0.expr=hostile", { viewport: { width: 320, height: 640 }, colorScheme: "dark" });
+  const page = await open(t, CLUSTER + "/#query?g0.expr=hostile", { ...PHONE, colorScheme: "dark" });
+  const more = page.getByRole("button", { name: "More", exact: true });
+  await more.click();
   for (const name of await page.getByRole("navigation").getByRole("link").allInnerTexts()) {
-    await page.getByRole("link", { name, exact: true }).click();
+    if (await more.getAttribute("aria-expanded") === "false") await more.click();
+    await page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
+    await page.locator("main > :not(h1)").first().waitFor();
     await page.waitForLoadState("networkidle");
     await checkAccess(page, name);
-    const wide = await page.evaluate(() => [document.scrollingElement, ...document.querySelectorAll(".scroll")].filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.ariaLabel ?? "the page"));
-    assert.deepEqual(wide, [], `${name} is wider than the screen`);
+    await checkWidth(page, name);
   }
 });

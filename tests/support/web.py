@@ -1,0 +1,19 @@
+"""Runs the tools and the tests of the web application."""
+import os
+import pathlib
+import shutil
+import subprocess
+
+WEB = pathlib.Path(__file__).resolve().parents[2] / "web"
+
+
+def run_node(*command, **environment):
+    """Runs Node.js in web/, and fails with its output if it fails."""
+    done = subprocess.run(["node", *command], cwd=WEB, env={**os.environ, **environment}, capture_output=True, text=True, timeout=800)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def run_in_browser(file, **servers):
+    """Runs the tests of web/test/FILE. Each keyword becomes an environment variable with the address of a process."""
+    addresses = {name: "http://%s:%d" % (server.host, server.port) for name, server in servers.items()}
+    run_node("test/" + file, CHROMIUM=shutil.which("chromium"), **addresses)

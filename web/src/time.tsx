@@ -1,0 +1,56 @@
+/* The time range of a page, which is in the parameters `range`, `end` and `refresh` of its address. */
+import type { VNode } from "preact";
+import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { go, present, type Place } from "./place";
+import { between, changedHref, keepRange, latestRange, rangeIn, rangeParams, type TimeRange } from "./range";
+import { TimeBar } from "./timebar";
+
+/** Unix times in whole seconds. */
+export interface Period {
+  start: number;
+  end: number;
+}
+
+export interface PageTime {
+  /** A new object whenever the page should load its data again, and only then. */
+  period: Period;
+  /** The controls, for the top of the page. */
+  bar: VNode;
+  zoom(from: number, to: number): void;
+  /** Renews `period`. If the range ends at the present, it moves. */
+  reload(): void;
+}
+
+/** An address without a range gets that of the page before. */
+export function useTime(place: Place): PageTime {
+  const named = rangeIn(place.params);
+  const chosen = named ?? latestRange();
+  const refresh = Math.max(0, Number(place.params.get("refresh")) || 0);
+  const [runs, setRuns] = useState(0);
+  const reload = () => setRuns((n) => n + 1);
+  const period = useMemo(() => {
+    const end = chosen.end ?? present();
+    return { start: end - chosen.range, end };
+  }, [chosen.range, chosen.end, runs]);
+  const hrefOf = (range: TimeRange) => changedHref(place, rangeParams(range));
+
+  keepRange(chosen); /* Before the page renders its links. */
+  useLayoutEffect(() => void (named || go(hrefOf(chosen), false, true)), [place]);
+  useEffect(() => {
+    if (!refresh || chosen.end !== null) return;
+    const timer = setInterval(() => document.hidden || reload(), Math.max(1, refresh) * 1000);
+    return () => clearInterval(timer);
+  }, [refresh, chosen.end]);
+
+  const shown = { range: chosen.range, end: period.end, live: chosen.end === null };
+  const change = (part: Partial<typeof shown>) => {
+    const next = { ...shown, ...part };
+    if (next.live && shown.live && next.range === shown.range) reload();
+    else go(hrefOf({ range: next.range, end: next.live ? null : next.end }));
+  };
+  const bar = (
+    <TimeBar time={shown} link={hrefOf(shown)} onChange={change} refresh={refresh}
+      onRefresh={(seconds) => go(changedHref(place, { refresh: seconds || null }), false, true)} />
+  );
+  return { period, bar, reload, zoom: (from, to) => go(hrefOf(between(from, to))) };
+}
