@@ -20,7 +20,8 @@ def main():
         lines.append("static const char file_%d[] =\n%s;" % (n, literal(file.read_bytes())))
         path = "/" if file.name == "index.html" else "/" + file.relative_to(folder).as_posix()
         table.append('    {"%s", "%s", (const unsigned char *)file_%d, sizeof(file_%d) - 1},' % (path, TYPES[file.suffix], n, n))
-    lines += ["", "const struct tide_web_file tide_web_files[] = {", *table, "    {0},", "};", ""]
+    lines += ["", "const struct tide_web_file tide_web_files[] = {", *table, "    {0},", "};", "",
+              '_Static_assert(%d <= TIDE_WEB_FILES_MAX, "the web application has too many files");' % len(table), ""]
     pathlib.Path(out).write_text("\n".join(lines), encoding="ascii")
 
 

@@ -398,7 +398,7 @@ static const char *other_calls(const struct process *process)
 enum tide_err process_start_server(struct process *process, struct tide_diag *diag)
 {
     const struct config *c = process->config;
-    struct tide_http_route routes[ROUTES_MAX];
+    struct tide_http_route routes[ROUTES_MAX + TIDE_WEB_FILES_MAX];
     size_t count = add_admin_routes(process, routes);
     uint32_t cores = (uint32_t)sysconf(_SC_NPROCESSORS_ONLN);
     const char *others = other_calls(process);
