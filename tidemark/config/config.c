@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #define SELF_SCRAPE_MS_MIN 1000
-#define LOGS_HEAD_BYTES_MAX ((uint64_t)128 << 20)
+#define BULK_HEAD_BYTES_MAX ((uint64_t)128 << 20)
 
 static uint32_t cores(void)
 {
@@ -45,7 +45,8 @@ static void set_computed_defaults(struct config *c)
     c->query_cache_bytes_max = memory / 64;
     c->memory_bytes_max = memory / 100 * 85;
     c->logs_share.memory_bytes_max =
-        memory / 16 < LOGS_HEAD_BYTES_MAX ? memory / 16 : LOGS_HEAD_BYTES_MAX;
+        memory / 16 < BULK_HEAD_BYTES_MAX ? memory / 16 : BULK_HEAD_BYTES_MAX;
+    c->traces_share.memory_bytes_max = c->logs_share.memory_bytes_max;
     c->blocks_compaction_concurrency = compaction_cores();
 }
 
@@ -120,6 +121,7 @@ static enum tide_err resolve(struct config *c, struct tide_diag *diag)
     set_computed_defaults(c);
     config_values_store(c->values, 0, c);
     c->logs_share.cache_bytes_max = c->blocks_cache_bytes_max / 4;
+    c->traces_share.cache_bytes_max = c->logs_share.cache_bytes_max;
     err = config_resolve_cluster(c, diag);
     if (err == TIDE_OK)
         err = resolve_server(c, diag);

@@ -100,7 +100,7 @@ struct config {
 
     uint64_t checkpoint_log_bytes, disk_free_bytes_min, memory_bytes_max, copy_bytes_per_s;
 
-    struct tide_bulk_options logs_share;
+    struct tide_bulk_options logs_share, traces_share;
 
     const char *blocks_store; /* NULL: "none", or not given on a process of a cluster. */
     int64_t blocks_after_ms;

@@ -407,6 +407,27 @@ static const struct config_key keys[] = {
      .help = "With less free disk space, pushes of logs get 503. Samples are still accepted.",
      .min = MIB, .default_help = "`storage.min_free_disk_space` plus 1/16 of the disk, at most 1GiB"},
 
+    /* ---- traces: storage ---- */
+
+    {"traces.retention", CONFIG_RETENTION, AT(defaults.retention.traces.time_ms), NULL, SHARED,
+     .help = "Older spans are rejected and deleted. 0 keeps them forever. `retention` does not "
+             "apply to traces. A shorter retention deletes only after a grace period of one hour.",
+     .tenant = "traces_retention", .default_help = "forever", .also_known_as = "block_retention"},
+    {"traces.retention_size", CONFIG_SIZE, AT(defaults.retention.traces.bytes_max), NULL, SHARED,
+     .help = "If a tenant's blocks of traces exceed this size, the oldest are deleted. 0 means no "
+             "limit.",
+     .tenant = "traces_retention_size", .default_help = "no limit"},
+    {"traces.head_memory_limit", CONFIG_SIZE, AT(traces_share.memory_bytes_max), NULL, 0,
+     .help = "The memory of an ingester for compressed spans that are not in blocks yet. They are "
+             "flushed at half of it. At the limit, exports of spans wait and are then rejected.",
+     .min = 64 * KIB, .default_help = "1/16 of the memory, at most 128MiB"},
+    {"traces.flush_interval", CONFIG_DURATION, AT(traces_share.flush_interval_ms), "30m", 0,
+     .help = "How often a shard flushes its spans to blocks, unless their size requires it earlier.",
+     .min = 60000, .also_known_as = "max_block_duration"},
+    {"traces.min_free_disk_space", CONFIG_SIZE, AT(traces_share.disk_free_bytes_min), NULL, 0,
+     .help = "With less free disk space, exports of spans get 503. Samples are still accepted.",
+     .min = MIB, .default_help = "`storage.min_free_disk_space` plus 1/16 of the disk, at most 1GiB"},
+
     /* ---- traces: queries ---- */
 
     {"traces.max_spans_per_trace", CONFIG_INTEGER, LIMIT(spans_per_trace_max), "100000", SHARED,

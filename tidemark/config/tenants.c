@@ -55,6 +55,10 @@ static enum tide_err check_retention(const struct config *c, const struct config
         return config_fail(values,
                            values == c->values ? "logs.retention_size" : "logs_retention_size",
                            diag, "limits the size of blocks, but blocks.store is none");
+    if (retention->traces.bytes_max > 0 && !has_blocks(c))
+        return config_fail(values,
+                           values == c->values ? "traces.retention_size" : "traces_retention_size",
+                           diag, "limits the size of blocks, but blocks.store is none");
     return TIDE_OK;
 }
 

@@ -35,7 +35,8 @@ struct tide_ingester_options process_ingester_options(const struct config *confi
                                                          config->blocks_store != NULL,
                                           .checkpoint_log_bytes = config->checkpoint_log_bytes,
                                           .disk_free_bytes_min = config->disk_free_bytes_min,
-                                          .bulk = config->logs_share,
+                                          .bulk[TIDE_SIGNAL_LOGS] = config->logs_share,
+                                          .bulk[TIDE_SIGNAL_TRACES] = config->traces_share,
                                           .format_after_ms = config->format_after_ms,
                                           /* One more for TIDE_TENANT_INTERNAL. */
                                           .tenants_max = config->tenants_max + 1,

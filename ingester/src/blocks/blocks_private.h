@@ -43,9 +43,9 @@ bool tide__flush_waits(struct flush_wait *wait, uint64_t samples, int64_t mono_m
 /* ---- flush_policy_bulk.c ---- */
 
 /* Returns how much memory the heads of a bulk signal may have on this node now. Threads: any. */
-uint64_t tide__bulk_share(const struct tide_ingester *ingester);
+uint64_t tide__bulk_share(const struct tide_ingester *ingester, enum tide_signal_id signal);
 /* Returns the size at which the heads of a bulk signal in one shard are flushed. Threads: any. */
-uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester);
+uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester, enum tide_signal_id signal);
 /* Returns the size of these heads, and sets *heads to the number with items. Threads: any. */
 uint64_t tide__bulk_shard_bytes(struct shard_state *state, const struct tide_signal *signal,
                                 uint64_t *heads);

@@ -61,9 +61,9 @@ struct flusher {
     struct tide_worker *worker;
 
     /* Guarded by the lock. */
-    uint32_t next, next_bulk; /* The shard that is looked at next. */
+    uint32_t next, next_bulk[TIDE_SIGNALS]; /* The shard that is looked at next. */
     struct dirty_tracker dirty;
-    struct retry retry, bulk_retry;
+    struct retry retry, bulk_retry[TIDE_SIGNALS];
 
     /* The same for sweeping, and for looking at the store. Requests change them, too. */
     _Atomic int64_t sweep_ms, look_ms;
@@ -277,7 +277,7 @@ static enum tide_err flush_bulk(struct flusher *flusher, const struct tide_signa
                                 bool *flushed)
 {
     struct tide_ingester *ingester = flusher->ingester;
-    const uint32_t count = ingester->shard_count, first = flusher->next_bulk;
+    const uint32_t count = ingester->shard_count, first = flusher->next_bulk[signal->id];
     struct bulk_round round = {.flusher = flusher};
     enum tide_err err = TIDE_OK;
 
@@ -294,7 +294,7 @@ static enum tide_err flush_bulk(struct flusher *flusher, const struct tide_signa
 
         if (job.shard == NULL)
             continue;
-        flusher->next_bulk = job.shard->id + 1;
+        flusher->next_bulk[signal->id] = job.shard->id + 1;
         if (tide__shard_proposes(job.shard) &&
             tide__bulk_is_due(job.shard, signal, &job.head_bytes_min))
             round.jobs[round.count++] = job;
@@ -342,11 +342,11 @@ static bool run_locked(struct flusher *flusher)
         return false;
     if (now_ms >= flusher->retry.at_ms)
         retry_update(&flusher->retry, flush_due(flusher));
-    for (uint32_t id = 0; id < TIDE_SIGNALS && now_ms >= flusher->bulk_retry.at_ms; id++) {
+    for (uint32_t id = 0; id < TIDE_SIGNALS; id++) {
         const struct tide_signal *signal = tide__signal(flusher->ingester, id);
 
-        if (signal != NULL && tide__is_bulk(signal))
-            retry_update(&flusher->bulk_retry, flush_bulk(flusher, signal, &flushed));
+        if (signal != NULL && tide__is_bulk(signal) && now_ms >= flusher->bulk_retry[id].at_ms)
+            retry_update(&flusher->bulk_retry[id], flush_bulk(flusher, signal, &flushed));
     }
     tide__replaced_gc(flusher->ingester);
     if (now_ms >= flusher->sweep_ms) {

@@ -11,15 +11,17 @@
 #define FLUSH_DIVISOR 2u
 /* While memory is short, the share shrinks by this factor. */
 #define SHORT_DIVISOR 8u
-/* No bulk signal is flushed into a catalog with this many blocks. The rest is for other signals. */
+/* No bulk signal is flushed into a catalog with this many blocks, unless few of them are its own.
+ * The rest is for other signals. */
 #define BLOCKS_MAX ((size_t)TIDE__BLOCKS_MAX / 4 * 3)
+#define FEW_BLOCKS ((size_t)TIDE__BLOCKS_MAX / 16)
 #define WARNING_INTERVAL_MS 60000
 
-uint64_t tide__bulk_share(const struct tide_ingester *ingester)
+uint64_t tide__bulk_share(const struct tide_ingester *ingester, enum tide_signal_id signal)
 {
     const struct tide_ingester_options *options = &ingester->options;
     const uint32_t used = options->memory_percent == NULL ? 0 : options->memory_percent();
-    const uint64_t bytes_max = options->bulk.memory_bytes_max;
+    const uint64_t bytes_max = options->bulk[signal].memory_bytes_max;
     const bool flushes = options->objects != NULL && tide_objects_is_configured(options->objects);
 
     if (used >= TIDE__MEMORY_REFUSES_PERCENT)
@@ -29,11 +31,11 @@ uint64_t tide__bulk_share(const struct tide_ingester *ingester)
     return flushes && bytes_max > 0 ? bytes_max : UINT64_MAX;
 }
 
-uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester)
+uint64_t tide__bulk_flush_bytes(const struct tide_ingester *ingester, enum tide_signal_id signal)
 {
     const uint32_t shards = atomic_load_explicit(&ingester->local_count, memory_order_relaxed);
 
-    return tide__bulk_share(ingester) / FLUSH_DIVISOR / (shards == 0 ? 1 : shards);
+    return tide__bulk_share(ingester, signal) / FLUSH_DIVISOR / (shards == 0 ? 1 : shards);
 }
 
 uint64_t tide__bulk_shard_bytes(struct shard_state *state, const struct tide_signal *signal,
@@ -54,24 +56,27 @@ uint64_t tide__bulk_shard_bytes(struct shard_state *state, const struct tide_sig
     return bytes;
 }
 
-/* Returns whether the catalog takes more blocks of bulk signals, and logs it if not. */
-static bool has_room(const struct tide_shard *shard, struct shard_state *state)
+/* Returns whether the catalog takes more blocks of a bulk signal, and logs it if not. */
+static bool has_room(const struct tide_shard *shard, struct shard_state *state,
+                     const struct tide_signal *signal)
 {
     static _Atomic int64_t next_warning_ms; /* Relaxed: it orders nothing. */
-    size_t count;
+    size_t count, own = 0;
 
     pthread_rwlock_rdlock(&state->lock);
     count = state->blocks.count;
+    for (size_t i = 0; count >= BLOCKS_MAX && i < count; i++)
+        own += tide__catalog_at(&state->blocks, i)->signal == signal->id;
     pthread_rwlock_unlock(&state->lock);
-    if (count < BLOCKS_MAX)
+    if (own < FEW_BLOCKS)
         return true;
     if (tide_clock_mono_ms() >= atomic_load_explicit(&next_warning_ms, memory_order_relaxed)) {
         atomic_store_explicit(&next_warning_ms, tide_clock_mono_ms() + WARNING_INTERVAL_MS,
                               memory_order_relaxed);
         tide_log(TIDE_LOG_ERROR, "ingester",
-                 "a shard has too many blocks to flush logs, which will be rejected: shorten "
-                 "logs.retention, or delete logs",
-                 "shard=%u blocks=%zu", shard->id, count);
+                 "a shard has too many blocks to flush a signal, whose pushes will be rejected: "
+                 "shorten its retention",
+                 "shard=%u blocks=%zu signal=%s", shard->id, count, signal->name);
     }
     return false;
 }
@@ -79,14 +84,14 @@ static bool has_room(const struct tide_shard *shard, struct shard_state *state)
 bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signal,
                        uint64_t *head_bytes_min)
 {
-    const int64_t wanted_ms = shard->ingester->options.bulk.flush_interval_ms;
+    const int64_t wanted_ms = shard->ingester->options.bulk[signal->id].flush_interval_ms;
     struct shard_state *state = tide__shard_state(shard);
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
     const int64_t published_ms =
         atomic_load_explicit(&state->published_ms[signal->id], memory_order_relaxed);
     uint64_t heads;
     const uint64_t bytes = tide__bulk_shard_bytes(state, signal, &heads);
-    const bool may_flush = heads > 0 && has_room(shard, state);
+    const bool may_flush = heads > 0 && has_room(shard, state, signal);
 
     tide__state_unref(state);
     *head_bytes_min = 0;
@@ -100,5 +105,5 @@ bool tide__bulk_is_due(struct tide_shard *shard, const struct tide_signal *signa
     /* One busy tenant must not cause a tiny block for each of the others every few seconds. The
      * heads below half of the mean have less than half of the bytes together. */
     *head_bytes_min = bytes / heads / 2;
-    return bytes >= tide__bulk_flush_bytes(shard->ingester);
+    return bytes >= tide__bulk_flush_bytes(shard->ingester, signal->id);
 }

@@ -15,18 +15,22 @@
 #define DISK_DIVISOR 16u
 #define DISK_MARGIN_MAX ((uint64_t)1 << 30)
 
-#define HELP                                                                                       \
-    "Pushes of logs delayed or rejected because logs have used up their share of a resource."
-TIDE_COUNTER(by_memory, "tide_ingester_log_pushes_limited_total", "resource=\"memory\"", HELP);
-TIDE_COUNTER(by_queue, "tide_ingester_log_pushes_limited_total", "resource=\"queue\"", HELP);
-TIDE_COUNTER(by_disk, "tide_ingester_log_pushes_limited_total", "resource=\"disk\"", HELP);
+#define LOGS "tide_ingester_log_pushes_limited_total"
+#define TRACES "tide_ingester_trace_pushes_limited_total"
+#define HELP "Pushes delayed or rejected because their signal has used up its share of a resource."
+TIDE_COUNTER(logs_by_memory, LOGS, "resource=\"memory\"", HELP);
+TIDE_COUNTER(logs_by_queue, LOGS, "resource=\"queue\"", HELP);
+TIDE_COUNTER(logs_by_disk, LOGS, "resource=\"disk\"", HELP);
+TIDE_COUNTER(traces_by_memory, TRACES, "resource=\"memory\"", HELP);
+TIDE_COUNTER(traces_by_queue, TRACES, "resource=\"queue\"", HELP);
+TIDE_COUNTER(traces_by_disk, TRACES, "resource=\"disk\"", HELP);
 
 /* Returns whether a push is accepted although most of the share is used. has_reserve: some is left.
  */
 static bool is_exempt(struct tide_shard *shard, const struct tide_signal *signal,
                       struct tide_slice push, bool has_reserve)
 {
-    const uint64_t flush_bytes = tide__bulk_flush_bytes(shard->ingester);
+    const uint64_t flush_bytes = tide__bulk_flush_bytes(shard->ingester, signal->id);
     struct shard_state *state;
     struct head *head;
     struct tide_slice tenant;
@@ -48,7 +52,7 @@ static bool is_exempt(struct tide_shard *shard, const struct tide_signal *signal
     return exempt;
 }
 
-static bool has_disk_space(const struct tide_ingester *ingester)
+static bool has_disk_space(const struct tide_ingester *ingester, enum tide_signal_id signal)
 {
     const struct tide_ingester_options *options = &ingester->options;
     const uint64_t size = atomic_load_explicit(&ingester->disk.bytes, memory_order_relaxed);
@@ -57,30 +61,53 @@ static bool has_disk_space(const struct tide_ingester *ingester)
 
     return size == 0 || /* Not known yet. */
            atomic_load_explicit(&ingester->disk.free_bytes, memory_order_relaxed) >=
-               (options->bulk.disk_free_bytes_min > 0 ? options->bulk.disk_free_bytes_min
-                                                      : options->disk_free_bytes_min + margin);
+               (options->bulk[signal].disk_free_bytes_min > 0
+                    ? options->bulk[signal].disk_free_bytes_min
+                    : options->disk_free_bytes_min + margin);
+}
+
+/* Returns whether a push may enter the queue of the Raft log. A flood of one signal keeps the queue
+ * at its limit, so another may exceed that by as much as the flood has proposed lately, up to the
+ * limit again. Concurrent updates of the credits may be lost, which only makes this less exact. */
+static bool take_queue_room(struct tide_shard *shard, enum tide_signal_id signal, uint64_t bytes)
+{
+    struct tide_raft_group_stats stats;
+
+    tide_raft_group_stats(shard->group, &stats);
+    if (stats.queue_bytes >=
+        QUEUE_BYTES_MAX + atomic_load_explicit(&shard->bulk_credits[signal], memory_order_relaxed))
+        return false;
+    for (enum tide_signal_id id = 0; id < TIDE_SIGNALS; id++) {
+        uint64_t credit = atomic_load_explicit(&shard->bulk_credits[id], memory_order_relaxed);
+
+        if (id == signal)
+            credit -= credit < bytes ? credit : bytes;
+        else
+            credit = credit + bytes < QUEUE_BYTES_MAX ? credit + bytes : QUEUE_BYTES_MAX;
+        atomic_store_explicit(&shard->bulk_credits[id], credit, memory_order_relaxed);
+    }
+    return true;
 }
 
 enum tide_err tide__admit_bulk(struct tide_shard *shard, const struct tide_signal *signal,
                                struct tide_slice push)
 {
     struct tide_ingester *ingester = shard->ingester;
-    const uint64_t share = tide__bulk_share(ingester);
+    const uint64_t share = tide__bulk_share(ingester, signal->id);
+    const bool is_logs = signal->id == TIDE_SIGNAL_LOGS;
     const uint64_t used = signal->bulk_bytes(ingester->contexts[signal->id]);
-    struct tide_raft_group_stats stats;
 
-    if (!has_disk_space(ingester)) {
-        tide_metric_add(&by_disk, 1);
+    if (!has_disk_space(ingester, signal->id)) {
+        tide_metric_add(is_logs ? &logs_by_disk : &traces_by_disk, 1);
         return TIDE_ERR_DISK_FULL;
     }
     if (used >= share - share / RESERVE_DIVISOR && !is_exempt(shard, signal, push, used < share)) {
         tide__flusher_wake(ingester);
-        tide_metric_add(&by_memory, 1);
+        tide_metric_add(is_logs ? &logs_by_memory : &traces_by_memory, 1);
         return TIDE_ERR_BUSY;
     }
-    tide_raft_group_stats(shard->group, &stats);
-    if (stats.queue_bytes >= QUEUE_BYTES_MAX) {
-        tide_metric_add(&by_queue, 1);
+    if (!take_queue_room(shard, signal->id, push.len)) {
+        tide_metric_add(is_logs ? &logs_by_queue : &traces_by_queue, 1);
         return TIDE_ERR_BUSY;
     }
     return TIDE_OK;

@@ -16,12 +16,15 @@ TIDE_COUNTER(deleted, "tide_ingester_retention_deleted_samples_total", "",
              "Samples deleted by time or size retention. Each replica counts its own.");
 TIDE_COUNTER(deleted_lines, "tide_ingester_retention_deleted_log_lines_total", "",
              "Log lines deleted by time or size retention. Each replica counts its own.");
+TIDE_COUNTER(deleted_spans, "tide_ingester_retention_deleted_spans_total", "",
+             "Spans deleted by time or size retention. Each replica counts its own.");
 
 static void count_deleted(const struct tide_shard *shard, enum tide_signal_id signal,
                           uint64_t samples)
 {
-    if (signal == TIDE_SIGNAL_LOGS) {
-        tide_metric_add(&deleted_lines, (int64_t)samples);
+    if (signal != TIDE_SIGNAL_METRICS) {
+        tide_metric_add(signal == TIDE_SIGNAL_LOGS ? &deleted_lines : &deleted_spans,
+                        (int64_t)samples);
         return;
     }
     tide_metric_add(&deleted, (int64_t)samples);

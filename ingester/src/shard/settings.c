@@ -36,7 +36,10 @@ struct tide_retention tide_retention_for(struct tide_retention retention,
     if (signal == TIDE_SIGNAL_LOGS)
         return (struct tide_retention){.time_ms = retention.logs.time_ms,
                                        .bytes_max = retention.logs.bytes_max};
-    return signal == TIDE_SIGNAL_METRICS ? retention : (struct tide_retention){.time_ms = 0};
+    if (signal == TIDE_SIGNAL_TRACES)
+        return (struct tide_retention){.time_ms = retention.traces.time_ms,
+                                       .bytes_max = retention.traces.bytes_max};
+    return retention;
 }
 
 struct tide_retention tide__shard_settings_retention(const struct shard_settings *settings,
@@ -186,17 +189,19 @@ static uint64_t share_of(uint64_t bytes_max, uint32_t shards)
 
 /* Borrows the retention times of downsampled blocks. */
 static void retention_to_message(const struct tide_retention *retention, uint32_t shards,
-                                 bool omits_logs, Store__Retention *out)
+                                 bool omits_bulk, Store__Retention *out)
 {
     store__retention__init(out);
     out->time_ms = retention->time_ms;
     out->n_rows_ms = TIDE_RESOLUTIONS;
     out->rows_ms = (int64_t *)(uintptr_t)retention->rows_ms;
     out->bytes_max = share_of(retention->bytes_max, shards);
-    if (omits_logs)
+    if (omits_bulk)
         return;
     out->logs_time_ms = retention->logs.time_ms;
     out->logs_bytes_max = share_of(retention->logs.bytes_max, shards);
+    out->traces_time_ms = retention->traces.time_ms;
+    out->traces_bytes_max = share_of(retention->traces.bytes_max, shards);
 }
 
 struct tenant_message {
@@ -242,7 +247,7 @@ static bool add_series(const struct tide_limits_table *table, struct tide_arena 
 }
 
 /* Adds the selectors to a message. Returns false if there is no memory. */
-static bool add_selectors(const struct selector_table *table, bool omits_logs,
+static bool add_selectors(const struct selector_table *table, bool omits_bulk,
                           struct tide_arena *arena, Store__Settings *out)
 {
     out->selectors = tide_arena_new_array(arena, table->count, sizeof(Store__TenantSelectors *));
@@ -264,7 +269,7 @@ static bool add_selectors(const struct selector_table *table, bool omits_logs,
         for (size_t k = 0; k < own->count; k++) {
             const struct selector_rule *rule = &own->list[k];
 
-            if (omits_logs && rule->signal != TIDE_SIGNAL_METRICS)
+            if (omits_bulk && rule->signal != TIDE_SIGNAL_METRICS)
                 continue;
             only_metrics = only_metrics && rule->signal == TIDE_SIGNAL_METRICS;
             message->signals[message->n_hashes] = rule->signal;
@@ -292,12 +297,12 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     for (size_t i = 0; i < count; i++) {
         store__tenant_retention__init(&tenants[i].tenant);
         tenants[i].tenant.tenant = tide_proto_bytes(settings->tenants[i].tenant);
-        retention_to_message(&settings->tenants[i].retention, shards, settings->omits_logs,
+        retention_to_message(&settings->tenants[i].retention, shards, settings->omits_bulk,
                              &tenants[i].retention);
         tenants[i].tenant.retention = &tenants[i].retention;
         list[i] = &tenants[i].tenant;
     }
-    retention_to_message(&settings->retention, shards, settings->omits_logs, retention);
+    retention_to_message(&settings->retention, shards, settings->omits_bulk, retention);
     store__settings__init(out);
     out->retention = retention;
     out->tenants_max = settings->tenants_max;
@@ -307,7 +312,7 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     out->tenants = list;
     out->downsamples = settings->downsamples;
     return add_series(&settings->series, arena, out) &&
-                   add_selectors(&settings->selectors, settings->omits_logs, arena, out)
+                   add_selectors(&settings->selectors, settings->omits_bulk, arena, out)
                ? out
                : NULL;
 }
@@ -329,11 +334,12 @@ static enum tide_err retention_from_message(const Store__Retention *message,
                                             struct tide_retention *out)
 {
     if (message == NULL || message->time_ms < 0 || message->logs_time_ms < 0 ||
-        message->n_rows_ms > TIDE_RESOLUTIONS)
+        message->traces_time_ms < 0 || message->n_rows_ms > TIDE_RESOLUTIONS)
         return TIDE_ERR_CORRUPT;
     *out = (struct tide_retention){.time_ms = message->time_ms,
                                    .bytes_max = message->bytes_max,
-                                   .logs = {message->logs_time_ms, message->logs_bytes_max}};
+                                   .logs = {message->logs_time_ms, message->logs_bytes_max},
+                                   .traces = {message->traces_time_ms, message->traces_bytes_max}};
     for (size_t i = 0; i < message->n_rows_ms; i++) {
         if (message->rows_ms[i] < 0)
             return TIDE_ERR_CORRUPT;

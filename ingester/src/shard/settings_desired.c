@@ -85,7 +85,8 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
     settings.tenant_count = options->tenant_count;
     settings.selectors = tide__selector_retention_table(ingester->selector_set);
     settings.downsamples = options->downsamples;
-    settings.omits_logs = tide_format() < TIDE_FORMAT_LOGS;
+    settings.omits_bulk = tide_format() < TIDE_FORMAT_LOGS;
+    _Static_assert(TIDE_FORMAT_TRACES == TIDE_FORMAT_LOGS, "one level has both bulk signals");
     if (tide_format() >= TIDE_FORMAT_SERIES_LIMITS)
         settings.series = options->limits;
     else

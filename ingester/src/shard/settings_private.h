@@ -53,7 +53,7 @@ struct shard_settings {
     size_t tenant_count;
     struct selector_table selectors;
     bool downsamples;
-    bool omits_logs;          /* Only for writing: older programs will read the message. */
+    bool omits_bulk;          /* Only for writing: older programs will read the message. */
     struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */
 };
 void tide__shard_settings_deinit(struct shard_settings *settings);

@@ -19,7 +19,9 @@ static struct tide_retention retention_union(struct tide_retention a, struct tid
     struct tide_retention out = {.time_ms = longer(a.time_ms, b.time_ms),
                                  .bytes_max = higher(a.bytes_max, b.bytes_max),
                                  .logs = {longer(a.logs.time_ms, b.logs.time_ms),
-                                          higher(a.logs.bytes_max, b.logs.bytes_max)}};
+                                          higher(a.logs.bytes_max, b.logs.bytes_max)},
+                                 .traces = {longer(a.traces.time_ms, b.traces.time_ms),
+                                            higher(a.traces.bytes_max, b.traces.bytes_max)}};
 
     /* Downsampled data without a retention of its own has that of the samples. */
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {

@@ -150,6 +150,8 @@ struct tide_shard {
     /* In a cluster: the time that the clocks of most replicas have reached, minus
      * tide_clock_mono_ms(). INT64_MIN: too few clocks are known. Relaxed. */
     _Atomic int64_t clock_offset_ms;
+    /* For each bulk signal: how many more bytes the others have proposed lately. Relaxed. */
+    _Atomic uint64_t bulk_credits[TIDE_SIGNALS];
 
     /* While the object store is being changed, for reports. Marks are those of the previous store.
      */

@@ -15,7 +15,8 @@ struct tide_cluster_map;
 struct Cluster__Report;
 struct tide_quotas; /* tide/ingester/quotas.h */
 
-/* How long and how much data of a tenant is kept. Only `logs` applies to logs. */
+/* How long and how much data of a tenant is kept. Only `logs` applies to logs, and only `traces`
+ * to traces. */
 struct tide_retention {
     int64_t time_ms;    /* Older samples are rejected and dropped. 0: kept forever. */
     uint64_t bytes_max; /* Size limit for all its blocks. 0: none. Each shard has an equal share and
@@ -26,7 +27,7 @@ struct tide_retention {
     struct {
         int64_t time_ms;
         uint64_t bytes_max;
-    } logs;
+    } logs, traces;
 };
 /* Returns the retention of one signal, in the fields that are otherwise those of metrics. */
 struct tide_retention tide_retention_for(struct tide_retention retention,
@@ -136,7 +137,7 @@ struct tide_ingester_options {
     uint64_t checkpoint_log_bytes; /* A checkpoint of a shard is due when its log has grown by this
                                       much and by the size of the last checkpoint. */
     uint64_t disk_free_bytes_min;  /* Writes are rejected while less is free. */
-    struct tide_bulk_options bulk;
+    struct tide_bulk_options bulk[TIDE_SIGNALS]; /* For each bulk signal. */
     int64_t format_after_ms; /* Without a cluster: how long a new program runs before it writes in a
                                 new format level (tide/base/format.h). */
     uint32_t tenants_max;

@@ -50,7 +50,7 @@ static enum tide_err logs_open(struct tide_ingester *ingester,
     err = logs->decoder == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     if (err == TIDE_OK && options->objects != NULL)
         err = tide_open_blocks_new(&tide_logs_block_format, options->objects,
-                                   options->bulk.cache_bytes_max, &logs->blocks);
+                                   options->bulk[TIDE_SIGNAL_LOGS].cache_bytes_max, &logs->blocks);
     if (err == TIDE_OK)
         *context = logs;
     else

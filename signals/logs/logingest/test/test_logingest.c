@@ -65,7 +65,7 @@ static int setup(void **state)
                                        .loop_threads = 1,
                                        .checkpoint_log_bytes = 64u << 20,
                                        .disk_free_bytes_min = 1,
-                                       .bulk = {0, 1, 100 * DAY_MS, 1u << 20},
+                                       .bulk[TIDE_SIGNAL_LOGS] = {0, 1, 100 * DAY_MS, 1u << 20},
                                        .memory_percent = memory_percent,
                                        .tenants_max = 10},
                            .now_ms = tide_clock_wall_ms()};
@@ -403,7 +403,7 @@ static void test_logingest__keeps_few_flushed_pushes(void **state)
 static void test_logingest__is_flushed_by_size(void **state)
 {
     (void)state;
-    store.options.bulk.memory_bytes_max = 16u << 10;
+    store.options.bulk[TIDE_SIGNAL_LOGS].memory_bytes_max = 16u << 10;
     reopen();
     assert_int_equal(push_as("quiet", store.now_ms, 1), TIDE_OK);
     while (store.count < 120) /* Twice the share. */
@@ -423,7 +423,7 @@ static void test_logingest__takes_only_its_share(void **state)
     enum tide_err err;
 
     (void)state;
-    store.options.bulk.memory_bytes_max = 32u << 10;
+    store.options.bulk[TIDE_SIGNAL_LOGS].memory_bytes_max = 32u << 10;
     reopen();
     snprintf(path, sizeof(path), "%s/archive", store.dir);
     remove_tree(path); /* Flushes fail. */
@@ -442,7 +442,8 @@ static void test_logingest__takes_only_its_share(void **state)
     tide_format_set(TIDE_FORMAT_LAST);
     expect_model();
 
-    store.options.bulk = (struct tide_bulk_options){.disk_free_bytes_min = UINT64_MAX};
+    store.options.bulk[TIDE_SIGNAL_LOGS] =
+        (struct tide_bulk_options){.disk_free_bytes_min = UINT64_MAX};
     reopen();
     while (atomic_load(&store.ingester->disk.free_bytes) == 0)
         tide_clock_sleep_ms(5);
@@ -453,7 +454,7 @@ static void test_logingest__takes_only_its_share(void **state)
 static void test_logingest__a_full_shard_does_not_keep_others_out(void **state)
 {
     (void)state;
-    store.options.bulk.memory_bytes_max = 32u << 10;
+    store.options.bulk[TIDE_SIGNAL_LOGS].memory_bytes_max = 32u << 10;
     reopen();
     atomic_fetch_add(&logs_state()->head_bytes, 1u << 20);
     push(store.now_ms, 1);
