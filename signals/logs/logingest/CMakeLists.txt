@@ -1,2 +1,2 @@
-tide_library(logingest DEPS base labels signal blockfile ingester logmodel logchunk logblock logsource)
+tide_library(logingest DEPS base labels signal blockfile ingester pushhead logmodel logchunk logblock logsource)
 target_link_libraries(logingest_test_logingest PRIVATE tide_ingester_support)

@@ -12,19 +12,24 @@
 #define FLUSH_BYTES_MAX (BYTES_MAX / 8)
 
 struct flushed_record {
-    const struct log_head *head; /* Only compared. */
-    struct record *record;
+    const struct tide_push_head *head; /* Only compared. */
+    struct tide_push_record *record;
 };
 
+static struct flushed *flushed_of(const struct tide_push_head *head)
+{
+    return &((struct logs *)head->heads)->flushed;
+}
+
 /* So there are at most 16,384 records for a poll to go through. */
-static size_t cost(const struct record *record)
+static size_t cost(const struct tide_push_record *record)
 {
     return record->len + 1024;
 }
 
 /* Removes the records of a head, which may be NULL, and the first ones while they have expired or
  * take too much. So a tombstone never goes before the pushes that it applies to. */
-static void prune_locked(struct flushed *flushed, const struct log_head *head)
+static void prune_locked(struct flushed *flushed, const struct tide_push_head *head)
 {
     const int64_t oldest_ms = tide_clock_wall_ms() - KEEP_MS;
     size_t kept = 0;
@@ -38,21 +43,21 @@ static void prune_locked(struct flushed *flushed, const struct log_head *head)
             continue;
         }
         flushed->bytes -= cost(item.record);
-        tide__record_unref(item.record);
+        tide_push_record_unref(item.record);
     }
     flushed->count = kept;
 }
 
-void tide__flushed_keep(const struct log_head *head, size_t sealed)
+void tide__flushed_keep(const struct tide_push_head *head, size_t sealed)
 {
-    struct flushed *flushed = &head->logs->flushed;
+    struct flushed *flushed = flushed_of(head);
     const int64_t oldest_ms = tide_clock_wall_ms() - KEEP_MS;
     size_t first = sealed;
 
     for (size_t bytes = 0; first > 0 && bytes < FLUSH_BYTES_MAX; first--) {
-        const struct record *record = head->records[first - 1];
+        const struct tide_push_record *record = head->records[first - 1];
 
-        if (record->kind == RECORD_PUSH && record->received_ms < oldest_ms)
+        if (record->kind == TIDE_RECORD_PUSH && record->received_ms < oldest_ms)
             break;
         bytes += cost(record);
     }
@@ -62,12 +67,12 @@ void tide__flushed_keep(const struct log_head *head, size_t sealed)
     if (tide_mem_grow((void **)&flushed->records, &flushed->capacity,
                       flushed->count + head->count - first, sizeof(*flushed->records)) == TIDE_OK) {
         for (size_t i = first; i < head->count; i++) {
-            struct record *record = head->records[i];
+            struct tide_push_record *record = head->records[i];
 
-            if (i >= sealed && record->kind == RECORD_PUSH)
+            if (i >= sealed && record->kind == TIDE_RECORD_PUSH)
                 continue;
             flushed->records[flushed->count++] =
-                (struct flushed_record){head, tide__record_ref(record)};
+                (struct flushed_record){head, tide_push_record_ref(record)};
             flushed->bytes += cost(record);
         }
     }
@@ -75,19 +80,20 @@ void tide__flushed_keep(const struct log_head *head, size_t sealed)
     pthread_mutex_unlock(&flushed->lock);
 }
 
-void tide__flushed_forget(const struct log_head *head)
+void tide__flushed_forget(const struct tide_push_head *head)
 {
-    struct flushed *flushed = &head->logs->flushed;
+    struct flushed *flushed = flushed_of(head);
 
     pthread_mutex_lock(&flushed->lock);
     prune_locked(flushed, head);
     pthread_mutex_unlock(&flushed->lock);
 }
 
-enum tide_err tide__flushed_take(const struct log_head *head, const struct tide_logs_select *select,
-                                 struct snapshot *snapshot)
+enum tide_err tide__flushed_take(const struct tide_push_head *head,
+                                 const struct tide_push_filter *filter,
+                                 struct tide_push_snapshot *snapshot)
 {
-    struct flushed *flushed = &head->logs->flushed;
+    struct flushed *flushed = flushed_of(head);
     size_t capacity = snapshot->count;
     enum tide_err err = TIDE_OK;
 
@@ -95,12 +101,12 @@ enum tide_err tide__flushed_take(const struct log_head *head, const struct tide_
     for (size_t i = 0; err == TIDE_OK && i < flushed->count; i++) {
         const struct flushed_record item = flushed->records[i];
 
-        if (item.head != head || !tide__record_is_selected(item.record, select))
+        if (item.head != head || !tide_push_record_is_selected(item.record, filter))
             continue;
         err = tide_mem_grow((void **)&snapshot->records, &capacity, snapshot->count + 1,
-                            sizeof(struct record *));
+                            sizeof(struct tide_push_record *));
         if (err == TIDE_OK)
-            snapshot->records[snapshot->count++] = tide__record_ref(item.record);
+            snapshot->records[snapshot->count++] = tide_push_record_ref(item.record);
     }
     pthread_mutex_unlock(&flushed->lock);
     return err;

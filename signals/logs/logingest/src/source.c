@@ -8,7 +8,7 @@ struct read {
     struct tide_logs_select select; /* Without the time that is past the retention. */
     struct tide_pinned pinned;
     struct tide_selector_tombstones selectors;
-    struct snapshot *snapshots; /* One for each pinned shard. */
+    struct tide_push_snapshot *snapshots; /* One for each pinned shard. */
 };
 
 static void read_free(void *context)
@@ -16,11 +16,50 @@ static void read_free(void *context)
     struct read *read = context;
 
     for (size_t i = 0; read->snapshots != NULL && i < read->pinned.count; i++)
-        tide__snapshot_deinit(&read->snapshots[i]);
+        tide_push_snapshot_deinit(&read->snapshots[i]);
     tide_mem_free(read->snapshots);
     tide_selector_tombstones_release(&read->selectors);
     tide_pinned_release(&read->pinned);
     tide_mem_free(read);
+}
+
+struct filling {
+    struct tide_logs_view *view;
+    uint32_t shard;
+    uint64_t sequence;
+};
+
+static void fill_tombstone(void *context, const struct tide_tombstone *tombstone)
+{
+    const struct filling *filling = context;
+    struct tide_tombstone placed = *tombstone;
+
+    placed.shard = filling->shard;
+    placed.index = filling->sequence;
+    tide_logs_view_add_tombstone(filling->view, &placed);
+}
+
+enum tide_err tide__snapshot_fill(const struct tide_push_snapshot *snapshot, uint32_t shard,
+                                  struct tide_logs_view *view)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < snapshot->count; i++) {
+        const struct tide_push_record *record = snapshot->records[i];
+        struct filling filling = {view, shard, record->sequence};
+
+        if (record->kind == TIDE_RECORD_TOMBSTONE)
+            err = tide_catalog_decode(tide_push_record_bytes(record),
+                                      &(struct tide_catalog_sink){&filling, NULL, fill_tombstone});
+        else
+            tide_logs_view_add_push(
+                view, &(struct tide_logs_head_push){.bytes = tide_push_record_bytes(record),
+                                                    .sequence = record->sequence,
+                                                    .min_ns = record->min_ns,
+                                                    .max_ns = record->max_ns,
+                                                    .shard = shard});
+    }
+    return err;
 }
 
 static enum tide_err pin(const struct tide_ingester_readiness *readiness,
@@ -55,6 +94,8 @@ static enum tide_err fill(struct read *read, struct tide_logs_view *view)
     const struct tide_catalog_sink *catalog = tide_logs_view_catalog(view);
     const int64_t min_ms = tide_logs_ms(read->select.start_ns),
                   max_ms = tide_logs_ms(read->select.end_ns);
+    const struct tide_push_filter filter = {read->select.start_ns, read->select.end_ns,
+                                            read->select.received_from_ms};
     struct tide_pinned *pinned = &read->pinned;
     enum tide_err err = tide_pinned_selectors(pinned, &read->selectors);
 
@@ -64,16 +105,16 @@ static enum tide_err fill(struct read *read, struct tide_logs_view *view)
     tide_pinned_hold_blocks(pinned);
     tide_pinned_blocks_begin(pinned, min_ms, max_ms, catalog);
     for (size_t i = 0; err == TIDE_OK && i < pinned->count; i++) {
-        struct log_head *head = tide_pinned_head(pinned, i);
-        struct snapshot *snapshot = &read->snapshots[i];
+        struct tide_push_head *head = tide_pinned_head(pinned, i);
+        struct tide_push_snapshot *snapshot = &read->snapshots[i];
 
         if (head != NULL)
-            err = tide__snapshot_take(head, &read->select, snapshot);
+            err = tide_push_snapshot_take(head, &filter, snapshot);
         if (head != NULL && err == TIDE_OK && read->select.received_from_ms > 0)
-            err = tide__flushed_take(head, &read->select, snapshot);
+            err = tide__flushed_take(head, &filter, snapshot);
         if (err != TIDE_OK || snapshot->count == 0)
             continue;
-        err = tide__snapshot_fill(snapshot, snapshot->count, tide_pinned_shard(pinned, i), view);
+        err = tide__snapshot_fill(snapshot, tide_pinned_shard(pinned, i), view);
         add_selectors(read, tide_pinned_shard(pinned, i), view);
     }
     return err == TIDE_OK
@@ -91,7 +132,7 @@ static enum tide_err view_open(const struct tide_ingester_readiness *readiness,
 
     if (err == TIDE_OK) {
         const struct logs *logs = tide_ingester_context(read->pinned.ingester, TIDE_SIGNAL_LOGS);
-        const int64_t oldest_ns = tide__first_ns(tide_pinned_oldest(&read->pinned));
+        const int64_t oldest_ns = tide_ms_first_ns(tide_pinned_oldest(&read->pinned));
 
         read->select = *select;
         if (select->start_ns < oldest_ns)
@@ -155,7 +196,7 @@ static enum tide_err changes(void *context, const struct tide_logs_select *selec
     if (min_ms < oldest_ms) /* These lines may have expired since. */
         sink->take(sink->context, min_ms, oldest_ms <= max_ms ? oldest_ms - 1 : max_ms);
     for (size_t i = 0; i < pinned.count; i++) {
-        struct log_head *head = tide_pinned_head(&pinned, i);
+        struct tide_push_head *head = tide_pinned_head(&pinned, i);
 
         if (tide_pinned_changed(&pinned, i, since)) {
             sink->take(sink->context, min_ms, max_ms);

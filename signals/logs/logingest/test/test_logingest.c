@@ -283,7 +283,7 @@ static void test_logingest__agrees_with_a_list_of_lines(void **state)
             delete_lines(draw / 64 % STREAMS, draw / 256 % 2, draw / 512 % 2, time_ms + 1);
         } else if (draw % 16 < 15) {
             flush();
-            assert_int_equal(logs_state()->head_bytes, 0);
+            assert_int_equal(logs_state()->heads.bytes, 0);
         } else {
             const struct tide_hash128 before = digest();
 
@@ -326,10 +326,10 @@ static void test_logingest__keeps_what_arrives_during_a_flush(void **state)
     tide_buf_slice(&item, tide_buf_view(&job.blocks));
     assert_int_equal(tide__shard_propose_wait(store.ingester->shards[0], &item, NULL), TIDE_OK);
     tide_buf_deinit(&job.blocks);
-    assert_int_equal(logs_state()->head_lines, 16);
+    assert_int_equal(logs_state()->heads.items, 16);
     expect_model();
     flush();
-    assert_int_equal(logs_state()->head_lines, 0);
+    assert_int_equal(logs_state()->heads.items, 0);
     expect_model();
 }
 
@@ -338,8 +338,8 @@ static void test_logingest__keeps_what_arrives_during_a_flush(void **state)
 static void push_fresh(int64_t time_ms, unsigned count)
 {
     struct shard_state *shard;
-    struct log_head *logs;
-    struct record *last;
+    struct tide_push_head *logs;
+    struct tide_push_record *last;
     struct head *head;
     int64_t received_ms;
 
@@ -382,10 +382,11 @@ static void test_logingest__shows_flushed_pushes_to_a_tail(void **state)
 
 static void test_logingest__keeps_few_flushed_pushes(void **state)
 {
-    static struct record *records[4000];
-    struct record record = {.refs = 1, .len = 7u << 10, .received_ms = INT64_MAX};
-    const struct log_head head = {.logs = logs_state(), .records = records, .count = 4000};
-    const struct flushed *flushed = &head.logs->flushed;
+    static struct tide_push_record *records[4000];
+    struct tide_push_record record = {.refs = 1, .len = 7u << 10, .received_ms = INT64_MAX};
+    const struct tide_push_head head = {
+        .heads = &logs_state()->heads, .records = records, .count = 4000};
+    const struct flushed *flushed = &logs_state()->flushed;
 
     (void)state;
     for (size_t i = 0; i < head.count; i++)
@@ -411,9 +412,9 @@ static void test_logingest__is_flushed_by_size(void **state)
             store.count -= 4;
             tide_clock_sleep_ms(5);
         }
-    assert_true(logs_state()->flushed_lines > 0);
-    assert_int_equal(logs_state()->flushed_lines % 4, 0); /* The small head stays. */
-    assert_true(logs_state()->head_bytes < 18u << 10);
+    assert_true(logs_state()->heads.flushed_items > 0);
+    assert_int_equal(logs_state()->heads.flushed_items % 4, 0); /* The small head stays. */
+    assert_true(logs_state()->heads.bytes < 18u << 10);
     expect_model();
 }
 
@@ -430,7 +431,7 @@ static void test_logingest__takes_only_its_share(void **state)
     while ((err = push_as("a", store.now_ms, 1)) == TIDE_OK)
         ;
     assert_int_equal(err, TIDE_ERR_BUSY);
-    assert_in_range(logs_state()->head_bytes, 28u << 10, 30u << 10);
+    assert_in_range(logs_state()->heads.bytes, 28u << 10, 30u << 10);
     assert_int_equal(push_as("small", store.now_ms, 1), TIDE_OK);
     atomic_store(&store.percent, 75);
     assert_int_equal(push_as("other", store.now_ms, 1), TIDE_ERR_BUSY);
@@ -456,18 +457,18 @@ static void test_logingest__a_full_shard_does_not_keep_others_out(void **state)
     (void)state;
     store.options.bulk[TIDE_SIGNAL_LOGS].memory_bytes_max = 32u << 10;
     reopen();
-    atomic_fetch_add(&logs_state()->head_bytes, 1u << 20);
+    atomic_fetch_add(&logs_state()->heads.bytes, 1u << 20);
     push(store.now_ms, 1);
     atomic_store(&store.percent, 85);
     assert_int_equal(push_as("other", store.now_ms, 1), TIDE_ERR_BUSY);
-    atomic_fetch_sub(&logs_state()->head_bytes, 1u << 20);
+    atomic_fetch_sub(&logs_state()->heads.bytes, 1u << 20);
 }
 
 static void test_logingest__counts_lines_that_compress_well(void **state)
 {
     (void)state;
     push(store.now_ms, LINES_MAX);
-    assert_true(logs_state()->head_bytes >= 8 * LINES_MAX);
+    assert_true(logs_state()->heads.bytes >= 8 * LINES_MAX);
 }
 
 static void test_logingest__is_split_at_a_key(void **state)
@@ -523,7 +524,7 @@ static void test_logingest__survives_any_change_of_a_checkpoint(void **state)
     assert_int_equal(tide_file_map(path, &file, NULL), TIDE_OK);
     tide_buf_slice(&bytes, file.bytes);
     tide_file_unmap(&file);
-    head_bytes = logs_state()->head_bytes;
+    head_bytes = logs_state()->heads.bytes;
     for (size_t i = 0; i < bytes.len; i++) {
         struct tide_reader cut = tide_reader((struct tide_slice){bytes.ptr, i});
         struct tide_reader changed = tide_reader(tide_buf_view(&bytes));
@@ -536,7 +537,7 @@ static void test_logingest__survives_any_change_of_a_checkpoint(void **state)
             tide_logs_signal.head_free(restored);
         bytes.ptr[i] ^= 0x41;
     }
-    assert_int_equal(logs_state()->head_bytes, head_bytes);
+    assert_int_equal(logs_state()->heads.bytes, head_bytes);
     tide_buf_deinit(&bytes);
     tide__state_head_unref(head);
     tide__state_unref(shard);

@@ -1,30 +1,30 @@
 /* The records of a head: pushes and tombstones, as bytes with a summary. */
-#include "logingest_private.h"
+#include "pushhead_private.h"
 
 #include "tide/base/mem.h"
 
-#define LAST_MS (INT64_MAX / TIDE_NS_PER_MS - 1)
+#define LAST_MS (INT64_MAX / NS_PER_MS - 1)
 /* A record counts as this much larger than it is. That is about what each query spends on a push
- * besides its bytes, so a head of one-line pushes is flushed when it has some thousands. */
+ * besides its bytes, so a head of pushes of one item is flushed when it has some thousands. */
 #define OVERHEAD_BYTES 1024u
 /* The work of flushes and queries follows the uncompressed size. So however well a push compresses,
- * it counts as at least this part of that size, plus some bytes for each line. */
+ * it counts as at least this part of that size, plus some bytes for each item. */
 #define RATIO_MAX 16u
-#define LINE_BYTES_MIN 8u
+#define ITEM_BYTES_MIN 8u
 
-int64_t tide__first_ns(int64_t time_ms)
+int64_t tide_ms_first_ns(int64_t time_ms)
 {
-    return time_ms <= 0 ? 0 : time_ms > LAST_MS ? INT64_MAX : time_ms * TIDE_NS_PER_MS;
+    return time_ms <= 0 ? 0 : time_ms > LAST_MS ? INT64_MAX : time_ms * NS_PER_MS;
 }
 
-int64_t tide__last_ns(int64_t time_ms)
+int64_t tide_ms_last_ns(int64_t time_ms)
 {
-    return time_ms < 0 ? -1 : time_ms > LAST_MS ? INT64_MAX : (time_ms + 1) * TIDE_NS_PER_MS - 1;
+    return time_ms < 0 ? -1 : time_ms > LAST_MS ? INT64_MAX : (time_ms + 1) * NS_PER_MS - 1;
 }
 
-static struct record *record_new(enum record_kind kind, struct tide_slice bytes)
+static struct tide_push_record *record_new(enum tide_push_record_kind kind, struct tide_slice bytes)
 {
-    struct record *record = tide_mem_alloc(sizeof(*record) + bytes.len);
+    struct tide_push_record *record = tide_mem_alloc(sizeof(*record) + bytes.len);
 
     if (record == NULL)
         return NULL;
@@ -37,48 +37,50 @@ static struct record *record_new(enum record_kind kind, struct tide_slice bytes)
     return record;
 }
 
-void tide__record_unref(struct record *record)
+void tide_push_record_unref(struct tide_push_record *record)
 {
     /* acq_rel: the thread that drops the last reference comes after all readers. */
     if (record != NULL && atomic_fetch_sub_explicit(&record->refs, 1, memory_order_acq_rel) == 1)
         tide_mem_free(record);
 }
 
-struct record *tide__record_of_push(struct tide_slice bytes, const struct tide_logs_push *push)
+struct tide_push_record *tide__record_of_push(struct tide_slice bytes,
+                                              const struct tide_push_header *push)
 {
-    struct record *record = record_new(RECORD_PUSH, bytes);
-    const uint64_t least = push->bytes / RATIO_MAX + push->count * LINE_BYTES_MIN;
+    struct tide_push_record *record = record_new(TIDE_RECORD_PUSH, bytes);
+    const uint64_t least = push->raw_bytes / RATIO_MAX + push->items * ITEM_BYTES_MIN;
 
     if (record == NULL)
         return NULL;
     if (least > bytes.len)
         record->weight = least + OVERHEAD_BYTES;
-    record->lines = push->count;
+    record->weight += push->index_bytes;
+    record->items = push->items;
     record->min_ns = push->min_ns;
     record->max_ns = push->max_ns;
     return record;
 }
 
-struct record *tide__record_of_tombstone(const struct tide_tombstone *tombstone)
+struct tide_push_record *tide__record_of_tombstone(const struct tide_tombstone *tombstone)
 {
     struct tide_buf bytes = {0};
     const struct tide_catalog_sink encoder = tide_catalog_encoder(&bytes);
-    struct record *record;
+    struct tide_push_record *record;
 
     encoder.tombstone(encoder.context, tombstone);
-    record = bytes.failed ? NULL : record_new(RECORD_TOMBSTONE, tide_buf_view(&bytes));
+    record = bytes.failed ? NULL : record_new(TIDE_RECORD_TOMBSTONE, tide_buf_view(&bytes));
     tide_buf_deinit(&bytes);
     if (record == NULL)
         return NULL;
-    record->min_ns = tide__first_ns(tombstone->min_ms);
-    record->max_ns = tide__last_ns(tombstone->max_ms);
+    record->min_ns = tide_ms_first_ns(tombstone->min_ms);
+    record->max_ns = tide_ms_last_ns(tombstone->max_ms);
     return record;
 }
 
 /* The contents of a store.Catalog that should have one tombstone and nothing else. */
 struct decoded {
     size_t blocks, tombstones;
-    struct record *record;
+    struct tide_push_record *record;
 };
 
 static void decoded_block(void *context, const struct tide_block_entry *block)
@@ -95,14 +97,16 @@ static void decoded_tombstone(void *context, const struct tide_tombstone *tombst
         decoded->record = tide__record_of_tombstone(tombstone);
 }
 
-enum tide_err tide__record_read(enum record_kind kind, struct tide_slice bytes, struct record **out)
+enum tide_err tide__record_read(const struct tide_push_format *format,
+                                enum tide_push_record_kind kind, struct tide_slice bytes,
+                                struct tide_push_record **out)
 {
     struct decoded decoded = {.record = NULL};
-    struct tide_logs_push push;
+    struct tide_push_header push;
     enum tide_err err;
 
-    if (kind == RECORD_PUSH) {
-        if (tide_logs_push_read(bytes, &push, NULL) != TIDE_OK || push.count == 0)
+    if (kind == TIDE_RECORD_PUSH) {
+        if (!format->read(bytes, &push) || push.items == 0)
             return TIDE_ERR_CORRUPT;
         *out = tide__record_of_push(bytes, &push);
         return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
@@ -116,6 +120,6 @@ enum tide_err tide__record_read(enum record_kind kind, struct tide_slice bytes, 
     if (err == TIDE_OK)
         *out = decoded.record;
     else
-        tide__record_unref(decoded.record);
+        tide_push_record_unref(decoded.record);
     return err;
 }

@@ -1,0 +1,1 @@
+tide_library(pushhead DEPS base signal ingester)

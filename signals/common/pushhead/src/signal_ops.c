@@ -1,0 +1,223 @@
+/* The operations of a signal on pushes, deletions and flushes. */
+#include "pushhead_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/clock.h"
+#include "tide/base/mem.h"
+
+/* A flush of more than this takes much memory, so only one runs at a time in a shard. */
+#define LARGE_FLUSH_BYTES ((size_t)128 << 10)
+/* A sequence is at least the push's clock, shifted by this many bits. So sequences also rise past
+ * those in restored blocks. Clocks after the year 2107 count as that time. */
+#define SEQUENCE_SHIFT 10
+#define CLOCK_MS_MAX ((INT64_C(1) << 42) - (INT64_C(1) << 36))
+/* A push that is applied later than this after it was sent is being replayed. */
+#define REPLAY_MS 60000
+/* Most deletions that wait in a head for its flush. Each query reads them. */
+#define TOMBSTONES_MAX 2500u
+
+/* ---- Pushes ---- */
+
+uint64_t tide_push_heads_bulk_bytes(void *context)
+{
+    return atomic_load_explicit(&((struct tide_push_heads *)context)->bytes, memory_order_relaxed);
+}
+
+struct applier {
+    const struct tide_push_format *format;
+    struct tide_shard *shard;
+    struct tide_push_header push; /* From `decode`. */
+};
+
+enum tide_err tide_push_head_applier_new(void *context, struct tide_shard *shard, void **out)
+{
+    struct applier *applier = tide_mem_new(sizeof(*applier));
+
+    if (applier == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    applier->format = ((const struct tide_push_heads *)context)->format;
+    applier->shard = shard;
+    *out = applier;
+    return TIDE_OK;
+}
+
+enum tide_err tide_push_head_decode(void *context, struct tide_apply *apply)
+{
+    struct applier *applier = context;
+
+    if (!applier->format->read(apply->push, &applier->push))
+        return TIDE_ERR_CORRUPT;
+    apply->tenant = applier->push.tenant;
+    return TIDE_OK;
+}
+
+enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *apply)
+{
+    const struct applier *applier = context;
+    const struct tide_push_header *push = &applier->push;
+    const int64_t clock_ms = push->clock_ms < 0              ? 0
+                             : push->clock_ms > CLOCK_MS_MAX ? CLOCK_MS_MAX
+                                                             : push->clock_ms;
+    const uint64_t by_clock = (uint64_t)clock_ms << SEQUENCE_SHIFT;
+    const int64_t now_ms = tide_clock_wall_ms();
+    const struct tide_push_bounds bounds =
+        tide_shard_bounds(applier->shard, applier->format->signal, push->tenant, clock_ms);
+    struct tide_push_head *head = to;
+    struct tide_push_record *record;
+
+    if (push->items == 0)
+        return TIDE_OK;
+    record = tide__record_of_push(apply->push, push);
+    if (record == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    record->sequence = by_clock > head->last_sequence ? by_clock : head->last_sequence + 1;
+    record->received_ms = now_ms < clock_ms + REPLAY_MS ? now_ms : clock_ms + REPLAY_MS;
+    atomic_fetch_add_explicit(&head->heads->applied_items, push->items, memory_order_relaxed);
+    return tide__push_head_append(head, record, bounds.sealed_ms != INT64_MIN);
+}
+
+/* ---- Heads ---- */
+
+void tide_push_head_usage(void *context, struct tide_head_usage *out)
+{
+    struct tide_push_head *head = context;
+
+    pthread_mutex_lock(&head->lock);
+    *out = (struct tide_head_usage){.items = head->items, .bytes = head->bytes};
+    pthread_mutex_unlock(&head->lock);
+}
+
+bool tide_push_head_is_empty(void *head, bool keeps_metadata)
+{
+    (void)keeps_metadata;
+    return ((struct tide_push_head *)head)->count == 0;
+}
+
+bool tide_push_head_count_before(void *context, int64_t before_ms, bool exact, uint64_t *items)
+{
+    struct tide_push_head *head = context;
+
+    (void)exact;
+    *items = 0;
+    pthread_mutex_lock(&head->lock);
+    for (size_t i = 0; i < head->count; i++)
+        *items += head->records[i]->min_ns / NS_PER_MS < before_ms ? head->records[i]->items : 0;
+    pthread_mutex_unlock(&head->lock);
+    return *items > 0;
+}
+
+/* ---- Retention and deletion ---- */
+
+static bool is_expired(const struct tide_push_record *record, const void *before_ms)
+{
+    return record->kind == TIDE_RECORD_PUSH &&
+           record->max_ns / NS_PER_MS < *(const int64_t *)before_ms;
+}
+
+enum tide_err tide_push_head_truncate(void *head, int64_t before_ms)
+{
+    tide__push_head_drop(head, is_expired, &before_ms);
+    return TIDE_OK;
+}
+
+enum tide_err tide_push_head_delete_step(void *context, const struct tide_deletion *deletion)
+{
+    struct tide_push_head *head = context;
+    struct tide_push_record *record;
+
+    if (!deletion->items || head->count == 0)
+        return TIDE_OK;
+    record = tide__record_of_tombstone(deletion->tombstone);
+    if (record == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    record->sequence = head->last_sequence + 1;
+    /* A flush that has begun may miss it. The catalog has a tombstone for the blocks of that. */
+    return tide__push_head_append(head, record, false);
+}
+
+enum tide_err tide_push_head_delete_plan(void *context, const struct tide_tombstone *tombstone,
+                                         const struct tide_deletion_sink *sink)
+{
+    struct tide_push_head *head = context;
+    bool is_full;
+
+    pthread_mutex_lock(&head->lock);
+    is_full = head->tombstone_count >= TOMBSTONES_MAX;
+    pthread_mutex_unlock(&head->lock);
+    if (is_full)
+        return TIDE_ERR_LIMIT;
+    /* With regular expressions, the last step leaves heads out. Here they cost the applier nothing.
+     */
+    if (!tide_tombstone_has_regex(tombstone))
+        return TIDE_OK;
+    return sink->step(
+        sink->context,
+        &(struct tide_deletion){.tombstone = tombstone, .items = true, .keys = TIDE_KEYS_ALL});
+}
+
+/* ---- Flushes ---- */
+
+static bool is_sealed(const struct tide_push_record *record, const void *deferred_sequence)
+{
+    const uint64_t end = *(const uint64_t *)deferred_sequence;
+
+    return end == 0 || record->sequence < end;
+}
+
+static size_t sealed_count(struct tide_push_record *const *records, size_t count,
+                           uint64_t deferred_sequence)
+{
+    size_t sealed = 0;
+
+    while (sealed < count && is_sealed(records[sealed], &deferred_sequence))
+        sealed++;
+    return sealed;
+}
+
+enum tide_err tide_push_head_flush(struct tide_push_head *head, const struct tide_flush *flush,
+                                   tide_push_write_fn write, struct tide_diag *diag)
+{
+    struct tide_push_snapshot all, sealed;
+    uint64_t bytes = 0;
+    enum tide_err err = tide_push_snapshot_take(head, NULL, &all);
+
+    TIDE_ASSERT(flush->cut_ms == INT64_MAX); /* The heads of a bulk signal are flushed whole. */
+    sealed = all;
+    sealed.count = sealed_count(all.records, all.count, all.deferred_sequence);
+    for (size_t i = 0; i < sealed.count; i++)
+        bytes += sealed.records[i]->weight;
+    if (bytes >= LARGE_FLUSH_BYTES)
+        pthread_mutex_lock(flush->large);
+    if (sealed.count > 0)
+        err = write(head->tenant, &sealed, flush, diag);
+    if (bytes >= LARGE_FLUSH_BYTES)
+        pthread_mutex_unlock(flush->large);
+    tide_push_snapshot_deinit(&all);
+    return err;
+}
+
+size_t tide_push_head_sealed_count(const struct tide_push_head *head)
+{
+    return sealed_count(head->records, head->count, head->deferred_sequence);
+}
+
+enum tide_err tide_push_head_flush_commit(void *context, const struct tide_flush_commit *commit)
+{
+    struct tide_push_head *head = context;
+    const uint64_t items = head->items;
+
+    (void)commit;
+    tide__push_head_drop(head, is_sealed, &head->deferred_sequence);
+    atomic_fetch_add_explicit(&head->heads->flushed_items, items - head->items,
+                              memory_order_relaxed);
+    return TIDE_OK;
+}
+
+void tide_push_head_unseal(void *context)
+{
+    struct tide_push_head *head = context;
+
+    pthread_mutex_lock(&head->lock);
+    head->deferred_sequence = 0;
+    pthread_mutex_unlock(&head->lock);
+}
