@@ -23,7 +23,7 @@ struct bench {
     size_t row_count, row_capacity, line_bytes;
     struct tide_logs_builder *builder;
     struct tide_logs_decoder *decoder;
-    enum tide_logs_compression compression;
+    enum tide_frame_compression compression;
     struct tide_logs_hints hints;
     struct tide_buf chunk, chunks; /* The latter has each chunk after its length. */
     struct tide_diag diag;
@@ -134,7 +134,7 @@ static void measure(struct bench *bench, const char *level, const char *name,
            level, name, rates[RUNS / 2], rates[0], RUNS);
 }
 
-static void measure_level(struct bench *bench, enum tide_logs_compression compression,
+static void measure_level(struct bench *bench, enum tide_frame_compression compression,
                           const char *level, struct tide_slice substring)
 {
     bench->compression = compression;
@@ -169,7 +169,7 @@ int main(int argc, char **argv)
         check(&bench, TIDE_ERR_NO_MEMORY);
     check(&bench, tide_file_read(argv[1], FILE_BYTES_MAX, &file, &bench.diag));
     parse(&bench, tide_buf_view(&file));
-    measure_level(&bench, TIDE_LOGS_COMPRESSION_FAST, "fast", substring);
-    measure_level(&bench, TIDE_LOGS_COMPRESSION_DENSE, "dense", substring);
+    measure_level(&bench, TIDE_FRAME_FAST, "fast", substring);
+    measure_level(&bench, TIDE_FRAME_DENSE, "dense", substring);
     return 0;
 }

@@ -1,1 +1,1 @@
-tide_library(logchunk DEPS base labels signal logmodel PACKAGES libzstd)
+tide_library(logchunk DEPS base codec labels signal logmodel)

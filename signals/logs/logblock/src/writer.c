@@ -208,7 +208,7 @@ static enum tide_err builder_write(struct tide_logs_writer *w, struct tide_diag 
     enum tide_err err;
 
     tide_buf_reset(&w->encoded);
-    err = tide_logs_builder_encode(w->builder, TIDE_LOGS_COMPRESSION_DENSE, &w->encoded);
+    err = tide_logs_builder_encode(w->builder, TIDE_FRAME_DENSE, &w->encoded);
     if (err != TIDE_OK)
         return err;
     runs = tide_logs_builder_runs(w->builder, &count);

@@ -96,7 +96,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     input.file.bytes = copy.len;
     read_chunk(&input);
     TIDE_ASSERT(input.reader.err != TIDE_ERR_NO_MEMORY);
-    tide__logs_reader_deinit(&input.reader);
+    tide_frame_reader_deinit(&input.reader);
     tide_buf_deinit(&copy);
     return 0;
 }

@@ -36,7 +36,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         hints.substrings = &part;
         hints.substring_count = 1;
     }
-    TIDE_ASSERT(tide_logs_builder_encode(builder, TIDE_LOGS_COMPRESSION_DENSE, &chunk) == TIDE_OK);
+    TIDE_ASSERT(tide_logs_builder_encode(builder, TIDE_FRAME_DENSE, &chunk) == TIDE_OK);
     TIDE_ASSERT(tide_logs_decoder_open(decoder, tide_buf_view(&chunk), &hints, NULL) == TIDE_OK);
     TIDE_ASSERT(tide_logs_decoder_batch(decoder, 0, (struct tide_labels){NULL, 0}, 0, INT64_MAX,
                                         &batch, NULL) == TIDE_OK);

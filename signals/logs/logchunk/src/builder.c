@@ -22,7 +22,7 @@ struct tide_logs_builder {
     size_t row_count, row_capacity;
     struct tide_logs_run_stats *runs;
     size_t run_count, run_capacity;
-    struct tide__logs_writer writer;
+    struct tide_frame_writer writer;
 };
 
 struct tide_logs_builder *tide_logs_builder_new(void)
@@ -46,7 +46,7 @@ void tide_logs_builder_free(struct tide_logs_builder *builder)
     tide_buf_deinit(&builder->text);
     tide_mem_free(builder->rows);
     tide_mem_free(builder->runs);
-    tide__logs_writer_deinit(&builder->writer);
+    tide_frame_writer_deinit(&builder->writer);
     tide_mem_free(builder);
 }
 
@@ -145,7 +145,7 @@ static void drop_duplicates(struct tide_logs_builder *builder)
 {
     struct row *rows = builder->rows;
     const size_t count = builder->row_count;
-    struct content *spare = tide__logs_writer_array(&builder->writer, count, sizeof(*spare));
+    struct content *spare = tide_frame_writer_array(&builder->writer, count, sizeof(*spare));
     size_t kept = 0;
 
     for (size_t first = 0, end = 0; first < count && spare != NULL; first = end) {
@@ -209,10 +209,10 @@ const struct tide_logs_run_stats *tide_logs_builder_runs(const struct tide_logs_
 static void write_sections(struct tide_logs_builder *builder,
                            struct tide__logs_directory *directory)
 {
-    struct tide__logs_writer *writer = &builder->writer;
+    struct tide_frame_writer *writer = &builder->writer;
     const size_t count = builder->row_count;
-    int64_t *times_ns = tide__logs_writer_array(writer, count, sizeof(*times_ns));
-    struct tide_slice *texts = tide__logs_writer_array(writer, count, sizeof(*texts));
+    int64_t *times_ns = tide_frame_writer_array(writer, count, sizeof(*times_ns));
+    struct tide_slice *texts = tide_frame_writer_array(writer, count, sizeof(*texts));
     const struct tide__logs_values values = {.count = count, .texts = texts, .times_ns = times_ns};
 
     if (times_ns == NULL || texts == NULL)
@@ -232,7 +232,7 @@ static void write_sections(struct tide_logs_builder *builder,
 }
 
 enum tide_err tide__logs_builder_write(struct tide_logs_builder *builder,
-                                       enum tide_logs_compression compression, bool renumbers,
+                                       enum tide_frame_compression compression, bool renumbers,
                                        struct tide_buf *out)
 {
     struct tide__logs_directory directory = {.run_count = builder->run_count};
@@ -240,7 +240,7 @@ enum tide_err tide__logs_builder_write(struct tide_logs_builder *builder,
 
     builder->writer.compression = compression;
     directory.runs =
-        tide__logs_writer_array(&builder->writer, directory.run_count, sizeof(*directory.runs));
+        tide_frame_writer_array(&builder->writer, directory.run_count, sizeof(*directory.runs));
     if (directory.runs != NULL) {
         for (uint32_t i = 0; i < directory.run_count; i++)
             directory.runs[i] = (struct tide_logs_run){renumbers ? i : builder->runs[i].stream,
@@ -253,7 +253,8 @@ enum tide_err tide__logs_builder_write(struct tide_logs_builder *builder,
 }
 
 enum tide_err tide_logs_builder_encode(struct tide_logs_builder *builder,
-                                       enum tide_logs_compression compression, struct tide_buf *out)
+                                       enum tide_frame_compression compression,
+                                       struct tide_buf *out)
 {
     tide__logs_builder_sort(builder);
     return tide__logs_builder_write(builder, compression, false, out);

@@ -9,7 +9,7 @@
 void tide__logs_builder_sort(struct tide_logs_builder *builder);
 /* renumbers: the stream number of each run becomes its index. */
 TIDE_CHECK_RESULT enum tide_err tide__logs_builder_write(struct tide_logs_builder *builder,
-                                                         enum tide_logs_compression compression,
+                                                         enum tide_frame_compression compression,
                                                          bool renumbers, struct tide_buf *out);
 
 #endif

@@ -12,19 +12,19 @@
 
 /* ---- Writing ---- */
 
-static void write_rows(struct tide__logs_writer *writer, const struct tide__logs_values *values)
+static void write_rows(struct tide_frame_writer *writer, const struct tide__logs_values *values)
 {
-    uint64_t *gaps = tide__logs_writer_array(writer, values->count, sizeof(*gaps));
+    uint64_t *gaps = tide_frame_writer_array(writer, values->count, sizeof(*gaps));
 
     if (gaps == NULL)
         return;
     for (size_t i = 0; i < values->count; i++)
         gaps[i] = i == 0 ? values->rows[0] : values->rows[i] - values->rows[i - 1] - 1;
-    tide__logs_put_integers(writer, gaps, values->count);
+    tide_frame_put_integers(writer, gaps, values->count);
 }
 
 /* Ends a section, which begins where the one before it ends. */
-static void end_section(const struct tide__logs_writer *writer, struct tide__logs_column *column,
+static void end_section(const struct tide_frame_writer *writer, struct tide__logs_column *column,
                         enum tide__logs_part part)
 {
     const struct tide__logs_section *before = &column->sections[part - 1];
@@ -32,11 +32,11 @@ static void end_section(const struct tide__logs_writer *writer, struct tide__log
     column->sections[part] = tide__logs_section_end(writer, before->offset + before->len);
 }
 
-static void write_plain(struct tide__logs_writer *writer, const struct tide__logs_values *values,
+static void write_plain(struct tide_frame_writer *writer, const struct tide__logs_values *values,
                         struct tide__logs_column *out)
 {
-    uint64_t *lengths = tide__logs_writer_array(writer, values->count, sizeof(*lengths));
-    uint8_t *text = tide__logs_writer_array(writer, out->bytes + values->count, 1);
+    uint64_t *lengths = tide_frame_writer_array(writer, values->count, sizeof(*lengths));
+    uint8_t *text = tide_frame_writer_array(writer, out->bytes + values->count, 1);
     size_t len = 0;
 
     if (lengths == NULL || text == NULL)
@@ -47,31 +47,31 @@ static void write_plain(struct tide__logs_writer *writer, const struct tide__log
         len += values->texts[i].len;
         text[len++] = '\n';
     }
-    tide__logs_put_integers(writer, lengths, values->count);
+    tide_frame_put_integers(writer, lengths, values->count);
     end_section(writer, out, TIDE__LOGS_LENGTHS);
     end_section(writer, out, TIDE__LOGS_IDS);
-    tide__logs_put_frame(writer, (struct tide_slice){text, len});
+    tide_frame_put(writer, (struct tide_slice){text, len});
     end_section(writer, out, TIDE__LOGS_TEXT);
 }
 
-static void write_templates(struct tide__logs_writer *writer,
+static void write_templates(struct tide_frame_writer *writer,
                             const struct tide__logs_templates *templates,
                             struct tide__logs_column *out)
 {
     tide_buf_uvarint(&writer->out, templates->count);
-    tide__logs_put_integers(writer, templates->lengths, templates->count);
+    tide_frame_put_integers(writer, templates->lengths, templates->count);
     /* As bytes, so that zstd finds the sequences in which a program writes its messages. */
-    tide__logs_put_frame(writer, tide_buf_view(&templates->numbers));
+    tide_frame_put(writer, tide_buf_view(&templates->numbers));
     end_section(writer, out, TIDE__LOGS_LENGTHS);
-    tide__logs_put_frame(writer, tide_buf_view(&templates->variables.ids));
+    tide_frame_put(writer, tide_buf_view(&templates->variables.ids));
     end_section(writer, out, TIDE__LOGS_IDS);
-    tide__logs_put_frame(writer, templates->text);
+    tide_frame_put(writer, templates->text);
     end_section(writer, out, TIDE__LOGS_TEXT);
     tide__logs_variables_write(writer, &templates->variables);
     end_section(writer, out, TIDE__LOGS_VARIABLES);
 }
 
-void tide__logs_column_write(struct tide__logs_writer *writer,
+void tide__logs_column_write(struct tide_frame_writer *writer,
                              const struct tide__logs_values *values, struct tide__logs_column *out)
 {
     const size_t start = writer->out.len;
@@ -84,7 +84,7 @@ void tide__logs_column_write(struct tide__logs_writer *writer,
     if (values->rows != NULL)
         write_rows(writer, values);
     out->sections[TIDE__LOGS_ROWS] = tide__logs_section_end(writer, start);
-    out->has_templates = writer->compression == TIDE_LOGS_COMPRESSION_DENSE &&
+    out->has_templates = writer->compression == TIDE_FRAME_DENSE &&
                          values->count >= TEMPLATE_VALUES_MIN &&
                          tide__logs_templates_extract(writer, values, out->bytes, &templates);
     if (out->has_templates)
@@ -99,7 +99,7 @@ void tide__logs_column_write(struct tide__logs_writer *writer,
 
 static bool read_rows(struct tide__logs_input *input, struct tide__logs_decoded *decoded)
 {
-    struct tide__logs_reader *reader = &input->reader;
+    struct tide_frame_reader *reader = &input->reader;
     const size_t count = decoded->column->count, entries = input->directory.lines.count;
     const uint64_t *gaps;
     uint32_t *rows;
@@ -109,13 +109,13 @@ static bool read_rows(struct tide__logs_input *input, struct tide__logs_decoded 
         return false;
     if (count == entries)
         return tide__logs_section_close(input);
-    gaps = tide__logs_get_integers(reader, count);
-    rows = tide__logs_reader_array(reader, count, sizeof(*rows));
+    gaps = tide_frame_get_integers(reader, count);
+    rows = tide_frame_reader_array(reader, count, sizeof(*rows));
     if (gaps == NULL || rows == NULL)
         return false;
     for (size_t i = 0; i < count; i++, row++) {
         if (gaps[i] >= entries - row)
-            return tide__logs_expect(reader, false);
+            return tide_frame_expect(reader, false);
         row += gaps[i];
         rows[i] = (uint32_t)row;
     }
@@ -124,11 +124,11 @@ static bool read_rows(struct tide__logs_input *input, struct tide__logs_decoded 
 }
 
 /* Returns the offsets of texts whose lengths come next, or NULL if the reader has failed. */
-static const uint32_t *read_offsets(struct tide__logs_reader *reader, size_t count,
+static const uint32_t *read_offsets(struct tide_frame_reader *reader, size_t count,
                                     size_t bytes_max)
 {
-    const uint64_t *lengths = tide__logs_get_integers(reader, count);
-    uint32_t *offsets = tide__logs_reader_array(reader, count + 1, sizeof(*offsets));
+    const uint64_t *lengths = tide_frame_get_integers(reader, count);
+    uint32_t *offsets = tide_frame_reader_array(reader, count + 1, sizeof(*offsets));
     uint64_t at = 0;
     bool is_too_long = false;
 
@@ -140,17 +140,17 @@ static const uint32_t *read_offsets(struct tide__logs_reader *reader, size_t cou
         at += lengths[i] + 1;
         offsets[i + 1] = (uint32_t)at;
     }
-    return tide__logs_expect(reader, !is_too_long && at <= bytes_max + count) ? offsets : NULL;
+    return tide_frame_expect(reader, !is_too_long && at <= bytes_max + count) ? offsets : NULL;
 }
 
 /* Reads the template of each value, from which its offset follows. */
-static const uint32_t *read_template_numbers(struct tide__logs_reader *reader,
+static const uint32_t *read_template_numbers(struct tide_frame_reader *reader,
                                              struct tide__logs_decoded *decoded)
 {
     const size_t count = decoded->column->count;
-    struct tide_reader from = tide_reader(tide__logs_get_frame(reader, count * NUMBER_BYTES_MAX));
-    uint32_t *numbers = tide__logs_reader_array(reader, count, sizeof(*numbers));
-    uint32_t *offsets = tide__logs_reader_array(reader, count + 1, sizeof(*offsets));
+    struct tide_reader from = tide_reader(tide_frame_get(reader, count * NUMBER_BYTES_MAX));
+    uint32_t *numbers = tide_frame_reader_array(reader, count, sizeof(*numbers));
+    uint32_t *offsets = tide_frame_reader_array(reader, count + 1, sizeof(*offsets));
     size_t seen = 0;
     uint64_t at = 0;
 
@@ -170,7 +170,7 @@ static const uint32_t *read_template_numbers(struct tide__logs_reader *reader,
         offsets[i + 1] = (uint32_t)at;
     }
     decoded->template_numbers = numbers;
-    return tide__logs_expect(reader, tide_get_end(&from) == TIDE_OK &&
+    return tide_frame_expect(reader, tide_get_end(&from) == TIDE_OK &&
                                          seen == decoded->template_count && at <= UINT32_MAX)
                ? offsets
                : NULL;
@@ -179,7 +179,7 @@ static const uint32_t *read_template_numbers(struct tide__logs_reader *reader,
 bool tide__logs_column_read_lengths(struct tide__logs_input *input,
                                     struct tide__logs_decoded *decoded)
 {
-    struct tide__logs_reader *reader = &input->reader;
+    struct tide_frame_reader *reader = &input->reader;
     const struct tide__logs_column *column = decoded->column;
     const uint32_t *offsets;
 
@@ -196,7 +196,7 @@ bool tide__logs_column_read_lengths(struct tide__logs_input *input,
     if (offsets != NULL && column->has_templates)
         offsets = read_template_numbers(reader, decoded);
     if (offsets == NULL ||
-        !tide__logs_expect(reader, offsets[column->count] == column->bytes + column->count))
+        !tide_frame_expect(reader, offsets[column->count] == column->bytes + column->count))
         return false;
     decoded->offsets = offsets;
     return tide__logs_section_close(input);
@@ -215,13 +215,13 @@ bool tide__logs_column_read_templates(struct tide__logs_input *input,
         !tide__logs_section_open(input, &decoded->column->sections[TIDE__LOGS_TEXT]))
         return false;
     len = decoded->template_offsets[decoded->template_count];
-    text = tide__logs_get_frame(&input->reader, len);
-    if (!tide__logs_expect(&input->reader, text.ptr != NULL && text.len == len))
+    text = tide_frame_get(&input->reader, len);
+    if (!tide_frame_expect(&input->reader, text.ptr != NULL && text.len == len))
         return false;
     for (size_t i = 1; i <= decoded->template_count; i++)
         has_newlines &= text.ptr[decoded->template_offsets[i] - 1] == '\n';
     decoded->templates = text.ptr;
-    return tide__logs_expect(&input->reader, has_newlines) && tide__logs_section_close(input);
+    return tide_frame_expect(&input->reader, has_newlines) && tide__logs_section_close(input);
 }
 
 bool tide__logs_column_read_ids(struct tide__logs_input *input, struct tide__logs_decoded *decoded)
@@ -231,7 +231,7 @@ bool tide__logs_column_read_ids(struct tide__logs_input *input, struct tide__log
     if (!tide__logs_section_open(input, &decoded->column->sections[TIDE__LOGS_IDS]))
         return false;
     /* At worst, 17 digits take 9 bytes. */
-    decoded->ids = tide__logs_get_frame(&input->reader, (size_t)decoded->column->bytes * 9 / 17);
+    decoded->ids = tide_frame_get(&input->reader, (size_t)decoded->column->bytes * 9 / 17);
     return tide__logs_section_close(input);
 }
 
@@ -249,7 +249,7 @@ bool tide__logs_column_read(struct tide__logs_input *input, struct tide__logs_de
         return false;
     if (!column->has_templates) {
         decoded->text = decoded->templates;
-        return tide__logs_expect(&input->reader,
+        return tide_frame_expect(&input->reader,
                                  column->sections[TIDE__LOGS_IDS].len == 0 && variables->len == 0);
     }
     if (!tide__logs_column_read_ids(input, decoded) || !tide__logs_section_open(input, variables))

@@ -13,7 +13,7 @@ struct tide__logs_values {
 };
 
 /* Writes the sections of a column, and sets all of `out` but the name. */
-void tide__logs_column_write(struct tide__logs_writer *writer,
+void tide__logs_column_write(struct tide_frame_writer *writer,
                              const struct tide__logs_values *values, struct tide__logs_column *out);
 
 /* What has been decoded of a column. It is zeroed at first, except for `column`. */

@@ -44,7 +44,7 @@ void tide_logs_decoder_free(struct tide_logs_decoder *decoder)
 {
     if (decoder == NULL)
         return;
-    tide__logs_reader_deinit(&decoder->input.reader);
+    tide_frame_reader_deinit(&decoder->input.reader);
     tide_mem_free(decoder);
 }
 
@@ -68,15 +68,15 @@ static enum tide_err result(const struct tide_logs_decoder *decoder, const char 
 
 static bool read_directory(struct tide_logs_decoder *decoder)
 {
-    struct tide__logs_reader *reader = &decoder->input.reader;
+    struct tide_frame_reader *reader = &decoder->input.reader;
     const struct tide__logs_directory *directory = &decoder->input.directory;
     uint32_t row = 0;
 
     if (!tide__logs_directory_read(&decoder->input))
         return false;
-    decoder->run_rows = tide__logs_reader_array(reader, directory->run_count, sizeof(uint32_t));
+    decoder->run_rows = tide_frame_reader_array(reader, directory->run_count, sizeof(uint32_t));
     decoder->metadata =
-        tide__logs_reader_array(reader, directory->metadata_count, sizeof(*decoder->metadata));
+        tide_frame_reader_array(reader, directory->metadata_count, sizeof(*decoder->metadata));
     if (decoder->run_rows == NULL || decoder->metadata == NULL)
         return false;
     for (size_t i = 0; i < directory->run_count; row += directory->runs[i++].count)
@@ -91,7 +91,7 @@ static enum tide_err open_chunk(struct tide_logs_decoder *decoder,
                                 const struct tide_logs_chunk_file *file, struct tide_slice window,
                                 const struct tide_logs_hints *hints, struct tide_diag *diag)
 {
-    const struct tide__logs_reader reader = {.arena = decoder->input.reader.arena,
+    const struct tide_frame_reader reader = {.arena = decoder->input.reader.arena,
                                              .zstd = decoder->input.reader.zstd};
 
     tide_arena_reset(reader.arena);

@@ -9,7 +9,7 @@
 
 /* ---- Writing ---- */
 
-struct tide__logs_section tide__logs_section_end(const struct tide__logs_writer *writer,
+struct tide__logs_section tide__logs_section_end(const struct tide_frame_writer *writer,
                                                  size_t start)
 {
     struct tide__logs_section section = {start, (uint32_t)(writer->out.len - start), 0};
@@ -35,7 +35,7 @@ static void put_column(struct tide_buf *out, const struct tide__logs_column *col
 }
 
 enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *directory,
-                                     struct tide__logs_writer *writer, struct tide_buf *out)
+                                     struct tide_frame_writer *writer, struct tide_buf *out)
 {
     struct tide_buf *buf = &writer->out; /* Lends the space after the sections. */
     const size_t sections_len = buf->len, start = out->len;
@@ -74,16 +74,16 @@ enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *director
 /* Returns bytes of the chunk, or an empty slice if the reader has failed. */
 static struct tide_slice fetch(struct tide__logs_input *input, size_t offset, size_t len)
 {
-    struct tide__logs_reader *reader = &input->reader;
+    struct tide_frame_reader *reader = &input->reader;
     const struct tide_logs_chunk_file *file = &input->file;
 
-    if (!tide__logs_expect(reader, offset <= file->bytes && len <= file->bytes - offset) ||
+    if (!tide_frame_expect(reader, offset <= file->bytes && len <= file->bytes - offset) ||
         len == 0)
         return (struct tide_slice){NULL, 0};
     if (offset < input->window_offset || offset + len > input->window_offset + input->window.len) {
         reader->err = file->read(file->context, offset, len, &input->window, input->diag);
         input->window_offset = offset;
-        if (!tide__logs_expect(reader, input->window.len == len))
+        if (!tide_frame_expect(reader, input->window.len == len))
             return (struct tide_slice){NULL, 0};
     }
     return (struct tide_slice){input->window.ptr + (offset - input->window_offset), len};
@@ -118,7 +118,7 @@ bool tide__logs_section_open(struct tide__logs_input *input,
 /* Points the reader at the checked bytes of the directory. */
 static bool open_directory(struct tide__logs_input *input)
 {
-    struct tide__logs_reader *reader = &input->reader;
+    struct tide_frame_reader *reader = &input->reader;
     const size_t bytes = input->file.bytes;
     const struct tide_slice first =
         fetch(input, 0, bytes < FIRST_FETCH_BYTES ? bytes : FIRST_FETCH_BYTES);
@@ -128,18 +128,18 @@ static bool open_directory(struct tide__logs_input *input)
     const size_t prefix_len = first.len - from.rest.len;
     struct tide_slice covered;
 
-    if (!tide__logs_expect(reader, !from.failed))
+    if (!tide_frame_expect(reader, !from.failed))
         return false;
     input->sections_offset = prefix_len + len + sizeof(uint32_t);
     from = tide_reader(fetch(input, 0, input->sections_offset));
     covered = tide_get_slice(&from, prefix_len + len);
-    if (!tide__logs_expect(reader, !from.failed && tide_get_u32(&from) == tide_crc32c(0, covered)))
+    if (!tide_frame_expect(reader, !from.failed && tide_get_u32(&from) == tide_crc32c(0, covered)))
         return false;
     if (version > VERSION)
         reader->err =
             tide_diag_err(input->diag, TIDE_ERR_NEWER, "a log chunk has version %u", version);
     reader->section = tide_reader((struct tide_slice){covered.ptr + prefix_len, len});
-    return tide__logs_expect(reader, version == VERSION);
+    return tide_frame_expect(reader, version == VERSION);
 }
 
 static void get_section(struct tide_reader *from, size_t *offset, struct tide__logs_section *out)
@@ -158,14 +158,14 @@ static void get_column(struct tide_reader *from, size_t *offset, struct tide__lo
         get_section(from, offset, &out->sections[i]);
 }
 
-static bool get_runs(struct tide__logs_reader *reader, struct tide__logs_directory *out)
+static bool get_runs(struct tide_frame_reader *reader, struct tide__logs_directory *out)
 {
     const size_t count = tide_get_count(&reader->section, 2);
     uint64_t stream = 0, entries = 0;
 
-    if (!tide__logs_expect(reader, count <= ENTRIES_MAX))
+    if (!tide_frame_expect(reader, count <= ENTRIES_MAX))
         return false;
-    out->runs = tide__logs_reader_array(reader, count, sizeof(*out->runs));
+    out->runs = tide_frame_reader_array(reader, count, sizeof(*out->runs));
     if (out->runs == NULL)
         return false;
     for (size_t i = 0; i < count; i++, stream++) {
@@ -173,17 +173,17 @@ static bool get_runs(struct tide__logs_reader *reader, struct tide__logs_directo
         out->runs[i].stream = (uint32_t)stream;
         out->runs[i].count = (uint32_t)tide_get_uvarint_max(&reader->section, ENTRIES_MAX);
         entries += out->runs[i].count;
-        if (!tide__logs_expect(reader, stream <= UINT32_MAX && out->runs[i].count > 0))
+        if (!tide_frame_expect(reader, stream <= UINT32_MAX && out->runs[i].count > 0))
             return false;
     }
     out->run_count = count;
     out->lines.count = (uint32_t)entries;
-    return tide__logs_expect(reader, entries <= ENTRIES_MAX);
+    return tide_frame_expect(reader, entries <= ENTRIES_MAX);
 }
 
 bool tide__logs_directory_read(struct tide__logs_input *input)
 {
-    struct tide__logs_reader *reader = &input->reader;
+    struct tide_frame_reader *reader = &input->reader;
     struct tide_reader *from = &reader->section;
     struct tide__logs_directory *out = &input->directory;
     size_t offset = 0;
@@ -195,7 +195,7 @@ bool tide__logs_directory_read(struct tide__logs_input *input)
     get_column(from, &offset, &out->lines);
     size = out->lines.bytes + (uint64_t)out->lines.count * TIDE_LOGS_ENTRY_OVERHEAD_BYTES;
     out->metadata_count = (size_t)tide_get_uvarint_max(from, TIDE__LOGS_COLUMNS_MAX);
-    out->metadata = tide__logs_reader_array(reader, out->metadata_count, sizeof(*out->metadata));
+    out->metadata = tide_frame_reader_array(reader, out->metadata_count, sizeof(*out->metadata));
     if (out->metadata == NULL)
         return false;
     for (size_t i = 0; i < out->metadata_count; i++) {
@@ -206,11 +206,11 @@ bool tide__logs_directory_read(struct tide__logs_input *input)
             reader->err = TIDE_ERR_NO_MEMORY;
         column->count = (uint32_t)tide_get_uvarint_max(from, out->lines.count);
         get_column(from, &offset, column);
-        if (!tide__logs_expect(reader, i == 0 || tide_slice_cmp(column[-1].name, column->name) < 0))
+        if (!tide_frame_expect(reader, i == 0 || tide_slice_cmp(column[-1].name, column->name) < 0))
             return false;
         /* A packed pair has its name and two lengths. */
         size += column->bytes + column->count * (column->name.len > 0 ? column->name.len + 2 : 0);
     }
-    return tide__logs_expect(reader, size <= TIDE_LOGS_CHUNK_BYTES_MAX && from->rest.len == 0 &&
+    return tide_frame_expect(reader, size <= TIDE_LOGS_CHUNK_BYTES_MAX && from->rest.len == 0 &&
                                          input->sections_offset + offset == input->file.bytes);
 }

@@ -2,7 +2,7 @@
 #ifndef TIDE_LOGCHUNK_DIRECTORY_PRIVATE_H
 #define TIDE_LOGCHUNK_DIRECTORY_PRIVATE_H
 
-#include "frame_private.h"
+#include "tide/logchunk/chunk.h"
 
 /* Metadata with further names shares one column, so that the directory stays small and assembling
  * an entry takes a bounded number of steps. */
@@ -43,16 +43,16 @@ struct tide__logs_directory {
 };
 
 /* Returns the section of all that was written since `start`. */
-struct tide__logs_section tide__logs_section_end(const struct tide__logs_writer *writer,
+struct tide__logs_section tide__logs_section_end(const struct tide_frame_writer *writer,
                                                  size_t start);
 /* Appends the directory and the writer's sections to out. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *directory,
-                                                       struct tide__logs_writer *writer,
+                                                       struct tide_frame_writer *writer,
                                                        struct tide_buf *out);
 
 /* A chunk that is being read. */
 struct tide__logs_input {
-    struct tide__logs_reader reader;
+    struct tide_frame_reader reader;
     struct tide_logs_chunk_file file; /* Without `read`, the window has the whole chunk. */
     struct tide_slice window;         /* The bytes that were fetched last. */
     size_t window_offset;
@@ -74,7 +74,7 @@ bool tide__logs_section_open(struct tide__logs_input *input,
 /* Checks that all of the section was read. Returns false if the reader has failed. */
 static inline bool tide__logs_section_close(struct tide__logs_input *input)
 {
-    return tide__logs_expect(&input->reader, input->reader.section.rest.len == 0);
+    return tide_frame_expect(&input->reader, input->reader.section.rest.len == 0);
 }
 
 #endif

@@ -99,14 +99,14 @@ static void count_pairs(struct split *split, const struct tide__logs_values *pac
     }
 }
 
-static void column_init(struct tide__logs_writer *writer, size_t capacity,
+static void column_init(struct tide_frame_writer *writer, size_t capacity,
                         const struct tide__logs_values *packed, struct tide__logs_values *out)
 {
     *out = (struct tide__logs_values){
-        .texts = tide__logs_writer_array(writer, capacity, sizeof(*out->texts)),
+        .texts = tide_frame_writer_array(writer, capacity, sizeof(*out->texts)),
         .times_ns = packed->times_ns};
     if (capacity < packed->count)
-        out->rows = tide__logs_writer_array(writer, capacity, sizeof(*out->rows));
+        out->rows = tide_frame_writer_array(writer, capacity, sizeof(*out->rows));
 }
 
 static void column_add(struct tide__logs_values *column, size_t row, struct tide_slice text)
@@ -116,7 +116,7 @@ static void column_add(struct tide__logs_values *column, size_t row, struct tide
     column->texts[column->count++] = text;
 }
 
-static void split_by_name(struct tide__logs_writer *writer, const struct tide__logs_values *packed,
+static void split_by_name(struct tide_frame_writer *writer, const struct tide__logs_values *packed,
                           struct split *split)
 {
     const uint8_t *number;
@@ -127,7 +127,7 @@ static void split_by_name(struct tide__logs_writer *writer, const struct tide__l
     for (size_t i = 0; i < TIDE__LOGS_COLUMNS_MAX; i++)
         if (split->counts[i] > 0)
             column_init(writer, split->counts[i], packed, &split->columns[i]);
-    to = tide__logs_writer_array(writer, split->packed_bytes, 1);
+    to = tide_frame_writer_array(writer, split->packed_bytes, 1);
     number = split->numbers.ptr;
     for (size_t row = 0; row < packed->count && to != NULL; row++) {
         struct tide_reader reader = tide_reader(packed->texts[row]);
@@ -146,7 +146,7 @@ static void split_by_name(struct tide__logs_writer *writer, const struct tide__l
     }
 }
 
-static void write_column(struct tide__logs_writer *writer, struct tide_slice name,
+static void write_column(struct tide_frame_writer *writer, struct tide_slice name,
                          const struct tide__logs_values *values,
                          struct tide__logs_directory *directory)
 {
@@ -156,7 +156,7 @@ static void write_column(struct tide__logs_writer *writer, struct tide_slice nam
     tide__logs_column_write(writer, values, column);
 }
 
-static void write_by_name(struct tide__logs_writer *writer, const struct tide__logs_values *packed,
+static void write_by_name(struct tide_frame_writer *writer, const struct tide__logs_values *packed,
                           struct tide__logs_directory *directory)
 {
     struct split split = {.packed_bytes = 0};
@@ -180,11 +180,11 @@ static void write_by_name(struct tide__logs_writer *writer, const struct tide__l
     tide_buf_deinit(&split.numbers);
 }
 
-void tide__logs_metadata_write(struct tide__logs_writer *writer,
+void tide__logs_metadata_write(struct tide_frame_writer *writer,
                                const struct tide__logs_values *packed,
                                struct tide__logs_directory *directory)
 {
-    const bool is_dense = writer->compression == TIDE_LOGS_COMPRESSION_DENSE;
+    const bool is_dense = writer->compression == TIDE_FRAME_DENSE;
     struct tide__logs_values column;
     size_t count = 0;
 
@@ -192,7 +192,7 @@ void tide__logs_metadata_write(struct tide__logs_writer *writer,
         count += packed->texts[row].len > 0;
     if (count == 0)
         return;
-    directory->metadata = tide__logs_writer_array(writer, is_dense ? TIDE__LOGS_COLUMNS_MAX : 1,
+    directory->metadata = tide_frame_writer_array(writer, is_dense ? TIDE__LOGS_COLUMNS_MAX : 1,
                                                   sizeof(*directory->metadata));
     if (is_dense) {
         write_by_name(writer, packed, directory);
@@ -252,7 +252,7 @@ bool tide__logs_metadata_pack(struct tide__logs_input *input,
                               struct tide__logs_decoded *const *columns, size_t column_count,
                               struct tide__logs_packed *out)
 {
-    struct tide__logs_reader *reader = &input->reader;
+    struct tide_frame_reader *reader = &input->reader;
     const size_t entries = input->directory.lines.count;
     const size_t first_named = columns[0]->column->name.len == 0;
     uint32_t next[TIDE__LOGS_COLUMNS_MAX] = {0}, *offsets;
@@ -264,8 +264,8 @@ bool tide__logs_metadata_pack(struct tide__logs_input *input,
 
         capacity += column->bytes + column->count * (packed_bytes(column->name) + LENGTH_BYTES_MAX);
     }
-    bytes = to = tide__logs_reader_array(reader, capacity, 1);
-    offsets = tide__logs_reader_array(reader, entries + 1, sizeof(*offsets));
+    bytes = to = tide_frame_reader_array(reader, capacity, 1);
+    offsets = tide_frame_reader_array(reader, entries + 1, sizeof(*offsets));
     if (bytes == NULL || offsets == NULL)
         return false;
     offsets[0] = 0;
@@ -274,7 +274,7 @@ bool tide__logs_metadata_pack(struct tide__logs_input *input,
 
         if (first_named > 0 && take_value(columns[0], row, &next[0], &rest.rest) &&
             !tide__logs_metadata_is_valid(rest.rest))
-            return tide__logs_expect(reader, false);
+            return tide_frame_expect(reader, false);
         for (size_t i = first_named; i < column_count; i++) {
             struct tide_label pair = {.name = columns[i]->column->name};
 
@@ -282,7 +282,7 @@ bool tide__logs_metadata_pack(struct tide__logs_input *input,
                 to = pack_pair(move_pairs_before(&rest, pair.name, to), pair);
         }
         if (rest.failed)
-            return tide__logs_expect(reader, false);
+            return tide_frame_expect(reader, false);
         if (rest.rest.len > 0)
             memcpy(to, rest.rest.ptr, rest.rest.len);
         to += rest.rest.len;

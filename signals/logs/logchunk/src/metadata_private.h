@@ -9,7 +9,7 @@
 bool tide__logs_metadata_is_valid(struct tide_slice packed);
 
 /* Writes the columns for the packed metadata of all entries, and adds them to the directory. */
-void tide__logs_metadata_write(struct tide__logs_writer *writer,
+void tide__logs_metadata_write(struct tide_frame_writer *writer,
                                const struct tide__logs_values *packed,
                                struct tide__logs_directory *directory);
 

@@ -109,7 +109,7 @@ struct tide__logs_matches tide__logs_find_pair(struct tide__logs_input *input,
     if (!tide__logs_column_read(input, decoded))
         return matches;
     matches.rows =
-        tide__logs_reader_array(&input->reader, decoded->column->count, sizeof(uint32_t));
+        tide_frame_reader_array(&input->reader, decoded->column->count, sizeof(uint32_t));
     for (size_t i = 0; i < decoded->column->count && matches.rows != NULL; i++) {
         const struct tide_slice value = tide__logs_value(decoded, i);
 

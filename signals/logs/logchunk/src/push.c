@@ -2,9 +2,9 @@
 
 #include "builder_private.h"
 
-#define FIRST_BYTE (TIDE_SIGNAL_LOGS * TIDE_PUSH_VERSIONS + TIDE_LOGS_PUSH_VERSION)
-/* The clock has a fixed size and place, so that it can be replaced without moving the rest. */
-#define CLOCK_OFFSET 1u
+#include "tide/signal/push_start.h"
+
+static const struct tide_push_format format = {TIDE_SIGNAL_LOGS, TIDE_LOGS_PUSH_VERSION};
 
 enum tide_err tide_logs_push_encode(struct tide_slice tenant, int64_t clock_ms,
                                     const struct tide_logs_push_stream *streams,
@@ -15,9 +15,7 @@ enum tide_err tide_logs_push_encode(struct tide_slice tenant, int64_t clock_ms,
 
     tide__logs_builder_sort(builder);
     runs = tide_logs_builder_runs(builder, &count);
-    tide_buf_byte(out, FIRST_BYTE);
-    tide_buf_u64(out, (uint64_t)clock_ms);
-    tide_buf_bytes(out, tenant);
+    tide_push_start_write(format, tenant, clock_ms, out);
     tide_buf_uvarint(out, count);
     for (size_t i = 0; i < count; i++) {
         tide_buf_u32(out, streams[runs[i].stream].key);
@@ -27,30 +25,14 @@ enum tide_err tide_logs_push_encode(struct tide_slice tenant, int64_t clock_ms,
         tide_buf_u64(out, (uint64_t)runs[i].min_ns);
         tide_buf_uvarint(out, (uint64_t)(runs[i].max_ns - runs[i].min_ns));
     }
-    return tide__logs_builder_write(builder, TIDE_LOGS_COMPRESSION_FAST, true, out);
+    return tide__logs_builder_write(builder, TIDE_FRAME_FAST, true, out);
 }
 
 /* ---- The header ---- */
 
-/* Reads up to the tenant. */
-static bool read_start(struct tide_reader *reader, struct tide_logs_push *out)
-{
-    const uint8_t first = tide_get_byte(reader);
-
-    out->clock_ms = (int64_t)tide_get_u64(reader);
-    out->tenant = tide_get_bytes(reader);
-    return first == FIRST_BYTE && out->tenant.len > 0;
-}
-
 bool tide_logs_push_peek(struct tide_slice push, struct tide_slice *tenant)
 {
-    struct tide_reader reader = tide_reader(push);
-    struct tide_logs_push header;
-
-    if (!read_start(&reader, &header))
-        return false;
-    *tenant = header.tenant;
-    return true;
+    return tide_push_start_peek(format, push, tenant);
 }
 
 bool tide_logs_push_next_stream(struct tide_reader *streams, struct tide_logs_push_stream *out)
@@ -110,13 +92,11 @@ enum tide_err tide_logs_push_read(struct tide_slice push, struct tide_logs_push 
     struct tide_reader reader = tide_reader(push);
     struct tide_logs_push header = {
         .keys = {UINT32_MAX, 0}, .min_ns = INT64_MAX, .max_ns = INT64_MIN};
+    const enum tide_err err =
+        tide_push_start_read(format, &reader, &header.tenant, &header.clock_ms, diag);
 
-    if (push.len > 0 && push.ptr[0] > FIRST_BYTE &&
-        push.ptr[0] / TIDE_PUSH_VERSIONS == TIDE_SIGNAL_LOGS)
-        return tide_diag_err(diag, TIDE_ERR_NEWER, "a push of logs has version %u",
-                             push.ptr[0] % TIDE_PUSH_VERSIONS);
-    if (!read_start(&reader, &header))
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the start of a push of logs is invalid");
+    if (err != TIDE_OK)
+        return err;
     header.stream_count = tide_get_count(&reader, 1);
     header.streams = reader.rest;
     for (size_t i = 0; i < header.stream_count; i++) {
@@ -138,13 +118,7 @@ enum tide_err tide_logs_push_read(struct tide_slice push, struct tide_logs_push 
 
 enum tide_err tide_logs_push_set_clock(struct tide_buf *push, int64_t clock_ms)
 {
-    struct tide_slice tenant;
-
-    if (!tide_logs_push_peek(tide_buf_view(push), &tenant))
-        return TIDE_ERR_CORRUPT;
-    for (unsigned i = 0; i < sizeof(clock_ms); i++)
-        push->ptr[CLOCK_OFFSET + i] = (uint8_t)((uint64_t)clock_ms >> 8 * i);
-    return TIDE_OK;
+    return tide_push_start_set_clock(format, push, clock_ms);
 }
 
 /* ---- The full check ---- */

@@ -62,14 +62,14 @@ struct extractor {
     bool has_clock;
 };
 
-static void cache_init(struct tide__logs_writer *writer, size_t value_count, struct cache *cache)
+static void cache_init(struct tide_frame_writer *writer, size_t value_count, struct cache *cache)
 {
     size_t count = 64;
 
     while (count < 2 * value_count && count < CACHE_SLOTS_MAX)
         count *= 2;
     cache->mask = count - 1;
-    cache->slots = tide__logs_writer_array(writer, count, sizeof(*cache->slots));
+    cache->slots = tide_frame_writer_array(writer, count, sizeof(*cache->slots));
     if (cache->slots != NULL)
         memset(cache->slots, 0, count * sizeof(*cache->slots));
 }
@@ -171,7 +171,7 @@ static uint8_t *take_number(struct extractor *extractor, uint8_t *start)
             kind = TIDE__LOGS_UNIX_TIME;
     }
     if (kind == TIDE__LOGS_UNIX_TIME)
-        add_integer(&variables->time_errors, tide__logs_zigzag((int64_t)(value - predicted)));
+        add_integer(&variables->time_errors, tide_zigzag((int64_t)(value - predicted)));
     else if (fraction < FRACTION_DIGITS_MIN)
         return NULL;
     else if (add_reference(extractor, start, len, &extractor->decimals,
@@ -225,8 +225,7 @@ static uint8_t *take_clock(struct extractor *extractor, uint8_t *start)
         const uint64_t predicted = tide__logs_clocks_predict(&extractor->clocks, digits);
 
         start[0] = TIDE__LOGS_CLOCK;
-        add_integer(&extractor->variables->time_errors,
-                    tide__logs_zigzag((int64_t)(clock - predicted)));
+        add_integer(&extractor->variables->time_errors, tide_zigzag((int64_t)(clock - predicted)));
         tide__logs_clocks_update(&extractor->clocks, digits, predicted, clock);
     }
     start[1] = start[3] = start[4] = start[6] = start[7] = TIDE__LOGS_FILLER;
@@ -315,17 +314,17 @@ static bool extract_variables(struct extractor *extractor, size_t len)
 
 /* ---- Columns ---- */
 
-bool tide__logs_templates_extract(struct tide__logs_writer *writer,
+bool tide__logs_templates_extract(struct tide_frame_writer *writer,
                                   const struct tide__logs_values *values, size_t bytes,
                                   struct tide__logs_templates *out)
 {
     struct tide__logs_variables *variables = &out->variables;
     struct extractor extractor = {.variables = variables};
-    uint8_t *text = tide__logs_writer_array(writer, 1 + bytes + values->count, 1);
+    uint8_t *text = tide_frame_writer_array(writer, 1 + bytes + values->count, 1);
     bool has_marker = false;
 
     *out = (struct tide__logs_templates){
-        .lengths = tide__logs_writer_array(writer, values->count, sizeof(*out->lengths))};
+        .lengths = tide_frame_writer_array(writer, values->count, sizeof(*out->lengths))};
     cache_init(writer, values->count, &extractor.templates);
     cache_init(writer, values->count, &extractor.ids);
     cache_init(writer, values->count, &extractor.decimals);
@@ -369,15 +368,15 @@ void tide__logs_templates_deinit(struct tide__logs_templates *templates)
     tide_buf_deinit(&templates->variables.time_errors);
 }
 
-static void write_array(struct tide__logs_writer *writer, const struct tide_buf *array)
+static void write_array(struct tide_frame_writer *writer, const struct tide_buf *array)
 {
     const size_t count = array->len / sizeof(uint64_t);
 
     tide_buf_uvarint(&writer->out, count);
-    tide__logs_put_integers(writer, (const uint64_t *)(const void *)array->ptr, count);
+    tide_frame_put_integers(writer, (const uint64_t *)(const void *)array->ptr, count);
 }
 
-void tide__logs_variables_write(struct tide__logs_writer *writer,
+void tide__logs_variables_write(struct tide_frame_writer *writer,
                                 const struct tide__logs_variables *variables)
 {
     write_array(writer, &variables->id_references);

@@ -132,18 +132,18 @@ struct tide__logs_templates {
 
 /* Splits values of so many bytes into templates and variables. Returns false if one has a marker,
  * or if the writer has failed. Deinit `out` in any case. */
-bool tide__logs_templates_extract(struct tide__logs_writer *writer,
+bool tide__logs_templates_extract(struct tide_frame_writer *writer,
                                   const struct tide__logs_values *values, size_t bytes,
                                   struct tide__logs_templates *out);
 void tide__logs_templates_deinit(struct tide__logs_templates *templates);
-void tide__logs_variables_write(struct tide__logs_writer *writer,
+void tide__logs_variables_write(struct tide_frame_writer *writer,
                                 const struct tide__logs_variables *variables);
 
 /* ---- Reading (template_render.c) ---- */
 
 /* Returns the text of a column whose templates and ids are decoded. The reader stands at its
  * variables. NULL if the reader has failed. */
-const uint8_t *tide__logs_templates_render(struct tide__logs_reader *reader,
+const uint8_t *tide__logs_templates_render(struct tide_frame_reader *reader,
                                            const struct tide__logs_decoded *decoded,
                                            const int64_t *times_ns);
 

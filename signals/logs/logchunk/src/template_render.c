@@ -92,13 +92,13 @@ static enum tide_err parse_template(struct renderer *renderer, const uint8_t *te
     return TIDE_OK;
 }
 
-static bool parse_templates(struct tide__logs_reader *reader, struct renderer *renderer,
+static bool parse_templates(struct tide_frame_reader *reader, struct renderer *renderer,
                             const struct tide__logs_decoded *decoded)
 {
     const uint32_t *offsets = decoded->template_offsets;
 
     renderer->first_fields =
-        tide__logs_reader_array(reader, decoded->template_count + 1, sizeof(uint32_t));
+        tide_frame_reader_array(reader, decoded->template_count + 1, sizeof(uint32_t));
     if (renderer->first_fields == NULL)
         return false;
     renderer->first_fields[0] = 0;
@@ -114,10 +114,10 @@ static bool parse_templates(struct tide__logs_reader *reader, struct renderer *r
 
 /* ---- Variables. The render_ functions return false if they are invalid. ---- */
 
-static void read_array(struct tide__logs_reader *reader, size_t count_max, struct array *out)
+static void read_array(struct tide_frame_reader *reader, size_t count_max, struct array *out)
 {
     out->count = (size_t)tide_get_uvarint_max(&reader->section, count_max);
-    out->values = tide__logs_get_integers(reader, out->count);
+    out->values = tide_frame_get_integers(reader, out->count);
 }
 
 static uint64_t take(struct array *array)
@@ -184,7 +184,7 @@ static bool render_number(struct renderer *renderer, const struct field *field, 
 
     if (field->kind == TIDE__LOGS_UNIX_TIME) {
         value = tide__logs_unix_time(time_ns, field->digits + field->fraction_digits) +
-                tide__logs_unzigzag(take(&renderer->time_errors));
+                tide_unzigzag(take(&renderer->time_errors));
     } else {
         bool is_new = false;
         uint64_t *place = take_reference(&renderer->decimal_references, &is_new);
@@ -210,7 +210,7 @@ static bool render_clock(struct renderer *renderer, const struct field *field, i
     } else {
         const uint64_t predicted = tide__logs_clocks_predict(&renderer->clocks, digits);
 
-        clock = predicted + tide__logs_unzigzag(take(&renderer->time_errors));
+        clock = predicted + tide_unzigzag(take(&renderer->time_errors));
         if (clock >= TIDE__LOGS_DAY_S * tide__logs_powers_of_ten[digits])
             return false;
         tide__logs_clocks_update(&renderer->clocks, digits, predicted, clock);
@@ -255,14 +255,14 @@ static bool render_values(struct renderer *renderer, const struct tide__logs_dec
            renderer->time_errors.next == renderer->time_errors.count;
 }
 
-const uint8_t *tide__logs_templates_render(struct tide__logs_reader *reader,
+const uint8_t *tide__logs_templates_render(struct tide_frame_reader *reader,
                                            const struct tide__logs_decoded *decoded,
                                            const int64_t *times_ns)
 {
     size_t room = decoded->column->bytes;
     struct renderer renderer = {.fields = NULL};
-    uint8_t *text = tide__logs_reader_array(reader, decoded->offsets[decoded->column->count], 1);
-    char *ids = tide__logs_reader_array(reader, 2 * decoded->ids.len + 1, 1);
+    uint8_t *text = tide_frame_reader_array(reader, decoded->offsets[decoded->column->count], 1);
+    char *ids = tide_frame_reader_array(reader, 2 * decoded->ids.len + 1, 1);
 
     /* The variables must fit into the text, which bounds their number. */
     read_array(reader, room / TIDE__LOGS_ID_DIGITS_MIN, &renderer.id_references);
@@ -274,7 +274,7 @@ const uint8_t *tide__logs_templates_render(struct tide__logs_reader *reader,
     if (text != NULL && ids != NULL && parse_templates(reader, &renderer, decoded)) {
         tide_hex_encode(decoded->ids.ptr, decoded->ids.len, ids);
         renderer.ids = (struct tide_slice){(const uint8_t *)ids, 2 * decoded->ids.len};
-        tide__logs_expect(reader, render_values(&renderer, decoded, times_ns, text));
+        tide_frame_expect(reader, render_values(&renderer, decoded, times_ns, text));
     }
     tide_mem_free(renderer.fields);
     return reader->err == TIDE_OK ? text : NULL;

@@ -21,7 +21,7 @@ static uint64_t greatest_common_divisor(const uint64_t *values, size_t count)
     return divisor == 0 ? 1 : divisor;
 }
 
-void tide__logs_times_write(struct tide__logs_writer *writer, const int64_t *times_ns,
+void tide__logs_times_write(struct tide_frame_writer *writer, const int64_t *times_ns,
                             struct tide__logs_directory *directory)
 {
     const size_t start = writer->out.len;
@@ -32,7 +32,7 @@ void tide__logs_times_write(struct tide__logs_writer *writer, const int64_t *tim
     for (size_t i = 0; i < directory->run_count; count += directory->runs[i++].count)
         if (times_ns[count] < min_ns)
             min_ns = times_ns[count];
-    deltas = tide__logs_writer_array(writer, count, sizeof(*deltas));
+    deltas = tide_frame_writer_array(writer, count, sizeof(*deltas));
     if (deltas == NULL)
         return;
     count = 0;
@@ -44,14 +44,14 @@ void tide__logs_times_write(struct tide__logs_writer *writer, const int64_t *tim
         deltas[i] /= unit_ns;
     tide_buf_u64(&writer->out, (uint64_t)min_ns);
     tide_buf_uvarint(&writer->out, unit_ns);
-    tide__logs_put_integers(writer, deltas, count);
+    tide_frame_put_integers(writer, deltas, count);
     directory->times = tide__logs_section_end(writer, start);
 }
 
 bool tide__logs_times_read(struct tide__logs_input *input)
 {
     const struct tide__logs_directory *directory = &input->directory;
-    struct tide__logs_reader *reader = &input->reader;
+    struct tide_frame_reader *reader = &input->reader;
     uint64_t min_ns, unit_ns, *values, *value;
     bool overflows = false;
 
@@ -61,8 +61,8 @@ bool tide__logs_times_read(struct tide__logs_input *input)
         return false;
     min_ns = tide_get_u64(&reader->section);
     unit_ns = tide_get_uvarint(&reader->section);
-    values = value = tide__logs_get_integers(reader, directory->lines.count);
-    if (values == NULL || !tide__logs_expect(reader, min_ns <= INT64_MAX))
+    values = value = tide_frame_get_integers(reader, directory->lines.count);
+    if (values == NULL || !tide_frame_expect(reader, min_ns <= INT64_MAX))
         return false;
     for (size_t i = 0; i < directory->run_count; i++) {
         int64_t time_ns = (int64_t)min_ns, delta_ns;
@@ -74,5 +74,5 @@ bool tide__logs_times_read(struct tide__logs_input *input)
         }
     }
     input->times_ns = (const int64_t *)values;
-    return tide__logs_expect(reader, !overflows) && tide__logs_section_close(input);
+    return tide_frame_expect(reader, !overflows) && tide__logs_section_close(input);
 }

@@ -38,14 +38,14 @@ static int tear_down(void **state)
     return tide_test_mem_live() != 0;
 }
 
-static struct tide_slice finish(enum tide_logs_compression compression)
+static struct tide_slice finish(enum tide_frame_compression compression)
 {
     tide_buf_reset(&encoded);
     assert_int_equal(tide_logs_builder_encode(builder, compression, &encoded), TIDE_OK);
     return tide_buf_view(&encoded);
 }
 
-static struct tide_slice encode(const struct model *model, enum tide_logs_compression compression)
+static struct tide_slice encode(const struct model *model, enum tide_frame_compression compression)
 {
     assert_int_equal(model_add_all(model, builder), TIDE_OK);
     return finish(compression);
@@ -83,9 +83,9 @@ static void test_chunk__returns_hostile_entries_sorted_and_once(void **state)
     for (uint64_t seed = 0; seed < 200; seed++) {
         struct model *model = model_new(seed, seed < 40 ? seed / 2 : seed * 7 % MODEL_ENTRIES_MAX);
 
-        assert_int_equal(decode(model, encode(model, TIDE_LOGS_COMPRESSION_FAST)), TIDE_OK);
+        assert_int_equal(decode(model, encode(model, TIDE_FRAME_FAST)), TIDE_OK);
         assert_runs(model);
-        assert_int_equal(decode(model, encode(model, TIDE_LOGS_COMPRESSION_DENSE)), TIDE_OK);
+        assert_int_equal(decode(model, encode(model, TIDE_FRAME_DENSE)), TIDE_OK);
         assert_runs(model);
         model_free(model);
     }
@@ -94,7 +94,7 @@ static void test_chunk__returns_hostile_entries_sorted_and_once(void **state)
 static void test_chunk__detects_each_changed_or_missing_byte(void **state)
 {
     struct model *model = model_new(5, 40);
-    const struct tide_slice chunk = encode(model, TIDE_LOGS_COMPRESSION_DENSE);
+    const struct tide_slice chunk = encode(model, TIDE_FRAME_DENSE);
 
     (void)state;
     for (size_t i = 0; i < chunk.len; i++) {
@@ -151,7 +151,7 @@ static void test_chunk__reads_lines_that_are_only_a_variable(void **state)
             model->sorted[row] = model->added[row];
         }
         model->added_count = model->sorted_count = 50;
-        assert_int_equal(decode(model, encode(model, TIDE_LOGS_COMPRESSION_DENSE)), TIDE_OK);
+        assert_int_equal(decode(model, encode(model, TIDE_FRAME_DENSE)), TIDE_OK);
         model_free(model);
     }
 }
@@ -164,7 +164,7 @@ static void test_chunk__rejects_sizes_beyond_its_directory(void **state)
 
     (void)state;
     for (size_t i = 0; i < 2; i++) {
-        struct tide__logs_writer writer = {.arena = tide_arena_new(0)};
+        struct tide_frame_writer writer = {.arena = tide_arena_new(0)};
         struct tide_logs_run run = {.stream = 0, .count = 1};
         struct tide__logs_directory directory = {.runs = &run, .run_count = 1};
         struct tide_slice line = {zeroes, 10};
@@ -177,12 +177,12 @@ static void test_chunk__rejects_sizes_beyond_its_directory(void **state)
         tide__logs_times_write(&writer, &time_ns, &directory);
         tide__logs_column_write(&writer, &values, &directory.lines);
         writer.out.len = text->offset;
-        tide__logs_put_frame(&writer, (struct tide_slice){zeroes, sizeof(zeroes)});
+        tide_frame_put(&writer, (struct tide_slice){zeroes, sizeof(zeroes)});
         *text = tide__logs_section_end(&writer, text->offset);
         directory.lines.bytes = (uint32_t)claimed_bytes[i];
         tide_buf_reset(&encoded);
         assert_int_equal(tide__logs_chunk_write(&directory, &writer, &encoded), TIDE_OK);
-        tide__logs_writer_deinit(&writer);
+        tide_frame_writer_deinit(&writer);
 
         err = tide_logs_decoder_open(decoder, tide_buf_view(&encoded), NULL, NULL);
         if (i == 0) {
@@ -219,8 +219,8 @@ static void test_builder__rejects_invalid_and_oversized_entries(void **state)
         assert_int_equal(tide_logs_builder_add(builder, UINT32_MAX, &entry), TIDE_OK);
     entry.line.len = 0;
     assert_int_equal(tide_logs_builder_add(builder, 0, &entry), TIDE_ERR_TOO_LARGE);
-    assert_int_equal(
-        tide_logs_decoder_open(decoder, finish(TIDE_LOGS_COMPRESSION_DENSE), NULL, NULL), TIDE_OK);
+    assert_int_equal(tide_logs_decoder_open(decoder, finish(TIDE_FRAME_DENSE), NULL, NULL),
+                     TIDE_OK);
     assert_int_equal(tide_logs_decoder_find(decoder, UINT32_MAX), 0);
     assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 1, 2, &batch, NULL), TIDE_OK);
     assert_int_equal(batch.count, 2);
@@ -362,8 +362,8 @@ static void test_hints__never_lose_an_entry(void **state)
     (void)state;
     for (uint64_t seed = 0; seed < 120; seed++) {
         struct model *model = model_new(seed, seed % 8 == 0 ? 150 : 16);
-        struct file file = {.chunk = encode(model, seed % 5 > 0 ? TIDE_LOGS_COMPRESSION_DENSE
-                                                                : TIDE_LOGS_COMPRESSION_FAST)};
+        struct file file = {.chunk =
+                                encode(model, seed % 5 > 0 ? TIDE_FRAME_DENSE : TIDE_FRAME_FAST)};
         uint64_t random = seed;
 
         file.window = malloc(file.chunk.len);
@@ -423,7 +423,7 @@ static void test_chunk__stores_little_more_than_the_random_bits(void **state)
 {
     (void)state;
     add_typical(TYPICAL_COUNT);
-    assert_in_range(finish(TIDE_LOGS_COMPRESSION_DENSE).len, 9 * TYPICAL_COUNT, 10 * TYPICAL_COUNT);
+    assert_in_range(finish(TIDE_FRAME_DENSE).len, 9 * TYPICAL_COUNT, 10 * TYPICAL_COUNT);
 }
 
 static size_t count_in_file(struct file *file, struct tide_logs_hints hints)
@@ -448,7 +448,7 @@ static void test_hints__skip_columns_and_chunks(void **state)
 
     (void)state;
     add_typical(TYPICAL_COUNT);
-    file.chunk = finish(TIDE_LOGS_COMPRESSION_DENSE);
+    file.chunk = finish(TIDE_FRAME_DENSE);
     file.window = malloc(file.chunk.len);
     assert_int_equal(count_in_file(&file, TIDE_LOGS_HINTS_NONE), TYPICAL_COUNT);
     assert_int_equal(file.reads, 3);
@@ -518,7 +518,7 @@ static void test_golden__files_are_read(void **state)
 
     (void)state;
     add_typical(20);
-    finish(TIDE_LOGS_COMPRESSION_DENSE);
+    finish(TIDE_FRAME_DENSE);
     assert_typical(read_golden("test/golden/chunk.bin"), 20);
 
     add_typical(5);

@@ -11,6 +11,7 @@
 #ifndef TIDE_LOGCHUNK_CHUNK_H
 #define TIDE_LOGCHUNK_CHUNK_H
 
+#include "tide/codec/column_frames.h"
 #include "tide/logmodel/entry.h"
 
 /* The size of a chunk is that of its lines and packed metadata, plus this much for each entry. */
@@ -21,11 +22,6 @@
 #define TIDE_LOGS_CHUNK_BYTES_MAX ((size_t)16 << 20)
 
 /* ---- Writing ---- */
-
-enum tide_logs_compression {
-    TIDE_LOGS_COMPRESSION_FAST,  /* For pushes. */
-    TIDE_LOGS_COMPRESSION_DENSE, /* For blocks. */
-};
 
 struct tide_logs_run_stats {
     uint32_t stream;
@@ -56,7 +52,7 @@ size_t tide_logs_builder_bytes(const struct tide_logs_builder *builder);
  * kept. The same entries give the same bytes with the same version of zstd.
  * Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_builder_encode(struct tide_logs_builder *builder,
-                                                         enum tide_logs_compression compression,
+                                                         enum tide_frame_compression compression,
                                                          struct tide_buf *out);
 /* Returns the runs of the chunk that was encoded last, borrowed until the next one is encoded. */
 const struct tide_logs_run_stats *tide_logs_builder_runs(const struct tide_logs_builder *builder,

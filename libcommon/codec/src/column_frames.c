@@ -1,4 +1,4 @@
-#include "frame_private.h"
+#include "tide/codec/column_frames.h"
 
 #include "tide/base/arena.h"
 
@@ -18,27 +18,27 @@
 
 /* ---- Writing ---- */
 
-void tide__logs_writer_deinit(struct tide__logs_writer *writer)
+void tide_frame_writer_deinit(struct tide_frame_writer *writer)
 {
     tide_buf_deinit(&writer->out);
     tide_arena_free(writer->arena);
     ZSTD_freeCCtx(writer->zstd);
 }
 
-void *tide__logs_writer_array(struct tide__logs_writer *writer, size_t count, size_t bytes_each)
+void *tide_frame_writer_array(struct tide_frame_writer *writer, size_t count, size_t bytes_each)
 {
     void *array = writer->out.failed
                       ? NULL
-                      : tide_arena_alloc(writer->arena, count * bytes_each + TIDE_LOGS_PADDING);
+                      : tide_arena_alloc(writer->arena, count * bytes_each + TIDE_FRAME_PADDING);
 
     writer->out.failed = array == NULL;
     return array;
 }
 
 /* Returns the compressed bytes, or an empty slice if they are not worth decompressing. */
-static struct tide_slice compress(struct tide__logs_writer *writer, struct tide_slice bytes)
+static struct tide_slice compress(struct tide_frame_writer *writer, struct tide_slice bytes)
 {
-    const bool is_dense = writer->compression == TIDE_LOGS_COMPRESSION_DENSE;
+    const bool is_dense = writer->compression == TIDE_FRAME_DENSE;
     const size_t capacity = ZSTD_compressBound(bytes.len);
     uint8_t *to;
     size_t len;
@@ -47,7 +47,7 @@ static struct tide_slice compress(struct tide__logs_writer *writer, struct tide_
         return (struct tide_slice){NULL, 0};
     if (writer->zstd == NULL)
         writer->zstd = ZSTD_createCCtx();
-    to = tide__logs_writer_array(writer, capacity, 1);
+    to = tide_frame_writer_array(writer, capacity, 1);
     if (to == NULL || writer->zstd == NULL) {
         writer->out.failed = true;
         return (struct tide_slice){NULL, 0};
@@ -59,7 +59,7 @@ static struct tide_slice compress(struct tide__logs_writer *writer, struct tide_
     return (struct tide_slice){to, len < bytes.len - bytes.len / 32 ? len : 0};
 }
 
-void tide__logs_put_frame(struct tide__logs_writer *writer, struct tide_slice bytes)
+void tide_frame_put(struct tide_frame_writer *writer, struct tide_slice bytes)
 {
     const struct tide_slice compressed = compress(writer, bytes);
 
@@ -70,10 +70,10 @@ void tide__logs_put_frame(struct tide__logs_writer *writer, struct tide_slice by
         tide_buf_slice(&writer->out, bytes);
 }
 
-void tide__logs_put_integers(struct tide__logs_writer *writer, const uint64_t *values, size_t count)
+void tide_frame_put_integers(struct tide_frame_writer *writer, const uint64_t *values, size_t count)
 {
-    uint8_t *symbols = tide__logs_writer_array(writer, count, 1);
-    uint8_t *bits = tide__logs_writer_array(writer, count, sizeof(uint64_t));
+    uint8_t *symbols = tide_frame_writer_array(writer, count, 1);
+    uint8_t *bits = tide_frame_writer_array(writer, count, sizeof(uint64_t));
     uint64_t word = 0;
     unsigned used = 0; /* Bits of `word`; below 64. */
     size_t len = 0;
@@ -96,39 +96,39 @@ void tide__logs_put_integers(struct tide__logs_writer *writer, const uint64_t *v
         }
     }
     memcpy(bits + len, &word, sizeof(word));
-    tide__logs_put_frame(writer, (struct tide_slice){symbols, count});
-    tide__logs_put_frame(writer, (struct tide_slice){bits, len + (used + 7) / 8});
+    tide_frame_put(writer, (struct tide_slice){symbols, count});
+    tide_frame_put(writer, (struct tide_slice){bits, len + (used + 7) / 8});
 }
 
 /* ---- Reading ---- */
 
-void tide__logs_reader_deinit(struct tide__logs_reader *reader)
+void tide_frame_reader_deinit(struct tide_frame_reader *reader)
 {
     tide_arena_free(reader->arena);
     ZSTD_freeDCtx(reader->zstd);
 }
 
-void *tide__logs_reader_array(struct tide__logs_reader *reader, size_t count, size_t bytes_each)
+void *tide_frame_reader_array(struct tide_frame_reader *reader, size_t count, size_t bytes_each)
 {
     uint8_t *array;
 
-    if (!tide__logs_expect(reader, true))
+    if (!tide_frame_expect(reader, true))
         return NULL;
-    array = tide_arena_alloc(reader->arena, count * bytes_each + TIDE_LOGS_PADDING);
+    array = tide_arena_alloc(reader->arena, count * bytes_each + TIDE_FRAME_PADDING);
     if (array == NULL)
         reader->err = TIDE_ERR_NO_MEMORY;
     else
-        memset(array + count * bytes_each, 0, TIDE_LOGS_PADDING);
+        memset(array + count * bytes_each, 0, TIDE_FRAME_PADDING);
     return array;
 }
 
-static bool decompress(struct tide__logs_reader *reader, struct tide_slice from, uint8_t *to,
+static bool decompress(struct tide_frame_reader *reader, struct tide_slice from, uint8_t *to,
                        size_t len)
 {
     struct tide_reader start = tide_reader(from);
 
     /* The library also has decoders for its formats before RFC 8878, which are less hardened. */
-    if (!tide__logs_expect(reader,
+    if (!tide_frame_expect(reader,
                            tide_get_u32(&start) == ZSTD_MAGICNUMBER &&
                                ZSTD_findFrameCompressedSize(from.ptr, from.len) == from.len))
         return false;
@@ -138,18 +138,18 @@ static bool decompress(struct tide__logs_reader *reader, struct tide_slice from,
         reader->err = TIDE_ERR_NO_MEMORY;
         return false;
     }
-    return tide__logs_expect(reader,
+    return tide_frame_expect(reader,
                              ZSTD_decompressDCtx(reader->zstd, to, len, from.ptr, from.len) == len);
 }
 
-struct tide_slice tide__logs_get_frame(struct tide__logs_reader *reader, size_t bytes_max)
+struct tide_slice tide_frame_get(struct tide_frame_reader *reader, size_t bytes_max)
 {
     const uint64_t header = tide_get_uvarint_max(&reader->section, bytes_max * 2 + 1);
     const size_t len = (size_t)header / 2;
     const bool is_compressed = header % 2 != 0;
     const struct tide_slice from =
         is_compressed ? tide_get_bytes(&reader->section) : tide_get_slice(&reader->section, len);
-    uint8_t *to = tide__logs_reader_array(reader, len, 1);
+    uint8_t *to = tide_frame_reader_array(reader, len, 1);
 
     if (to == NULL || (is_compressed && !decompress(reader, from, to, len)))
         return (struct tide_slice){NULL, 0};
@@ -158,15 +158,15 @@ struct tide_slice tide__logs_get_frame(struct tide__logs_reader *reader, size_t 
     return (struct tide_slice){to, len};
 }
 
-uint64_t *tide__logs_get_integers(struct tide__logs_reader *reader, size_t count)
+uint64_t *tide_frame_get_integers(struct tide_frame_reader *reader, size_t count)
 {
-    uint64_t *values = tide__logs_reader_array(reader, count, sizeof(*values));
+    uint64_t *values = tide_frame_reader_array(reader, count, sizeof(*values));
     const void *mark = tide_arena_mark(reader->arena);
-    const struct tide_slice symbols = tide__logs_get_frame(reader, count);
-    const struct tide_slice bits = tide__logs_get_frame(reader, count * sizeof(uint64_t));
+    const struct tide_slice symbols = tide_frame_get(reader, count);
+    const struct tide_slice bits = tide_frame_get(reader, count * sizeof(uint64_t));
     size_t at = 0; /* In bits. */
 
-    if (values == NULL || bits.ptr == NULL || !tide__logs_expect(reader, symbols.len == count))
+    if (values == NULL || bits.ptr == NULL || !tide_frame_expect(reader, symbols.len == count))
         return NULL;
     for (size_t i = 0; i < count && at / 8 <= bits.len; i++) {
         const unsigned symbol = symbols.ptr[i];
@@ -183,5 +183,5 @@ uint64_t *tide__logs_get_integers(struct tide__logs_reader *reader, size_t count
         at += width;
     }
     tide_arena_rewind(reader->arena, mark);
-    return tide__logs_expect(reader, (at + 7) / 8 == bits.len) ? values : NULL;
+    return tide_frame_expect(reader, (at + 7) / 8 == bits.len) ? values : NULL;
 }

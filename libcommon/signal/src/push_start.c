@@ -1,0 +1,51 @@
+#include "tide/signal/push_start.h"
+
+#define CLOCK_OFFSET 1u
+
+void tide_push_start_write(struct tide_push_format format, struct tide_slice tenant,
+                           int64_t clock_ms, struct tide_buf *out)
+{
+    tide_buf_byte(out, (uint8_t)(format.signal * TIDE_PUSH_VERSIONS + format.version));
+    tide_buf_u64(out, (uint64_t)clock_ms);
+    tide_buf_bytes(out, tenant);
+}
+
+enum tide_err tide_push_start_read(struct tide_push_format format, struct tide_reader *push,
+                                   struct tide_slice *tenant, int64_t *clock_ms,
+                                   struct tide_diag *diag)
+{
+    const uint8_t first = tide_get_byte(push);
+    const bool is_signal = first / TIDE_PUSH_VERSIONS == format.signal;
+    const unsigned version = first % TIDE_PUSH_VERSIONS;
+
+    *clock_ms = (int64_t)tide_get_u64(push);
+    *tenant = tide_get_bytes(push);
+    if (is_signal && version > format.version)
+        return tide_diag_err(diag, TIDE_ERR_NEWER, "a push of %s has version %u",
+                             tide_signal_name(format.signal), version);
+    if (!is_signal || version != format.version || tenant->len == 0)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the start of a push of %s is invalid",
+                             tide_signal_name(format.signal));
+    return TIDE_OK;
+}
+
+bool tide_push_start_peek(struct tide_push_format format, struct tide_slice push,
+                          struct tide_slice *tenant)
+{
+    struct tide_reader reader = tide_reader(push);
+    int64_t clock_ms;
+
+    return tide_push_start_read(format, &reader, tenant, &clock_ms, NULL) == TIDE_OK;
+}
+
+enum tide_err tide_push_start_set_clock(struct tide_push_format format, struct tide_buf *push,
+                                        int64_t clock_ms)
+{
+    struct tide_slice tenant;
+
+    if (!tide_push_start_peek(format, tide_buf_view(push), &tenant))
+        return TIDE_ERR_CORRUPT;
+    for (unsigned i = 0; i < sizeof(clock_ms); i++)
+        push->ptr[CLOCK_OFFSET + i] = (uint8_t)((uint64_t)clock_ms >> 8 * i);
+    return TIDE_OK;
+}
