@@ -93,8 +93,29 @@ bool tide_span_link_next(struct tide_reader *links, struct tide_span_link *out)
     if (!tide_slice_eq(a->field, b->field))                                                        \
     return tide_slice_cmp(a->field, b->field)
 
+int tide_span_resource_compare(const struct tide_span_resource *a,
+                               const struct tide_span_resource *b)
+{
+    COMPARE_BYTES(attributes);
+    COMPARE_BYTES(schema_url);
+    COMPARE_NUMBER(dropped_attributes);
+    return 0;
+}
+
+int tide_span_scope_compare(const struct tide_span_scope *a, const struct tide_span_scope *b)
+{
+    COMPARE_BYTES(name);
+    COMPARE_BYTES(version);
+    COMPARE_BYTES(attributes);
+    COMPARE_BYTES(schema_url);
+    COMPARE_NUMBER(dropped_attributes);
+    return 0;
+}
+
 int tide_span_compare(const struct tide_span *a, const struct tide_span *b)
 {
+    int order;
+
     COMPARE_NUMBER(start_ns);
     COMPARE_NUMBER(id);
     COMPARE_NUMBER(parent_id);
@@ -111,13 +132,6 @@ int tide_span_compare(const struct tide_span *a, const struct tide_span *b)
     COMPARE_BYTES(links);
     COMPARE_BYTES(status_message);
     COMPARE_BYTES(trace_state);
-    COMPARE_BYTES(resource->attributes);
-    COMPARE_BYTES(resource->schema_url);
-    COMPARE_NUMBER(resource->dropped_attributes);
-    COMPARE_BYTES(scope->name);
-    COMPARE_BYTES(scope->version);
-    COMPARE_BYTES(scope->attributes);
-    COMPARE_BYTES(scope->schema_url);
-    COMPARE_NUMBER(scope->dropped_attributes);
-    return 0;
+    order = a->resource == b->resource ? 0 : tide_span_resource_compare(a->resource, b->resource);
+    return order != 0 || a->scope == b->scope ? order : tide_span_scope_compare(a->scope, b->scope);
 }

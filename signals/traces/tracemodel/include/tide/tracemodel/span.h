@@ -7,6 +7,7 @@
 #define TIDE_TRACEMODEL_SPAN_H
 
 #include "tide/base/hash.h"
+#include "tide/base/units.h"
 #include "tide/tracemodel/attributes.h"
 
 /* No tenant's limit on a span, with its resource and scope, can be higher. */
@@ -20,6 +21,11 @@ struct tide_trace_id {
 static inline bool tide_trace_id_eq(struct tide_trace_id a, struct tide_trace_id b)
 {
     return a.hi == b.hi && a.lo == b.lo;
+}
+
+static inline int tide_trace_id_compare(struct tide_trace_id a, struct tide_trace_id b)
+{
+    return a.hi != b.hi ? (a.hi < b.hi ? -1 : 1) : (a.lo > b.lo) - (a.lo < b.lo);
 }
 
 /* Returns the key that decides the shard of a trace. Senders choose ids, so it is a hash, with the
@@ -58,6 +64,11 @@ struct tide_span_scope {
     uint32_t dropped_attributes;
 };
 
+/* Both return 0 exactly if all fields are equal. */
+int tide_span_resource_compare(const struct tide_span_resource *a,
+                               const struct tide_span_resource *b);
+int tide_span_scope_compare(const struct tide_span_scope *a, const struct tide_span_scope *b);
+
 /* Returns the value for tide_span_resource.service. */
 struct tide_slice tide_span_service(struct tide_slice resource_attributes);
 
@@ -78,6 +89,12 @@ struct tide_span {
     uint8_t kind;   /* enum tide_span_kind */
     uint8_t status; /* enum tide_span_status */
 };
+
+/* Returns the millisecond of a time that is not negative. */
+static inline int64_t tide_span_ms(int64_t time_ns)
+{
+    return time_ns / TIDE_NS_PER_MS;
+}
 
 struct tide_span_event {
     int64_t time_ns; /* Since the Unix epoch; not negative. */

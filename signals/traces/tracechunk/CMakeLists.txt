@@ -1,0 +1,1 @@
+tide_library(tracechunk DEPS base blockfile codec signal tracemodel)
