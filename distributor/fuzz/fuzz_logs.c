@@ -31,7 +31,7 @@ static void check_items(struct tide__logs_batch *batch, struct tide_slice items)
     tide_buf_byte(&array, '[');
     tide_buf_slice(&array, items);
     tide_buf_byte(&array, ']');
-    TIDE_ASSERT(tide_json_read(batch->json, tide_buf_view(&array), &root, NULL) == TIDE_OK);
+    TIDE_ASSERT(tide_json_read(batch->base.json, tide_buf_view(&array), &root, NULL) == TIDE_OK);
     tide_buf_deinit(&array);
 }
 
@@ -45,17 +45,15 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const tide__logs_decoder decode = decoders[(choice & 7u) % 6];
     const struct tide__logs_params params = {.label_fields = TIDE_SLICE("a,b.c")};
     _Atomic int64_t arrival_ns = 0;
-    const struct tide__logs_rules rules = {.tenant = TIDE_SLICE("t"),
+    const struct tide__bulk_rules rules = {.tenant = TIDE_SLICE("t"),
                                            .shard_count = SHARDS,
-                                           .discovery = {(choice & 16) != 0, (choice & 32) != 0},
                                            .limits = tide_write_limits_default,
-                                           .entry_bytes_max = 1000,
+                                           .record_bytes_max = 1000,
                                            .now_ns = 1000000,
-                                           .arrival_ns = &arrival_ns,
                                            .max_ns = INT64_MAX - 1};
     struct tide_slice body = {size > 0 ? data + 1 : data, size - (size > 0)};
     struct tide__logs_batch *batch = tide__logs_batch_new();
-    struct tide__logs_outcome outcome = {0};
+    struct tide__bulk_outcome outcome = {0};
     struct tide_buf compressed = {0};
     struct tide_diag diag = {{0}};
     uint64_t pushed = 0;
@@ -64,18 +62,20 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TIDE_ASSERT(tide_write_compress(body, &compressed) == TIDE_OK);
         body = tide_buf_view(&compressed);
     }
-    tide__logs_batch_begin(batch, &rules, &outcome, &diag);
+    batch->discovery = (struct tide_logs_discovery){(choice & 16) != 0, (choice & 32) != 0};
+    batch->arrival_ns = &arrival_ns;
+    tide__bulk_batch_begin(&batch->base, &rules, &outcome, &diag);
     decode(batch, body, &params);
-    if (batch->err == TIDE_OK) {
+    if (batch->base.err == TIDE_OK) {
         TIDE_ASSERT(tide__logs_batch_encode(batch, check_push, &pushed) == TIDE_OK);
         TIDE_ASSERT(pushed <= outcome.accepted && (pushed > 0) == (outcome.accepted > 0));
         TIDE_ASSERT((outcome.rejected > 0) == (outcome.first.text[0] != '\0'));
         check_items(batch, tide_buf_view(&outcome.items));
     } else {
-        TIDE_ASSERT(batch->err == TIDE_ERR_INVALID || batch->err == TIDE_ERR_TOO_LARGE);
+        TIDE_ASSERT(batch->base.err == TIDE_ERR_INVALID || batch->base.err == TIDE_ERR_TOO_LARGE);
         TIDE_ASSERT(diag.text[0] != '\0');
     }
-    (void)tide__logs_batch_end(batch, body.len);
+    tide__logs_batch_clear(batch);
     tide__logs_batch_free(batch);
     tide_buf_deinit(&outcome.items);
     tide_buf_deinit(&compressed);

@@ -24,6 +24,7 @@
     X(TOO_NEW, "too_new")                                                                          \
     X(LIMIT, "limit")                                                                              \
     X(LINE_INVALID, "line_invalid")                                                                \
+    X(SPAN_INVALID, "span_invalid")                                                                \
     X(REQUEST_INVALID, "request_invalid")
 
 enum tide__client_error {

@@ -1,6 +1,7 @@
 #include "distributor_private.h"
 
-#include "logs/batch_private.h"
+#include "logs/log_request_private.h"
+#include "traces/trace_request_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
@@ -108,13 +109,10 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
     if (options->in_flight_bytes_max == 0)
         distributor->options.in_flight_bytes_max = IN_FLIGHT_BYTES_MAX_DEFAULT;
     distributor->senders = tide__sender_stats_new();
-    err =
-        distributor->senders == NULL
-            ? TIDE_ERR_NO_MEMORY
-            : tide__inflight_new(distributor->options.in_flight_bytes_max, &distributor->inflight);
-    if (err == TIDE_OK)
-        err = tide__inflight_new(distributor->options.in_flight_bytes_max,
-                                 &distributor->logs_inflight);
+    err = distributor->senders == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    for (int i = 0; i < TIDE_SIGNALS && err == TIDE_OK; i++)
+        err =
+            tide__inflight_new(distributor->options.in_flight_bytes_max, &distributor->inflight[i]);
     if (err == TIDE_OK)
         err = tide__ref_cache_new(options->cache_series_max, &distributor->cache);
     if (err == TIDE_OK)
@@ -151,6 +149,16 @@ void tide_distributor_relabel_set(struct tide_distributor *distributor,
     tide__stagers_relabel_set(distributor->stagers, tenant_relabel);
 }
 
+static void free_idle_batches(struct tide_distributor *distributor,
+                              const struct tide__bulk_signal *signal)
+{
+    for (struct tide__bulk_batch *batch = distributor->idle_batches[signal->id], *next;
+         batch != NULL; batch = next) {
+        next = batch->next_idle;
+        signal->batch_free(batch);
+    }
+}
+
 void tide_distributor_free(struct tide_distributor *distributor)
 {
     if (distributor == NULL)
@@ -158,13 +166,10 @@ void tide_distributor_free(struct tide_distributor *distributor)
     tide_worker_free(distributor->slow_worker);
     tide__stagers_free(distributor->stagers);
     tide__ref_cache_free(distributor->cache);
-    tide__inflight_free(distributor->inflight);
-    tide__inflight_free(distributor->logs_inflight);
-    for (struct tide__logs_batch *batch = distributor->idle_batches, *next; batch != NULL;
-         batch = next) {
-        next = batch->next_idle;
-        tide__logs_batch_free(batch);
-    }
+    for (int i = 0; i < TIDE_SIGNALS; i++)
+        tide__inflight_free(distributor->inflight[i]);
+    free_idle_batches(distributor, &tide__bulk_logs);
+    free_idle_batches(distributor, &tide__bulk_traces);
     pthread_mutex_destroy(&distributor->lock);
     tide__client_error_log_deinit(&distributor->error_log);
     tide__sender_stats_free(distributor->senders);

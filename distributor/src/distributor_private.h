@@ -1,5 +1,5 @@
 /* The parts of the distributor: set-up (distributor.c), requests (request.c, write_request.c,
- * logs/log_request.c), staging (series/push_builder.c, logs/batch.c). */
+ * bulk/bulk_request.c), staging (series/push_builder.c, logs/batch.c, traces/batch.c). */
 #ifndef TIDE_DISTRIBUTOR_PRIVATE_H
 #define TIDE_DISTRIBUTOR_PRIVATE_H
 
@@ -10,22 +10,22 @@
 
 #include <pthread.h>
 
-struct tide__logs_batch;
+struct tide__bulk_batch;
 
 struct tide_distributor {
     struct tide_distributor_options options;
     struct tide_ref_cache *cache;
     struct tide__stagers *stagers;
-    struct tide__inflight *inflight, *logs_inflight;
+    struct tide__inflight *inflight[TIDE_SIGNALS];
     struct tide__client_error_log error_log;
     struct tide__sender_stats *senders;
-    _Atomic int64_t logs_arrival_ns; /* See tide__logs_rules. */
+    _Atomic int64_t logs_arrival_ns; /* See tide__logs_batch. */
 
     pthread_mutex_t lock;             /* Guards the fields up to the blank line. */
     struct tide__request *slow_first; /* Requests that the slow worker continues. */
     struct tide__request *slow_last;
-    struct tide__logs_batch
-        *idle_batches; /* No more than the threads that have used one at once. */
+    /* By signal. No more than the threads that have used one at once. */
+    struct tide__bulk_batch *idle_batches[TIDE_SIGNALS];
 
     struct tide_worker *slow_worker;
     int64_t evict_ms; /* When the slow worker removes unused series from the cache; 0: not set. */

@@ -33,7 +33,8 @@ struct tide__write_caller tide__http_caller(struct tide_http_exchange *x)
 void tide__request_begin(struct tide__request *request)
 {
     request->started_ns = tide_clock_mono_ns();
-    tide_trace_begin_request(&request->span, request->caller.traceparent);
+    if (!request->caller.is_self) /* Storing these spans would make more of them. */
+        tide_trace_begin_request(&request->span, request->caller.traceparent);
 }
 
 /* ---- Room ---- */
@@ -58,7 +59,8 @@ enum tide_err tide__request_admit(struct tide__request *request, uint64_t bytes,
                                   struct tide_diag *diag)
 {
     const struct tide_distributor_options *options = &request->distributor->options;
-    enum tide_err err = tide_tenant_writable(request->tenant, diag);
+    enum tide_err err =
+        request->caller.is_self ? TIDE_OK : tide_tenant_writable(request->tenant, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -149,12 +151,15 @@ void tide__request_end(struct tide__request *request, const struct tide__sent *s
     const struct tide__sender sender = {.address = request->caller.address,
                                         .agent = request->caller.agent,
                                         .tenant = request->tenant};
+    uint64_t stored = 0;
 
+    for (int i = 0; i < TIDE_SIGNALS; i++)
+        stored += sent->stored[i];
     tide__sender_stats_add(request->distributor->senders, &sender, sent);
     if (sent->status < 500) /* Otherwise it will be sent again. */
         tide__client_errors_report(&request->distributor->error_log, client_errors, &sender,
                                    sent->status, sent->text);
-    end_span(request, sent->status, sent->samples_stored + sent->entries_stored);
+    end_span(request, sent->status, stored);
     if (request->share == NULL)
         return;
     tide__inflight_release(request->inflight, request->share, request->inflight_bytes);

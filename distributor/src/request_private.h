@@ -21,6 +21,8 @@ struct tide__write_caller {
     struct tide_slice address; /* For the log. */
     struct tide_slice agent;
     struct tide_slice traceparent; /* The header; may be empty. */
+    bool is_self; /* It is this process, which may write to TIDE_TENANT_INTERNAL, and is not traced.
+                   */
 };
 /* The header of an HTTP response that has the token. */
 #define TIDE__TOKEN_HEADER "X-Tidemark-Token"
@@ -31,7 +33,7 @@ struct tide__request;
 
 /* What differs between the requests of signals. */
 struct tide__request_kind {
-    const char *items; /* "samples" or "entries", for spans. */
+    const char *items; /* "samples", "entries" or "spans". */
     struct tide_metric *in_flight_bytes, *throttled_share, *throttled_full;
     /* Continues a request on the slow worker. */
     void (*resume)(struct tide__request *request);

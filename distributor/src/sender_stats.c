@@ -23,9 +23,7 @@ struct record {
     uint64_t requests;
     uint64_t requests_refused;
     uint64_t requests_failed;
-    uint64_t samples_stored;
-    uint64_t samples_refused;
-    uint64_t entries_stored, entries_refused;
+    uint64_t stored[TIDE_SIGNALS], refused[TIDE_SIGNALS];
     uint64_t bytes;
     int64_t last_ms;
     int64_t error_ms; /* 0: no request has failed. */
@@ -58,10 +56,10 @@ void tide__sender_stats_free(struct tide__sender_stats *senders)
 static void add(struct record *record, const struct tide__sent *sent, int64_t now_ms)
 {
     record->requests++;
-    record->samples_stored += sent->samples_stored;
-    record->samples_refused += sent->samples_refused;
-    record->entries_stored += sent->entries_stored;
-    record->entries_refused += sent->entries_refused;
+    for (int i = 0; i < TIDE_SIGNALS; i++) {
+        record->stored[i] += sent->stored[i];
+        record->refused[i] += sent->refused[i];
+    }
     record->bytes += sent->bytes;
     record->last_ms = now_ms;
     if (sent->status < 400)
@@ -84,13 +82,13 @@ void tide__sender_stats_add(struct tide__sender_stats *senders, const struct tid
                  (int)(sender->agent.len < AGENT_BYTES_MAX ? sender->agent.len : AGENT_BYTES_MAX),
                  (const char *)sender->agent.ptr);
     const struct tide_slice key = {(const uint8_t *)name, (size_t)len};
-    /* A sender that is only rejected has a weight, too. */
-    const double weight = 1 + (double)(sent->samples_stored + sent->samples_refused +
-                                       sent->entries_stored + sent->entries_refused);
+    double weight = 1; /* A sender that is only rejected has a weight, too. */
     struct record *record;
 
     if (len < 0 || (size_t)len >= sizeof(name))
         return;
+    for (int i = 0; i < TIDE_SIGNALS; i++)
+        weight += (double)(sent->stored[i] + sent->refused[i]);
     pthread_mutex_lock(&senders->lock);
     record = tide_top_k_add(senders->top, sender->tenant, key, weight);
     if (record != NULL) { /* Without memory this sender is missing in the list. */
@@ -102,6 +100,11 @@ void tide__sender_stats_add(struct tide__sender_stats *senders, const struct tid
 
 static void write_record(struct tide_json *json, struct tide_slice key, const struct record *record)
 {
+    static const struct {
+        const char *stored, *refused;
+    } keys[TIDE_SIGNALS] = {[TIDE_SIGNAL_METRICS] = {"samplesStored", "samplesRefused"},
+                            [TIDE_SIGNAL_LOGS] = {"entriesStored", "entriesRefused"},
+                            [TIDE_SIGNAL_TRACES] = {"spansStored", "spansRefused"}};
     const size_t address_len = record->address_len;
 
     tide_json_object_begin(json);
@@ -111,10 +114,10 @@ static void write_record(struct tide_json *json, struct tide_slice key, const st
     tide_json_field_u64(json, "requests", record->requests);
     tide_json_field_u64(json, "requestsRefused", record->requests_refused);
     tide_json_field_u64(json, "requestsFailed", record->requests_failed);
-    tide_json_field_u64(json, "samplesStored", record->samples_stored);
-    tide_json_field_u64(json, "samplesRefused", record->samples_refused);
-    tide_json_field_u64(json, "entriesStored", record->entries_stored);
-    tide_json_field_u64(json, "entriesRefused", record->entries_refused);
+    for (int i = 0; i < TIDE_SIGNALS; i++) {
+        tide_json_field_u64(json, keys[i].stored, record->stored[i]);
+        tide_json_field_u64(json, keys[i].refused, record->refused[i]);
+    }
     tide_json_field_u64(json, "bytes", record->bytes);
     tide_json_key_str(json, "last");
     tide_json_timestamp(json, record->last_ms);

@@ -4,17 +4,16 @@
 #define TIDE_DISTRIBUTOR_SENDER_STATS_PRIVATE_H
 
 #include "client_errors_private.h"
+#include "tide/signal/catalog.h"
 
 struct tide__sender_stats;
 
 /* The outcome of one request. */
 struct tide__sent {
     int status;
-    const char *text; /* The text of the response, or NULL. */
-    uint64_t samples_stored;
-    uint64_t samples_refused;
-    uint64_t entries_stored, entries_refused; /* Of logs. */
-    uint64_t bytes;                           /* Size of the request's body as it was received. */
+    const char *text;                                     /* The text of the response, or NULL. */
+    uint64_t stored[TIDE_SIGNALS], refused[TIDE_SIGNALS]; /* Samples, log entries and spans. */
+    uint64_t bytes; /* Size of the request's body as it was received. */
 };
 
 /* Returns NULL if there is no memory. */

@@ -88,12 +88,13 @@ static void send_token(const struct write_request *request)
 static void respond(struct write_request *request, int status, const char *text)
 {
     const struct tide__write_caller caller = request->base.caller;
-    const struct tide__sent sent = {.status = status,
-                                    .text = text,
-                                    .samples_stored = request->outcome.samples_written +
-                                                      request->outcome.histograms_written,
-                                    .samples_refused = request->outcome.samples_refused,
-                                    .bytes = request->body.bytes.len};
+    const struct tide__sent sent = {
+        .status = status,
+        .text = text,
+        .stored[TIDE_SIGNAL_METRICS] =
+            request->outcome.samples_written + request->outcome.histograms_written,
+        .refused[TIDE_SIGNAL_METRICS] = request->outcome.samples_refused,
+        .bytes = request->body.bytes.len};
     struct tide_buf body = {0};
     const char *type =
         request->body.protocol->respond(caller.context, status, text, &request->outcome, &body);
@@ -102,7 +103,7 @@ static void respond(struct write_request *request, int status, const char *text)
                     : status < 500 ? &requests_bad
                                    : &requests_failed,
                     1);
-    tide_metric_add(&samples_ok, (int64_t)sent.samples_stored);
+    tide_metric_add(&samples_ok, (int64_t)sent.stored[TIDE_SIGNAL_METRICS]);
     tide_metric_add(&samples_refused, (int64_t)request->outcome.samples_refused);
     tide_metric_add(&samples_dropped, (int64_t)(request->outcome.samples_dropped +
                                                 request->outcome.histograms_dropped));
@@ -558,7 +559,7 @@ void tide__write(struct tide_distributor *distributor, const struct tide__write_
     }
     request->base = (struct tide__request){.kind = &kind,
                                            .distributor = distributor,
-                                           .inflight = distributor->inflight,
+                                           .inflight = distributor->inflight[TIDE_SIGNAL_METRICS],
                                            .caller = *caller,
                                            .tenant = body->tenant};
     request->body = *body;

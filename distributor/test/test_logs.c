@@ -98,7 +98,7 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
 }
 
 static const char *write_response(int status, const char *text,
-                                  const struct tide__logs_outcome *outcome, struct tide_buf *body)
+                                  const struct tide__bulk_outcome *outcome, struct tide_buf *body)
 {
     (void)status;
     if (w.only_counts)
@@ -144,9 +144,9 @@ static int send_bytes(tide__logs_decoder decode, struct tide_slice bytes, int fa
                                               .token = take_token,
                                               .address = TIDE_SLICE("::1"),
                                               .agent = TIDE_SLICE("test")};
-    const struct tide__logs_protocol protocol = {decode, write_response, 204, 400, 429};
-    const struct tide__logs_body body = {&protocol, TENANT, bytes, TIDE_ENCODING_IDENTITY,
-                                         w.params};
+    const struct tide__bulk_protocol protocol = {write_response, 204, 400, 429};
+    const struct tide__logs_body body = {
+        {&protocol, TENANT, bytes, TIDE_ENCODING_IDENTITY}, decode, w.params};
     struct tide_distributor *distributor;
 
     forget();
@@ -155,7 +155,7 @@ static int send_bytes(tide__logs_decoder decode, struct tide_slice bytes, int fa
     assert_int_equal(tide_usage_new(&options.usage), TIDE_OK);
     assert_int_equal(tide_distributor_new(&options, &distributor), TIDE_OK);
     tide_test_mem_fail_nth(failing_allocation);
-    tide__logs_write(distributor, &caller, &body, TIDE_OK, NULL);
+    tide__bulk_write(distributor, &tide__bulk_logs, &caller, &body.base, TIDE_OK, NULL);
     pthread_mutex_lock(&lock);
     while (w.status == 0)
         pthread_cond_wait(&answered, &lock);

@@ -29,7 +29,7 @@ NOT_RUN = {
     r"helm |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; helm/test.sh tests the chart",
     r"mimirtool |lokitool |apiVersion: 1|exporters:|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",
     r"loki\.write |pipeline:|sinks:|output\.elasticsearch:": "belongs to a sender of logs that Debian 12 does not have",
-    r"module\(load=": "is rsyslog's, which tests/api/test_log_senders.py runs with it",
+    r"module\(load=": "is rsyslog's, which tests/api/test_bulk_senders.py runs with it",
     r"tidemark logs --follow |curl -NG ": "never ends; tests/api/test_logs_query.py tests live tail",
     r"curl .*&token=": "has the token of an imaginary cluster",
 }

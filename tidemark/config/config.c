@@ -69,6 +69,8 @@ static enum tide_err resolve_otlp(struct config *c, struct tide_diag *diag)
 static enum tide_err resolve_server(struct config *c, struct tide_diag *diag)
 {
     const char *resolution = c->query_max_source_resolution, *endpoint = c->tracing_endpoint;
+    const struct tide_slice tenant = tide_slice_str(c->jaeger_tenant);
+    struct tide_diag why = {""};
 
     if (c->http_cors_origins != NULL && !tide_http_origins_ok(c->http_cors_origins))
         return config_fail(c->values, "http.cors_origins", diag,
@@ -88,6 +90,9 @@ static enum tide_err resolve_server(struct config *c, struct tide_diag *diag)
         strncmp(endpoint, "https://", 8) != 0)
         return config_fail(c->values, "tracing.endpoint", diag,
                            "\"%s\" is not a URL such as http://HOST:4318", tide_log_url(endpoint));
+    if (tide_tenant_check("the name", tenant, &why) != TIDE_OK ||
+        tide_tenant_writable(tenant, &why) != TIDE_OK)
+        return config_fail(c->values, "jaeger.tenant", diag, "%s", why.text);
     return resolve_otlp(c, diag);
 }
 

@@ -230,6 +230,16 @@ static const struct config_key keys[] = {
     {"otlp.grpc_listen", CONFIG_ADDRESS, AT(otlp_grpc_listen), NULL, 0,
      .help = "Also receives OTLP over gRPC on this address, such as `:4317`."},
 
+    /* ---- jaeger ---- */
+
+    {"jaeger.thrift_compact_listen", CONFIG_ADDRESS, AT(jaeger_compact_listen), NULL, 0,
+     .help = "Receives spans as Jaeger's agent does on this UDP address, such as `:6831`. Datagrams "
+             "are not authenticated."},
+    {"jaeger.thrift_binary_listen", CONFIG_ADDRESS, AT(jaeger_binary_listen), NULL, 0,
+     .help = "The same for clients that use Thrift's binary protocol, such as `:6832`."},
+    {"jaeger.tenant", CONFIG_STRING, AT(jaeger_tenant), "anonymous", 0,
+     .help = "The tenant of the spans that arrive by UDP."},
+
     /* ---- query ---- */
 
     {"query.timeout", CONFIG_DURATION, AT(query_timeout_ms), "2m", CONFIG_RELOADS,
@@ -468,6 +478,8 @@ static const struct config_key keys[] = {
      .help = "The URL of an OTLP/HTTP collector that receives spans of writes and queries, such as "
              "`http://localhost:4318`.",
      .max = 1000},
+    {"tracing.store", CONFIG_BOOL, AT(tracing_store), "false", 0,
+     .help = "Stores the spans of writes and queries in the tenant `_tidemark`."},
     {"tracing.sampling_fraction", CONFIG_FRACTION, AT(tracing_sampling_fraction), "0.01", 0,
      .help = "The fraction of requests without a `traceparent` header that start a trace.",
      .also_known_as = "sample_percent"},

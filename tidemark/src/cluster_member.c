@@ -31,7 +31,8 @@ struct member {
     uint64_t identity_seed;
     uint32_t shard_count;
     struct tide_push_client *sink;
-    /* Logs have their own, so that samples never wait behind them, on a stream or for a retry. */
+    /* Logs and spans have their own, so that samples never wait behind them, on a stream or for a
+     * retry. */
     struct tide_push_client *bulk_sink;
     struct tide_cluster_source *source;
 };
@@ -217,9 +218,10 @@ static enum tide_err open_remote(struct member *member)
      * metrics. */
     if ((member->config->roles &
          (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER | CONFIG_ROLE_QUERIER)) != 0 ||
-        member->config->metrics_interval_ms > 0)
+        member->config->metrics_interval_ms > 0 || member->config->tracing_store)
         err = tide_push_client_new(&sink, &member->sink);
-    if (err == TIDE_OK && (member->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0)
+    if (err == TIDE_OK &&
+        ((member->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0 || member->config->tracing_store))
         err = tide_push_client_new(&sink, &member->bulk_sink);
     if (err == TIDE_OK && (member->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)
         err = tide_cluster_source_new(&source, &member->source);

@@ -15,7 +15,7 @@
 
 #define ROUTES_MAX                                                                                 \
     (TIDE_QUERIER_ROUTES_MAX + TIDE_RULER_ROUTES_MAX + TIDE_BACKUP_ROUTES_MAX +                    \
-     TIDE_DISTRIBUTOR_LOG_ROUTES_MAX + 64)
+     TIDE_DISTRIBUTOR_LOG_ROUTES_MAX + TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX + 64)
 /* The longest body of a request that needs none. Some clients send one with each request. */
 #define IGNORED_BYTES_MAX 65536u
 /* How long status/cluster waits for the control leader. */
@@ -453,6 +453,9 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         count += tide_backup_api_routes(process->backup, &routes[count]);
     if (process->ruler != NULL)
         count += tide_ruler_routes(process->ruler, &routes[count]);
+    if (process->distributor != NULL)
+        count += tide_distributor_trace_routes(process->distributor, c->write_body_bytes_max,
+                                               options.grpc_listen != NULL, &routes[count]);
     /* After the others, because some of these begin with a wildcard. */
     if (process->distributor != NULL)
         count += tide_distributor_log_routes(process->distributor, c->write_body_bytes_max,

@@ -9,7 +9,7 @@
 
 #include "tide/admin/admin.h"
 #include "tide/admin/backup_api.h"
-#include "tide/distributor/distributor.h"
+#include "tide/distributor/traces.h"
 #include "tide/ingester/ingester.h"
 #include "tide/querier/querier.h"
 #include "tide/ruler/ruler.h"
@@ -53,7 +53,9 @@ struct process {
     struct tide_backup_api *backup; /* NULL without the role of a querier. */
     struct tide_auth *auth;         /* NULL: connections are plain, and there are no users. */
     struct tide_http_server *server;
-    struct tide_self_scrape *own_metrics; /* NULL: they are not stored. */
+    struct tide_self_scrape *own_metrics;   /* NULL: they are not stored. */
+    struct tide_distributor *own_spans;     /* Writes them. NULL: they are not stored. */
+    struct tide_jaeger_agent *jaeger_agent; /* NULL: it is off. */
     bool memory_watched;
 };
 

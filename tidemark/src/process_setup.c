@@ -187,7 +187,8 @@ struct tide_querier_limits process_query_limits(const struct config *config)
                                         .slow_ms = config->query_slow_ms};
 }
 
-static enum tide_err make_distributor(struct process *process)
+static enum tide_err make_distributor(struct process *process, uint32_t cache_series_max,
+                                      struct tide_distributor **out)
 {
     const struct tide_distributor_options options = {
         .sink = process->sink,
@@ -197,7 +198,7 @@ static enum tide_err make_distributor(struct process *process)
         .tenant_limits = cluster_settings_limits(process->cluster_settings),
         .usage = process->tenant_usage,
         .tenant_relabel = process->config->tenant_relabel,
-        .cache_series_max = CACHE_SERIES_MAX,
+        .cache_series_max = cache_series_max,
         .admit = admit,
         .admit_context = process,
         .otlp = &process->config->otlp,
@@ -205,7 +206,20 @@ static enum tide_err make_distributor(struct process *process)
         .window = cluster_settings_write_window,
         .window_context = process->cluster_settings};
 
-    return tide_distributor_new(&options, &process->distributor);
+    return tide_distributor_new(&options, out);
+}
+
+static enum tide_err make_jaeger_agent(struct process *process, struct tide_diag *diag)
+{
+    const struct config *c = process->config;
+    const struct tide_jaeger_agent_options options = {
+        .distributor = process->distributor,
+        .tenant = c->jaeger_tenant,
+        .listen = {c->jaeger_compact_listen, c->jaeger_binary_listen}};
+
+    if (process->distributor == NULL || (options.listen[0] == NULL && options.listen[1] == NULL))
+        return TIDE_OK;
+    return tide_jaeger_agent_new(&options, &process->jaeger_agent, diag);
 }
 
 /* Makes the source that reads heads and blocks. If this process has no store, queries that need a
@@ -356,7 +370,11 @@ enum tide_err process_make_roles(struct process *process, struct tide_diag *diag
     enum tide_err err = TIDE_OK;
 
     if ((process->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0)
-        err = make_distributor(process);
+        err = make_distributor(process, CACHE_SERIES_MAX, &process->distributor);
+    if (err == TIDE_OK && process->config->tracing_store) /* Processes of all roles have spans. */
+        err = make_distributor(process, 1, &process->own_spans);
+    if (err == TIDE_OK)
+        err = make_jaeger_agent(process, diag);
     if (err == TIDE_OK &&
         (process->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_COMPACTOR)) != 0)
         err = make_admin(process, diag);

@@ -201,7 +201,10 @@ static void stop_all(struct process *process)
         process_status_fanout_stop(process);
         stop_server(process);
     }
+    tide_jaeger_agent_free(process->jaeger_agent);
     member_end_writes(process->member);
+    tide_tracing_stop();
+    tide_distributor_free(process->own_spans);
     tide_self_scrape_free(process->own_metrics);
     tide_auth_close(process->auth);
     if (process->cluster_settings !=
@@ -221,7 +224,6 @@ static void stop_all(struct process *process)
     member_close(process->member);
     tide_ingester_close(process->ingester);
     cluster_settings_free(process->cluster_settings);
-    tide_tracing_stop();
     if (process->memory_watched)
         memory_watch_stop();
     if (process->lock >= 0)

@@ -49,13 +49,16 @@ enum tide_err process_start_telemetry(struct process *process)
                                                      .instance = instance,
                                                      .has_room = has_room,
                                                      .context = process};
-    const struct tide_tracing_options tracing = {.endpoint = c->tracing_endpoint,
-                                                 .instance = instance,
-                                                 .sampling_fraction = c->tracing_sampling_fraction};
+    const struct tide_tracing_options tracing = {
+        .endpoint = c->tracing_endpoint,
+        .instance = instance,
+        .store = c->tracing_store ? tide_distributor_store_own_spans : NULL,
+        .store_context = process->own_spans,
+        .sampling_fraction = c->tracing_sampling_fraction};
     enum tide_err err = TIDE_OK;
 
     instance_write(process, instance, sizeof(instance));
-    if (c->tracing_endpoint != NULL)
+    if (c->tracing_endpoint != NULL || c->tracing_store)
         err = tide_tracing_start(&tracing);
     if (err == TIDE_OK && c->metrics_interval_ms > 0)
         err = tide_self_scrape_new(&metrics, &process->own_metrics);

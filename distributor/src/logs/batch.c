@@ -9,15 +9,8 @@
 
 #include <stdlib.h>
 
-/* A request may stand for this many times the largest decompressed body. The attributes of an OTLP
- * resource, for example, are repeated in each of its entries. */
-#define EXPANSION_MAX 2u
-/* A batch that has held more than this does not keep its memory. */
-#define KEEP_BYTES_MAX ((size_t)4 << 20)
 /* No request is decoded for this long. If a later time was given out, the clock was set back. */
 #define CLOCK_STEP_NS (60000 * TIDE_NS_PER_MS)
-/* Labels and names are cut to this length in messages. */
-#define SHOWN_BYTES_MAX 200u
 
 struct entry {
     struct entry *next;
@@ -34,16 +27,20 @@ struct tide__logs_stream {
 
 /* ---- Lifecycle ---- */
 
+static void clear_pairs(struct tide__logs_batch *batch)
+{
+    batch->pairs = (struct tide__logs_pairs){.items = batch->pair_room};
+}
+
 struct tide__logs_batch *tide__logs_batch_new(void)
 {
     struct tide__logs_batch *batch = tide_mem_new(sizeof(*batch));
 
     if (batch == NULL)
         return NULL;
-    batch->arena = tide_arena_new(0);
-    batch->json = tide_json_reader_new();
+    clear_pairs(batch);
     batch->builder = tide_logs_builder_new();
-    if (batch->arena != NULL && batch->json != NULL && batch->builder != NULL)
+    if (tide__bulk_batch_init(&batch->base) && batch->builder != NULL)
         return batch;
     tide__logs_batch_free(batch);
     return NULL;
@@ -53,92 +50,25 @@ void tide__logs_batch_free(struct tide__logs_batch *batch)
 {
     if (batch == NULL)
         return;
-    tide_arena_free(batch->arena);
-    tide_json_reader_free(batch->json);
+    tide__bulk_batch_deinit(&batch->base);
     tide_logs_builder_free(batch->builder);
-    tide_buf_deinit(&batch->bodies[0]);
-    tide_buf_deinit(&batch->bodies[1]);
     tide_buf_deinit(&batch->scratch);
     tide_mem_free(batch);
 }
 
-static void clear_pairs(struct tide__logs_batch *batch)
+void tide__logs_batch_clear(struct tide__logs_batch *batch)
 {
-    batch->pairs = (struct tide__logs_pairs){.items = batch->pair_room};
-}
-
-void tide__logs_batch_begin(struct tide__logs_batch *batch, const struct tide__logs_rules *rules,
-                            struct tide__logs_outcome *outcome, struct tide_diag *diag)
-{
-    batch->rules = *rules;
-    batch->outcome = outcome;
-    batch->diag = diag;
-    batch->err = TIDE_OK;
-    batch->charged_bytes = 0;
+    tide_map_clear(&batch->streams, NULL);
+    tide_logs_builder_reset(batch->builder);
     batch->stream = NULL;
     clear_pairs(batch);
 }
 
-bool tide__logs_batch_end(struct tide__logs_batch *batch, size_t body_bytes)
-{
-    const bool keep = batch->err == TIDE_OK && batch->charged_bytes <= KEEP_BYTES_MAX &&
-                      body_bytes + batch->bodies[1].len <= KEEP_BYTES_MAX;
+/* ---- Texts ---- */
 
-    tide_map_clear(&batch->streams, NULL);
-    tide_arena_reuse(batch->arena);
-    tide_logs_builder_reset(batch->builder);
-    tide_buf_reset(&batch->bodies[0]);
-    tide_buf_reset(&batch->bodies[1]);
-    return keep;
-}
-
-/* ---- Memory ---- */
-
-void tide__logs_fail(struct tide__logs_batch *batch, enum tide_err err)
-{
-    if (batch->err == TIDE_OK)
-        batch->err = err;
-}
-
-bool tide__logs_charge(struct tide__logs_batch *batch, size_t bytes)
-{
-    batch->charged_bytes += bytes;
-    if (batch->charged_bytes / EXPANSION_MAX > batch->rules.limits.decoded_bytes_max)
-        tide__logs_fail(batch, tide_diag_err(batch->diag, TIDE_ERR_TOO_LARGE,
-                                             "the entries of the request take more than twice "
-                                             "write.max_decompressed_size: send fewer at once"));
-    return batch->err == TIDE_OK;
-}
-
-/* Returns memory of the arena, or NULL if the request has failed. */
-static void *allocate(struct tide__logs_batch *batch, size_t bytes)
-{
-    void *memory =
-        tide__logs_charge(batch, bytes + 16) ? tide_arena_alloc(batch->arena, bytes + 1) : NULL;
-
-    if (memory == NULL)
-        tide__logs_fail(batch, TIDE_ERR_NO_MEMORY);
-    return memory;
-}
-
-struct tide_slice tide__logs_copy(struct tide__logs_batch *batch, struct tide_slice text)
-{
-    uint8_t *copy = text.len > 0 ? allocate(batch, text.len) : NULL;
-
-    if (copy == NULL)
-        return (struct tide_slice){NULL, 0};
-    memcpy(copy, text.ptr, text.len);
-    return (struct tide_slice){copy, text.len};
-}
-
-/* Returns what has been written to `scratch`, which is empty again for its next use. */
 static struct tide_slice take_scratch(struct tide__logs_batch *batch)
 {
-    const struct tide_slice text = tide_buf_view(&batch->scratch);
-
-    tide__logs_fail(batch, tide_buf_ok(&batch->scratch));
-    tide_buf_reset(&batch->scratch);
-    return text;
+    return tide__bulk_take(&batch->base, &batch->scratch);
 }
 
 struct tide_slice tide__logs_json_text(struct tide__logs_batch *batch,
@@ -156,7 +86,7 @@ struct tide_slice tide__logs_json_text(struct tide__logs_batch *batch,
         tide_buf_add(&batch->scratch, number, tide_number_format_api(value->as.real, number));
     else if (value->type != TIDE_JSON_NULL)
         tide__logs_problem(batch, problem);
-    return tide__logs_copy(batch, take_scratch(batch));
+    return tide__bulk_copy(&batch->base, take_scratch(batch));
 }
 
 /* ---- Pairs ---- */
@@ -199,12 +129,12 @@ void tide__logs_pair(struct tide__logs_batch *batch, struct tide_slice name,
     if (batch->pairs.count == TIDE__LOGS_PAIRS_MAX)
         tide__logs_problem(batch, "there are more than 1024 labels or metadata pairs");
     /* Keeping the order moves the other pairs. */
-    if (!tide__logs_charge(batch, batch->pairs.count / 8) || batch->pairs.problem != NULL)
+    if (!tide__bulk_charge(&batch->base, batch->pairs.count / 8) || batch->pairs.problem != NULL)
         return;
     if (!is_valid_name(name)) {
         if (tide__otlp_label_name(name, TIDE_OTLP_UNDERSCORES, &batch->scratch) != NULL)
             tide__logs_problem(batch, "the name of a label or of metadata has no letter or digit");
-        name = tide__logs_copy(batch, take_scratch(batch));
+        name = tide__bulk_copy(&batch->base, take_scratch(batch));
         if (!is_valid_name(name))
             tide__logs_problem(batch, "the name of a label or of metadata is invalid");
     }
@@ -215,7 +145,7 @@ struct tide__logs_pairs tide__logs_pairs_save(struct tide__logs_batch *batch)
 {
     struct tide__logs_pairs saved = batch->pairs;
 
-    saved.items = allocate(batch, saved.count * sizeof(*saved.items));
+    saved.items = tide__bulk_alloc(&batch->base, saved.count * sizeof(*saved.items));
     if (saved.items == NULL)
         saved.count = 0;
     else
@@ -226,7 +156,7 @@ struct tide__logs_pairs tide__logs_pairs_save(struct tide__logs_batch *batch)
 
 void tide__logs_pairs_load(struct tide__logs_batch *batch, const struct tide__logs_pairs *saved)
 {
-    if (!tide__logs_charge(batch, saved->count))
+    if (!tide__bulk_charge(&batch->base, saved->count))
         return;
     memcpy(batch->pairs.items, saved->items, saved->count * sizeof(*saved->items));
     batch->pairs.count = saved->count;
@@ -263,7 +193,7 @@ static void check_labels(const struct tide_write_limits *limits, struct tide_lab
                       labels.count, limits->labels_per_series_max);
     for (size_t i = 0; i < labels.count && diag->text[0] == '\0'; i++) {
         const struct tide_label *pair = &labels.pairs[i];
-        const struct tide_slice name = tide_slice_cut_utf8(pair->name, SHOWN_BYTES_MAX);
+        const struct tide_slice name = tide_slice_cut_utf8(pair->name, TIDE__SHOWN_BYTES_MAX);
 
         if (pair->name.len > limits->label_name_bytes_max)
             tide_diag_set(diag,
@@ -282,18 +212,19 @@ static void check_labels(const struct tide_write_limits *limits, struct tide_lab
 static struct tide__logs_stream *add_stream(struct tide__logs_batch *batch,
                                             struct tide_slice packed)
 {
-    const struct tide__logs_rules *rules = &batch->rules;
-    const struct tide_slice key = tide__logs_copy(batch, packed);
-    struct tide__logs_stream *stream = allocate(batch, sizeof(*stream));
+    const struct tide__bulk_rules *rules = &batch->base.rules;
+    const struct tide_slice key = tide__bulk_copy(&batch->base, packed);
+    struct tide__logs_stream *stream = tide__bulk_alloc(&batch->base, sizeof(*stream));
     struct tide_reader reader = tide_reader(key);
 
-    if (stream == NULL || !tide__logs_charge(batch, batch->pairs.count * sizeof(struct tide_label)))
+    if (stream == NULL ||
+        !tide__bulk_charge(&batch->base, batch->pairs.count * sizeof(struct tide_label)))
         return NULL;
     *stream = (struct tide__logs_stream){.first = NULL};
-    tide__logs_fail(batch, tide_labels_unpack(&reader, batch->arena, &stream->labels));
-    if (batch->err == TIDE_OK)
-        tide__logs_fail(batch, tide_map_insert(&batch->streams, &stream->node, key));
-    if (batch->err != TIDE_OK)
+    tide__bulk_fail(&batch->base, tide_labels_unpack(&reader, batch->base.arena, &stream->labels));
+    if (batch->base.err == TIDE_OK)
+        tide__bulk_fail(&batch->base, tide_map_insert(&batch->streams, &stream->node, key));
+    if (batch->base.err != TIDE_OK)
         return NULL;
     stream->key =
         (uint32_t)(tide_labels_identity(rules->tenant, stream->labels, rules->identity_seed).hi >>
@@ -311,7 +242,7 @@ void tide__logs_stream(struct tide__logs_batch *batch)
     batch->stream = NULL;
     problem->text[0] = '\0';
     /* The labels of a request's parameters are read again for each of its lines. */
-    if (!tide__logs_charge(batch, pairs_bytes(pairs) / 8))
+    if (!tide__bulk_charge(&batch->base, pairs_bytes(pairs) / 8))
         return;
     for (size_t i = 0; i < pairs->count; i++)
         if (pairs->items[i].value.len > 0) /* A label without a value is none. */
@@ -319,8 +250,8 @@ void tide__logs_stream(struct tide__logs_batch *batch)
     pairs->count = kept;
     if (pairs->problem != NULL)
         tide_diag_set(problem, "%s", pairs->problem);
-    check_labels(&batch->rules.limits, labels_of(pairs), problem);
-    if (batch->rules.discovery.service_name)
+    check_labels(&batch->base.rules.limits, labels_of(pairs), problem);
+    if (batch->discovery.service_name)
         set_pair(pairs, TIDE_SLICE("service_name"), tide__logs_service_name(labels_of(pairs)));
     if (pairs->count == 0)
         tide_diag_set(problem, "the stream has no labels");
@@ -340,21 +271,21 @@ void tide__logs_stream(struct tide__logs_batch *batch)
 
 int64_t tide__logs_arrival_ns(const struct tide__logs_batch *batch)
 {
-    const int64_t now_ns = batch->rules.now_ns;
+    const int64_t now_ns = batch->base.rules.now_ns;
     /* Relaxed: the value orders nothing else. */
-    int64_t last_ns = atomic_load_explicit(batch->rules.arrival_ns, memory_order_relaxed), next_ns;
+    int64_t last_ns = atomic_load_explicit(batch->arrival_ns, memory_order_relaxed), next_ns;
 
     do
         next_ns = last_ns >= now_ns && last_ns - now_ns < CLOCK_STEP_NS ? last_ns + 1 : now_ns;
-    while (!atomic_compare_exchange_weak_explicit(batch->rules.arrival_ns, &last_ns, next_ns,
+    while (!atomic_compare_exchange_weak_explicit(batch->arrival_ns, &last_ns, next_ns,
                                                   memory_order_relaxed, memory_order_relaxed));
     return next_ns;
 }
 
-/* Counts an entry that is rejected for the reason in batch->rejection. */
+/* Counts an entry that is rejected for the reason in batch->base.rejection. */
 static void count_rejection(struct tide__logs_batch *batch, enum tide__client_error kind)
 {
-    struct tide__logs_outcome *outcome = batch->outcome;
+    struct tide__bulk_outcome *outcome = batch->base.outcome;
     struct tide_slice stream;
 
     outcome->client_errors.counts[kind]++;
@@ -365,18 +296,19 @@ static void count_rejection(struct tide__logs_batch *batch, enum tide__client_er
         tide_labels_print(batch->stream->labels, &batch->scratch);
     }
     tide_buf_byte(&batch->scratch, ':');
-    stream = tide_slice_cut_utf8(take_scratch(batch), SHOWN_BYTES_MAX);
+    stream = tide_slice_cut_utf8(take_scratch(batch), TIDE__SHOWN_BYTES_MAX);
     tide_diag_set(&outcome->first, "entry %llu%.*s %s", (unsigned long long)outcome->accepted + 1,
-                  TIDE_SLICE_ARGS(stream), batch->rejection.text);
+                  TIDE_SLICE_ARGS(stream), batch->base.rejection.text);
 }
 
-/* Returns the kind of error of an entry with the reason in batch->rejection, or
+/* Returns the kind of error of an entry with the reason in batch->base.rejection, or
  * TIDE__CLIENT_ERROR_COUNT if it has none. */
 static enum tide__client_error check_entry(struct tide__logs_batch *batch, int64_t time_ns,
                                            size_t bytes)
 {
-    const struct tide__logs_rules *rules = &batch->rules;
-    struct tide_diag *why = &batch->rejection;
+    const struct tide__bulk_rules *rules = &batch->base.rules;
+    struct tide_diag *why = &batch->base.rejection;
+    enum tide__client_error error;
 
     why->text[0] = '\0';
     if (batch->pairs.problem != NULL) {
@@ -387,21 +319,13 @@ static enum tide__client_error check_entry(struct tide__logs_batch *batch, int64
         *why = batch->stream_problem;
         return TIDE__CLIENT_ERROR_LABELS_INVALID;
     }
-    if (time_ns < rules->min_ns) {
-        tide_diag_set(why, "the timestamp %lld ns is older than %s", (long long)time_ns,
-                      rules->min_ns > 0 ? "the retention (logs.retention)" : "1970");
-        return TIDE__CLIENT_ERROR_TOO_OLD;
-    }
-    if (time_ns > rules->max_ns) {
-        tide_diag_set(why,
-                      "the timestamp %lld ns is too far in the future (limits.max_future_skew)",
-                      (long long)time_ns);
-        return TIDE__CLIENT_ERROR_TOO_NEW;
-    }
-    if (bytes > rules->entry_bytes_max) {
+    error = tide__bulk_check_time(&batch->base, time_ns, "logs.retention");
+    if (error != TIDE__CLIENT_ERROR_COUNT)
+        return error;
+    if (bytes > rules->record_bytes_max) {
         tide_diag_set(why, "the entry has %zu bytes, more than %zu (limits.max_log_entry_size)",
-                      bytes, rules->entry_bytes_max);
-        batch->outcome->too_large++;
+                      bytes, rules->record_bytes_max);
+        batch->base.outcome->too_large++;
         return TIDE__CLIENT_ERROR_LIMIT;
     }
     return TIDE__CLIENT_ERROR_COUNT;
@@ -419,8 +343,8 @@ static struct tide_slice pack_metadata(struct tide__logs_batch *batch)
     }
     packed = take_scratch(batch);
     if (last == NULL || !tide_slice_eq(last->entry.metadata, packed))
-        return tide__logs_copy(batch, packed);
-    (void)tide__logs_charge(batch, packed.len);
+        return tide__bulk_copy(&batch->base, packed);
+    (void)tide__bulk_charge(&batch->base, packed.len);
     return last->entry.metadata;
 }
 
@@ -428,15 +352,15 @@ static void append_entry(struct tide__logs_batch *batch, int64_t time_ns, struct
 {
     struct tide__logs_stream *stream = batch->stream;
     const struct tide_slice metadata = pack_metadata(batch);
-    struct entry *entry = allocate(batch, sizeof(*entry));
+    struct entry *entry = tide__bulk_alloc(&batch->base, sizeof(*entry));
 
     if (entry == NULL)
         return;
     *entry = (struct entry){.entry = {time_ns, line, metadata}};
     *(stream->last != NULL ? &stream->last->next : &stream->first) = entry;
     stream->last = entry;
-    batch->outcome->accepted++;
-    batch->outcome->bytes += line.len + metadata.len;
+    batch->base.outcome->accepted++;
+    batch->base.outcome->bytes += line.len + metadata.len;
 }
 
 bool tide__logs_entry(struct tide__logs_batch *batch, int64_t time_ns, struct tide_slice line)
@@ -444,13 +368,13 @@ bool tide__logs_entry(struct tide__logs_batch *batch, int64_t time_ns, struct ti
     struct tide__logs_pairs *pairs = &batch->pairs;
     enum tide__client_error error = check_entry(batch, time_ns, line.len + pairs_bytes(pairs));
 
-    if (error == TIDE__CLIENT_ERROR_COUNT && batch->rules.discovery.levels) {
+    if (error == TIDE__CLIENT_ERROR_COUNT && batch->discovery.levels) {
         set_pair(pairs, TIDE_SLICE(TIDE__LOGS_LEVEL),
                  tide__logs_level(batch->stream->level, labels_of(pairs), line));
     }
     if (error == TIDE__CLIENT_ERROR_COUNT)
         append_entry(batch, time_ns, line);
-    else if (tide__logs_charge(batch, sizeof(batch->rejection) / 4))
+    else if (tide__bulk_charge(&batch->base, sizeof(batch->base.rejection) / 4))
         count_rejection(batch, error);
     clear_pairs(batch);
     return error == TIDE__CLIENT_ERROR_COUNT;
@@ -460,7 +384,7 @@ bool tide__logs_entry(struct tide__logs_batch *batch, int64_t time_ns, struct ti
 
 struct encoder {
     struct tide__logs_batch *batch;
-    tide__logs_push_sink sink;
+    tide__bulk_push_sink sink;
     void *context;
     /* The push that is being built. */
     uint32_t shard;
@@ -471,7 +395,7 @@ struct encoder {
 
 static enum tide_err end_push(struct encoder *e)
 {
-    const struct tide__logs_rules *rules = &e->batch->rules;
+    const struct tide__bulk_rules *rules = &e->batch->base.rules;
     struct tide_buf bytes = {0};
     enum tide_err err;
 
@@ -490,7 +414,7 @@ static enum tide_err end_push(struct encoder *e)
 static enum tide_err encode_stream(struct encoder *e, const struct tide__logs_stream *stream)
 {
     struct tide_logs_builder *builder = e->batch->builder;
-    const uint32_t shard = tide_key_shard(stream->key, e->batch->rules.shard_count);
+    const uint32_t shard = tide_key_shard(stream->key, e->batch->base.rules.shard_count);
     enum tide_err err = shard != e->shard ? end_push(e) : TIDE_OK;
 
     e->shard = shard;
@@ -516,16 +440,17 @@ static int by_key(const void *a, const void *b)
     return ((*x)->key > (*y)->key) - ((*x)->key < (*y)->key);
 }
 
-enum tide_err tide__logs_batch_encode(struct tide__logs_batch *batch, tide__logs_push_sink sink,
+enum tide_err tide__logs_batch_encode(struct tide__logs_batch *batch, tide__bulk_push_sink sink,
                                       void *context)
 {
     const size_t room = batch->streams.count + 1;
     const struct tide__logs_stream **sorted =
-        tide_arena_new_array(batch->arena, room, sizeof(struct tide__logs_stream *));
+        tide_arena_new_array(batch->base.arena, room, sizeof(struct tide__logs_stream *));
     struct encoder e = {.batch = batch,
                         .sink = sink,
                         .context = context,
-                        .streams = tide_arena_new_array(batch->arena, room, sizeof(*e.streams))};
+                        .streams =
+                            tide_arena_new_array(batch->base.arena, room, sizeof(*e.streams))};
     enum tide_err err = TIDE_OK;
     size_t count = 0;
 

@@ -21,7 +21,7 @@ static struct tide_slice take_until(struct tide_slice *rest, uint8_t separator)
 static bool next_line(const struct tide__logs_batch *batch, struct tide_slice *rest,
                       struct tide_slice *out)
 {
-    while (rest->len > 0 && batch->err == TIDE_OK) {
+    while (rest->len > 0 && batch->base.err == TIDE_OK) {
         *out = take_until(rest, '\n');
         out->len -= out->len > 0 && out->ptr[out->len - 1] == '\r';
         if (out->len > 0)
@@ -39,8 +39,8 @@ static const struct tide_json_value *parse_object(struct tide__logs_batch *batch
     const struct tide_json_value *root = NULL;
 
     if (tide_slice_starts(tide_slice_trim(line), TIDE_SLICE("{")) &&
-        tide_json_read(batch->json, line, &root, NULL) == TIDE_ERR_NO_MEMORY)
-        tide__logs_fail(batch, TIDE_ERR_NO_MEMORY);
+        tide_json_read(batch->base.json, line, &root, NULL) == TIDE_ERR_NO_MEMORY)
+        tide__bulk_fail(&batch->base, TIDE_ERR_NO_MEMORY);
     return root;
 }
 
@@ -108,7 +108,8 @@ static bool add_line(struct tide__logs_batch *batch, struct tide_slice line,
 {
     struct tide_slice names = params->label_fields;
 
-    while (names.len > 0 && document != NULL && tide__logs_charge(batch, 1 + document->span / 8)) {
+    while (names.len > 0 && document != NULL &&
+           tide__bulk_charge(&batch->base, 1 + document->span / 8)) {
         const struct tide_slice name = take_until(&names, ',');
         const struct tide_json_value *value = find_field(document, name);
 
@@ -150,7 +151,7 @@ static const char *read_action(struct tide__logs_batch *batch, struct tide_slice
             continue;
         tide__logs_pair(batch, TIDE_SLICE("index"),
                         tide_json_is(index, TIDE_JSON_STRING)
-                            ? tide__logs_copy(batch, index->as.text)
+                            ? tide__bulk_copy(&batch->base, index->as.text)
                             : params->index);
         return names[i];
     }
@@ -159,7 +160,7 @@ static const char *read_action(struct tide__logs_batch *batch, struct tide_slice
 
 static void write_item(struct tide__logs_batch *batch, const char *action, bool is_accepted)
 {
-    struct tide_buf *items = &batch->outcome->items;
+    struct tide_buf *items = &batch->base.outcome->items;
     const size_t before = items->len;
     struct tide_json json = tide_json(items);
 
@@ -169,12 +170,12 @@ static void write_item(struct tide__logs_batch *batch, const char *action, bool 
     if (!is_accepted) {
         tide_json_object_begin(&json);
         tide_json_field_str(&json, "type", "illegal_argument_exception");
-        tide_json_field_str(&json, "reason", batch->rejection.text);
+        tide_json_field_str(&json, "reason", batch->base.rejection.text);
         tide_json_object_end(&json);
     }
     tide_buf_str(items, "}}");
-    tide__logs_fail(batch, tide_buf_ok(items));
-    (void)tide__logs_charge(batch, items->len - before);
+    tide__bulk_fail(&batch->base, tide_buf_ok(items));
+    (void)tide__bulk_charge(&batch->base, items->len - before);
 }
 
 void tide__logs_decode_bulk(struct tide__logs_batch *batch, struct tide_slice body,
@@ -188,9 +189,9 @@ void tide__logs_decode_bulk(struct tide__logs_batch *batch, struct tide_slice bo
 
         /* Nothing says whether a document follows, so the items after it cannot be told apart. */
         if (action == NULL) {
-            tide__logs_fail(
-                batch,
-                tide_diag_err(batch->diag, TIDE_ERR_INVALID,
+            tide__bulk_fail(
+                &batch->base,
+                tide_diag_err(batch->base.diag, TIDE_ERR_INVALID,
                               "action %zu is not an object with \"index\" or \"create\"", number));
             return;
         }

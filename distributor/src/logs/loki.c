@@ -38,11 +38,12 @@ static bool read_quoted(struct tide__logs_batch *batch, struct tide_slice text, 
     *out = (struct tide_slice){text.ptr + start, *at - start};
     if (!accept(text, at, '"'))
         return false;
-    if (!has_escape || !tide__logs_charge(batch, out->len + 16))
+    if (!has_escape || !tide__bulk_charge(&batch->base, out->len + 16))
         return true;
-    err = tide_unicode_unquote((struct tide_slice){out->ptr - 1, out->len + 2}, batch->arena, out);
+    err = tide_unicode_unquote((struct tide_slice){out->ptr - 1, out->len + 2}, batch->base.arena,
+                               out);
     if (err != TIDE_ERR_INVALID)
-        tide__logs_fail(batch, err);
+        tide__bulk_fail(&batch->base, err);
     return err == TIDE_OK;
 }
 
@@ -83,10 +84,10 @@ static void add_label_text(struct tide__logs_batch *batch, struct tide_slice tex
 static int64_t read_timestamp(struct tide__logs_batch *batch, struct tide_slice bytes)
 {
     struct tide_wire message = tide_wire_of(bytes);
-    struct tide__logs_field field;
+    struct tide__bulk_field field;
     int64_t seconds = 0, ns = 0;
 
-    while (tide__logs_next_field(batch, &message, &field)) {
+    while (tide__bulk_next_field(&batch->base, &message, &field)) {
         if (field.number == 1)
             seconds = (int64_t)field.integer;
         else if (field.number == 2)
@@ -101,18 +102,18 @@ static int64_t read_timestamp(struct tide__logs_batch *batch, struct tide_slice 
 static void read_entry(struct tide__logs_batch *batch, struct tide_slice bytes)
 {
     struct tide_wire message = tide_wire_of(bytes);
-    struct tide__logs_field field;
+    struct tide__bulk_field field;
     struct tide_slice line = {NULL, 0};
     int64_t time_ns = 0;
 
-    while (tide__logs_next_field(batch, &message, &field)) {
+    while (tide__bulk_next_field(&batch->base, &message, &field)) {
         if (field.number == 1)
             time_ns = read_timestamp(batch, field.bytes);
         else if (field.number == 2)
             line = field.bytes;
         else if (field.number == 3)
-            tide__logs_pair(batch, tide__logs_field_bytes(batch, field.bytes, 1),
-                            tide__logs_field_bytes(batch, field.bytes, 2));
+            tide__logs_pair(batch, tide__bulk_field_bytes(&batch->base, field.bytes, 1),
+                            tide__bulk_field_bytes(&batch->base, field.bytes, 2));
     }
     (void)tide__logs_entry(batch, time_ns, line);
 }
@@ -121,11 +122,11 @@ static void read_entry(struct tide__logs_batch *batch, struct tide_slice bytes)
 static void read_stream(struct tide__logs_batch *batch, struct tide_slice bytes)
 {
     struct tide_wire message = tide_wire_of(bytes);
-    struct tide__logs_field field;
+    struct tide__bulk_field field;
 
-    add_label_text(batch, tide__logs_field_bytes(batch, bytes, 1));
+    add_label_text(batch, tide__bulk_field_bytes(&batch->base, bytes, 1));
     tide__logs_stream(batch);
-    while (tide__logs_next_field(batch, &message, &field))
+    while (tide__bulk_next_field(&batch->base, &message, &field))
         if (field.number == 2)
             read_entry(batch, field.bytes);
 }
@@ -134,19 +135,20 @@ void tide__logs_decode_loki_protobuf(struct tide__logs_batch *batch, struct tide
                                      const struct tide__logs_params *params)
 {
     struct tide_wire message;
-    struct tide__logs_field field;
+    struct tide__bulk_field field;
 
     (void)params;
-    tide__logs_fail(batch, tide_write_decompress(TIDE_ENCODING_SNAPPY, body,
-                                                 batch->rules.limits.decoded_bytes_max,
-                                                 &batch->bodies[1], batch->diag));
-    if (batch->err == TIDE_ERR_INVALID && tide_slice_starts(body, TIDE_SLICE("{"))) {
-        batch->diag->text[0] = '\0';
-        tide_diag_set(batch->diag, "the body is not Snappy protobuf: for JSON, send the header "
-                                   "Content-Type: application/json");
+    tide__bulk_fail(&batch->base, tide_write_decompress(TIDE_ENCODING_SNAPPY, body,
+                                                        batch->base.rules.limits.decoded_bytes_max,
+                                                        &batch->base.bodies[1], batch->base.diag));
+    if (batch->base.err == TIDE_ERR_INVALID && tide_slice_starts(body, TIDE_SLICE("{"))) {
+        batch->base.diag->text[0] = '\0';
+        tide_diag_set(batch->base.diag,
+                      "the body is not Snappy protobuf: for JSON, send the header "
+                      "Content-Type: application/json");
     }
-    message = tide_wire_of(tide_buf_view(&batch->bodies[1]));
-    while (tide__logs_next_field(batch, &message, &field))
+    message = tide_wire_of(tide_buf_view(&batch->base.bodies[1]));
+    while (tide__bulk_next_field(&batch->base, &message, &field))
         if (field.number == 1)
             read_stream(batch, field.bytes);
 }
@@ -233,14 +235,14 @@ void tide__logs_decode_loki_json(struct tide__logs_batch *batch, struct tide_sli
     const struct tide_json_value *root = NULL, *streams;
 
     (void)params;
-    tide__logs_fail(batch, tide_json_read(batch->json, body, &root, batch->diag));
+    tide__bulk_fail(&batch->base, tide_json_read(batch->base.json, body, &root, batch->base.diag));
     streams = tide_json_member(root, TIDE_SLICE("streams"));
     if (tide_json_is(streams, TIDE_JSON_ARRAY)) {
         TIDE_JSON_EACH_ITEM (stream, streams)
-            if (batch->err == TIDE_OK)
+            if (batch->base.err == TIDE_OK)
                 read_json_stream(batch, stream);
     } else if (!tide_json_is(streams, TIDE_JSON_NULL)) {
-        tide__logs_fail(batch, tide_diag_err(batch->diag, TIDE_ERR_INVALID,
-                                             "the body has no array \"streams\""));
+        tide__bulk_fail(&batch->base, tide_diag_err(batch->base.diag, TIDE_ERR_INVALID,
+                                                    "the body has no array \"streams\""));
     }
 }

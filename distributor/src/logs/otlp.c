@@ -40,15 +40,15 @@ static struct tide_slice text_of(struct tide__logs_batch *batch, struct tide_sli
     struct tide_slice text = {NULL, 0};
     const char *why = NULL;
     const enum tide_err err =
-        tide__otlp_value(value, TIDE_LOGS_ENTRY_BYTES_MAX, batch->arena, &text, &why);
+        tide__otlp_value(value, TIDE_LOGS_ENTRY_BYTES_MAX, batch->base.arena, &text, &why);
 
     if (err == TIDE_ERR_INVALID)
         tide__logs_problem(
             batch, "the body or an attribute is malformed, nested too deeply or over 4 MiB");
     else
-        tide__logs_fail(batch, err);
+        tide__bulk_fail(&batch->base, err);
     if (text.len > 0 && text.ptr + text.len != value.ptr + value.len) /* It is not borrowed. */
-        (void)tide__logs_charge(batch, text.len + 16);
+        (void)tide__bulk_charge(&batch->base, text.len + 16);
     return text;
 }
 
@@ -63,8 +63,8 @@ static struct tide_slice join(struct tide__logs_batch *batch, struct tide_slice 
     tide_buf_slice(&name, prefix);
     tide_buf_byte(&name, '_');
     tide_buf_slice(&name, key);
-    tide__logs_fail(batch, tide_buf_ok(&name));
-    key = tide__logs_copy(batch, tide_buf_view(&name));
+    tide__bulk_fail(&batch->base, tide_buf_ok(&name));
+    key = tide__bulk_copy(&batch->base, tide_buf_view(&name));
     tide_buf_deinit(&name);
     return key;
 }
@@ -74,10 +74,10 @@ static void add_attribute(struct tide__logs_batch *batch, struct tide_slice pref
                           struct tide_slice key_value, unsigned depth)
 {
     const struct tide_slice name =
-        join(batch, prefix, tide__logs_field_bytes(batch, key_value, KEY));
-    const struct tide_slice value = tide__logs_field_bytes(batch, key_value, VALUE);
-    struct tide_wire map = tide_wire_of(tide__logs_field_bytes(batch, value, ANY_MAP));
-    struct tide__logs_field field;
+        join(batch, prefix, tide__bulk_field_bytes(&batch->base, key_value, KEY));
+    const struct tide_slice value = tide__bulk_field_bytes(&batch->base, key_value, VALUE);
+    struct tide_wire map = tide_wire_of(tide__bulk_field_bytes(&batch->base, value, ANY_MAP));
+    struct tide__bulk_field field;
 
     if (name.len == 0)
         return;
@@ -85,7 +85,7 @@ static void add_attribute(struct tide__logs_batch *batch, struct tide_slice pref
         tide__logs_pair(batch, name, text_of(batch, value));
         return;
     }
-    while (tide__logs_next_field(batch, &map, &field))
+    while (tide__bulk_next_field(&batch->base, &map, &field))
         if (field.number == 1)
             add_attribute(batch, name, field.bytes, depth + 1);
 }
@@ -104,9 +104,10 @@ static void add_number(struct tide__logs_batch *batch, const char *name, uint64_
 
     if (number != 0)
         add_text(batch, name,
-                 tide__logs_copy(batch, (struct tide_slice){
-                                            (const uint8_t *)text,
-                                            (size_t)(tide_number_put_u64(text, number) - text)}));
+                 tide__bulk_copy(
+                     &batch->base,
+                     (struct tide_slice){(const uint8_t *)text,
+                                         (size_t)(tide_number_put_u64(text, number) - text)}));
 }
 
 static void add_id(struct tide__logs_batch *batch, const char *name, struct tide_slice id)
@@ -117,8 +118,9 @@ static void add_id(struct tide__logs_batch *batch, const char *name, struct tide
     if (id.len > ID_BYTES_MAX)
         tide__logs_problem(batch, "the id of the trace or span is too long");
     else if (!tide_slice_eq(id, (struct tide_slice){zero, id.len}))
-        add_text(batch, name,
-                 tide__logs_copy(batch, tide_slice_str(tide_hex_encode(id.ptr, id.len, text))));
+        add_text(
+            batch, name,
+            tide__bulk_copy(&batch->base, tide_slice_str(tide_hex_encode(id.ptr, id.len, text))));
 }
 
 /* ---- Messages ---- */
@@ -126,10 +128,10 @@ static void add_id(struct tide__logs_batch *batch, const char *name, struct tide
 static void read_record(struct tide__logs_batch *batch, struct tide_slice bytes)
 {
     struct tide_wire message = tide_wire_of(bytes);
-    struct tide__logs_field field, fields[RECORD_FIELDS] = {{0}};
+    struct tide__bulk_field field, fields[RECORD_FIELDS] = {{0}};
     uint64_t time_ns;
 
-    while (tide__logs_next_field(batch, &message, &field)) {
+    while (tide__bulk_next_field(&batch->base, &message, &field)) {
         if (field.number == ATTRIBUTES)
             add_attribute(batch, TIDE_SLICE(""), field.bytes, 0);
         else if (field.number < RECORD_FIELDS)
@@ -158,12 +160,12 @@ static void read_record(struct tide__logs_batch *batch, struct tide_slice bytes)
 static void read_scope_logs(struct tide__logs_batch *batch, struct tide_slice bytes,
                             const struct tide__logs_pairs *resource)
 {
-    struct tide_wire message = tide_wire_of(tide__logs_field_bytes(batch, bytes, 1));
-    struct tide__logs_field field;
+    struct tide_wire message = tide_wire_of(tide__bulk_field_bytes(&batch->base, bytes, 1));
+    struct tide__bulk_field field;
     struct tide__logs_pairs shared;
 
     tide__logs_pairs_load(batch, resource);
-    while (tide__logs_next_field(batch, &message, &field)) {
+    while (tide__bulk_next_field(&batch->base, &message, &field)) {
         if (field.number == 1 || field.number == 2)
             add_text(batch, field.number == 1 ? "scope_name" : "scope_version", field.bytes);
         else if (field.number == 3)
@@ -171,7 +173,7 @@ static void read_scope_logs(struct tide__logs_batch *batch, struct tide_slice by
     }
     shared = tide__logs_pairs_save(batch);
     message = tide_wire_of(bytes);
-    while (tide__logs_next_field(batch, &message, &field)) {
+    while (tide__bulk_next_field(&batch->base, &message, &field)) {
         if (field.number != 2)
             continue;
         tide__logs_pairs_load(batch, &shared);
@@ -210,20 +212,20 @@ static bool is_label(struct tide_slice key)
 static void add_resource(struct tide__logs_batch *batch, struct tide_slice resource, bool labels)
 {
     struct tide_wire message = tide_wire_of(resource);
-    struct tide__logs_field field;
+    struct tide__bulk_field field;
 
-    while (tide__logs_next_field(batch, &message, &field))
+    while (tide__bulk_next_field(&batch->base, &message, &field))
         if (field.number == 1 &&
-            is_label(tide__logs_field_bytes(batch, field.bytes, KEY)) == labels)
+            is_label(tide__bulk_field_bytes(&batch->base, field.bytes, KEY)) == labels)
             add_attribute(batch, TIDE_SLICE(""), field.bytes, 0);
 }
 
 /* ResourceLogs: resource = 1, scope_logs = 2. */
 static void read_resource_logs(struct tide__logs_batch *batch, struct tide_slice bytes)
 {
-    const struct tide_slice resource = tide__logs_field_bytes(batch, bytes, 1);
+    const struct tide_slice resource = tide__bulk_field_bytes(&batch->base, bytes, 1);
     struct tide_wire message = tide_wire_of(bytes);
-    struct tide__logs_field field;
+    struct tide__bulk_field field;
     struct tide__logs_pairs metadata;
 
     add_resource(batch, resource, true);
@@ -232,7 +234,7 @@ static void read_resource_logs(struct tide__logs_batch *batch, struct tide_slice
     tide__logs_stream(batch);
     add_resource(batch, resource, false);
     metadata = tide__logs_pairs_save(batch);
-    while (tide__logs_next_field(batch, &message, &field))
+    while (tide__bulk_next_field(&batch->base, &message, &field))
         if (field.number == 2)
             read_scope_logs(batch, field.bytes, &metadata);
 }
@@ -241,10 +243,10 @@ void tide__logs_decode_otlp_protobuf(struct tide__logs_batch *batch, struct tide
                                      const struct tide__logs_params *params)
 {
     struct tide_wire message = tide_wire_of(body);
-    struct tide__logs_field field;
+    struct tide__bulk_field field;
 
     (void)params;
-    while (tide__logs_next_field(batch, &message, &field))
+    while (tide__bulk_next_field(&batch->base, &message, &field))
         if (field.number == 1)
             read_resource_logs(batch, field.bytes);
 }
@@ -252,7 +254,8 @@ void tide__logs_decode_otlp_protobuf(struct tide__logs_batch *batch, struct tide
 void tide__logs_decode_otlp_json(struct tide__logs_batch *batch, struct tide_slice body,
                                  const struct tide__logs_params *params)
 {
-    tide__logs_fail(batch,
-                    tide__otlp_logs_from_json(batch->json, body, &batch->bodies[1], batch->diag));
-    tide__logs_decode_otlp_protobuf(batch, tide_buf_view(&batch->bodies[1]), params);
+    tide__bulk_fail(&batch->base,
+                    tide__otlp_logs_from_json(batch->base.json, body, &batch->base.bodies[1],
+                                              batch->base.diag));
+    tide__logs_decode_otlp_protobuf(batch, tide_buf_view(&batch->base.bodies[1]), params);
 }

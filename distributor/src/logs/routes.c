@@ -14,43 +14,33 @@
 
 /* ---- Requests ---- */
 
-static void respond_http(void *context, int status, const char *content_type, struct tide_buf *body)
-{
-    if (status >= 500 || status == 429)
-        tide_http_add_header(context, "Retry-After", "1");
-    tide_http_respond(context, status, content_type, body);
-}
-
 static bool has_type(const struct tide_http_exchange *x, const char *type)
 {
     return tide__is_media_type(tide_http_header(x, "Content-Type"), type);
 }
 
-/* Takes a request whose protocol is chosen, or which is rejected with err. */
+/* Takes a request whose protocol and decoder are chosen, or which is rejected with err. */
 static void take(void *context, struct tide_http_exchange *x, struct tide__logs_body *body,
-                 struct tide_slice encoding, enum tide_err err, struct tide_diag *diag)
+                 enum tide_err err, struct tide_diag *diag)
 {
-    struct tide__write_caller caller = tide__http_caller(x);
+    const struct tide__write_caller caller = tide__bulk_http_caller(x);
 
-    caller.respond = respond_http;
-    body->bytes = tide_http_body(x);
     if (err == TIDE_OK)
-        err = tide_tenant_of(x, &body->tenant, diag);
-    if (err == TIDE_OK)
-        err = tide__negotiate_log_encoding(encoding, &body->encoding, diag);
+        err = tide__bulk_read_http(x, &body->base, diag);
     /* Loki's protobuf is always in Snappy, whether the header says so or not. */
-    if (body->encoding == TIDE_ENCODING_SNAPPY &&
-        body->protocol->decode == tide__logs_decode_loki_protobuf)
-        body->encoding = TIDE_ENCODING_IDENTITY;
-    tide__logs_write(context, &caller, body, err, diag);
+    if (body->base.encoding == TIDE_ENCODING_SNAPPY &&
+        body->decode == tide__logs_decode_loki_protobuf)
+        body->base.encoding = TIDE_ENCODING_IDENTITY;
+    tide__bulk_write(context, &tide__bulk_logs, &caller, &body->base, err, diag);
 }
 
 /* Takes a request with lines or documents, which its parameters describe. */
 static void take_documents(void *context, struct tide_http_exchange *x,
-                           const struct tide__logs_protocol *protocol)
+                           const struct tide__bulk_protocol *protocol, tide__logs_decoder decode)
 {
     struct tide_label labels[EXTRA_LABELS_MAX];
-    struct tide__logs_body body = {.protocol = protocol, .params.index = tide_http_path_arg(x)};
+    struct tide__logs_body body = {
+        .base.protocol = protocol, .decode = decode, .params.index = tide_http_path_arg(x)};
     struct tide__logs_params *params = &body.params;
     struct tide_diag diag = {{0}};
     struct tide_label label;
@@ -72,13 +62,13 @@ static void take_documents(void *context, struct tide_http_exchange *x,
                           "time_field and label_fields have more than %u bytes", FIELDS_BYTES_MAX);
     else if (err == TIDE_END)
         err = tide_http_params_check(x, &diag);
-    take(context, x, &body, tide_http_header(x, "Content-Encoding"), err, &diag);
+    take(context, x, &body, err, &diag);
 }
 
 /* ---- Loki, and plain lines ---- */
 
 static const char *respond_text(int status, const char *text,
-                                const struct tide__logs_outcome *outcome, struct tide_buf *body)
+                                const struct tide__bulk_outcome *outcome, struct tide_buf *body)
 {
     (void)status, (void)outcome;
     if (text != NULL)
@@ -86,75 +76,51 @@ static const char *respond_text(int status, const char *text,
     return "text/plain; charset=utf-8";
 }
 
+static const struct tide__bulk_protocol text_protocol = {respond_text, 204, 400, 429};
+
 static void handle_loki(void *context, struct tide_http_exchange *x)
 {
-    static const struct tide__logs_protocol json = {tide__logs_decode_loki_json, respond_text, 204,
-                                                    400, 429},
-                                            protobuf = {tide__logs_decode_loki_protobuf,
-                                                        respond_text, 204, 400, 429};
-    struct tide__logs_body body = {.protocol = has_type(x, JSON) ? &json : &protobuf};
+    struct tide__logs_body body = {.base.protocol = &text_protocol,
+                                   .decode = has_type(x, JSON) ? tide__logs_decode_loki_json
+                                                               : tide__logs_decode_loki_protobuf};
     struct tide_diag diag = {{0}};
 
-    take(context, x, &body, tide_http_header(x, "Content-Encoding"),
-         tide__reject_extra_label(x, &diag), &diag);
+    take(context, x, &body, tide__reject_extra_label(x, &diag), &diag);
 }
 
 static void handle_lines(void *context, struct tide_http_exchange *x)
 {
-    static const struct tide__logs_protocol lines = {tide__logs_decode_lines, respond_text, 204,
-                                                     400, 429};
-
-    take_documents(context, x, &lines);
+    take_documents(context, x, &text_protocol, tide__logs_decode_lines);
 }
 
 /* ---- OTLP ---- */
 
-static const char *respond_otlp_protobuf(int status, const char *text,
-                                         const struct tide__logs_outcome *outcome,
-                                         struct tide_buf *body)
-{
-    return tide__otlp_respond_protobuf(status, text, outcome->rejected, body);
-}
-
 static const char *respond_otlp_json(int status, const char *text,
-                                     const struct tide__logs_outcome *outcome,
+                                     const struct tide__bulk_outcome *outcome,
                                      struct tide_buf *body)
 {
     return tide__otlp_respond_json(status, text, "rejectedLogRecords", outcome->rejected, body);
 }
 
-static const char *respond_otlp_grpc(int status, const char *text,
-                                     const struct tide__logs_outcome *outcome,
-                                     struct tide_buf *body)
-{
-    return tide__otlp_respond_grpc(status, text, outcome->rejected, body);
-}
-
 static void handle_otlp(void *context, struct tide_http_exchange *x)
 {
-    static const struct tide__logs_protocol json = {tide__logs_decode_otlp_json, respond_otlp_json,
-                                                    200, 200, 429},
-                                            protobuf = {tide__logs_decode_otlp_protobuf,
-                                                        respond_otlp_protobuf, 200, 200, 429};
+    static const struct tide__bulk_protocol json = {respond_otlp_json, 200, 200, 429};
+    struct tide__logs_body body = {.decode = tide__logs_decode_otlp_protobuf};
     struct tide_diag diag = {{0}};
-    bool is_json;
-    const enum tide_err err =
-        tide__negotiate_otlp_type(tide_http_header(x, "Content-Type"), &is_json, &diag);
-    struct tide__logs_body body = {.protocol = is_json ? &json : &protobuf};
+    const enum tide_err err = tide__bulk_negotiate_otlp(x, &json, &body.base.protocol, &diag);
 
-    take(context, x, &body, tide_http_header(x, "Content-Encoding"),
-         err == TIDE_OK ? tide__reject_extra_label(x, &diag) : err, &diag);
+    if (body.base.protocol == &json)
+        body.decode = tide__logs_decode_otlp_json;
+    take(context, x, &body, err, &diag);
 }
 
 static void handle_otlp_grpc(void *context, struct tide_http_exchange *x)
 {
-    /* Exporters drop their data after RESOURCE_EXHAUSTED, which 429 would become. */
-    static const struct tide__logs_protocol grpc = {tide__logs_decode_otlp_protobuf,
-                                                    respond_otlp_grpc, 200, 200, 503};
-    struct tide__logs_body body = {.protocol = &grpc};
+    struct tide__logs_body body = {.base.protocol = &tide__bulk_otlp_grpc,
+                                   .decode = tide__logs_decode_otlp_protobuf};
     struct tide_diag diag = {{0}};
 
-    take(context, x, &body, tide_http_grpc_encoding(x), TIDE_OK, &diag);
+    take(context, x, &body, TIDE_OK, &diag);
 }
 
 /* ---- Elasticsearch ---- */
@@ -175,7 +141,7 @@ static void write_elasticsearch_error(int status, const char *text, struct tide_
 }
 
 static const char *respond_bulk(int status, const char *text,
-                                const struct tide__logs_outcome *outcome, struct tide_buf *body)
+                                const struct tide__bulk_outcome *outcome, struct tide_buf *body)
 {
     if (status != 200) {
         write_elasticsearch_error(status, text, body);
@@ -196,11 +162,10 @@ static void add_product_header(struct tide_http_exchange *x)
 
 static void handle_bulk(void *context, struct tide_http_exchange *x)
 {
-    static const struct tide__logs_protocol bulk = {tide__logs_decode_bulk, respond_bulk, 200, 200,
-                                                    429};
+    static const struct tide__bulk_protocol bulk = {respond_bulk, 200, 200, 429};
 
     add_product_header(x);
-    take_documents(context, x, &bulk);
+    take_documents(context, x, &bulk, tide__logs_decode_bulk);
 }
 
 /* Returns the response to a request that clients make before or after they write, or NULL.

@@ -5,6 +5,7 @@
  * ids in base64. */
 #include "tide/distributor/otlp.h"
 
+#include "json_messages_private.h"
 #include "json_private.h"
 
 #include "tide/base/hex.h"
@@ -21,176 +22,6 @@
 #define LENGTH_BYTES 5u
 /* Deepest nesting of messages. Only attributes nest. */
 #define DEPTH_MAX 64u
-
-/* Maximum number of fields of a message. */
-#define FIELDS_MAX 11u
-
-enum type {
-    /* Messages, by what an invalid value in them costs: */
-    MESSAGE,  /* the same as in the message around it, or else the whole request; */
-    OPTIONAL, /* this message, which is skipped; */
-    POINT,    /* this data point or log record, which is rejected. */
-    TEXT,
-    BASE64,
-    ID,
-    FIXED64,
-    SFIXED64,
-    UINT64,
-    INT64,
-    SINT32,
-    TEMPORALITY,
-    SEVERITY,
-    DOUBLE,
-    BOOL
-};
-
-/* A field of a message. */
-struct field {
-    const char *name;
-    uint32_t number;
-    enum type type;
-    bool is_list;
-    const struct field *message; /* The fields of a MESSAGE. */
-};
-#define END                                                                                        \
-    {                                                                                              \
-        NULL, 0, MESSAGE, false, NULL                                                              \
-    }
-
-static const struct field any_fields[8]; /* Values may contain values. */
-static const struct field key_value_fields[] = {
-    {"key", 1, TEXT, false, NULL}, {"value", 2, MESSAGE, false, any_fields}, END};
-static const struct field values_fields[] = {{"values", 1, MESSAGE, true, any_fields}, END};
-static const struct field map_fields[] = {{"values", 1, MESSAGE, true, key_value_fields}, END};
-static const struct field any_fields[] = {{"stringValue", 1, TEXT, false, NULL},
-                                          {"boolValue", 2, BOOL, false, NULL},
-                                          {"intValue", 3, INT64, false, NULL},
-                                          {"doubleValue", 4, DOUBLE, false, NULL},
-                                          {"arrayValue", 5, MESSAGE, false, values_fields},
-                                          {"kvlistValue", 6, MESSAGE, false, map_fields},
-                                          {"bytesValue", 7, BASE64, false, NULL},
-                                          END};
-static const struct field exemplar_fields[] = {
-    {"timeUnixNano", 2, FIXED64, false, NULL},
-    {"asDouble", 3, DOUBLE, false, NULL},
-    {"spanId", 4, ID, false, NULL},
-    {"traceId", 5, ID, false, NULL},
-    {"asInt", 6, SFIXED64, false, NULL},
-    {"filteredAttributes", 7, OPTIONAL, true, key_value_fields},
-    END};
-static const struct field number_fields[] = {{"startTimeUnixNano", 2, FIXED64, false, NULL},
-                                             {"timeUnixNano", 3, FIXED64, false, NULL},
-                                             {"asDouble", 4, DOUBLE, false, NULL},
-                                             {"exemplars", 5, OPTIONAL, true, exemplar_fields},
-                                             {"asInt", 6, SFIXED64, false, NULL},
-                                             {"attributes", 7, MESSAGE, true, key_value_fields},
-                                             {"flags", 8, UINT64, false, NULL},
-                                             END};
-static const struct field histogram_point_fields[] = {
-    {"startTimeUnixNano", 2, FIXED64, false, NULL},
-    {"timeUnixNano", 3, FIXED64, false, NULL},
-    {"count", 4, FIXED64, false, NULL},
-    {"sum", 5, DOUBLE, false, NULL},
-    {"bucketCounts", 6, FIXED64, true, NULL},
-    {"explicitBounds", 7, DOUBLE, true, NULL},
-    {"exemplars", 8, OPTIONAL, true, exemplar_fields},
-    {"attributes", 9, MESSAGE, true, key_value_fields},
-    {"flags", 10, UINT64, false, NULL},
-    END};
-static const struct field buckets_fields[] = {
-    {"offset", 1, SINT32, false, NULL}, {"bucketCounts", 2, UINT64, true, NULL}, END};
-static const struct field exponential_point_fields[] = {
-    {"attributes", 1, MESSAGE, true, key_value_fields},
-    {"startTimeUnixNano", 2, FIXED64, false, NULL},
-    {"timeUnixNano", 3, FIXED64, false, NULL},
-    {"count", 4, FIXED64, false, NULL},
-    {"sum", 5, DOUBLE, false, NULL},
-    {"scale", 6, SINT32, false, NULL},
-    {"zeroCount", 7, FIXED64, false, NULL},
-    {"positive", 8, MESSAGE, false, buckets_fields},
-    {"negative", 9, MESSAGE, false, buckets_fields},
-    {"flags", 10, UINT64, false, NULL},
-    {"exemplars", 11, OPTIONAL, true, exemplar_fields},
-    END};
-_Static_assert(sizeof(exponential_point_fields) == (FIELDS_MAX + 1) * sizeof(struct field),
-               "this is the message with the most fields");
-static const struct field quantile_fields[] = {
-    {"quantile", 1, DOUBLE, false, NULL}, {"value", 2, DOUBLE, false, NULL}, END};
-static const struct field summary_point_fields[] = {
-    {"startTimeUnixNano", 2, FIXED64, false, NULL},
-    {"timeUnixNano", 3, FIXED64, false, NULL},
-    {"count", 4, FIXED64, false, NULL},
-    {"sum", 5, DOUBLE, false, NULL},
-    {"quantileValues", 6, MESSAGE, true, quantile_fields},
-    {"attributes", 7, MESSAGE, true, key_value_fields},
-    {"flags", 8, UINT64, false, NULL},
-    END};
-static const struct field gauge_fields[] = {{"dataPoints", 1, POINT, true, number_fields}, END};
-static const struct field sum_fields[] = {{"dataPoints", 1, POINT, true, number_fields},
-                                          {"aggregationTemporality", 2, TEMPORALITY, false, NULL},
-                                          {"isMonotonic", 3, BOOL, false, NULL},
-                                          END};
-static const struct field histogram_fields[] = {
-    {"dataPoints", 1, POINT, true, histogram_point_fields},
-    {"aggregationTemporality", 2, TEMPORALITY, false, NULL},
-    END};
-static const struct field exponential_fields[] = {
-    {"dataPoints", 1, POINT, true, exponential_point_fields},
-    {"aggregationTemporality", 2, TEMPORALITY, false, NULL},
-    END};
-static const struct field summary_fields[] = {{"dataPoints", 1, POINT, true, summary_point_fields},
-                                              END};
-static const struct field metric_fields[] = {
-    {"name", 1, TEXT, false, NULL},
-    {"description", 2, TEXT, false, NULL},
-    {"unit", 3, TEXT, false, NULL},
-    {"gauge", 5, MESSAGE, false, gauge_fields},
-    {"sum", 7, MESSAGE, false, sum_fields},
-    {"histogram", 9, MESSAGE, false, histogram_fields},
-    {"exponentialHistogram", 10, MESSAGE, false, exponential_fields},
-    {"summary", 11, MESSAGE, false, summary_fields},
-    END};
-static const struct field scope_fields[] = {{"name", 1, TEXT, false, NULL},
-                                            {"version", 2, TEXT, false, NULL},
-                                            {"attributes", 3, OPTIONAL, true, key_value_fields},
-                                            END};
-static const struct field scope_metrics_fields[] = {{"scope", 1, MESSAGE, false, scope_fields},
-                                                    {"metrics", 2, MESSAGE, true, metric_fields},
-                                                    {"schemaUrl", 3, TEXT, false, NULL},
-                                                    END};
-static const struct field resource_fields[] = {{"attributes", 1, OPTIONAL, true, key_value_fields},
-                                               END};
-static const struct field resource_metrics_fields[] = {
-    {"resource", 1, MESSAGE, false, resource_fields},
-    {"scopeMetrics", 2, MESSAGE, true, scope_metrics_fields},
-    {"schemaUrl", 3, TEXT, false, NULL},
-    END};
-static const struct field request_fields[] = {
-    {"resourceMetrics", 1, MESSAGE, true, resource_metrics_fields}, END};
-
-static const struct field log_record_fields[] = {
-    {"timeUnixNano", 1, FIXED64, false, NULL},
-    {"severityNumber", 2, SEVERITY, false, NULL},
-    {"severityText", 3, TEXT, false, NULL},
-    {"body", 5, MESSAGE, false, any_fields},
-    {"attributes", 6, MESSAGE, true, key_value_fields},
-    {"droppedAttributesCount", 7, UINT64, false, NULL},
-    {"flags", 8, UINT64, false, NULL}, /* A fixed32, but its reader takes any integer. */
-    {"traceId", 9, ID, false, NULL},
-    {"spanId", 10, ID, false, NULL},
-    {"observedTimeUnixNano", 11, FIXED64, false, NULL},
-    {"eventName", 12, TEXT, false, NULL},
-    END};
-_Static_assert(sizeof(log_record_fields) <= sizeof(exponential_point_fields), "FIELDS_MAX holds");
-static const struct field scope_logs_fields[] = {{"scope", 1, MESSAGE, false, scope_fields},
-                                                 {"logRecords", 2, POINT, true, log_record_fields},
-                                                 END};
-static const struct field resource_logs_fields[] = {
-    {"resource", 1, MESSAGE, false, resource_fields},
-    {"scopeLogs", 2, MESSAGE, true, scope_logs_fields},
-    END};
-static const struct field logs_request_fields[] = {
-    {"resourceLogs", 1, MESSAGE, true, resource_logs_fields}, END};
 
 /* ---- Scalars ---- */
 
@@ -285,16 +116,18 @@ static bool get_unsigned(const struct tide_json_value *value, uint64_t *out)
     return true;
 }
 
-/* Returns an AggregationTemporality. For an unknown one that is 0, which costs only its metric. */
-static uint64_t temporality_of(const struct tide_json_value *value)
+/* Returns the value of an enumeration, or 0 for an unknown one. `names` are those from 1 on, up to
+ * a NULL. */
+static uint64_t enumeration_of(const struct tide_json_value *value, const char *const *names)
 {
     uint64_t number;
 
     if (get_unsigned(value, &number))
         return number;
-    if (tide_slice_eq(text_of(value), TIDE_SLICE("AGGREGATION_TEMPORALITY_DELTA")))
-        return 1;
-    return tide_slice_eq(text_of(value), TIDE_SLICE("AGGREGATION_TEMPORALITY_CUMULATIVE")) ? 2 : 0;
+    for (size_t i = 0; names[i] != NULL; i++)
+        if (tide_slice_eq(text_of(value), tide_slice_str(names[i])))
+            return i + 1;
+    return 0;
 }
 
 /* Returns a SeverityNumber, or 0. Each level has four: SEVERITY_NUMBER_INFO, ..._INFO2 and so on.
@@ -335,6 +168,12 @@ static void put_utf8(struct tide_slice text, struct tide_buf *out)
 /* Appends a value without its tag. Returns false if it has the wrong type or is out of range. */
 static bool put_scalar(enum type type, const struct tide_json_value *value, struct tide_buf *out)
 {
+    static const char *const temporalities[] = {"AGGREGATION_TEMPORALITY_DELTA",
+                                                "AGGREGATION_TEMPORALITY_CUMULATIVE", NULL};
+    static const char *const kinds[] = {"SPAN_KIND_INTERNAL", "SPAN_KIND_SERVER",
+                                        "SPAN_KIND_CLIENT",   "SPAN_KIND_PRODUCER",
+                                        "SPAN_KIND_CONSUMER", NULL};
+    static const char *const codes[] = {"STATUS_CODE_OK", "STATUS_CODE_ERROR", NULL};
     uint64_t bits = 0;
     int64_t n = 0;
     double real = 0;
@@ -349,7 +188,13 @@ static bool put_scalar(enum type type, const struct tide_json_value *value, stru
         tide_buf_varint(out, n);
         return ok;
     case TEMPORALITY:
-        bits = temporality_of(value);
+        bits = enumeration_of(value, temporalities);
+        break;
+    case SPAN_KIND:
+        bits = enumeration_of(value, kinds);
+        break;
+    case STATUS_CODE:
+        bits = enumeration_of(value, codes);
         break;
     case SEVERITY:
         bits = severity_of(value);
@@ -435,9 +280,9 @@ static enum tide_err put_value(struct writer *w, const struct field *field,
                                const struct tide_json_value *value)
 {
     static const uint8_t wire_types[] = {
-        [TEXT] = 2,     [BASE64] = 2,      [ID] = 2,     [FIXED64] = 1,
-        [SFIXED64] = 1, [DOUBLE] = 1,      [UINT64] = 0, [INT64] = 0,
-        [SINT32] = 0,   [TEMPORALITY] = 0, [BOOL] = 0,   [SEVERITY] = 0};
+        [TEXT] = 2,   [BASE64] = 2,   [ID] = 2,        [FIXED64] = 1,    [SFIXED64] = 1,
+        [DOUBLE] = 1, [UINT64] = 0,   [INT64] = 0,     [SINT32] = 0,     [TEMPORALITY] = 0,
+        [BOOL] = 0,   [SEVERITY] = 0, [SPAN_KIND] = 0, [STATUS_CODE] = 0};
     const char *text = (const char *)text_of(value).ptr;
     const size_t len = text_of(value).len;
     bool ok = value->type == TIDE_JSON_STRING;
@@ -529,7 +374,8 @@ static const struct field *field_for(const struct field *fields, const struct fi
 
     /* An attribute may have null for the kinds of values that it is not. */
     if (value->type == TIDE_JSON_NULL)
-        return field->type == DOUBLE && !field->is_list && fields != any_fields ? field : NULL;
+        return field->type == DOUBLE && !field->is_list && fields != tide__otlp_any_fields ? field
+                                                                                           : NULL;
     if ((field->type != INT64 && field->type != SFIXED64) || get_signed(value, &n) ||
         !get_double(value, &real))
         return field;
@@ -566,7 +412,7 @@ static enum tide_err put_message(struct writer *w, const struct field *fields,
 static enum tide_err translate(struct tide_json_reader *reader, const struct field *fields,
                                struct tide_slice json, struct tide_buf *out, struct tide_diag *diag)
 {
-    struct writer w = {.out = out, .keeps_bytes = fields == logs_request_fields};
+    struct writer w = {.out = out, .keeps_bytes = fields != tide__otlp_metrics_fields};
     const struct tide_json_value *root;
     enum tide_err err = tide_json_read(reader, json, &root, diag);
 
@@ -598,7 +444,8 @@ enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
                              "the JSON body has too many values: send fewer in one request, or "
                              "protobuf");
     reader = tide_json_reader_new();
-    err = reader == NULL ? TIDE_ERR_NO_MEMORY : translate(reader, request_fields, json, out, diag);
+    err = reader == NULL ? TIDE_ERR_NO_MEMORY
+                         : translate(reader, tide__otlp_metrics_fields, json, out, diag);
     tide_json_reader_free(reader);
     return err;
 }
@@ -606,5 +453,11 @@ enum tide_err tide_otlp_from_json(struct tide_slice json, struct tide_buf *out,
 enum tide_err tide__otlp_logs_from_json(struct tide_json_reader *reader, struct tide_slice json,
                                         struct tide_buf *out, struct tide_diag *diag)
 {
-    return translate(reader, logs_request_fields, json, out, diag);
+    return translate(reader, tide__otlp_logs_fields, json, out, diag);
+}
+
+enum tide_err tide__otlp_traces_from_json(struct tide_json_reader *reader, struct tide_slice json,
+                                          struct tide_buf *out, struct tide_diag *diag)
+{
+    return translate(reader, tide__otlp_traces_fields, json, out, diag);
 }

@@ -162,8 +162,8 @@ enum tide_err tide__negotiate_encoding(struct tide_slice encoding, enum tide_wri
     return negotiate(encoding, false, out, diag);
 }
 
-enum tide_err tide__negotiate_log_encoding(struct tide_slice encoding,
-                                           enum tide_write_encoding *out, struct tide_diag *diag)
+enum tide_err tide__negotiate_bulk_encoding(struct tide_slice encoding,
+                                            enum tide_write_encoding *out, struct tide_diag *diag)
 {
     return negotiate(encoding, true, out, diag);
 }

@@ -13,11 +13,11 @@ tide__negotiate_type(struct tide_slice type, enum tide_write_version *out, struc
 TIDE_CHECK_RESULT enum tide_err tide__negotiate_encoding(struct tide_slice encoding,
                                                          enum tide_write_encoding *out,
                                                          struct tide_diag *diag);
-/* Does the same for logs, where an empty header means no compression, and deflate and LZ4 are
- * accepted, too. */
-TIDE_CHECK_RESULT enum tide_err tide__negotiate_log_encoding(struct tide_slice encoding,
-                                                             enum tide_write_encoding *out,
-                                                             struct tide_diag *diag);
+/* Does the same for logs and traces, where an empty header means no compression, and deflate and
+ * LZ4 are accepted, too. */
+TIDE_CHECK_RESULT enum tide_err tide__negotiate_bulk_encoding(struct tide_slice encoding,
+                                                              enum tide_write_encoding *out,
+                                                              struct tide_diag *diag);
 /* Returns whether a Content-Type is this media type. Parameters such as a charset are ignored. */
 bool tide__is_media_type(struct tide_slice type, const char *name);
 /* Gets whether an OTLP body is JSON or protobuf. *is_json is always set. Errors:

@@ -59,7 +59,7 @@ spec:
       http:
         paths:
           {{- if not $single }}
-          {{- range list "/api/v1/write" "/api/v1/push" "/api/v1/otlp" "/otlp" "/v1/metrics" "/api/v1/import" "/metrics/job" "/write" "/api/v2/write" "/loki/api/v1/push" "/api/prom/push" "/v1/logs" "/elasticsearch" "/_bulk" "/ping" "/health" "/api/v1/status/senders" }}
+          {{- range list "/api/v1/write" "/api/v1/push" "/api/v1/otlp" "/otlp" "/v1/metrics" "/api/v1/import" "/metrics/job" "/write" "/api/v2/write" "/loki/api/v1/push" "/api/prom/push" "/v1/logs" "/v1/traces" "/elasticsearch" "/_bulk" "/ping" "/health" "/api/v1/status/senders" }}
           - {path: {{ . }}, pathType: Prefix, backend: {service: {name: {{ $name }}-distributor, port: {name: http}}}}
           {{- end }}
           {{- end }}

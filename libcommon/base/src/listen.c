@@ -39,6 +39,7 @@ static bool split(const char *address, char *host, size_t host_size, const char 
 /* Returns a listening socket, or -1 with errno set. */
 static int open_listener(const struct addrinfo *info)
 {
+    const bool is_stream = info->ai_socktype == SOCK_STREAM;
     int one = 1;
     int zero = 0;
     int error;
@@ -46,11 +47,12 @@ static int open_listener(const struct addrinfo *info)
 
     if (fd < 0)
         return -1;
-    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
+    if (is_stream) /* With UDP it would let two processes share the port. */
+        setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one));
     if (info->ai_family == AF_INET6) /* Lets "[::]" and ":9009" accept IPv4 as well. */
         setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &zero, sizeof(zero));
     if (fcntl(fd, F_SETFD, FD_CLOEXEC) == 0 && fcntl(fd, F_SETFL, O_NONBLOCK) == 0 &&
-        bind(fd, info->ai_addr, info->ai_addrlen) == 0 && listen(fd, BACKLOG) == 0)
+        bind(fd, info->ai_addr, info->ai_addrlen) == 0 && (!is_stream || listen(fd, BACKLOG) == 0))
         return fd;
     error = errno;
     close(fd);
@@ -75,9 +77,9 @@ static uint16_t port_of(int fd)
     return ntohs(in.sin_port);
 }
 
-enum tide_err tide_listen(const char *address, int *out, uint16_t *port, struct tide_diag *diag)
+static enum tide_err listen_on(const char *address, int type, int *out, struct tide_diag *diag)
 {
-    struct addrinfo hints = {.ai_flags = AI_PASSIVE | AI_NUMERICSERV, .ai_socktype = SOCK_STREAM};
+    struct addrinfo hints = {.ai_flags = AI_PASSIVE | AI_NUMERICSERV, .ai_socktype = type};
     struct addrinfo *found = NULL;
     char host[256];
     const char *service;
@@ -110,7 +112,20 @@ done:
     if (fd < 0)
         return tide_diag_err(diag, error == EADDRINUSE ? TIDE_ERR_BUSY : TIDE_ERR_IO,
                              "cannot listen on %s: %s", address, strerror(error));
-    *port = port_of(fd);
     *out = fd;
     return TIDE_OK;
+}
+
+enum tide_err tide_listen(const char *address, int *out, uint16_t *port, struct tide_diag *diag)
+{
+    const enum tide_err err = listen_on(address, SOCK_STREAM, out, diag);
+
+    if (err == TIDE_OK)
+        *port = port_of(*out);
+    return err;
+}
+
+enum tide_err tide_listen_udp(const char *address, int *out, struct tide_diag *diag)
+{
+    return listen_on(address, SOCK_DGRAM, out, diag);
 }

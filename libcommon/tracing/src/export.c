@@ -25,7 +25,9 @@ TIDE_COUNTER(spans_dropped, "tide_tracing_spans_total", "outcome=\"dropped\"",
              "Recorded spans by export outcome.");
 
 static struct {
-    char url[1024];
+    char url[1024]; /* Empty: there is no collector. */
+    bool (*store)(void *context, struct tide_slice request);
+    void *store_context;
     struct tide_buf resource; /* The beginning of each request. */
     struct tide_http_client *client;
     struct tide_worker *worker;
@@ -68,11 +70,14 @@ static enum tide_err check_stopped(void *context, bool has_progressed)
 /* Sends a body once. Returns whether the collector accepted it. */
 static bool post(struct tide_slice body)
 {
-    static const char *const content_type = "Content-Type: application/json";
+    /* The collector may be a Tidemark. If it traced this request, exports would never end. */
+    static const char *const headers[] = {
+        "Content-Type: application/json",
+        "traceparent: 00-00000000000000000000000000000001-0000000000000001-00"};
     const struct tide_http_client_request request = {.method = "POST",
                                                      .url = exporter.url,
-                                                     .headers = &content_type,
-                                                     .header_count = 1,
+                                                     .headers = headers,
+                                                     .header_count = 2,
                                                      .body = body,
                                                      .timeout_ms = REQUEST_MS,
                                                      .check = check_stopped};
@@ -88,6 +93,14 @@ static bool post(struct tide_slice body)
                  why.text);
     exporter.failing = failed;
     return !failed;
+}
+
+/* Returns whether all destinations have accepted a body. */
+static bool deliver(struct tide_slice body)
+{
+    const bool is_stored = exporter.store == NULL || exporter.store(exporter.store_context, body);
+
+    return (exporter.url[0] == '\0' || post(body)) && is_stored;
 }
 
 static int64_t turn(void *context)
@@ -109,7 +122,7 @@ static int64_t turn(void *context)
     tide_buf_slice(&body, tide_buf_view(&spans));
     tide_buf_str(&body, "]}]}]}");
     tide_buf_deinit(&spans);
-    sent = tide_buf_ok(&body) == TIDE_OK && post(tide_buf_view(&body));
+    sent = tide_buf_ok(&body) == TIDE_OK && deliver(tide_buf_view(&body));
     tide_metric_add(sent ? &spans_sent : &spans_dropped, count);
     tide_buf_deinit(&body);
     return INTERVAL_MS;
@@ -132,14 +145,17 @@ static void write_resource(const char *instance, struct tide_buf *out)
 
 enum tide_err tide_tracing_start(const struct tide_tracing_options *options)
 {
-    const size_t len = strlen(options->endpoint);
+    const size_t len = options->endpoint != NULL ? strlen(options->endpoint) : 0;
     const char *slash = len > 0 && options->endpoint[len - 1] == '/' ? "" : "/";
     uint64_t seed[2];
     enum tide_err err = tide_random_bytes(seed, sizeof(seed), NULL);
 
     if (err != TIDE_OK)
         return err;
-    snprintf(exporter.url, sizeof(exporter.url), "%s%sv1/traces", options->endpoint, slash);
+    exporter.store = options->store;
+    exporter.store_context = options->store_context;
+    if (len > 0)
+        snprintf(exporter.url, sizeof(exporter.url), "%s%sv1/traces", options->endpoint, slash);
     write_resource(options->instance, &exporter.resource);
     if (tide_http_client_new(&exporter.client) != TIDE_OK ||
         tide_buf_ok(&exporter.resource) != TIDE_OK)

@@ -13,5 +13,8 @@
  */
 TIDE_CHECK_RESULT enum tide_err tide_listen(const char *address, int *out, uint16_t *port,
                                             struct tide_diag *diag);
+/* Does the same for a UDP socket. */
+TIDE_CHECK_RESULT enum tide_err tide_listen_udp(const char *address, int *out,
+                                                struct tide_diag *diag);
 
 #endif

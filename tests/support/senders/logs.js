@@ -1,4 +1,4 @@
-// node send.js URL COUNT: each library logs "line 0" to "line COUNT-1" with its default settings, as a service with its own name. Every other
+// node logs.js URL COUNT: each library logs "line 0" to "line COUNT-1" with its default settings, as a service with its own name. Every other
 // line is a warning with fields. The process runs until it is ended, because some libraries send only every few seconds.
 const [url, count] = process.argv.slice(2);
 const lines = Array.from({ length: Number(count) }, (_, i) => `line ${i}`);

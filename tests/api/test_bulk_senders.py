@@ -1,4 +1,4 @@
-"""Real senders of logs write to Tidemark with their default settings, and no line is missing. A test is skipped if its sender is not
+"""Real senders of logs and spans write to Tidemark with their default settings, and nothing is missing. A test is skipped if its sender is not
 available."""
 import filecmp
 import json
@@ -13,7 +13,7 @@ import time
 import unittest
 
 import logs
-from tidemark import Tidemark
+from tidemark import Tidemark, free_port
 from waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -22,8 +22,8 @@ DAY_NS = 86400 * logs.S
 
 
 def npm_senders():
-    """Returns a directory with send.js and its packages, which are installed when the lock file has changed."""
-    source, folder = ROOT / "tests/support/log_senders", ROOT / "build/npm-log-senders"
+    """Returns a directory with the scripts and their packages, which are installed when the lock file has changed."""
+    source, folder = ROOT / "tests/support/senders", ROOT / "build/npm-senders"
     installed = folder / "node_modules/installed-lock.json"
     shutil.copytree(source, folder, dirs_exist_ok=True)
     if not installed.exists() or not filecmp.cmp(source / "package-lock.json", installed, shallow=False):
@@ -36,10 +36,11 @@ def npm_senders():
     return folder
 
 
-class LogSenders(unittest.TestCase):
+class Senders(unittest.TestCase):
     def setUp(self):
-        self.folder = self.enterContext(tempfile.TemporaryDirectory(prefix="tidemark-log-senders-"))
-        self.tide = self.enterContext(Tidemark())
+        self.folder = self.enterContext(tempfile.TemporaryDirectory(prefix="tidemark-senders-"))
+        self.ports = free_port(), free_port()
+        self.tide = self.enterContext(Tidemark(config="otlp: {grpc_listen: '127.0.0.1:%d'}\njaeger: {thrift_binary_listen: '127.0.0.1:%d'}" % self.ports))
 
     def start(self, *command, cwd):
         with open(self.folder + "/output", "w") as output:
@@ -55,8 +56,8 @@ class LogSenders(unittest.TestCase):
         def is_true():
             self.assertIsNone(self.sender.poll(), self.output())
             metrics = self.tide.metrics()
-            for name in ("requests", "entries"):
-                self.assertEqual(metrics['tide_distributor_log_%s_total{outcome="refused"}' % name], 0, self.tide.log())
+            for name in ("log_requests", "log_entries", "trace_requests", "spans"):
+                self.assertEqual(metrics['tide_distributor_%s_total{outcome="refused"}' % name], 0, self.tide.log())
             return condition()
         return wait_until(is_true, self.output)
 
@@ -67,7 +68,7 @@ class LogSenders(unittest.TestCase):
         return self.wait_for(complete)
 
     def test_libraries_for_javascript(self):
-        self.start("node", "send.js", "http://127.0.0.1:%d" % self.tide.port, str(len(LINES)), cwd=npm_senders())
+        self.start("node", "logs.js", "http://127.0.0.1:%d" % self.tide.port, str(len(LINES)), cwd=npm_senders())
         selectors = ['{service_name="%s"}' % name for name in ("otel-json", "otel-protobuf", "pino", "winston-json", "winston-protobuf")]
         for selector in selectors + ['{index="elastic"}']:
             with self.subTest(selector=selector):

@@ -1,0 +1,112 @@
+#include "bulk_batch_private.h"
+
+/* A request may stand for this many times the largest decompressed body. The attributes of an OTLP
+ * resource, for example, are repeated in each of its log entries. */
+#define EXPANSION_MAX 2u
+/* A batch that has held more than this does not keep its memory. */
+#define KEEP_BYTES_MAX ((size_t)4 << 20)
+
+/* ---- Lifecycle ---- */
+
+bool tide__bulk_batch_init(struct tide__bulk_batch *batch)
+{
+    batch->arena = tide_arena_new(0);
+    batch->json = tide_json_reader_new();
+    return batch->arena != NULL && batch->json != NULL;
+}
+
+void tide__bulk_batch_deinit(struct tide__bulk_batch *batch)
+{
+    tide_arena_free(batch->arena);
+    tide_json_reader_free(batch->json);
+    tide_buf_deinit(&batch->bodies[0]);
+    tide_buf_deinit(&batch->bodies[1]);
+}
+
+void tide__bulk_batch_begin(struct tide__bulk_batch *batch, const struct tide__bulk_rules *rules,
+                            struct tide__bulk_outcome *outcome, struct tide_diag *diag)
+{
+    batch->rules = *rules;
+    batch->outcome = outcome;
+    batch->diag = diag;
+    batch->err = TIDE_OK;
+    batch->charged_bytes = 0;
+}
+
+bool tide__bulk_batch_end(struct tide__bulk_batch *batch, size_t body_bytes)
+{
+    const bool keep = batch->err == TIDE_OK && batch->charged_bytes <= KEEP_BYTES_MAX &&
+                      body_bytes + batch->bodies[1].len <= KEEP_BYTES_MAX;
+
+    tide_arena_reuse(batch->arena);
+    tide_buf_reset(&batch->bodies[0]);
+    tide_buf_reset(&batch->bodies[1]);
+    return keep;
+}
+
+/* ---- Memory ---- */
+
+bool tide__bulk_charge(struct tide__bulk_batch *batch, size_t bytes)
+{
+    batch->charged_bytes += bytes;
+    if (batch->charged_bytes / EXPANSION_MAX > batch->rules.limits.decoded_bytes_max)
+        tide__bulk_fail(batch, tide_diag_err(batch->diag, TIDE_ERR_TOO_LARGE,
+                                             "the records of the request take more than twice "
+                                             "write.max_decompressed_size: send fewer at once"));
+    return batch->err == TIDE_OK;
+}
+
+void *tide__bulk_alloc(struct tide__bulk_batch *batch, size_t bytes)
+{
+    void *memory =
+        tide__bulk_charge(batch, bytes + 16) ? tide_arena_alloc(batch->arena, bytes + 1) : NULL;
+
+    if (memory == NULL)
+        tide__bulk_fail(batch, TIDE_ERR_NO_MEMORY);
+    return memory;
+}
+
+struct tide_slice tide__bulk_copy(struct tide__bulk_batch *batch, struct tide_slice text)
+{
+    uint8_t *copy = text.len > 0 ? tide__bulk_alloc(batch, text.len) : NULL;
+
+    if (copy == NULL)
+        return (struct tide_slice){NULL, 0};
+    memcpy(copy, text.ptr, text.len);
+    return (struct tide_slice){copy, text.len};
+}
+
+struct tide_slice tide__bulk_take(struct tide__bulk_batch *batch, struct tide_buf *buffer)
+{
+    const struct tide_slice text = tide_buf_view(buffer);
+
+    if (buffer->failed)
+        tide__bulk_fail(batch, TIDE_ERR_NO_MEMORY);
+    tide_buf_reset(buffer);
+    return text;
+}
+
+/* ---- Validation ---- */
+
+enum tide__client_error tide__bulk_check_time(struct tide__bulk_batch *batch, int64_t time_ns,
+                                              const char *retention_key)
+{
+    const struct tide__bulk_rules *rules = &batch->rules;
+    struct tide_diag *why = &batch->rejection;
+
+    if (time_ns < rules->min_ns) {
+        if (rules->min_ns > 0)
+            tide_diag_set(why, "the timestamp %lld ns is older than the retention (%s)",
+                          (long long)time_ns, retention_key);
+        else
+            tide_diag_set(why, "the timestamp %lld ns is older than 1970", (long long)time_ns);
+        return TIDE__CLIENT_ERROR_TOO_OLD;
+    }
+    if (time_ns > rules->max_ns) {
+        tide_diag_set(why,
+                      "the timestamp %lld ns is too far in the future (limits.max_future_skew)",
+                      (long long)time_ns);
+        return TIDE__CLIENT_ERROR_TOO_NEW;
+    }
+    return TIDE__CLIENT_ERROR_COUNT;
+}

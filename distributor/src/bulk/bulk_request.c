@@ -1,0 +1,369 @@
+#include "bulk_request_private.h"
+
+#include "distributor_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/format.h"
+#include "tide/base/mem.h"
+
+#define NS_PER_MS INT64_C(1000000)
+/* Pauses while a shard has no room. */
+#define PAUSE_MS_MIN 20
+#define PAUSE_MS_MAX 1000
+
+struct push {
+    struct bulk_request *request;
+    struct tide_trace_span span;
+    struct tide_log_position position; /* Its index is known once it is stored. */
+    struct tide_buf bytes;             /* Kept for retries. Empty once it is stored. */
+    bool is_due;                       /* It is sent in this round. */
+    enum tide_err err;                 /* The result of this round. */
+};
+
+struct bulk_request {
+    struct tide__request base;
+    const struct tide__bulk_signal *signal;
+    const struct tide__bulk_protocol *protocol;
+    size_t body_bytes;
+    struct tide__bulk_outcome outcome;
+    struct tide_diag diag; /* Why the request has failed as a whole. */
+    struct push *pushes;   /* Sorted by shard. */
+    size_t push_count, push_capacity;
+    /* The pushes of this round without a result, and one for their sender. The thread that takes
+     * the last sees what the others wrote (acq_rel), and continues the request. */
+    atomic_size_t pending;
+};
+
+/* ---- Responses ---- */
+
+static void send_token(const struct bulk_request *request)
+{
+    struct tide_log_position positions[TIDE_TOKEN_POSITIONS_MAX];
+    size_t count = 0;
+
+    for (size_t i = 0; i < request->push_count; i++) {
+        const struct tide_log_position position = request->pushes[i].position;
+
+        count -= count > 0 && positions[count - 1].shard == position.shard; /* The last counts. */
+        if (count == TIDE_TOKEN_POSITIONS_MAX)
+            return;
+        positions[count++] = position;
+    }
+    tide__request_token(&request->base, positions, count);
+}
+
+/* Responds and frees the request. */
+static void respond(struct bulk_request *request, int status, const char *text)
+{
+    const struct tide__write_caller caller = request->base.caller;
+    struct tide__bulk_outcome *outcome = &request->outcome;
+    const struct tide__bulk_signal *signal = request->signal;
+    struct tide__sent sent = {.status = status, .text = text, .bytes = request->body_bytes};
+    struct tide_buf body = {0};
+    const char *type = request->protocol->respond(status, text, outcome, &body);
+
+    sent.stored[signal->id] = outcome->accepted;
+    sent.refused[signal->id] = outcome->rejected;
+    tide_metric_add(status < 300                    ? signal->requests_stored
+                    : status < 500 && status != 429 ? signal->requests_refused
+                                                    : signal->requests_failed,
+                    1);
+    tide_metric_add(signal->records_stored, (int64_t)outcome->accepted);
+    tide_metric_add(signal->records_refused, (int64_t)outcome->rejected);
+    tide_metric_add(signal->stored_bytes, (int64_t)outcome->bytes);
+    tide_metric_observe(signal->duration,
+                        (double)(tide_clock_mono_ns() - request->base.started_ns) / 1e9);
+    tide__request_end(&request->base, &sent, &outcome->client_errors);
+    for (size_t i = 0; i < request->push_count; i++)
+        tide_buf_deinit(&request->pushes[i].bytes);
+    tide_mem_free(request->pushes);
+    tide_buf_deinit(&outcome->items);
+    tide_mem_free(request);
+    caller.respond(caller.context, status, type, &body);
+}
+
+/* Responds to a request that has failed as a whole. */
+static void respond_error(struct bulk_request *request, int status, enum tide_err err)
+{
+    request->outcome = (struct tide__bulk_outcome){.items = request->outcome.items};
+    request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_REQUEST_INVALID] = status != 429;
+    tide_diag_set(&request->diag, "%s", tide_err_text(err));
+    respond(request, status, request->diag.text);
+}
+
+/* Responds to a request whose pushes are all stored. */
+static void respond_stored(struct bulk_request *request)
+{
+    const struct tide__bulk_outcome *outcome = &request->outcome;
+
+    send_token(request);
+    if (outcome->rejected == 0) {
+        respond(request, request->protocol->status_ok, NULL);
+        return;
+    }
+    tide_diag_set(&request->diag, "%llu of %llu %s refused%s; first %s",
+                  (unsigned long long)outcome->rejected,
+                  (unsigned long long)outcome->accepted + outcome->rejected,
+                  request->signal->kind.items,
+                  outcome->accepted > 0 ? ", the others are stored" : "", outcome->first.text);
+    if (outcome->too_large > 0)
+        tide_usage_reject(request->base.distributor->options.usage, request->base.tenant,
+                          request->signal->size_key, outcome->too_large, request->diag.text,
+                          tide_clock_mono_ms());
+    respond(request, request->protocol->status_partial, request->diag.text);
+}
+
+/* ---- Pushes ---- */
+
+/* Responds after a round, or queues the next one. */
+static void end_round(struct bulk_request *request)
+{
+    enum tide_err err = TIDE_OK;
+    bool is_done = true;
+
+    for (size_t i = 0; i < request->push_count; i++) {
+        const struct push *push = &request->pushes[i];
+
+        is_done = is_done && push->bytes.len == 0;
+        if (push->err != TIDE_OK && (err == TIDE_OK || err == TIDE_ERR_BUSY))
+            err = push->err;
+    }
+    request->base.due_ms =
+        err == TIDE_ERR_BUSY ? tide__request_retry_at(&request->base, 2, PAUSE_MS_MIN, PAUSE_MS_MAX)
+                             : 0;
+    if (is_done) {
+        respond_stored(request);
+    } else if (err == TIDE_OK || request->base.due_ms != 0) {
+        tide__slow_add(&request->base);
+    } else {
+        if (err == TIDE_ERR_BUSY)
+            tide_diag_set(&request->diag, "%s arrive faster than they can be stored: send again",
+                          request->signal->name);
+        if (err == TIDE_ERR_LIMIT)
+            tide_diag_set(&request->diag, "no more tenants are accepted (limits.max_tenants)");
+        respond_error(request, tide_err_http_status(err), err);
+    }
+}
+
+static void release_pending(struct bulk_request *request)
+{
+    if (atomic_fetch_sub_explicit(&request->pending, 1, memory_order_acq_rel) == 1)
+        end_round(request);
+}
+
+static void push_done(void *context, const struct tide_push_result *result)
+{
+    struct push *push = context;
+
+    tide__push_span_end(&push->span, push->position.shard, result->err);
+    push->err = result->err;
+    push->position.index = result->index;
+    if (result->err == TIDE_OK)
+        tide_buf_deinit(&push->bytes);
+    release_pending(push->request);
+}
+
+/* Sends to each shard its first push that is not stored. One at a time keeps the order of log
+ * entries with equal timestamps, also if a push has to be sent again. */
+void tide__bulk_send_round(struct tide__request *base)
+{
+    struct bulk_request *request = (struct bulk_request *)base;
+    const struct tide_distributor_options *options = &base->distributor->options;
+    const struct tide_push_sink *sink =
+        options->bulk_sink != NULL ? options->bulk_sink : options->sink;
+    struct push *pushes = request->pushes;
+
+    for (size_t i = 0; i < request->push_count; i++)
+        pushes[i].is_due =
+            pushes[i].bytes.len > 0 && (i == 0 || pushes[i - 1].bytes.len == 0 ||
+                                        pushes[i - 1].position.shard != pushes[i].position.shard);
+    atomic_store_explicit(&request->pending, 1, memory_order_relaxed);
+    for (size_t i = 0; i < request->push_count; i++) {
+        struct tide_buf copy = {0};
+
+        if (!pushes[i].is_due)
+            continue;
+        tide_buf_slice(&copy, tide_buf_view(&pushes[i].bytes));
+        pushes[i].err = tide_buf_ok(&copy);
+        if (pushes[i].err != TIDE_OK)
+            continue;
+        atomic_fetch_add_explicit(&request->pending, 1, memory_order_relaxed);
+        tide_trace_begin(&pushes[i].span, &base->span.trace);
+        sink->push(sink->context, pushes[i].position.shard, &copy, push_done, &pushes[i]);
+    }
+    if (sink->flush != NULL)
+        sink->flush(sink->context);
+    release_pending(request);
+}
+
+/* ---- Decoding ---- */
+
+static enum tide_err add_push(void *context, uint32_t shard, struct tide_buf *bytes)
+{
+    struct bulk_request *request = context;
+    const enum tide_err err = tide_mem_grow((void **)&request->pushes, &request->push_capacity,
+                                            request->push_count + 1, sizeof(*request->pushes));
+
+    if (err != TIDE_OK)
+        return err;
+    request->pushes[request->push_count++] =
+        (struct push){.request = request, .position = {.shard = shard}, .bytes = *bytes};
+    *bytes = (struct tide_buf){0};
+    return TIDE_OK;
+}
+
+static struct tide__bulk_rules rules_of(const struct bulk_request *request,
+                                        const struct tide_tenant_limits *own)
+{
+    const struct tide__request *base = &request->base;
+    const struct tide_distributor_options *options = &base->distributor->options;
+    const uint64_t own_bytes_max = request->signal->limits(own).record_bytes_max;
+    const size_t bytes_max = request->signal->record_bytes_max;
+    struct tide__bulk_rules rules = {
+        .tenant = base->tenant,
+        .identity_seed = options->identity_seed,
+        .shard_count = options->sink->shard_count,
+        .limits = tide__tenant_write_limits(tide__stagers_limits(base->distributor->stagers), own),
+        .record_bytes_max =
+            own_bytes_max != 0 && own_bytes_max < bytes_max ? own_bytes_max : bytes_max,
+        .now_ns = tide_clock_wall_ns(),
+        .max_ns = INT64_MAX - 1}; /* INT64_MAX stands for times that are out of range. */
+    struct tide_write_window window = {0, 0};
+
+    if (options->window != NULL)
+        window = options->window(options->window_context, base->tenant, request->signal->id);
+    if (window.age_ms_max > 0 && window.age_ms_max < rules.now_ns / NS_PER_MS)
+        rules.min_ns = rules.now_ns - window.age_ms_max * NS_PER_MS;
+    if (window.ahead_ms_max > 0 && window.ahead_ms_max < (rules.max_ns - rules.now_ns) / NS_PER_MS)
+        rules.max_ns = rules.now_ns + window.ahead_ms_max * NS_PER_MS;
+    return rules;
+}
+
+/* Returns an idle batch, or a new one, or NULL if there is no memory. */
+static struct tide__bulk_batch *take_batch(const struct bulk_request *request)
+{
+    struct tide_distributor *distributor = request->base.distributor;
+    struct tide__bulk_batch **idle = &distributor->idle_batches[request->signal->id];
+    struct tide__bulk_batch *batch;
+
+    pthread_mutex_lock(&distributor->lock);
+    batch = *idle;
+    if (batch != NULL)
+        *idle = batch->next_idle;
+    pthread_mutex_unlock(&distributor->lock);
+    return batch != NULL ? batch : request->signal->batch_new();
+}
+
+static void give_batch(const struct bulk_request *request, struct tide__bulk_batch *batch)
+{
+    struct tide_distributor *distributor = request->base.distributor;
+    struct tide__bulk_batch **idle = &distributor->idle_batches[request->signal->id];
+
+    pthread_mutex_lock(&distributor->lock);
+    batch->next_idle = *idle;
+    *idle = batch;
+    pthread_mutex_unlock(&distributor->lock);
+}
+
+/* Turns the body into pushes, and takes room for them. */
+static enum tide_err decode(struct bulk_request *request, const struct tide__bulk_body *body,
+                            const struct tide_tenant_limits *limits)
+{
+    const struct tide__bulk_rules rules = rules_of(request, limits);
+    struct tide__bulk_batch *batch = take_batch(request);
+    struct tide_slice bytes = body->bytes;
+    uint64_t held = body->bytes.len;
+    enum tide_err err;
+
+    if (batch == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide__bulk_batch_begin(batch, &rules, &request->outcome, &request->diag);
+    if (body->encoding != TIDE_ENCODING_IDENTITY || bytes.len > rules.limits.decoded_bytes_max) {
+        tide__bulk_fail(batch,
+                        tide_write_decompress(body->encoding, bytes, rules.limits.decoded_bytes_max,
+                                              &batch->bodies[0], &request->diag));
+        bytes = tide_buf_view(&batch->bodies[0]);
+    }
+    err = batch->err == TIDE_OK ? request->signal->stage(request->base.distributor, batch, body,
+                                                         bytes, add_push, request)
+                                : batch->err;
+    if (tide__bulk_batch_end(batch, bytes.len))
+        give_batch(request, batch);
+    else
+        request->signal->batch_free(batch);
+    for (size_t i = 0; i < request->push_count; i++)
+        held += 2 * request->pushes[i].bytes.len;
+    return err == TIDE_OK ? tide__request_grow(&request->base, held + request->outcome.items.len,
+                                               &request->diag)
+                          : err;
+}
+
+/* ---- Admission ---- */
+
+/* Returns TIDE_ERR_LIMIT if the tenant has sent too many bytes lately. */
+static enum tide_err check_rate(struct bulk_request *request,
+                                const struct tide_tenant_limits *limits)
+{
+    const struct tide__bulk_signal *signal = request->signal;
+    struct tide_usage *usage = request->base.distributor->options.usage;
+    const int64_t now_ms = request->base.started_ns / 1000000;
+
+    if (tide_usage_admit(usage, request->base.tenant, signal->rate, limits, request->body_bytes,
+                         now_ms))
+        return TIDE_OK;
+    tide_metric_add(signal->throttled_rate, 1);
+    tide_diag_set(&request->diag,
+                  "this tenant sends more than %llu bytes of %s a second (%s): send again later",
+                  (unsigned long long)signal->limits(limits).bytes_per_s_max, signal->name,
+                  signal->rate_key);
+    tide_usage_reject(usage, request->base.tenant, signal->rate_key, 1, request->diag.text, now_ms);
+    return TIDE_ERR_LIMIT;
+}
+
+void tide__bulk_write(struct tide_distributor *distributor, const struct tide__bulk_signal *signal,
+                      const struct tide__write_caller *caller, const struct tide__bulk_body *body,
+                      enum tide_err err, const struct tide_diag *diag)
+{
+    const struct tide_tenant_limits limits =
+        tide_limits_get(distributor->options.tenant_limits, body->tenant);
+    struct bulk_request *request = tide_mem_new(sizeof(*request));
+
+    if (request == NULL) {
+        struct tide_buf empty = {0};
+
+        caller->respond(caller->context, 503, "text/plain; charset=utf-8", &empty);
+        return;
+    }
+    request->base = (struct tide__request){.kind = &signal->kind,
+                                           .distributor = distributor,
+                                           .inflight = distributor->inflight[signal->id],
+                                           .caller = *caller,
+                                           .tenant = body->tenant};
+    request->signal = signal;
+    request->protocol = body->protocol;
+    request->body_bytes = body->bytes.len;
+    tide__request_begin(&request->base);
+
+    if (err != TIDE_OK)
+        request->diag = *diag;
+    else if (tide_format() < signal->format)
+        err = tide_diag_err(
+            &request->diag, TIDE_ERR_UNAVAILABLE,
+            "%s are accepted once the upgrade to this version is final (format_upgrade_delay)",
+            signal->name);
+    if (err == TIDE_OK)
+        err = tide__request_admit(&request->base, body->bytes.len, &request->diag);
+    if (err == TIDE_OK)
+        err = check_rate(request, &limits);
+    if (err == TIDE_OK)
+        err = decode(request, body, &limits);
+    if (err != TIDE_OK) {
+        respond_error(request,
+                      err == TIDE_ERR_LIMIT ? body->protocol->status_rate_limited
+                                            : tide_err_http_status(err),
+                      err);
+        return;
+    }
+    tide_usage_add(distributor->options.usage, body->tenant, signal->rate, request->outcome.bytes);
+    tide__bulk_send_round(&request->base);
+}

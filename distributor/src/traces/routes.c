@@ -1,0 +1,65 @@
+/* The HTTP and gRPC side of OTLP for traces. */
+#include "tide/distributor/traces.h"
+
+#include "otlp/response_private.h"
+#include "trace_request_private.h"
+
+static void take(void *context, struct tide_http_exchange *x, struct tide__traces_body *body,
+                 enum tide_err err, struct tide_diag *diag)
+{
+    const struct tide__write_caller caller = tide__bulk_http_caller(x);
+
+    if (err == TIDE_OK)
+        err = tide__bulk_read_http(x, &body->base, diag);
+    tide__bulk_write(context, &tide__bulk_traces, &caller, &body->base, err, diag);
+}
+
+static const char *respond_json(int status, const char *text,
+                                const struct tide__bulk_outcome *outcome, struct tide_buf *body)
+{
+    return tide__otlp_respond_json(status, text, "rejectedSpans", outcome->rejected, body);
+}
+
+static void handle_http(void *context, struct tide_http_exchange *x)
+{
+    static const struct tide__bulk_protocol json = {respond_json, 200, 200, 429};
+    struct tide__traces_body body = {.decode = tide__traces_decode_otlp_protobuf};
+    struct tide_diag diag = {{0}};
+    const enum tide_err err = tide__bulk_negotiate_otlp(x, &json, &body.base.protocol, &diag);
+
+    if (body.base.protocol == &json)
+        body.decode = tide__traces_decode_otlp_json;
+    take(context, x, &body, err, &diag);
+}
+
+static void handle_grpc(void *context, struct tide_http_exchange *x)
+{
+    struct tide__traces_body body = {.base.protocol = &tide__bulk_otlp_grpc,
+                                     .decode = tide__traces_decode_otlp_protobuf};
+    struct tide_diag diag = {{0}};
+
+    take(context, x, &body, TIDE_OK, &diag);
+}
+
+size_t tide_distributor_trace_routes(struct tide_distributor *distributor, size_t body_bytes_max,
+                                     bool with_grpc, struct tide_http_route *routes)
+{
+    /* The default of SDKs, and the paths beside those for metrics and logs. */
+    static const char *const paths[TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX - 1] = {
+        "/v1/traces", "/otlp/v1/traces", "/api/v1/otlp/v1/traces"};
+    struct tide_http_route route = {
+        "POST",         NULL,        TIDE_HTTP_WRITE, TIDE_HTTP_POOL_LOGS,
+        body_bytes_max, handle_http, distributor};
+    size_t count;
+
+    for (count = 0; count < sizeof(paths) / sizeof(paths[0]); count++) {
+        route.path = paths[count];
+        routes[count] = route;
+    }
+    route.methods = TIDE_HTTP_GRPC;
+    route.path = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+    route.handler = handle_grpc;
+    if (with_grpc)
+        routes[count++] = route;
+    return count;
+}

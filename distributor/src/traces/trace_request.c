@@ -1,0 +1,146 @@
+#include "trace_request_private.h"
+
+#include "distributor_private.h"
+
+#include "tide/base/format.h"
+#include "tide/distributor/traces.h"
+
+#include <pthread.h>
+
+#define SPANS_HELP "Spans of write requests by outcome."
+#define REQUESTS_HELP "Write requests with spans by outcome."
+#define THROTTLED_HELP                                                                             \
+    "Write requests with spans that were throttled with a retryable error, by reason."
+TIDE_COUNTER(spans_ok, "tide_distributor_spans_total", "outcome=\"stored\"", SPANS_HELP);
+TIDE_COUNTER(spans_refused, "tide_distributor_spans_total", "outcome=\"refused\"", SPANS_HELP);
+TIDE_COUNTER(stored_bytes, "tide_distributor_span_bytes_total", "",
+             "Uncompressed size of stored spans.");
+TIDE_COUNTER(requests_ok, "tide_distributor_trace_requests_total", "outcome=\"stored\"",
+             REQUESTS_HELP);
+TIDE_COUNTER(requests_bad, "tide_distributor_trace_requests_total", "outcome=\"refused\"",
+             REQUESTS_HELP);
+TIDE_COUNTER(requests_failed, "tide_distributor_trace_requests_total", "outcome=\"failed\"",
+             REQUESTS_HELP);
+TIDE_COUNTER(throttled_share, "tide_distributor_trace_throttled_total", "reason=\"tenant_share\"",
+             THROTTLED_HELP);
+TIDE_COUNTER(throttled_full, "tide_distributor_trace_throttled_total", "reason=\"in_flight_limit\"",
+             THROTTLED_HELP);
+TIDE_COUNTER(throttled_rate, "tide_distributor_trace_throttled_total", "reason=\"rate_limit\"",
+             THROTTLED_HELP);
+TIDE_GAUGE(in_flight_bytes, "tide_distributor_trace_in_flight_bytes", "",
+           "Memory reserved by in-flight write requests with spans.");
+TIDE_HISTOGRAM_SECONDS(
+    latency, "tide_distributor_trace_write_duration_seconds", "",
+    "Duration of write requests with spans, from the start of decoding to the response.");
+
+static struct tide__bulk_limits limits_of(const struct tide_tenant_limits *own)
+{
+    return (struct tide__bulk_limits){own->traces_bytes_per_s_max, own->span_bytes_max};
+}
+
+static struct tide__bulk_batch *batch_new(void)
+{
+    return (struct tide__bulk_batch *)tide__traces_batch_new();
+}
+
+static void batch_free(struct tide__bulk_batch *batch)
+{
+    tide__traces_batch_free((struct tide__traces_batch *)batch);
+}
+
+static enum tide_err stage(struct tide_distributor *distributor, struct tide__bulk_batch *base,
+                           const struct tide__bulk_body *body, struct tide_slice bytes,
+                           tide__bulk_push_sink sink, void *context)
+{
+    struct tide__traces_batch *batch = (struct tide__traces_batch *)base;
+    const struct tide_tenant_limits own =
+        tide_limits_get(distributor->options.tenant_limits, body->tenant);
+    enum tide_err err;
+
+    batch->span_metrics = tide_span_metrics_settings_of(&own, base->rules.shard_count);
+    ((const struct tide__traces_body *)body)->decode(batch, bytes);
+    err = base->err == TIDE_OK ? tide__traces_batch_encode(batch, sink, context) : base->err;
+    tide__traces_batch_clear(batch);
+    return err;
+}
+
+const struct tide__bulk_signal tide__bulk_traces = {.kind = {.items = "spans",
+                                                             .in_flight_bytes = &in_flight_bytes,
+                                                             .throttled_share = &throttled_share,
+                                                             .throttled_full = &throttled_full,
+                                                             .resume = tide__bulk_send_round},
+                                                    .id = TIDE_SIGNAL_TRACES,
+                                                    .name = "traces",
+                                                    .format = TIDE_FORMAT_TRACES,
+                                                    .rate = TIDE_RATE_TRACE_BYTES,
+                                                    .rate_key = "trace_ingestion_rate",
+                                                    .size_key = "max_span_size",
+                                                    .record_bytes_max = TIDE_SPAN_BYTES_MAX,
+                                                    .limits = limits_of,
+                                                    .records_stored = &spans_ok,
+                                                    .records_refused = &spans_refused,
+                                                    .stored_bytes = &stored_bytes,
+                                                    .requests_stored = &requests_ok,
+                                                    .requests_refused = &requests_bad,
+                                                    .requests_failed = &requests_failed,
+                                                    .throttled_rate = &throttled_rate,
+                                                    .duration = &latency,
+                                                    .batch_new = batch_new,
+                                                    .batch_free = batch_free,
+                                                    .stage = stage};
+
+/* ---- Writes that wait ---- */
+
+struct waiter {
+    pthread_mutex_t lock; /* A leaf. */
+    pthread_cond_t responded;
+    int status; /* 0: none yet. */
+};
+
+static const char *write_nothing(int status, const char *text,
+                                 const struct tide__bulk_outcome *outcome, struct tide_buf *body)
+{
+    (void)status, (void)text, (void)outcome, (void)body;
+    return "";
+}
+
+static void wake_waiter(void *context, int status, const char *content_type, struct tide_buf *body)
+{
+    struct waiter *waiter = context;
+
+    (void)content_type, (void)body;
+    pthread_mutex_lock(&waiter->lock);
+    waiter->status = status;
+    pthread_cond_signal(&waiter->responded);
+    pthread_mutex_unlock(&waiter->lock);
+}
+
+int tide__traces_write_and_wait(struct tide_distributor *distributor, const char *sender,
+                                struct tide_slice tenant, tide__traces_decoder decode,
+                                struct tide_slice bytes)
+{
+    static const struct tide__bulk_protocol protocol = {write_nothing, 200, 200, 429};
+    const struct tide__traces_body body = {{&protocol, tenant, bytes, TIDE_ENCODING_IDENTITY},
+                                           decode};
+    struct waiter waiter = {PTHREAD_MUTEX_INITIALIZER, PTHREAD_COND_INITIALIZER, 0};
+    const struct tide__write_caller caller = {.context = &waiter,
+                                              .respond = wake_waiter,
+                                              .address = tide_slice_str(sender),
+                                              .agent = tide_slice_str(sender),
+                                              .is_self = true};
+
+    tide__bulk_write(distributor, &tide__bulk_traces, &caller, &body.base, TIDE_OK, NULL);
+    pthread_mutex_lock(&waiter.lock);
+    while (waiter.status == 0)
+        pthread_cond_wait(&waiter.responded, &waiter.lock);
+    pthread_mutex_unlock(&waiter.lock);
+    pthread_cond_destroy(&waiter.responded);
+    pthread_mutex_destroy(&waiter.lock);
+    return waiter.status;
+}
+
+bool tide_distributor_store_own_spans(void *distributor, struct tide_slice request)
+{
+    return tide__traces_write_and_wait(distributor, "tidemark", TIDE_SLICE(TIDE_TENANT_INTERNAL),
+                                       tide__traces_decode_otlp_json, request) == 200;
+}
