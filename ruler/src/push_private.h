@@ -3,6 +3,7 @@
 #define TIDE_RULER_PUSH_PRIVATE_H
 
 #include "tide/model/push.h"
+#include "tide/signal/push_group.h"
 
 /* The store to which rules write. */
 struct tide__appender {
@@ -10,17 +11,13 @@ struct tide__appender {
     uint64_t identity_seed;
 };
 
-/* Receives the response of a shard that has applied its push. Not called twice at a time. */
-typedef void (*tide__push_done)(void *context, uint32_t shard,
-                                const struct tide_push_result *result);
-
 /* Sends what the builders have, one for each shard, and waits for all responses.
  * late    The results replace earlier ones, and rules that have missed them are evaluated again.
  * Errors: those of pushes. Then some may be stored. */
 TIDE_CHECK_RESULT enum tide_err tide__push_all(const struct tide__appender *store,
                                                struct tide_slice tenant, bool late,
                                                struct tide_push_builder *builders,
-                                               tide__push_done take, void *context);
+                                               tide_push_applied take, void *context);
 
 /* Sends an encoded push of any signal, whose bytes it takes over, and waits for the response.
  * Errors: those of pushes. */

@@ -4,10 +4,10 @@
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
 #include "tide/proto/proto.h"
+#include "tide/signal/push_group.h"
 
 #include "backup.pb-c.h"
 
-#include <pthread.h>
 #include <stdlib.h>
 
 /* Limit for reading the metadata or the exemplars of a tenant. */
@@ -186,55 +186,26 @@ static enum tide_err route_exemplars(const struct tide_metadata_store *store,
     return TIDE_OK;
 }
 
-/* Waits for the responses of the shards. */
-struct sending {
-    pthread_mutex_t lock; /* Guards the last two fields. No other lock is taken under it. */
-    pthread_cond_t answered;
-    uint32_t unanswered;
-    enum tide_err err;
-};
-
-static void push_done(void *context, const struct tide_push_result *result)
-{
-    struct sending *s = context;
-
-    pthread_mutex_lock(&s->lock);
-    if (s->err == TIDE_OK)
-        s->err = result->err;
-    s->unanswered--;
-    pthread_cond_signal(&s->answered);
-    pthread_mutex_unlock(&s->lock);
-}
-
 static enum tide_err send_all(const struct tide_push_sink *sink, struct tide_slice tenant,
                               const struct open_push *shards)
 {
-    struct sending s = {.unanswered = sink->shard_count};
+    struct tide_push_group group;
+    enum tide_err err = TIDE_OK, failure;
 
-    pthread_mutex_init(&s.lock, NULL);
-    pthread_cond_init(&s.answered, NULL);
-    for (uint32_t i = 0; i < sink->shard_count; i++) {
-        struct tide_push_result unsent = {.err = TIDE_OK};
+    tide_push_group_begin(&group, sink);
+    for (uint32_t i = 0; err == TIDE_OK && i < sink->shard_count; i++) {
         struct tide_buf bytes = {0};
 
-        if (!tide_push_builder_empty(&shards[i].builder))
-            unsent.err = tide_push_encode(&shards[i].builder, tenant, tide_clock_wall_ms(), &bytes);
-        if (unsent.err == TIDE_OK && bytes.len > 0) {
-            sink->push(sink->context, i, &bytes, push_done, &s);
-        } else {
+        if (tide_push_builder_empty(&shards[i].builder))
+            continue;
+        err = tide_push_encode(&shards[i].builder, tenant, tide_clock_wall_ms(), &bytes);
+        if (err == TIDE_OK)
+            tide_push_group_send(&group, i, &bytes, NULL, NULL);
+        else
             tide_buf_deinit(&bytes);
-            push_done(&s, &unsent);
-        }
     }
-    if (sink->flush != NULL)
-        sink->flush(sink->context);
-    pthread_mutex_lock(&s.lock);
-    while (s.unanswered > 0)
-        pthread_cond_wait(&s.answered, &s.lock);
-    pthread_mutex_unlock(&s.lock);
-    pthread_cond_destroy(&s.answered);
-    pthread_mutex_destroy(&s.lock);
-    return s.err;
+    failure = tide_push_group_wait(&group);
+    return err != TIDE_OK ? err : failure;
 }
 
 enum tide_err tide_metadata_restore(const struct tide_metadata_store *store,
