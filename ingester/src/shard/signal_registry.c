@@ -44,22 +44,54 @@ void *tide_ingester_context(const struct tide_ingester *ingester, enum tide_sign
     return ingester->contexts[signal];
 }
 
-void tide_ingester_each_head(struct tide_ingester *ingester, enum tide_signal_id signal,
-                             void (*visit)(void *context, void *head), void *context)
+/* One of the two functions is set. */
+struct visitor {
+    void (*any)(void *context, void *head);
+    void (*led)(void *context, uint32_t shard, void *head);
+    void *context;
+};
+
+static void visit_heads(struct tide_shard *shard, uint32_t number, enum tide_signal_id signal,
+                        const struct visitor *visitor)
+{
+    struct shard_state *state = tide__shard_state(shard);
+
+    pthread_rwlock_rdlock(&state->lock);
+    if (state->tenant_counts[signal] > 0) {
+        TIDE__EACH_HEAD (head, state) {
+            if (head->signal->id == signal && visitor->any != NULL)
+                visitor->any(visitor->context, head->data);
+            else if (head->signal->id == signal)
+                visitor->led(visitor->context, number, head->data);
+        }
+    }
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+}
+
+static void visit_shards(struct tide_ingester *ingester, enum tide_signal_id signal,
+                         const struct visitor *visitor)
 {
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
         struct tide_shard *shard = tide__shard_use(ingester, i);
-        struct shard_state *state;
 
         if (shard == NULL)
             continue;
-        state = tide__shard_state(shard);
-        pthread_rwlock_rdlock(&state->lock);
-        TIDE__EACH_HEAD (head, state)
-            if (head->signal->id == signal)
-                visit(context, head->data);
-        pthread_rwlock_unlock(&state->lock);
-        tide__state_unref(state);
+        if (visitor->any != NULL || tide__shard_proposes(shard))
+            visit_heads(shard, i, signal, visitor);
         tide__shard_release(shard);
     }
+}
+
+void tide_ingester_each_head(struct tide_ingester *ingester, enum tide_signal_id signal,
+                             void (*visit)(void *context, void *head), void *context)
+{
+    visit_shards(ingester, signal, &(struct visitor){.any = visit, .context = context});
+}
+
+void tide_ingester_each_led_head(struct tide_ingester *ingester, enum tide_signal_id signal,
+                                 void (*visit)(void *context, uint32_t shard, void *head),
+                                 void *context)
+{
+    visit_shards(ingester, signal, &(struct visitor){.led = visit, .context = context});
 }

@@ -14,6 +14,10 @@ void *tide_ingester_context(const struct tide_ingester *ingester, enum tide_sign
 /* Calls visit for each head of the signal on this node. It must not call the ingester. */
 void tide_ingester_each_head(struct tide_ingester *ingester, enum tide_signal_id signal,
                              void (*visit)(void *context, void *head), void *context);
+/* Does the same only in the shards that this node believes it leads. */
+void tide_ingester_each_led_head(struct tide_ingester *ingester, enum tide_signal_id signal,
+                                 void (*visit)(void *context, uint32_t shard, void *head),
+                                 void *context);
 
 /* ---- One replica of a shard. Only in tide_signal.decode and .apply. ---- */
 
