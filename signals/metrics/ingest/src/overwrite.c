@@ -8,8 +8,9 @@
 
 #include <stdlib.h>
 
-TIDE_COUNTER(replaced_samples, "tide_ingester_samples_replaced_total", "",
-             "Samples overwritten by a re-evaluated recording rule or by an InfluxDB write.");
+TIDE_COUNTER(
+    replaced_samples, "tide_ingester_samples_replaced_total", "",
+    "Samples overwritten by a re-evaluated recording rule, an InfluxDB write or late spans.");
 
 /* A sample whose place has another value. */
 struct change {
@@ -75,6 +76,10 @@ static enum tide_err change_sample(struct samples *s, const struct tide_push *pu
     while (at < s->count && s->times_ms[at] < change->ts_ms)
         at++;
     if (at == s->count || s->times_ms[at] != change->ts_ms)
+        return TIDE_OK;
+    if (push->raises && (change->index >= push->sample_count ||
+                         !tide_sample_wins(tide_value(push->bits[change->index]), NULL,
+                                           s->values[at], s->histograms[at])))
         return TIDE_OK;
     if (s->starts_ms != NULL)
         s->starts_ms[at] = 0;
@@ -229,6 +234,9 @@ static enum tide_err hide_range(struct applier *applier, const struct tide_push 
 
 enum tide_err tide__overwrite_check(const struct applier *applier, const struct tide_push *push)
 {
+    /* A flush could drop a raised sample, and keep an earlier one that is higher than the rest. */
+    if (push->raises && tide__has_sealed(applier, push))
+        return TIDE_ERR_LIMIT;
     if (push->rule_range == NULL)
         return TIDE_OK;
     /* New samples of this time are set aside until the blocks are published, and the old ones may
@@ -265,12 +273,12 @@ enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
                               const uint32_t *histogram_refs)
 {
     const int64_t begin_ms =
-        push->rule_range != NULL
+        push->rule_range != NULL || push->raises
             ? INT64_MIN
             : tide_shard_unflushed_since(applier->shard, TIDE_SIGNAL_METRICS, tenant->name);
     enum tide_err err = replace_in_head(applier, tenant, push, refs, histogram_refs, begin_ms);
 
-    if (err != TIDE_OK)
+    if (err != TIDE_OK || push->raises)
         return err;
     if (push->rule_range == NULL)
         return refuse_old(applier, push, begin_ms);

@@ -83,6 +83,26 @@ static void model_compare(const struct model *model, struct store *store)
     tide_buf_deinit(&expected);
 }
 
+static void test_overwrite__a_push_that_raises_keeps_the_higher_value(void **state)
+{
+    static const int values[][3] = {{1, 5, 5}, {2, 4, 6}, {1, 3, 3}};
+    struct store *store = *state;
+
+    store_open(store);
+    for (size_t i = 0; i < sizeof(values) / sizeof(values[0]); i++) {
+        struct request request;
+
+        request_init(&request, store, "t");
+        for (size_t shard = 0; shard < STORE_SHARDS; shard++)
+            request.builders[shard].raises = true;
+        for (int k = 0; k < 3; k++)
+            request_sample(&request, "x", 0, k + 1, values[i][k]);
+        send(&request, MINUTE_MS, 0);
+    }
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 1:2 2:5 3:6\n");
+    store_close(store);
+}
+
 static void test_overwrite__the_last_value_counts(void **state)
 {
     struct store *store = *state;
@@ -362,6 +382,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_overwrite__the_last_value_counts, store_setup,
                                         store_teardown),
+        cmocka_unit_test_setup_teardown(test_overwrite__a_push_that_raises_keeps_the_higher_value,
+                                        store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(test_overwrite__samples_in_blocks_stay, flush_setup,
                                         flush_teardown),
         cmocka_unit_test_setup_teardown(test_overwrite__a_span_replaces_those_in_blocks,

@@ -262,6 +262,8 @@ static uint8_t version_of(const struct tide_push_builder *b)
         return TIDE_PUSH_RULE_RANGE;
     if (b->deltas)
         return TIDE_PUSH_DELTAS;
+    if (b->raises)
+        return TIDE_PUSH_RAISES;
     if (b->replaces)
         return TIDE_PUSH_REPLACES;
     if (b->results)
@@ -607,7 +609,9 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
     if (err != TIDE_OK)
         return err;
     push.deltas = bytes.ptr[0] == TIDE_PUSH_DELTAS;
-    push.replaces = bytes.ptr[0] == TIDE_PUSH_REPLACES || bytes.ptr[0] == TIDE_PUSH_RULE_RANGE;
+    push.raises = bytes.ptr[0] == TIDE_PUSH_RAISES;
+    push.replaces =
+        push.raises || bytes.ptr[0] == TIDE_PUSH_REPLACES || bytes.ptr[0] == TIDE_PUSH_RULE_RANGE;
     push.results = push.replaces || bytes.ptr[0] == TIDE_PUSH_RULE_RESULTS;
     push.tenant = tide_get_bytes(&r);
     push.now_ms = tide_get_varint(&r);

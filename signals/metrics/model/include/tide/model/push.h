@@ -24,8 +24,11 @@
 #define TIDE_PUSH_HA_REPLICAS 8
 /* The version of pushes with a rule range. It belongs to the format level TIDE_FORMAT_SPANS. */
 #define TIDE_PUSH_RULE_RANGE 9
+/* The version of pushes whose samples only raise earlier ones. It belongs to the format level
+ * TIDE_FORMAT_TRACES. */
+#define TIDE_PUSH_RAISES 10
 /* The newest version. */
-#define TIDE_PUSH_VERSION_LAST TIDE_PUSH_RULE_RANGE
+#define TIDE_PUSH_VERSION_LAST TIDE_PUSH_RAISES
 /* Returns the newest version that this program reads: TIDE_PUSH_VERSION_LAST, except in tests that
  * simulate a later one. */
 uint8_t tide_push_version_known(void);
@@ -59,6 +62,9 @@ struct tide_push_builder {
      * beside it and rejected with TIDE_ERR_EXISTS. Not together with deltas. Stays set after a
      * reset. */
     bool replaces;
+    /* Works like `replaces`, but the higher value stays, as it does among blocks. So it does not
+     * matter in which order the revisions of a counter arrive. Stays set after a reset. */
+    bool raises;
     /* Borrowed; NULL: none. The samples replace all results of this range, also results in blocks.
      * If a sample is rejected, the results in blocks stay. Implies `replaces`. */
     const struct tide_push_rule_range *rule_range;
@@ -158,9 +164,10 @@ struct tide_push_ha_replica {
 /* A decoded push. Texts borrow from the encoded bytes; arrays are in the arena. */
 struct tide_push {
     struct tide_slice tenant;
-    bool deltas; /* See struct tide_push_builder for these four. */
+    bool deltas; /* See struct tide_push_builder for these five. */
     bool results;
     bool replaces;
+    bool raises;
     const struct tide_push_rule_range *rule_range;
     int64_t now_ms;
     const struct tide_push_series *series;
