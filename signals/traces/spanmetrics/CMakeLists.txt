@@ -1,0 +1,1 @@
+tide_library(spanmetrics DEPS base labels signal model tracemodel)

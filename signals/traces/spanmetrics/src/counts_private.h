@@ -1,0 +1,135 @@
+/* Counts of spans and calls by label set, time and bucket. The same table holds the new counts of a
+ * shard and the totals of a tenant. */
+#ifndef TIDE_SPANMETRICS_COUNTS_PRIVATE_H
+#define TIDE_SPANMETRICS_COUNTS_PRIVATE_H
+
+#include "tide/base/map.h"
+#include "tide/tracemodel/span.h"
+
+#define TIDE__MINUTE_MS INT64_C(60000)
+/* All times are from 0 to this, so that no arithmetic with them overflows. */
+#define TIDE__TIME_MS_MAX (INT64_C(1) << 53)
+/* The upper limits of the settings. They keep a batch below TIDE_PUSH_BYTES_MAX. */
+#define TIDE__LABEL_SETS_MAX 20000u
+#define TIDE__INTERVAL_MS_MAX 60000u
+
+/* ---- Keys ---- */
+
+/* These numbers are stored. */
+enum key_type { KEY_OPERATION, KEY_CALL };
+enum connection { CONNECTION_DIRECT, CONNECTION_MESSAGING, CONNECTION_VIRTUAL };
+
+/* Longer names are truncated. */
+#define TIDE__NAME_BYTES_MAX 255u
+#define TIDE__KEY_BYTES_MAX (4u + 2 * TIDE__NAME_BYTES_MAX)
+
+/* The values of a label set. All but `type` are 0 in the overflow label set of a type. */
+struct key {
+    uint8_t type;
+    uint8_t kind;              /* enum tide_span_kind, or enum connection for a call. */
+    uint8_t status;            /* enum tide_span_status; 0 for a call. */
+    struct tide_slice service; /* The client of a call. */
+    struct tide_slice name;    /* The server of a call. */
+};
+
+/* Returns the packed form, which is in `room`. Names become valid UTF-8. */
+struct tide_slice tide__key_pack(const struct key *key, uint8_t room[TIDE__KEY_BYTES_MAX]);
+/* Returns false if the bytes are not a packed key. *out borrows from them. */
+bool tide__key_unpack(struct tide_slice packed, struct key *out);
+
+/* Returns the service of a packed key. */
+static inline struct tide_slice tide__key_service(struct tide_slice packed)
+{
+    return (struct tide_slice){packed.ptr + 4, packed.ptr[3]};
+}
+
+/* ---- Cells ---- */
+
+/* The buckets of a histogram, with +Inf, and the upper bounds of the others. */
+#define TIDE__BUCKETS 14u
+extern const int64_t tide__bounds_us[TIDE__BUCKETS - 1];
+uint8_t tide__bucket_of(int64_t duration_ns);
+
+/* The first slots are the buckets of an operation, or of the server of a call. */
+#define TIDE__SLOT_CLIENT TIDE__BUCKETS       /* The buckets of the client of a call follow. */
+#define TIDE__SLOT_FAILED (2 * TIDE__BUCKETS) /* Failed calls. */
+#define TIDE__SLOTS (TIDE__SLOT_FAILED + 1)
+
+/* What one slot has gained at one time. Both numbers saturate. */
+struct cell {
+    int64_t time_ms; /* 0 for the sum of all cells that are too old to be revised. */
+    uint64_t count, sum_us;
+    uint8_t slot;
+};
+
+static inline uint64_t tide__add_saturating(uint64_t a, uint64_t b)
+{
+    return a > UINT64_MAX - b ? UINT64_MAX : a + b;
+}
+
+/* Returns the first multiple of interval_ms from time_ms on, which is not negative. */
+static inline int64_t tide__round_up(int64_t time_ms, int64_t interval_ms)
+{
+    return (time_ms + interval_ms - 1) / interval_ms * interval_ms;
+}
+
+struct exemplar {
+    int64_t time_ms; /* 0: there is none. */
+    uint64_t duration_us;
+    struct tide_trace_id trace_id;
+    uint8_t bucket;
+};
+
+/* ---- The table ---- */
+
+struct label_set {
+    struct tide_map_node node; /* The key is a packed key. */
+    struct cell *cells;        /* Sorted by time and slot. */
+    size_t count, capacity;
+    int64_t last_ms; /* The newest time at which it has gained something. */
+    struct exemplar exemplar;
+    /* The oldest time that has changed since the generator last looked; INT64_MAX: none. It is not
+     * replicated. */
+    int64_t changed_ms;
+};
+
+/* A zeroed table is empty. */
+struct counts {
+    struct tide_map label_sets;
+    size_t cell_count;
+    uint64_t bytes; /* Of the label sets and their cells. */
+};
+
+void tide__counts_clear(struct counts *counts);
+/* Returns the label set of a packed key, and adds it if it is new. If the table has label_sets_max,
+ * a new key gets the overflow label set of its type instead. Returns NULL if there is no memory. */
+struct label_set *tide__counts_label_set(struct counts *counts, struct tide_slice key,
+                                         size_t label_sets_max);
+/* Adds a cell to a label set. If the table has too many cells, it is added at the newest time that
+ * the label set has. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__counts_add(struct counts *counts, struct label_set *set,
+                                                 struct cell cell);
+/* Merges the cells up to fold_ms into those of the time 0, and removes the label sets that have
+ * gained nothing since idle_ms. */
+void tide__counts_compact(struct counts *counts, int64_t fold_ms, int64_t idle_ms);
+
+/* ---- The encoded form: label sets, one after the other ---- */
+
+struct encoded_label_set {
+    struct tide_slice key;
+    int64_t last_ms;
+    struct exemplar exemplar;
+    struct tide_reader cells;
+    int64_t time_ms; /* Of the last cell that was read. */
+};
+
+void tide__label_set_write(const struct label_set *set, struct tide_buf *out);
+void tide__counts_write(const struct counts *counts, struct tide_buf *out);
+/* Both return false at the end, or if the bytes are invalid; the reader has then failed. */
+bool tide__label_set_next(struct tide_reader *r, struct encoded_label_set *out);
+bool tide__cell_next(struct encoded_label_set *set, struct cell *out);
+bool tide__counts_are_valid(struct tide_slice bytes);
+/* Fills an empty table. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__counts_read(struct counts *counts, struct tide_slice bytes);
+
+#endif

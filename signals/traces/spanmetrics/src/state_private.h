@@ -1,0 +1,78 @@
+#ifndef TIDE_SPANMETRICS_STATE_PRIVATE_H
+#define TIDE_SPANMETRICS_STATE_PRIVATE_H
+
+#include "counts_private.h"
+#include "window_private.h"
+
+#include "tide/spanmetrics/state.h"
+
+/* How old a time may be at each stage. Each leaves the one before a margin for delays.
+ * A span that has ended earlier counts when it arrives. */
+#define TIDE__LATE_MS (5 * TIDE__MINUTE_MS)
+/* Older counts of a batch that an outage has delayed are added at this age. */
+#define TIDE__DELAYED_MS (7 * TIDE__MINUTE_MS)
+/* No older sample is written. */
+#define TIDE__WRITTEN_MS (9 * TIDE__MINUTE_MS)
+/* Older cells of the totals lose their times. */
+#define TIDE__FOLDED_MS (10 * TIDE__MINUTE_MS)
+
+/* What happens to a label set that gains nothing for so long: its series get no more samples; it
+ * gives way to another one if the tenant is at its limit; it is forgotten. */
+#define TIDE__IDLE_MS (30 * TIDE__MINUTE_MS)
+#define TIDE__EVICTED_MS (60 * TIDE__MINUTE_MS)
+#define TIDE__FORGOTTEN_MS (TIDE__MINUTE_MS * 60 * 24)
+
+/* No store has more shards. */
+#define TIDE__SOURCES_MAX 4096u
+
+struct tide_span_metrics {
+    struct tide_slice tenant;
+    pthread_mutex_t lock; /* Level 4 in docs/LOCKS.md. Guards the rest. */
+
+    /* In every shard. */
+    uint32_t interval_ms, label_sets_max; /* Of the last push of spans. */
+    struct window spans, calls;
+    struct counts pending; /* Since the last batch was sealed. */
+    struct tide_buf batch; /* Encoded counts that wait for their acknowledgement, or empty. */
+    /* The number of the last batch: the clock when it was sealed, or one more than the number
+     * before. So numbers rise even if an idle head was removed in between. */
+    int64_t sequence;
+
+    /* Only in the tenant's aggregating shard. */
+    uint32_t totals_interval_ms; /* Of the last batch. */
+    struct counts totals;
+    int64_t *added; /* For each shard, the number of its last batch in the totals. */
+    size_t added_count;
+};
+
+/* Returns a clock within the times that a state can have, with room for all ages and intervals. */
+static inline int64_t tide__clock_clamp(int64_t clock_ms)
+{
+    const int64_t min_ms = TIDE__FORGOTTEN_MS, max_ms = TIDE__TIME_MS_MAX / 2;
+
+    return clock_ms < min_ms ? min_ms : clock_ms > max_ms ? max_ms : clock_ms;
+}
+
+/* ---- commands.c ---- */
+
+/* These numbers are stored. */
+enum command_kind {
+    COMMAND_SEAL,       /* Makes the pending counts the next batch, unless one still waits. */
+    COMMAND_ADD,        /* Adds a batch to the totals, unless it has been added. */
+    COMMAND_ACKNOWLEDGE /* Drops the batch that has been added. */
+};
+
+struct command {
+    struct tide_slice tenant;
+    int64_t clock_ms;
+    enum command_kind kind;
+    int64_t sequence; /* Of the batch. Not for COMMAND_SEAL. */
+    /* Only for COMMAND_ADD: */
+    uint32_t source; /* The shard that has sealed the batch. */
+    uint32_t interval_ms, label_sets_max;
+    struct tide_slice batch;
+};
+
+void tide__command_write(const struct command *command, struct tide_buf *out);
+
+#endif

@@ -1,0 +1,283 @@
+#include "writer_private.h"
+
+#include "series_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/model/push.h"
+#include "tide/signal/push_group.h"
+
+#include <stdio.h>
+
+/* Pushes are sent when they have this many samples together, or so many bytes of labels. */
+#define SAMPLES_AT_ONCE 100000u
+#define LABEL_BYTES_AT_ONCE ((size_t)4 << 20)
+
+TIDE_COUNTER(rejected_samples, "tide_span_metrics_rejected_samples_total", "",
+             "Samples of span metrics that were rejected, such as by a limit on series.");
+
+/* A label set that has been written. */
+struct written {
+    struct tide_map_node node;     /* The key is its packed key. */
+    uint32_t refs[TIDE__SERIES];   /* TIDE_PUSH_NEW: the reference is not known. */
+    uint32_t shards[TIDE__SERIES]; /* Valid where the reference is known. */
+    int64_t due_ms;                /* Samples from this time on have to be written. */
+    int64_t exemplar_ms;           /* The time of the last exemplar that was sent. */
+    uint64_t round;                /* The last write that had it. */
+};
+
+/* The push for one shard. */
+struct open_push {
+    struct tide_push_builder builder;
+    struct tide_buf new_refs; /* uint32_t *: where the reference of each new series belongs. */
+};
+
+/* One write. All samples of a series are in one push, so no query sees half of a revision. */
+struct writing {
+    struct writer *writer;
+    const struct tide_span_generator_options *options;
+    int64_t now_ms;
+    struct open_push *pushes;
+    size_t sample_count, label_bytes; /* In all of the pushes, */
+    struct tide_buf label_sets;       /* which have these: struct written *. */
+    bool has_stale_refs;
+};
+
+void tide__writer_free(void *entry)
+{
+    struct writer *writer = entry;
+
+    tide_map_clear(&writer->written, tide_mem_free);
+    tide_buf_deinit(&writer->snapshot);
+    tide_mem_free(writer);
+}
+
+void tide__writer_take(struct writer *writer, struct tide_span_metrics *state, int64_t newest_ms)
+{
+    writer->interval_ms = state->totals_interval_ms;
+    writer->newest_ms = newest_ms;
+    TIDE_MAP_EACH (struct label_set, set, &state->totals.label_sets) {
+        struct written *written = tide_map_get(&writer->written, set->node.key);
+
+        if (written != NULL && set->changed_ms < written->due_ms)
+            written->due_ms = set->changed_ms;
+        set->changed_ms = INT64_MAX;
+        if (newest_ms - set->last_ms <= TIDE__IDLE_MS)
+            tide__label_set_write(set, &writer->snapshot);
+    }
+}
+
+/* ---- Sending ---- */
+
+static void refs_forget(struct written *written)
+{
+    for (size_t i = 0; i < TIDE__SERIES; i++)
+        written->refs[i] = TIDE_PUSH_NEW;
+}
+
+static void take_result(void *context, uint32_t shard, const struct tide_push_result *result)
+{
+    struct writing *w = context;
+    const struct tide_buf *list = &w->pushes[shard].new_refs;
+    uint32_t *const *places = (uint32_t *const *)(const void *)list->ptr;
+
+    for (size_t i = 0; i < result->new_ref_count && i < list->len / sizeof(*places); i++)
+        *places[i] =
+            (result->new_refs[i] & TIDE_PUSH_NEW) != 0 ? TIDE_PUSH_NEW : result->new_refs[i];
+    for (size_t i = 0; i < result->reject_count; i++) {
+        if (result->rejects[i].why == TIDE_ERR_NOT_FOUND)
+            w->has_stale_refs = true;
+        else
+            tide_metric_add(&rejected_samples, 1);
+    }
+}
+
+static enum tide_err send_pushes(struct writing *w)
+{
+    const struct tide_push_sink *sink = w->options->sink;
+    struct tide_push_group group;
+    enum tide_err err = TIDE_OK, failure;
+
+    tide_push_group_begin(&group, sink);
+    for (uint32_t shard = 0; err == TIDE_OK && shard < sink->shard_count; shard++) {
+        struct open_push *push = &w->pushes[shard];
+        struct tide_buf bytes = {0};
+
+        if (tide_push_builder_empty(&push->builder))
+            continue;
+        push->builder.raises = true;
+        err = tide_buf_ok(&push->new_refs);
+        if (err == TIDE_OK)
+            err = tide_push_encode(&push->builder, w->writer->node.key, w->now_ms, &bytes);
+        if (err == TIDE_OK)
+            tide_push_group_send(&group, shard, &bytes, take_result, w);
+        else
+            tide_buf_deinit(&bytes);
+    }
+    failure = tide_push_group_wait(&group);
+    return err != TIDE_OK ? err : failure;
+}
+
+/* Sends the open pushes, and notes which of their label sets are up to date. */
+static enum tide_err flush(struct writing *w)
+{
+    struct written *const *list = (struct written *const *)(const void *)w->label_sets.ptr;
+    const enum tide_err err = w->label_sets.failed ? TIDE_ERR_NO_MEMORY : send_pushes(w);
+
+    for (size_t i = 0; i < w->label_sets.len / sizeof(struct written *); i++) {
+        if (w->has_stale_refs)
+            refs_forget(list[i]);
+        if (err == TIDE_OK && !w->has_stale_refs)
+            list[i]->due_ms = w->writer->newest_ms + 1;
+        else
+            list[i]->exemplar_ms = 0;
+    }
+    for (uint32_t shard = 0; shard < w->options->sink->shard_count; shard++) {
+        tide_push_builder_reset(&w->pushes[shard].builder);
+        tide_buf_reset(&w->pushes[shard].new_refs);
+    }
+    tide_buf_reset(&w->label_sets);
+    w->sample_count = w->label_bytes = 0;
+    w->has_stale_refs = false;
+    return err;
+}
+
+/* ---- The samples of a label set ---- */
+
+/* Returns the reference of a series in its push, and adds its labels if the shard needs them. */
+static uint32_t series_ref(struct writing *w, struct written *written, const struct key *key,
+                           size_t series)
+{
+    struct tide_label room[TIDE__SERIES_LABELS_MAX];
+    struct tide_labels labels;
+    struct tide_hash128 identity;
+    struct open_push *push;
+    uint32_t *place = &written->refs[series];
+
+    if (*place != TIDE_PUSH_NEW)
+        return *place;
+    labels = tide__series_labels(key, series, room);
+    identity = tide_labels_identity(w->writer->node.key, labels, w->options->identity_seed);
+    written->shards[series] = tide_shard_of(identity, w->options->sink->shard_count);
+    push = &w->pushes[written->shards[series]];
+    tide_buf_add(&push->new_refs, &place, sizeof(place));
+    w->label_bytes += 200 + written->node.key.len; /* About, with the names. */
+    return TIDE_PUSH_NEW | tide_push_add_series(&push->builder, identity, labels);
+}
+
+static void exemplars_add(struct writing *w, struct written *written, enum key_type type,
+                          const uint32_t *refs, const struct exemplar *exemplar)
+{
+    char id[33];
+    const struct tide_label label = {TIDE_SLICE("trace_id"), {(const uint8_t *)id, sizeof(id) - 1}};
+    double value;
+
+    snprintf(id, sizeof(id), "%016llx%016llx", (unsigned long long)exemplar->trace_id.hi,
+             (unsigned long long)exemplar->trace_id.lo);
+    for (size_t i = 0; i < 2; i++) {
+        const size_t series = i * TIDE__HISTOGRAM_SERIES + exemplar->bucket;
+
+        if (tide__exemplar_value(type, i, exemplar, &value))
+            tide_push_add_exemplar(
+                &w->pushes[written->shards[series]].builder, refs[series],
+                &(struct tide_exemplar){{&label, 1}, exemplar->time_ms, tide_value_bits(value)});
+    }
+    written->exemplar_ms = exemplar->time_ms;
+}
+
+/* Returns the time of the first sample to write. A new series begins with a 0 before its first
+ * cell, so that rate() sees all that it has counted. */
+static int64_t first_time(const struct writing *w, const struct written *written,
+                          const struct cell *first)
+{
+    const int64_t interval_ms = w->writer->interval_ms;
+    int64_t from_ms = w->now_ms - TIDE__WRITTEN_MS;
+
+    from_ms = first->time_ms - interval_ms > from_ms ? first->time_ms - interval_ms : from_ms;
+    /* A revision that has moved the first cell also moves the 0. */
+    if (written->due_ms > first->time_ms && written->due_ms > from_ms)
+        from_ms = written->due_ms;
+    return tide__round_up(from_ms, interval_ms);
+}
+
+static void label_set_add(struct writing *w, struct written *written, struct encoded_label_set *set)
+{
+    struct sums sums = {.counts = {0}};
+    uint32_t refs[TIDE__SERIES];
+    double values[TIDE__SERIES];
+    struct key key;
+    struct cell cell;
+    bool has_cell = tide__cell_next(set, &cell);
+    int64_t time_ms = has_cell ? first_time(w, written, &cell) : INT64_MAX;
+
+    if (time_ms > w->writer->newest_ms || !tide__key_unpack(set->key, &key))
+        return;
+    for (size_t i = 0; i < TIDE__SERIES; i++)
+        refs[i] = series_ref(w, written, &key, i);
+    for (; time_ms <= w->writer->newest_ms; time_ms += w->writer->interval_ms) {
+        for (; has_cell && cell.time_ms <= time_ms; has_cell = tide__cell_next(set, &cell))
+            tide__sums_add(&sums, &cell);
+        tide__series_values(key.type, &sums, values);
+        for (size_t i = 0; i < TIDE__SERIES; i++)
+            tide_push_add_sample(&w->pushes[written->shards[i]].builder, refs[i], time_ms,
+                                 tide_value_bits(values[i]));
+        w->sample_count += TIDE__SERIES;
+    }
+    if (set->exemplar.time_ms != written->exemplar_ms)
+        exemplars_add(w, written, key.type, refs, &set->exemplar);
+    tide_buf_add(&w->label_sets, &written, sizeof(struct written *));
+}
+
+/* After a failure the rest is left for the next write, because each attempt may have to wait for a
+ * timeout. */
+static enum tide_err write_snapshot(struct writing *w)
+{
+    struct writer *writer = w->writer;
+    struct tide_reader r = tide_reader(tide_buf_view(&writer->snapshot));
+    struct encoded_label_set set;
+    enum tide_err err = TIDE_OK;
+
+    writer->round++;
+    while (err == TIDE_OK && tide__label_set_next(&r, &set)) {
+        struct written *written = tide_map_get(&writer->written, set.key);
+
+        if (written == NULL) {
+            written = tide_map_add(&writer->written, set.key, sizeof(*written));
+            if (written == NULL)
+                return TIDE_ERR_NO_MEMORY;
+            refs_forget(written);
+        }
+        written->round = writer->round;
+        label_set_add(w, written, &set);
+        if (w->sample_count >= SAMPLES_AT_ONCE || w->label_bytes >= LABEL_BYTES_AT_ONCE)
+            err = flush(w);
+    }
+    return err == TIDE_OK ? flush(w) : err;
+}
+
+enum tide_err tide__writer_write(struct writer *writer,
+                                 const struct tide_span_generator_options *options, int64_t now_ms)
+{
+    const uint32_t shard_count = options->sink->shard_count;
+    struct writing w = {.writer = writer,
+                        .options = options,
+                        .now_ms = now_ms,
+                        .pushes = tide_mem_array(shard_count, sizeof(*w.pushes))};
+    const enum tide_err err =
+        w.pushes == NULL || writer->snapshot.failed ? TIDE_ERR_NO_MEMORY : write_snapshot(&w);
+
+    TIDE_MAP_EACH (struct written, written, &writer->written) {
+        if (written->round == writer->round || err != TIDE_OK)
+            continue;
+        tide_map_remove(&writer->written, &written->node);
+        tide_mem_free(written);
+    }
+    for (uint32_t shard = 0; w.pushes != NULL && shard < shard_count; shard++) {
+        tide_push_builder_deinit(&w.pushes[shard].builder);
+        tide_buf_deinit(&w.pushes[shard].new_refs);
+    }
+    tide_mem_free(w.pushes);
+    tide_buf_deinit(&w.label_sets);
+    tide_buf_deinit(&writer->snapshot);
+    return err;
+}

@@ -1,0 +1,554 @@
+/* Runs shards and generators without threads or clocks, and compares the samples that they write
+ * with counts that are calculated from the spans. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "tide/base/map.h"
+#include "tide/base/mem.h"
+#include "tide/model/push.h"
+#include "tide/spanmetrics/generator.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+#define SHARDS 3u
+#define SEED 7u
+#define SECOND_MS INT64_C(1000)
+#define MINUTE_MS INT64_C(60000)
+#define HOUR_MS INT64_C(3600000)
+#define MS_NS INT64_C(1000000)
+#define INTERVAL_MS INT64_C(15000)
+#define BEGIN_MS INT64_C(1800000000000)
+#define STEPS 800 /* Of samples, from BEGIN_MS on. */
+#define SERIES_MAX 2000
+
+/* ---- A store that loses, repeats and delays pushes ---- */
+
+struct series {
+    struct tide_map_node node; /* The key is the printed labels. */
+    uint32_t ref;
+    bool has[STEPS];
+    double values[STEPS];
+    char exemplar[80]; /* The last one. */
+};
+
+struct delayed {
+    uint32_t shard;
+    struct tide_buf bytes;
+};
+
+static struct world {
+    int64_t now_ms;
+    struct tide_span_metrics_settings settings;
+    struct tide_span_metrics *states[SHARDS];
+    struct tide_push_sink sink;
+    struct tide_span_generator *generator;
+    struct tide_map series;
+    struct series *by_ref[SERIES_MAX];
+    uint32_t ref_base; /* Lower references are no longer known. */
+    uint64_t pushes;
+    int failure_percent;
+    struct delayed delayed[8];
+    uint64_t random;
+} world;
+
+static int64_t random_below(int64_t limit)
+{
+    world.random = world.random * 6364136223846793005u + 1442695040888963407u;
+    return (int64_t)(world.random >> 33) % limit;
+}
+
+static uint32_t series_add(struct tide_labels labels)
+{
+    struct tide_buf text = {0};
+    struct series *series;
+
+    tide_labels_print(labels, &text);
+    series = tide_map_get(&world.series, tide_buf_view(&text));
+    if (series == NULL) {
+        assert_true(world.series.count < SERIES_MAX);
+        series = tide_map_add(&world.series, tide_buf_view(&text), sizeof(*series));
+        series->ref = (uint32_t)world.series.count - 1;
+        world.by_ref[series->ref] = series;
+    }
+    tide_buf_deinit(&text);
+    return world.ref_base + series->ref;
+}
+
+static struct series *series_of(uint32_t ref, const uint32_t *new_refs)
+{
+    ref = (ref & TIDE_PUSH_NEW) != 0 ? new_refs[ref & ~TIDE_PUSH_NEW] : ref;
+    return ref < world.ref_base ? NULL : world.by_ref[ref - world.ref_base];
+}
+
+static void apply_samples(uint32_t shard, struct tide_slice bytes, struct tide_arena *arena,
+                          struct tide_push_result *result)
+{
+    static const struct tide_push_reject unknown = {0, TIDE_ERR_NOT_FOUND};
+    struct tide_push push;
+    uint32_t *new_refs;
+
+    assert_int_equal(tide_push_decode(bytes, arena, &push), TIDE_OK);
+    assert_true(push.raises);
+    result->new_refs = new_refs = tide_arena_new_array(arena, push.series_count, sizeof(*new_refs));
+    result->new_ref_count = push.series_count;
+    for (size_t i = 0; i < push.series_count; i++) {
+        const struct tide_labels labels = push.series[i].labels;
+
+        assert_true(tide_push_labels_are_valid(labels));
+        assert_int_equal(tide_shard_of(tide_labels_identity(push.tenant, labels, SEED), SHARDS),
+                         shard);
+        new_refs[i] = series_add(labels);
+    }
+    for (size_t i = 0; i < push.sample_count; i++) {
+        struct series *series = series_of(push.refs[i], new_refs);
+        const int64_t step = (push.times_ms[i] - BEGIN_MS) / INTERVAL_MS;
+
+        assert_true(push.times_ms[i] % INTERVAL_MS == 0 && step >= 0 && step < STEPS);
+        if (series == NULL) {
+            result->rejects = &unknown;
+            result->reject_count = 1;
+        } else if (!series->has[step] || series->values[step] < tide_value(push.bits[i])) {
+            series->has[step] = true;
+            series->values[step] = tide_value(push.bits[i]);
+        }
+    }
+    for (size_t i = 0; i < push.exemplar_count; i++) {
+        struct series *series = series_of(push.exemplars[i].ref, new_refs);
+        const struct tide_exemplar *e = &push.exemplars[i].exemplar;
+
+        if (series != NULL)
+            snprintf(series->exemplar, sizeof(series->exemplar), "%.*s %g %lld",
+                     TIDE_SLICE_ARGS(tide_labels_get(e->labels, TIDE_SLICE("trace_id"))),
+                     tide_value(e->bits), (long long)(e->ts_ms - BEGIN_MS));
+    }
+}
+
+static void apply(uint32_t shard, struct tide_buf *bytes, struct tide_arena *arena,
+                  struct tide_push_result *result)
+{
+    struct tide_push_summary summary;
+
+    if (!tide_span_command_is(tide_buf_view(bytes))) {
+        apply_samples(shard, tide_buf_view(bytes), arena, result);
+        return;
+    }
+    assert_int_equal(tide_span_command_set_clock(bytes, world.now_ms), TIDE_OK);
+    assert_int_equal(tide_span_command_check(tide_buf_view(bytes), &summary), TIDE_OK);
+    assert_int_equal(summary.clock_ms, world.now_ms);
+    assert_int_equal(tide_span_metrics_apply(world.states[shard], tide_buf_view(bytes)), TIDE_OK);
+}
+
+static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
+                 void *done_context)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_push_result result = {.err = TIDE_OK};
+    const bool fails = random_below(100) < world.failure_percent;
+    struct delayed mine = {shard, *bytes};
+
+    (void)context;
+    *bytes = (struct tide_buf){0};
+    world.pushes++;
+    if (!fails || random_below(2) == 0)
+        apply(shard, &mine.bytes, arena, &result);
+    if (fails) { /* It arrives much later, and another one arrives now. */
+        struct delayed *slot = &world.delayed[random_below(8)], other = *slot;
+
+        *slot = mine;
+        mine = other;
+        if (mine.bytes.len > 0)
+            apply(mine.shard, &mine.bytes, arena, &result);
+        result = (struct tide_push_result){.err = TIDE_ERR_UNAVAILABLE};
+    }
+    done(done_context, &result);
+    tide_buf_deinit(&mine.bytes);
+    tide_arena_free(arena);
+}
+
+static void each_state(void *context, tide_span_metrics_visit visit, void *visit_context)
+{
+    (void)context;
+    for (uint32_t shard = 0; shard < SHARDS; shard++)
+        visit(visit_context, shard, world.states[shard]);
+}
+
+static void generator_restart(void)
+{
+    tide_span_generator_free(world.generator);
+    world.generator = tide_span_generator_new(&(struct tide_span_generator_options){
+        .sink = &world.sink, .identity_seed = SEED, .each_state = each_state});
+}
+
+/* Replaces a state by one that is restored from its checkpoint. */
+static void shard_restart(uint32_t shard)
+{
+    struct tide_buf before = {0}, after = {0};
+
+    tide_span_metrics_write(world.states[shard], &before);
+    tide_span_metrics_free(world.states[shard]);
+    world.states[shard] = tide_span_metrics_new(TIDE_SLICE("t"));
+    assert_int_equal(tide_span_metrics_read(world.states[shard], tide_buf_view(&before)), TIDE_OK);
+    tide_span_metrics_write(world.states[shard], &after);
+    assert_true(tide_slice_eq(tide_buf_view(&before), tide_buf_view(&after)));
+    tide_buf_deinit(&before);
+    tide_buf_deinit(&after);
+}
+
+static int setup(void **state)
+{
+    (void)state;
+    world = (struct world){.now_ms = BEGIN_MS + 10 * MINUTE_MS,
+                           .settings = {INTERVAL_MS, 100, 10000},
+                           .sink = {.shard_count = SHARDS, .push = push}};
+    for (uint32_t shard = 0; shard < SHARDS; shard++)
+        world.states[shard] = tide_span_metrics_new(TIDE_SLICE("t"));
+    generator_restart();
+    return 0;
+}
+
+static int teardown(void **state)
+{
+    (void)state;
+    tide_span_generator_free(world.generator);
+    for (uint32_t shard = 0; shard < SHARDS; shard++)
+        tide_span_metrics_free(world.states[shard]);
+    for (size_t i = 0; i < 8; i++)
+        tide_buf_deinit(&world.delayed[i].bytes);
+    tide_map_clear(&world.series, tide_mem_free);
+    return 0;
+}
+
+static void run_for(int64_t length_ms)
+{
+    for (const int64_t end_ms = world.now_ms + length_ms; world.now_ms < end_ms;) {
+        enum tide_err err;
+
+        world.now_ms += SECOND_MS;
+        err = tide_span_generator_step(world.generator, world.now_ms);
+        assert_true(err == TIDE_OK || world.failure_percent > 0);
+    }
+}
+
+static const struct series *series_find(const char *text)
+{
+    return tide_map_get(&world.series, tide_slice_str(text));
+}
+
+/* Returns the sample of a series at a time, or -1. */
+static int64_t value_at(const char *text, int64_t time_ms)
+{
+    const struct series *series = series_find(text);
+    const int64_t step = (time_ms - BEGIN_MS) / INTERVAL_MS;
+
+    return series != NULL && series->has[step] ? (int64_t)series->values[step] : -1;
+}
+
+static int64_t value_now(const char *text)
+{
+    return value_at(text, world.now_ms - 12 * SECOND_MS);
+}
+
+/* ---- Spans ---- */
+
+struct span {
+    uint64_t trace, id, parent_id;
+    const char *service, *name;
+    enum tide_span_kind kind;
+    bool is_error;
+    int64_t end_ms, duration_ms;
+};
+
+static void send(struct span s)
+{
+    const struct tide_span_resource resource = {.service = tide_slice_str(s.service)};
+    const struct tide_span span = {.id = s.id,
+                                   .parent_id = s.parent_id,
+                                   .start_ns = (s.end_ms - s.duration_ms) * MS_NS,
+                                   .duration_ns = s.duration_ms * MS_NS,
+                                   .resource = &resource,
+                                   .name = tide_slice_str(s.name),
+                                   .kind = (uint8_t)s.kind,
+                                   .status = s.is_error ? TIDE_SPAN_STATUS_ERROR
+                                                        : TIDE_SPAN_STATUS_UNSET};
+    const struct tide_trace trace = {{0, s.trace}, &span, 1, false};
+    const struct tide_span_arrival arrival = {world.settings, world.now_ms, SEED};
+
+    assert_int_equal(tide_span_metrics_add(world.states[s.trace % SHARDS], &arrival, &trace),
+                     TIDE_OK);
+}
+
+static struct span internal(uint64_t trace, const char *name, int64_t end_ms)
+{
+    return (struct span){trace, 1, 0, "a", name, TIDE_SPAN_KIND_INTERNAL, false, end_ms, 30};
+}
+
+#define CALLS(name)                                                                                \
+    "traces_spanmetrics_calls_total{service=\"a\", span_kind=\"SPAN_KIND_INTERNAL\", "             \
+    "span_name=\"" name "\", status_code=\"STATUS_CODE_UNSET\"}"
+
+/* ---- The model ---- */
+
+#define TRACES 400
+#define SERVER "span_kind=\"SPAN_KIND_SERVER\", span_name=\"get\", status_code=\"STATUS_CODE_"
+#define EDGE "client=\"a\", server=\"b\"}"
+
+/* A client of the service a, and one or two servers of b, which arrive at their own times. */
+struct call {
+    struct span ends[3];
+    int64_t arrivals_ms[3];
+    size_t count;
+};
+
+static const char *const checked[] = {
+    "traces_spanmetrics_calls_total{service=\"b\", " SERVER "UNSET\"}",
+    "traces_span_metrics_calls_total{service_name=\"b\", " SERVER "ERROR\"}",
+    "traces_span_metrics_duration_milliseconds_sum{service_name=\"b\", " SERVER "UNSET\"}",
+    "traces_spanmetrics_latency_bucket{le=\"0.05\", service=\"b\", " SERVER "UNSET\"}",
+    "traces_service_graph_request_total{" EDGE,
+    "traces_service_graph_request_failed_total{" EDGE,
+    "traces_service_graph_request_server_seconds_count{" EDGE,
+    "traces_service_graph_request_client_seconds_bucket{client=\"a\", le=\"0.1\", server=\"b\"}"};
+
+/* Returns what a server adds to one of the checked series at a time. */
+static int64_t expected_of(size_t series, const struct call *call, size_t i, int64_t time_ms)
+{
+    const struct span *client = &call->ends[0], *server = &call->ends[i];
+    const int64_t gains[] = {!server->is_error,
+                             server->is_error,
+                             server->is_error ? 0 : server->duration_ms,
+                             !server->is_error && server->duration_ms <= 50,
+                             1,
+                             server->is_error || client->is_error,
+                             1,
+                             client->duration_ms <= 100};
+    int64_t arrival_ms = call->arrivals_ms[i];
+
+    if (series >= 4 && call->arrivals_ms[0] > arrival_ms)
+        arrival_ms = call->arrivals_ms[0];
+    return (arrival_ms - server->end_ms > 5 * MINUTE_MS ? arrival_ms : server->end_ms) <= time_ms
+               ? gains[series]
+               : 0;
+}
+
+static void calls_make(struct call *calls)
+{
+    for (size_t t = 0; t < TRACES; t++) {
+        const int64_t end_ms = world.now_ms + random_below(4 * MINUTE_MS);
+
+        calls[t].count = 2 + (random_below(4) == 0);
+        for (size_t i = 0; i < calls[t].count; i++) {
+            const int64_t delay_ms = random_below(random_below(8) == 0 ? 7 * MINUTE_MS : 20000);
+
+            calls[t].ends[i] =
+                (struct span){.trace = t + 1,
+                              .id = 10 + i,
+                              .parent_id = i == 0 ? 9 : 10,
+                              .service = i == 0 ? "a" : "b",
+                              .name = "get",
+                              .kind = i == 0 ? TIDE_SPAN_KIND_CLIENT : TIDE_SPAN_KIND_SERVER,
+                              .is_error = random_below(5) == 0,
+                              .end_ms = end_ms + (int64_t)i,
+                              .duration_ms = 25 * random_below(7)};
+            calls[t].arrivals_ms[i] = ((end_ms + 2 + delay_ms) / SECOND_MS + 1) * SECOND_MS;
+        }
+    }
+}
+
+/* Sends the spans that arrive now, and some of the earlier ones again. */
+static void calls_send(const struct call *calls)
+{
+    for (size_t t = 0; t < TRACES; t++)
+        for (size_t i = 0; i < calls[t].count; i++)
+            if (calls[t].arrivals_ms[i] == world.now_ms ||
+                (calls[t].arrivals_ms[i] < world.now_ms && random_below(300) == 0))
+                send(calls[t].ends[i]);
+}
+
+static void assert_counters_rise(void)
+{
+    TIDE_MAP_EACH (const struct series, series, &world.series) {
+        double last = 0;
+
+        for (int64_t step = 0; step <= (world.now_ms - BEGIN_MS) / INTERVAL_MS; step++) {
+            if (series->has[step] && series->values[step] < last)
+                fail_msg("%.*s falls at step %d", TIDE_SLICE_ARGS(series->node.key), (int)step);
+            last = series->has[step] ? series->values[step] : last;
+        }
+    }
+}
+
+static void calls_compare(const struct call *calls)
+{
+    for (size_t s = 0; s < sizeof(checked) / sizeof(checked[0]); s++) {
+        int64_t previous = -1;
+
+        for (int64_t ms = BEGIN_MS; ms < world.now_ms - INTERVAL_MS; ms += INTERVAL_MS) {
+            const int64_t value = value_at(checked[s], ms);
+            int64_t expected = 0;
+
+            for (size_t t = 0; t < TRACES; t++)
+                for (size_t i = 1; i < calls[t].count; i++)
+                    expected += expected_of(s, &calls[t], i, ms);
+            /* A series begins with 0, and then has every sample. */
+            if (previous < 0 ? expected != 0 || value > 0 : value != expected)
+                fail_msg("%s at %lld: %lld, expected %lld", checked[s], (long long)(ms - BEGIN_MS),
+                         (long long)value, (long long)expected);
+            previous = value;
+        }
+        assert_true(previous > 0);
+    }
+}
+
+static void test_spanmetrics__equal_the_model_with_retries_failures_and_restarts(void **state)
+{
+    static struct call calls[TRACES];
+
+    for (uint64_t seed = 1; seed <= 3; seed++) {
+        teardown(state);
+        setup(state);
+        world.random = seed;
+        world.failure_percent = 10;
+        calls_make(calls);
+        for (int second = 0; second < 12 * 60; second++) {
+            calls_send(calls);
+            if (random_below(40) == 0)
+                shard_restart((uint32_t)random_below(SHARDS));
+            if (random_below(200) == 0)
+                generator_restart();
+            if (random_below(200) == 0)
+                world.ref_base += SERIES_MAX;
+            run_for(SECOND_MS);
+            if (second % 15 == 0)
+                assert_counters_rise();
+        }
+        world.failure_percent = 0;
+        run_for(MINUTE_MS);
+        assert_counters_rise();
+        calls_compare(calls);
+    }
+}
+
+/* ---- Single cases ---- */
+
+static void test_spanmetrics__are_written_within_30_seconds_with_an_exemplar(void **state)
+{
+    const int64_t end_ms = world.now_ms + 1;
+    const struct series *bucket;
+
+    (void)state;
+    world.now_ms += 5 * SECOND_MS;
+    send(internal(0xabc, "x", end_ms));
+    run_for(22 * SECOND_MS);
+    assert_int_equal(world.series.count, 34);
+    assert_int_equal(value_at(CALLS("x"), end_ms - 1), 0);
+    assert_int_equal(value_at(CALLS("x"), end_ms - 1 + INTERVAL_MS), 1);
+    bucket =
+        series_find("traces_spanmetrics_latency_bucket{le=\"0.05\", service=\"a\", span_kind="
+                    "\"SPAN_KIND_INTERNAL\", span_name=\"x\", status_code=\"STATUS_CODE_UNSET\"}");
+    assert_string_equal(bucket->exemplar, "00000000000000000000000000000abc 0.03 600001");
+}
+
+static void test_spanmetrics__name_users_and_messaging_systems(void **state)
+{
+    (void)state;
+    send((struct span){1, 3, 2, "b", "", TIDE_SPAN_KIND_CONSUMER, false, world.now_ms, 1});
+    send((struct span){1, 2, 1, "a\xff", "", TIDE_SPAN_KIND_PRODUCER, false, world.now_ms, 1});
+    send((struct span){1, 1, 0, "a", "", TIDE_SPAN_KIND_SERVER, false, world.now_ms, 1});
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now("traces_service_graph_request_total{client=\"a?\", "
+                               "connection_type=\"messaging_system\", server=\"b\"}"),
+                     1);
+    assert_int_equal(value_now("traces_service_graph_request_total{client=\"user\", "
+                               "connection_type=\"virtual_node\", server=\"a\"}"),
+                     1);
+}
+
+static void test_spanmetrics__overflow_beyond_the_limit_until_others_are_idle(void **state)
+{
+    (void)state;
+    world.settings.label_sets_max = 2;
+    send(internal(1, "x", world.now_ms));
+    send(internal(2, "y", world.now_ms));
+    run_for(MINUTE_MS);
+    for (uint64_t trace = 3; trace < 4003; trace++) { /* More than a shard keeps apart. */
+        char name[24];
+
+        snprintf(name, sizeof(name), "n%d", (int)trace);
+        send(internal(trace, trace == 3 ? "x" : name, world.now_ms));
+    }
+    run_for(MINUTE_MS);
+    assert_int_equal(world.series.count, 3 * 34);
+    assert_int_equal(value_now(CALLS("x")), 2);
+    assert_int_equal(value_now("traces_spanmetrics_calls_total{otel_metric_overflow=\"true\"}"),
+                     3999);
+
+    run_for(31 * MINUTE_MS);
+    assert_int_equal(value_now(CALLS("x")), -1);
+    world.pushes = 0;
+    run_for(MINUTE_MS);
+    assert_int_equal(world.pushes, 0);
+    send(internal(5000, "x", world.now_ms));
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now(CALLS("x")), 3);
+
+    world.now_ms += 40 * MINUTE_MS;
+    send(internal(5001, "z", world.now_ms));
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now(CALLS("z")), 1);
+}
+
+static void test_spanmetrics__remember_the_latest_spans_in_bounded_memory(void **state)
+{
+    uint64_t bytes = 0;
+
+    (void)state;
+    world.settings.spans_remembered = 100;
+    for (uint64_t i = 1; i <= 5000; i++) {
+        struct span span = internal(SHARDS * i, "x", world.now_ms - HOUR_MS);
+
+        send(span);
+        if (i >= 100)
+            send(internal(SHARDS * (i - 99), "x", world.now_ms - HOUR_MS));
+        bytes = i == 500 ? tide_span_metrics_bytes(world.states[0]) : bytes;
+    }
+    assert_true(tide_span_metrics_bytes(world.states[0]) <= bytes);
+    send(internal(SHARDS, "x", world.now_ms - HOUR_MS)); /* It has been forgotten. */
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now(CALLS("x")), 5001);
+
+    for (uint32_t shard = 0; shard < SHARDS; shard++) {
+        tide_span_metrics_expire(world.states[shard], world.now_ms + 25 * HOUR_MS);
+        assert_true(tide_span_metrics_is_empty(world.states[shard]));
+    }
+}
+
+static void test_spanmetrics__keep_their_counts_through_a_long_outage(void **state)
+{
+    (void)state;
+    send(internal(1, "x", world.now_ms));
+    world.now_ms += HOUR_MS;
+    shard_restart(1);
+    run_for(MINUTE_MS);
+    assert_int_equal(value_at(CALLS("x"), world.now_ms - 8 * MINUTE_MS), 0);
+    assert_int_equal(value_now(CALLS("x")), 1);
+}
+
+#define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        TEST(test_spanmetrics__equal_the_model_with_retries_failures_and_restarts),
+        TEST(test_spanmetrics__are_written_within_30_seconds_with_an_exemplar),
+        TEST(test_spanmetrics__name_users_and_messaging_systems),
+        TEST(test_spanmetrics__overflow_beyond_the_limit_until_others_are_idle),
+        TEST(test_spanmetrics__remember_the_latest_spans_in_bounded_memory),
+        TEST(test_spanmetrics__keep_their_counts_through_a_long_outage)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
