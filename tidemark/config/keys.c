@@ -465,7 +465,7 @@ static const struct config_key keys[] = {
     {"span_metrics.remembered_spans", CONFIG_INTEGER, LIMIT(span_metrics_spans_remembered),
      "1500000", SHARED,
      .help = "How many of a tenant's latest spans the shards remember together, to count a "
-             "retried span once and to pair the ends of a call. Each takes up to 100 bytes.",
+             "retried span once and to pair the ends of a call. Each takes about 64 bytes.",
      .tenant = "span_metrics_remembered_spans", .min = 1000, .max = 100000000},
 
     /* ---- self_scrape, tracing ---- */
