@@ -491,6 +491,8 @@ static void init(struct tide_compactor *c, const struct tide_compactor_options *
     c->env.objects = options->objects;
     c->env.signals = options->signals;
     c->env.identity_seed = options->identity_seed;
+    c->env.oldest_exemplar = options->oldest_exemplar;
+    c->env.context = options->context;
     c->env.throttle.bytes_per_s = options->bytes_per_s;
     c->env.memory_bytes = memory_bytes < MERGE_MEMORY_BYTES ? memory_bytes : MERGE_MEMORY_BYTES;
 }

@@ -293,6 +293,8 @@ enum tide_err tide__job_run(struct tide__job_env *env, const struct tide__planne
     TIDE_ASSERT(run.ops != NULL); /* The planner skips unknown signals. */
     TIDE_ASSERT(job->count == 1 || (job->count > 1 && job->kind == TIDE_COMPACTION_MERGE));
     *out = (struct tide__job_result){.blocks = NULL};
+    if (env->oldest_exemplar != NULL)
+        run.compaction.oldest_exemplar_ms = env->oldest_exemplar(env->context, job->tenant);
     err = run.arena == NULL ? TIDE_ERR_NO_MEMORY : run_job(&run, diag);
     for (size_t i = 0; i < out->count; i++) {
         (void)unlink(out->blocks[i].path);

@@ -126,7 +126,9 @@ struct tide__job_env {
     struct tide_signals signals;
     uint64_t identity_seed;
     struct tide__throttle throttle;
-    uint64_t memory_bytes; /* For one merge. */
+    uint64_t memory_bytes;                                               /* For one merge. */
+    int64_t (*oldest_exemplar)(void *context, struct tide_slice tenant); /* May be NULL. */
+    void *context;
 };
 
 struct tide__job_result {

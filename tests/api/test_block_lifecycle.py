@@ -2,10 +2,12 @@
 restarted."""
 import glob
 import os
+import tempfile
 import time
 import unittest
 
 import aging
+from backups import run
 from tidemark import Tidemark, v1_series
 
 CONFIG = "shards: 2\nblocks: {downsample: %s}\n"
@@ -118,6 +120,80 @@ class Exemplars(unittest.TestCase):
         self.tide.kill()
         self.tide.start()
         self.assertEqual(self.traces("a + b"), [("a", ["a7000"])])
+
+
+class ExemplarsInBlocks(unittest.TestCase):
+    """The ring is restored with room for one exemplar in each shard, so that the answers come from blocks."""
+    SMALL_RING = "limits: {max_global_exemplars_per_user: 1}\n"
+    MINUTE = 60000
+
+    def start(self, config, **options):
+        tide = Tidemark(config=config, **options).start()
+        self.addCleanup(tide.close)
+        return tide
+
+    def post(self, tide, path):
+        reply = tide.request("POST", "/api/v1/admin/" + path)
+        self.assertEqual(reply.status, 204, reply)
+
+    def write(self, tide, minutes):
+        """Writes a sample each minute. Two of three series have an exemplar with each."""
+        times = [self.begin + minute * self.MINUTE for minute in minutes]
+        body = b"".join(v1_series({"__name__": "m", "i": str(i)}, [(at, 1.0) for at in times],
+                                  [({"trace_id": "%016x%016x" % (i, at)}, float(i), at) for at in times if i % 3]) for i in range(450))
+        self.assertEqual(tide.write(body).status, 204)
+        self.post(tide, "compact?wait=true")
+
+    def displace(self, tide):
+        body = b"".join(v1_series({"__name__": "other", "i": str(i)}, [], [({}, 0.0, self.begin)]) for i in range(100))
+        self.assertEqual(tide.write(body).status, 204)
+
+    def restart(self, tide, config):
+        with open(tide.config_path, "w") as file:
+            file.write(config)
+        self.assertEqual(tide.stop(), 0)
+        tide.start()
+        self.displace(tide)
+
+    def found(self, tide, query="m", **span):
+        """Returns the series and minute of each exemplar."""
+        result = set()
+        for series in tide.get("/api/v1/query_exemplars", query=query, **span).json()["data"]:
+            for exemplar in series["exemplars"]:
+                i, at = int(series["seriesLabels"]["i"]), round(exemplar["timestamp"] * 1000)
+                self.assertEqual((exemplar["labels"], exemplar["value"]), ({"trace_id": "%016x%016x" % (i, at)}, str(i)))
+                result.add((i, (at - self.begin) // self.MINUTE))
+        return result
+
+    def test_they_are_thinned_merged_deleted_restored_and_expire(self):
+        day = 24 * 60 * self.MINUTE
+        self.begin = (int(time.time() * 1000) // day - 7) * day
+        seconds = lambda minute: (self.begin + minute * self.MINUTE) / 1000
+        tide = self.start("shards: 2\n")
+        self.write(tide, range(0, 12))
+        self.write(tide, range(12, 24))
+        self.restart(tide, "shards: 2\n" + self.SMALL_RING)
+        expected = {(i, minute) for i in range(450) if i % 3 for minute in range(0, 24, 5)}
+        self.assertEqual(self.found(tide), expected)
+        self.assertEqual(self.found(tide, 'm{i="7"}', start=seconds(5), end=seconds(14)), {(7, 5), (7, 10)})
+
+        self.post(tide, 'tsdb/delete_series?match[]=m{i=~"1.*"}&start=%d&end=%d' % (seconds(4), seconds(10)))
+        expected = {(i, minute) for i, minute in expected if not (str(i)[0] == "1" and 4 <= minute <= 10)}
+        self.assertEqual(self.found(tide), expected)
+        with tempfile.TemporaryDirectory() as place:
+            run("backup", tide, place)
+            other = self.start("shards: 3\n" + self.SMALL_RING)
+            run("restore", other, place)
+        self.assertEqual(self.found(other), expected)
+        self.post(tide, "tsdb/clean_tombstones")
+        self.assertEqual(self.found(tide), expected)
+
+        self.restart(tide, "shards: 2\ntraces: {retention: 3d}\n" + self.SMALL_RING)
+        self.assertEqual(self.found(tide), set())
+        self.assertEqual(tide.write(b"".join(v1_series({"__name__": "n", "i": str(i)}, [(self.begin, 1.0)]) for i in range(100))).status, 204)
+        self.post(tide, "compact?wait=true")
+        self.restart(tide, "shards: 2\n" + self.SMALL_RING)
+        self.assertEqual(self.found(tide), set())
 
 
 if __name__ == "__main__":

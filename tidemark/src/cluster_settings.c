@@ -2,6 +2,7 @@
 
 #include "process.h"
 #include "standalone_object_store.h"
+#include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -409,6 +410,14 @@ struct tide_write_window cluster_settings_write_window(void *context, struct tid
     window.ahead_ms_max = now->ahead_max_ms;
     pthread_mutex_unlock(&cluster_settings->lock);
     return window;
+}
+
+int64_t cluster_settings_oldest_exemplar(void *context, struct tide_slice tenant)
+{
+    const int64_t age_ms =
+        cluster_settings_write_window(context, tenant, TIDE_SIGNAL_TRACES).age_ms_max;
+
+    return age_ms == 0 ? INT64_MIN : tide_clock_wall_ms() - age_ms;
 }
 
 bool cluster_settings_downsamples(void *context)

@@ -45,6 +45,7 @@ struct tide_limits *cluster_settings_limits(const struct cluster_settings *clust
 uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant,
                                            enum tide_signal_id signal);
 bool cluster_settings_downsamples(void *context);
+int64_t cluster_settings_oldest_exemplar(void *context, struct tide_slice tenant);
 /* Implements tide_distributor_options.window. */
 struct tide_write_window cluster_settings_write_window(void *context, struct tide_slice tenant,
                                                        enum tide_signal_id signal);

@@ -64,6 +64,7 @@ struct tide_compactor_options process_compactor_options(const struct config *con
                                                config->memory_bytes_max / MERGE_MEMORY_PART,
                                            .downsamples = cluster_settings_downsamples,
                                            .tenant_bytes_max = cluster_settings_tenant_bytes_max,
+                                           .oldest_exemplar = cluster_settings_oldest_exemplar,
                                            .context = cluster_settings};
 }
 
@@ -74,7 +75,9 @@ struct tide_storage_options process_source_options(const struct config *config,
     const uint64_t share = config->in_cluster && (config->roles & both) == both ? 2 : 1;
 
     return (struct tide_storage_options){.objects = cluster_settings_objects(cluster_settings),
-                                         .cache_bytes_max = config->blocks_cache_bytes_max / share};
+                                         .cache_bytes_max = config->blocks_cache_bytes_max / share,
+                                         .oldest_exemplar = cluster_settings_oldest_exemplar,
+                                         .context = cluster_settings};
 }
 
 static enum tide_err open_standalone(struct process *process, struct tide_diag *diag)
@@ -345,7 +348,9 @@ static enum tide_err make_backup(struct process *process)
         .kv = &process->kv,
         .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),
         .rule_states = TIDE_SLICE(TIDE_RULER_STATE_KEYS),
-        .source = process->source,
+        /* Only the heads: the exemplars of blocks are copied with them. */
+        .source = process->member == NULL ? tide_ingest_source(process->ingester)
+                                          : member_source(process->member),
         .sink = process->sink};
 
     return tide_backup_api_new(&options, &process->backup);

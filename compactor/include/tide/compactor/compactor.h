@@ -45,6 +45,9 @@ struct tide_compactor_options {
      * any thread. */
     uint64_t (*tenant_bytes_max)(void *context, struct tide_slice tenant,
                                  enum tide_signal_id signal);
+    /* Returns the time before which a tenant's exemplars have expired. NULL means that none do.
+     * Threads: called from any thread. */
+    int64_t (*oldest_exemplar)(void *context, struct tide_slice tenant);
     void *context; /* Passed to the functions above. */
 };
 

@@ -23,6 +23,8 @@ void tide__header_write(const struct tide_block_info *info, const struct tide__r
     tide_buf_bytes(out, roots->samples);
     tide_buf_bytes(out, roots->columns);
     tide_buf_bytes(out, roots->index);
+    if (roots->exemplars.len > 0)
+        tide_buf_bytes(out, roots->exemplars);
 }
 
 enum tide_err tide__header_read(struct tide_slice in, struct tide_block_info *info,
@@ -49,6 +51,9 @@ enum tide_err tide__header_read(struct tide_slice in, struct tide_block_info *in
     roots->samples = tide_get_bytes(&r);
     roots->columns = tide_get_bytes(&r);
     roots->index = tide_get_bytes(&r);
+    roots->exemplars = r.rest;
+    if (r.rest.len > 0 && (roots->exemplars = tide_get_bytes(&r)).len == 0)
+        return TIDE_ERR_CORRUPT;
     return info->slice_ms < 1 || info->min_ms > info->max_ms || info->series > UINT32_MAX
                ? TIDE_ERR_CORRUPT
                : tide_get_end(&r);
@@ -65,6 +70,8 @@ static enum tide_err header_open(struct tide_blockfile *file, struct tide_slice 
         err = tide__table_parse(roots.samples, &block->samples);
     if (err == TIDE_OK)
         err = tide__table_parse(roots.columns, &block->columns);
+    if (err == TIDE_OK && roots.exemplars.len > 0)
+        err = tide__table_parse(roots.exemplars, &block->exemplars);
     if (err == TIDE_ERR_CORRUPT)
         tide_diag_set(diag, "block: the header is inconsistent");
     if (err != TIDE_OK)
@@ -73,6 +80,8 @@ static enum tide_err header_open(struct tide_blockfile *file, struct tide_slice 
     block->info.tail_hash = file->entry.tail_hash;
     file->entry = tide_block_entry_of(&block->info, NULL);
     file->memory_bytes += block->samples->base.memory_bytes + block->columns->base.memory_bytes;
+    if (block->exemplars != NULL)
+        file->memory_bytes += block->exemplars->base.memory_bytes;
     return tide_block_index_open(&file->index, roots.index, block->info.series, diag);
 }
 
@@ -82,6 +91,7 @@ static void header_close(struct tide_blockfile *file)
 
     tide_mem_free(block->samples);
     tide_mem_free(block->columns);
+    tide_mem_free(block->exemplars);
 }
 
 const struct tide_block_format tide_metrics_block_format = {

@@ -1,4 +1,5 @@
-/* Checks a whole block: first the checksum of every page, then the samples. */
+/* Checks a whole block: first the checksum of every page, then the samples and exemplars. */
+#include "exemplars_private.h"
 #include "samples_private.h"
 
 #include "tide/base/mem.h"
@@ -138,5 +139,7 @@ enum tide_err tide_block_verify(struct tide_block *block, struct tide_diag *diag
     if (err == TIDE_OK)
         err = tide_block_index_verify(&block->file,
                                       tide_level_resolution_ms(block->info.level) == 0, diag);
-    return err == TIDE_OK ? samples_verify(block, diag) : err;
+    if (err == TIDE_OK)
+        err = samples_verify(block, diag);
+    return err == TIDE_OK ? tide__exemplars_verify(block, diag) : err;
 }

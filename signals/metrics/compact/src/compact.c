@@ -66,20 +66,28 @@ static struct tide_block_merge_options merge_options(const struct compaction *c,
 
 /* ---- Deleted samples ---- */
 
+/* Returns the options for a merge of the series and the time range of a tombstone. */
+static struct tide_block_merge_options tombstone_options(const struct compaction *c,
+                                                         const struct tide_tombstone *t)
+{
+    struct tide_block_merge_options options = merge_options(c, t->min_ms, t->max_ms);
+
+    options.select.matchers = t->matchers;
+    options.select.matcher_count = t->matcher_count;
+    return options;
+}
+
 /* Sets *out if the sources have a sample in the series and the time range of a tombstone. */
 static enum tide_err any_sample(const struct compaction *c, const struct tide_tombstone *t,
                                 bool *out, struct tide_diag *diag)
 {
-    struct tide_block_merge_options options = merge_options(c, t->min_ms, t->max_ms);
+    const struct tide_block_merge_options options = tombstone_options(c, t);
     struct tide_block_merge *merge = NULL;
     struct tide_series_samples samples;
     struct tide_labels labels;
     uint32_t key;
-    enum tide_err err;
+    enum tide_err err = tide_block_merge_new(&options, &merge, diag);
 
-    options.select.matchers = t->matchers;
-    options.select.matcher_count = t->matcher_count;
-    err = tide_block_merge_new(&options, &merge, diag);
     while (err == TIDE_OK && !*out &&
            (err = tide_block_merge_next(merge, &labels, &key, diag)) == TIDE_OK) {
         err = tide_block_merge_read(merge, &samples, diag);
@@ -90,14 +98,34 @@ static enum tide_err any_sample(const struct compaction *c, const struct tide_to
     return err == TIDE_END ? TIDE_OK : err;
 }
 
-/* Searches the only source block for samples to erase. A tombstone has matchers, and most shards
+static bool note_found(void *found, struct tide_labels series, const struct tide_exemplar *exemplar)
+{
+    (void)series;
+    (void)exemplar;
+    *(bool *)found = true;
+    return false;
+}
+
+/* Does the same for exemplars. */
+static enum tide_err any_exemplar(const struct compaction *c, const struct tide_tombstone *t,
+                                  bool *out, struct tide_diag *diag)
+{
+    const struct tide_block_merge_options options = tombstone_options(c, t);
+
+    return tide_block_merge_each_exemplar(&options, note_found, out, diag);
+}
+
+/* Searches the only source block for data to erase. A tombstone has matchers, and most shards
  * have no series that match them. */
 static enum tide_err find_deleted(const struct compaction *c, bool *out, struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; err == TIDE_OK && !*out && i < c->input.tombstone_count; i++)
+    for (size_t i = 0; err == TIDE_OK && !*out && i < c->input.tombstone_count; i++) {
         err = any_sample(c, &c->input.tombstones[i], out, diag);
+        if (err == TIDE_OK && !*out)
+            err = any_exemplar(c, &c->input.tombstones[i], out, diag);
+    }
     return err;
 }
 
@@ -258,9 +286,10 @@ static void options_init(const struct compaction *c, size_t i,
         options->level--;
 }
 
-/* Adds all series of a merge to a block. */
+/* Adds all series of a merge to a block, with their exemplars unless it downsamples them. */
 static enum tide_err series_copy(const struct tide_block_merge_options *options,
-                                 struct tide_block_builder *builder, struct tide_diag *diag)
+                                 int64_t oldest_exemplar_ms, struct tide_block_builder *builder,
+                                 struct tide_diag *diag)
 {
     struct tide_block_merge *merge = NULL;
     struct tide_series_samples samples;
@@ -274,6 +303,8 @@ static enum tide_err series_copy(const struct tide_block_merge_options *options,
         while (err == TIDE_OK && (err = tide_block_merge_read(merge, &samples, diag)) == TIDE_OK)
             err = tide_block_merge_add(merge, &samples, builder, diag);
         err = err == TIDE_END ? TIDE_OK : err;
+        if (err == TIDE_OK && options->resolution_ms == 0)
+            err = tide_block_merge_add_exemplars(merge, oldest_exemplar_ms, builder, diag);
     }
     tide_block_merge_free(merge);
     return err == TIDE_END ? TIDE_OK : err;
@@ -282,6 +313,7 @@ static enum tide_err series_copy(const struct tide_block_merge_options *options,
 /* Writes part i in one pass over the sources, unless it would be empty. */
 static enum tide_err write_part(struct compaction *c, size_t i, struct tide_diag *diag)
 {
+    const int64_t oldest_ms = c->job->oldest_exemplar_ms;
     struct tide_block_merge_options merging = merge_options(c, INT64_MIN, INT64_MAX);
     struct tide_block_builder_options options;
     struct tide_block_builder *builder;
@@ -302,7 +334,7 @@ static enum tide_err write_part(struct compaction *c, size_t i, struct tide_diag
     err = tide_block_builder_new(&options, path, &builder, diag);
     if (err != TIDE_OK)
         return err;
-    err = series_copy(&merging, builder, diag);
+    err = series_copy(&merging, oldest_ms > 0 ? oldest_ms : INT64_MIN, builder, diag);
     if (err != TIDE_OK) {
         tide_block_builder_abort(builder);
         return err;

@@ -63,9 +63,10 @@ static enum tide_err series_copy(struct resharding *r, struct tide_block_merge *
     const uint32_t shard = tide_shard_of(identity, r->job->sharding.shard_count);
     struct part *part = &r->parts[shard % PARTS_MAX];
     struct tide_series_samples samples;
+    bool begun = false;
     enum tide_err err;
 
-    for (bool begun = false; (err = tide_block_merge_read(merge, &samples, diag)) == TIDE_OK;
+    for (; (err = tide_block_merge_read(merge, &samples, diag)) == TIDE_OK;
          begun = part->builder != NULL) {
         if (part->builder == NULL)
             err = part_begin(r, shard, diag);
@@ -77,11 +78,16 @@ static enum tide_err series_copy(struct resharding *r, struct tide_block_merge *
         if (err == TIDE_OK)
             err = tide_block_merge_add(merge, &samples, part->builder, diag);
         if (err == TIDE_OK &&
-            tide_block_builder_sample_bytes(part->builder) + part->index_bytes_max >= PART_BYTES)
-            err = part_finish(r, part, diag);
+            tide_block_builder_sample_bytes(part->builder) + part->index_bytes_max >= PART_BYTES) {
+            err = tide_block_merge_add_exemplars(merge, INT64_MIN, part->builder, diag);
+            if (err == TIDE_OK)
+                err = part_finish(r, part, diag);
+        }
         if (err != TIDE_OK)
             return err;
     }
+    if (err == TIDE_END && begun)
+        err = tide_block_merge_add_exemplars(merge, INT64_MIN, part->builder, diag);
     return err == TIDE_END ? TIDE_OK : err;
 }
 

@@ -1,6 +1,8 @@
 /* Writes the samples of a head before a cut into a block, or into several if they lie far apart. */
 #include "ingest_private.h"
 
+#include "tide/base/format.h"
+#include "tide/base/search.h"
 #include "tide/block/block.h"
 #include "tide/block/name.h"
 
@@ -17,7 +19,23 @@
 struct writer {
     const struct tide_flush *flush;
     struct tide_diag *diag;
+    struct tide_series_exemplars *exemplars; /* Those before the cut, sorted by labels. */
+    size_t exemplar_series;
 };
+
+/* Implements tide_block_set_options.exemplars. */
+static size_t exemplars_of(const void *context, struct tide_labels series,
+                           const struct tide_exemplar **out)
+{
+    const struct writer *w = context;
+    size_t at = 0, high = w->exemplar_series;
+
+    TIDE_SEARCH(at, high, mid, tide_labels_cmp(w->exemplars[mid].series, series) < 0);
+    if (at == w->exemplar_series || !tide_labels_eq(w->exemplars[at].series, series))
+        return 0;
+    *out = w->exemplars[at].exemplars;
+    return w->exemplars[at].count;
+}
 
 /* Returns the length of the slices of a block: that of the partitions of the head, or longer where
  * samples are far apart. Readers look at each slice in their range, so there should be only a few
@@ -86,13 +104,15 @@ static enum tide_err write_block(struct writer *w, const struct tenant *tenant,
                                  int64_t max_ms, struct tide_block_info *info)
 {
 
-    const struct tide_block_set_options set_options = {.tenant = tenant->name,
-                                                       .in_memory = true,
-                                                       .identity_seed =
-                                                           tenant->ingest->identity_seed,
-                                                       .min_ms = min_ms,
-                                                       .max_ms = max_ms,
-                                                       .stop = w->flush->stop};
+    const struct tide_block_set_options set_options = {
+        .tenant = tenant->name,
+        .in_memory = true,
+        .identity_seed = tenant->ingest->identity_seed,
+        .min_ms = min_ms,
+        .max_ms = max_ms,
+        .stop = w->flush->stop,
+        .exemplars = w->exemplar_series > 0 ? exemplars_of : NULL,
+        .context = w};
     const struct tide_block_builder_options options = {
         .tenant = tenant->name, .shard = w->flush->shard, .slice_ms = slice_ms};
     struct tide_block_builder *builder;
@@ -158,10 +178,8 @@ static enum tide_err make_several(struct writer *w, const struct tenant *tenant,
     return err == TIDE_OK ? make_block(w, tenant, set, slice_ms, min_ms, cut_ms - 1) : err;
 }
 
-enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tide_diag *diag)
+static enum tide_err make_blocks(struct writer *w, const struct tenant *tenant)
 {
-    const struct tenant *tenant = head;
-    struct writer writer = {flush, diag}, *w = &writer;
     const int64_t cut_ms = w->flush->cut_ms;
     const struct tide_select select = {
         .tenant = tenant->name, .mint_ms = INT64_MIN, .maxt_ms = cut_ms - 1, .any_order = true};
@@ -173,9 +191,9 @@ enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tid
         return err;
     census_take(tenant->head, set, &census);
     if (census.all.samples >= CUT_SAMPLES) {
-        pthread_mutex_lock(flush->large);
+        pthread_mutex_lock(w->flush->large);
         err = make_several(w, tenant, set, &census);
-        pthread_mutex_unlock(flush->large);
+        pthread_mutex_unlock(w->flush->large);
     } else if (census.all.samples > 0) {
         err = make_block(w, tenant, set, slice_choose(&census.all, set->count), INT64_MIN,
                          cut_ms - 1);
@@ -183,5 +201,27 @@ enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tid
     set->ops->free(set);
     if (err == TIDE_OK && census.all.samples > 0)
         tide_head_verify(tenant->head); /* Before the blocks are published. */
+    return err;
+}
+
+/* Exemplars are copied into the blocks, and stay in their ring. */
+enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tide_diag *diag)
+{
+    struct tenant *tenant = head;
+    struct tide_exemplars *ring = atomic_load(&tenant->exemplars);
+    struct writer writer = {.flush = flush, .diag = diag};
+    struct tide_arena *arena = NULL;
+    enum tide_err err = TIDE_OK;
+
+    if (ring != NULL && tide_format() >= TIDE_FORMAT_TRACES) {
+        arena = tide_arena_new(0);
+        err = arena == NULL
+                  ? TIDE_ERR_NO_MEMORY
+                  : tide_exemplars_collect(ring, NULL, 0, INT64_MIN, flush->cut_ms - 1, NULL, arena,
+                                           &writer.exemplars, &writer.exemplar_series);
+    }
+    if (err == TIDE_OK)
+        err = make_blocks(&writer, tenant);
+    tide_arena_free(arena);
     return err;
 }

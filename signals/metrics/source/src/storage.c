@@ -18,7 +18,9 @@ static enum tide_err storage_request(void *context, const struct tide_source_req
         return tide__storage_stats(storage, request, limits, sink, diag);
     case TIDE_REQUEST_PAIRS:
         return tide__storage_pairs(storage, request, limits, sink, diag);
-    default: /* Only heads have exemplars and metadata. */
+    case TIDE_REQUEST_EXEMPLARS:
+        return tide__storage_exemplars(storage, request, limits, sink, diag);
+    default: /* Only heads have metadata. */
         return storage->recent->request(storage->recent->context, request, limits, sink, diag);
     }
 }
@@ -48,6 +50,8 @@ enum tide_err tide_storage_new(const struct tide_storage_options *options,
     storage->objects = options->objects;
     storage->cache_bytes_max = options->cache_bytes_max;
     storage->identity_seed = options->identity_seed;
+    storage->oldest_exemplar = options->oldest_exemplar;
+    storage->context = options->context;
     err = tide_open_blocks_new(&tide_metrics_block_format, options->objects,
                                options->cache_bytes_max, &storage->blocks);
     if (err != TIDE_OK) {

@@ -48,13 +48,13 @@ static inline uint32_t tide__input_shard(const struct tide_block_entry *entry)
     return entry->shard | (tide_level_resolution_ms(entry->level) > 0 ? entry->level : 0);
 }
 
-/* ---- select.c, label_values.c, cardinality.c ---- */
+/* ---- select.c, label_values.c, cardinality.c, exemplars.c ---- */
 
 /* Implements tide_source.select; context is the storage. */
 enum tide_err tide__storage_select(void *context, const struct tide_select *select,
                                    struct tide_query_limits *limits, struct tide_series_set **out,
                                    struct tide_diag *diag);
-/* Serve TIDE_REQUEST_LABELS, TIDE_REQUEST_STATS and TIDE_REQUEST_PAIRS. */
+/* Serve TIDE_REQUEST_LABELS, TIDE_REQUEST_STATS, TIDE_REQUEST_PAIRS and TIDE_REQUEST_EXEMPLARS. */
 TIDE_CHECK_RESULT enum tide_err tide__storage_labels(struct tide_storage *storage,
                                                      const struct tide_source_request *request,
                                                      struct tide_query_limits *limits,
@@ -70,6 +70,11 @@ TIDE_CHECK_RESULT enum tide_err tide__storage_pairs(struct tide_storage *storage
                                                     struct tide_query_limits *limits,
                                                     struct tide_response_sink sink,
                                                     struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__storage_exemplars(struct tide_storage *storage,
+                                                        const struct tide_source_request *request,
+                                                        struct tide_query_limits *limits,
+                                                        struct tide_response_sink sink,
+                                                        struct tide_diag *diag);
 
 /* ---- The source ---- */
 
@@ -79,6 +84,8 @@ struct tide_storage {
     struct tide_objects *objects;
     uint64_t identity_seed;
     uint64_t cache_bytes_max;
+    int64_t (*oldest_exemplar)(void *context, struct tide_slice tenant);
+    void *context;
 };
 
 /* ---- Opening the blocks of a call ---- */

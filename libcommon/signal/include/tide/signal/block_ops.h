@@ -60,6 +60,7 @@ struct tide_compaction {
     uint64_t identity_seed;           /* The identity seed of the store. */
     uint64_t memory_bytes;            /* Approximate memory limit. */
     struct tide_query_limits *limits; /* Cancels the compaction. */
+    int64_t oldest_exemplar_ms;       /* If it is above 0, older exemplars are dropped. */
 };
 
 /* How a store routes data to its shards. */

@@ -1,5 +1,6 @@
 #include "tide/block/cursor.h"
 
+#include "exemplars_private.h"
 #include "series_set_private.h"
 #include "write/builder_private.h"
 
@@ -15,6 +16,7 @@ struct tide_block_cursor {
     size_t next; /* Position in the set. */
     struct tide__label_reader labels;
     struct tide_batch batch;
+    struct tide__exemplars_reader exemplars;
 };
 
 enum tide_err tide_block_cursor_new(struct tide_block *block, const struct tide_select *select,
@@ -41,6 +43,7 @@ enum tide_err tide_block_cursor_new(struct tide_block *block, const struct tide_
     cursor->hashes = select->hashes;
     cursor->times = tide__time_filter_of(&block->info, select);
     cursor->batch = (struct tide_batch){.arena = arena, .keeps = true};
+    cursor->exemplars.table = (struct tide__table_cursor){.block = block, .root = block->exemplars};
     tide__label_reader_init(&cursor->labels, cursor->set, NULL);
     *out = cursor;
     return TIDE_OK;
@@ -50,6 +53,7 @@ void tide_block_cursor_free(struct tide_block_cursor *cursor)
 {
     if (cursor == NULL)
         return;
+    tide__exemplars_reader_deinit(&cursor->exemplars);
     tide_batch_end(&cursor->batch);
     tide_arena_free(cursor->batch.arena);
     tide_block_labels_deinit(&cursor->labels.base);
@@ -95,6 +99,16 @@ enum tide_err tide_block_cursor_read(struct tide_block_cursor *cursor, int64_t m
     if (err == TIDE_OK)
         *out = cursor->batch.series[0];
     return err;
+}
+
+enum tide_err tide_block_cursor_exemplars(struct tide_block_cursor *cursor, int64_t min_ms,
+                                          int64_t max_ms, struct tide_arena *arena,
+                                          struct tide_buf *out, struct tide_diag *diag)
+{
+    uint32_t series;
+
+    tide__set_numbers(cursor->set, cursor->next - 1, 1, &series);
+    return tide__exemplars_read(&cursor->exemplars, series, min_ms, max_ms, arena, out, diag);
 }
 
 enum tide_err tide_block_builder_add_merged(struct tide_block_builder *builder,

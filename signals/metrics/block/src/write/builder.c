@@ -1,6 +1,8 @@
 /* Writes a block: passes series to the index and samples to their pages. */
 #include "builder_private.h"
 
+#include "exemplars_private.h"
+
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/index_writer.h"
@@ -15,8 +17,10 @@ struct tide_block_builder {
     struct tide_buf metric; /* The metric name of the last series with samples. */
     uint32_t key;
     struct tide_labels labels;
-    bool begun;      /* There is a current series, */
-    bool is_indexed; /* and it has had samples. */
+    bool begun;                /* There is a current series, */
+    bool is_indexed;           /* and it has had samples, */
+    int64_t first_ms, last_ms; /* of these times. */
+    struct tide__exemplars_writer exemplars;
     struct tide_block_info info;
 };
 
@@ -27,6 +31,7 @@ void tide_block_builder_abort(struct tide_block_builder *b)
     if (b == NULL)
         return;
     tide__samples_writer_free(b->samples);
+    tide__exemplars_writer_deinit(&b->exemplars);
     tide_page_writer_free(b->writer);
     tide_block_index_writer_free(b->index);
     tide_buf_deinit(&b->copy);
@@ -172,8 +177,10 @@ enum tide_err tide__builder_add(struct tide_block_builder *b, const struct tide_
         if (err != TIDE_OK)
             return err;
         b->is_indexed = true;
+        b->first_ms = s->times_ms[0];
         b->info.series++;
     }
+    b->last_ms = s->times_ms[s->count - 1];
     err =
         tide__samples_add(b->samples, (uint32_t)b->info.series - 1, s, sources, source_count, diag);
     if (err == TIDE_OK)
@@ -185,6 +192,16 @@ enum tide_err tide_block_builder_add(struct tide_block_builder *b,
                                      const struct tide_series_samples *s, struct tide_diag *diag)
 {
     return tide__builder_add(b, s, NULL, 0, diag);
+}
+
+enum tide_err tide_block_builder_add_exemplars(struct tide_block_builder *b,
+                                               const struct tide_exemplar *list, size_t count,
+                                               struct tide_diag *diag)
+{
+    if (count == 0 || !b->is_indexed)
+        return TIDE_OK;
+    return tide__exemplars_add(&b->exemplars, b->writer, (uint32_t)b->info.series - 1, b->first_ms,
+                               b->last_ms, list, count, diag);
 }
 
 uint64_t tide_block_builder_sample_bytes(const struct tide_block_builder *b)
@@ -202,6 +219,8 @@ enum tide_err tide_block_builder_finish(struct tide_block_builder *b, struct tid
     enum tide_err err =
         b->info.samples == 0 ? TIDE_END : tide__samples_finish(b->samples, &roots, diag);
 
+    if (err == TIDE_OK)
+        err = tide__exemplars_finish(&b->exemplars, b->writer, &roots.exemplars, diag);
     if (err == TIDE_OK)
         err = tide_block_index_writer_finish(b->index, b->writer, &index_root, &b->info.index_bytes,
                                              diag);

@@ -4,6 +4,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
+#include "tide/block/exemplars.h"
 #include "tide/blockfile/dictionary.h"
 
 #include <stdlib.h>
@@ -129,6 +130,15 @@ static enum tide_err read_series(struct adding *a, size_t first, size_t count)
     return a->set->ops->read(a->set, first, count, options->min_ms, options->max_ms, &a->batch);
 }
 
+static enum tide_err add_exemplars(const struct adding *a, struct tide_labels series,
+                                   struct tide_diag *diag)
+{
+    const struct tide_exemplar *list = NULL;
+    const size_t count = a->options->exemplars(a->options->context, series, &list);
+
+    return tide_block_builder_add_exemplars(a->builder, list, count, diag);
+}
+
 /* Adds the series of one metric and target, which are items of a->order, sorted by labels. */
 static enum tide_err add_group(struct adding *a, const uint64_t *group, size_t count,
                                struct tide_diag *diag)
@@ -160,6 +170,8 @@ static enum tide_err add_group(struct adding *a, const uint64_t *group, size_t c
         if (err == TIDE_OK)
             err = tide_block_builder_add(
                 a->builder, &a->batch.series[together ? series[n].number - first : 0], diag);
+        if (err == TIDE_OK && a->options->exemplars != NULL)
+            err = add_exemplars(a, series[n].labels, diag);
     }
     return err;
 }

@@ -5,7 +5,9 @@
 #include "sample_fragments_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/block/cursor.h"
+#include "tide/block/exemplars.h"
+
+#include <stdlib.h>
 
 /* The limits are checked after this many series. */
 #define CHECK_SERIES 1024u
@@ -24,6 +26,9 @@ struct tide_block_merge {
     struct tide_block_merge_options options;
     struct input *inputs;
     size_t input_count;
+    /* The exemplars of the current series, and their labels. NULL until a series has needed it. */
+    struct tide_arena *exemplar_arena;
+    struct tide_buf exemplars;
     /* One input for each series that inputs are at, the last series first. A sorted array takes
      * fewer comparisons than a heap, and most of all if all blocks have the same series. */
     struct input **queue;
@@ -305,6 +310,120 @@ enum tide_err tide_block_merge_add(const struct tide_block_merge *m,
     return tide_block_builder_add_merged(builder, samples, m->read, m->read_count, diag);
 }
 
+/* ---- Exemplars ---- */
+
+static struct tide_exemplar *exemplars_of(const struct tide_block_merge *m, size_t *count)
+{
+    *count = m->exemplars.len / sizeof(struct tide_exemplar);
+    return (struct tide_exemplar *)(void *)m->exemplars.ptr;
+}
+
+/* Removes the exemplars from `first` on that a tombstone deletes. All tombstones are tried, because
+ * one may miss the samples of the series and still hit an exemplar. */
+static void exemplars_delete(struct tide_block_merge *m, const struct input *input, size_t first)
+{
+    for (size_t i = 0; i < m->tombstone_count; i++) {
+        const struct tide_tombstone *t = m->tombstones[i];
+        size_t count, kept = first;
+        struct tide_exemplar *list = exemplars_of(m, &count);
+
+        if (count == first || !deletes(t, input->source) ||
+            !tide_matchers_match(t->matchers, t->matcher_count, input->labels))
+            continue;
+        for (size_t k = first; k < count; k++)
+            if (list[k].ts_ms < t->min_ms || list[k].ts_ms > t->max_ms ||
+                !tide_tombstone_hits(t, list[k].ts_ms))
+                list[kept++] = list[k];
+        m->exemplars.len = kept * sizeof(*list);
+    }
+}
+
+/* Collects the exemplars of the series in a time range, block by block. */
+static enum tide_err exemplars_read(struct tide_block_merge *m, int64_t min_ms, int64_t max_ms,
+                                    struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    tide_buf_reset(&m->exemplars);
+    if (m->exemplar_arena != NULL)
+        tide_arena_reuse(m->exemplar_arena);
+    for (struct input *input = m->current; err == TIDE_OK && input != NULL; input = input->same) {
+        const size_t first = m->exemplars.len / sizeof(struct tide_exemplar);
+
+        if (!tide_block_has_exemplars(input->source->block))
+            continue;
+        if (m->exemplar_arena == NULL && (m->exemplar_arena = tide_arena_new(0)) == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        err = tide_block_cursor_exemplars(input->cursor, min_ms, max_ms, m->exemplar_arena,
+                                          &m->exemplars, diag);
+        exemplars_delete(m, input, first);
+    }
+    return err;
+}
+
+/* A total order, so that the new block does not depend on the order of its sources. */
+static int compare_exemplars(const void *a, const void *b)
+{
+    const struct tide_exemplar *x = a, *y = b;
+
+    if (x->ts_ms != y->ts_ms)
+        return x->ts_ms < y->ts_ms ? -1 : 1;
+    if (x->bits != y->bits)
+        return x->bits < y->bits ? -1 : 1;
+    return tide_labels_cmp(x->labels, y->labels);
+}
+
+enum tide_err tide_block_merge_add_exemplars(struct tide_block_merge *m, int64_t oldest_ms,
+                                             struct tide_block_builder *builder,
+                                             struct tide_diag *diag)
+{
+    const struct tide_select *select = &m->options.select;
+    const enum tide_err err = exemplars_read(
+        m, oldest_ms > select->mint_ms ? oldest_ms : select->mint_ms, select->maxt_ms, diag);
+    size_t count;
+    struct tide_exemplar *list = exemplars_of(m, &count);
+
+    if (err != TIDE_OK || count == 0)
+        return err;
+    qsort(list, count, sizeof(*list), compare_exemplars);
+    return tide_block_builder_add_exemplars(builder, list, count, diag);
+}
+
+enum tide_err tide_block_merge_each_exemplar(const struct tide_block_merge_options *options,
+                                             tide_block_exemplar_sink sink, void *context,
+                                             struct tide_diag *diag)
+{
+    const int64_t min_ms = options->select.mint_ms, max_ms = options->select.maxt_ms;
+    const int64_t margin_ms = TIDE_BLOCK_EXEMPLAR_MARGIN_MS;
+    struct tide_block_merge_options wider = *options;
+    struct tide_block_merge *m = NULL;
+    struct tide_labels labels;
+    bool more = false;
+    uint32_t key;
+    enum tide_err err;
+
+    for (size_t i = 0; i < options->source_count; i++)
+        more = more || tide_block_has_exemplars(options->sources[i].block);
+    if (!more)
+        return TIDE_OK;
+    /* Series are selected by the times of their samples. */
+    wider.select.mint_ms = min_ms < INT64_MIN + margin_ms ? INT64_MIN : min_ms - margin_ms;
+    wider.select.maxt_ms = max_ms > INT64_MAX - margin_ms ? INT64_MAX : max_ms + margin_ms;
+    err = tide_block_merge_new(&wider, &m, diag);
+    while (err == TIDE_OK && more &&
+           (err = tide_block_merge_next(m, &labels, &key, diag)) == TIDE_OK) {
+        const struct tide_exemplar *list;
+        size_t count;
+
+        err = exemplars_read(m, min_ms, max_ms, diag);
+        list = exemplars_of(m, &count);
+        for (size_t i = 0; err == TIDE_OK && more && i < count; i++)
+            more = sink(context, labels, &list[i]);
+    }
+    tide_block_merge_free(m);
+    return err == TIDE_END ? TIDE_OK : err;
+}
+
 /* ---- Creating and freeing ---- */
 
 void tide_block_merge_free(struct tide_block_merge *m)
@@ -320,6 +439,8 @@ void tide_block_merge_free(struct tide_block_merge *m)
     tide_mem_free(m->fragments.of);
     tide__merge_memo_free(m->memo);
     tide_arena_free(m->arena);
+    tide_arena_free(m->exemplar_arena);
+    tide_buf_deinit(&m->exemplars);
     tide_mem_free(m);
 }
 

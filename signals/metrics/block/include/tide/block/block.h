@@ -78,6 +78,11 @@ struct tide_block_set_options {
     /* The samples of the set are in memory, so counting them is cheap in any order. Short series
      * are then read together. */
     bool in_memory;
+    /* Gets the exemplars of a series for tide_block_builder_add_exemplars(), and returns their
+     * number. May be NULL. */
+    size_t (*exemplars)(const void *context, struct tide_labels series,
+                        const struct tide_exemplar **out);
+    const void *context;
 };
 /* Sorts all series of a set, which takes 24 bytes for each, and adds them. If they are the first of
  * the block, options->identity_seed replaces that of the builder. Returns the errors of the set and

@@ -1,4 +1,4 @@
-/* Metric metadata and exemplars in backups. Blocks have neither, so a backup keeps them as pushes
+/* Metric metadata, and the exemplars that are in memory, in backups. A backup keeps them as pushes
  * without samples. */
 #ifndef TIDE_COMPACT_METADATA_BACKUP_H
 #define TIDE_COMPACT_METADATA_BACKUP_H

@@ -57,5 +57,21 @@ TIDE_CHECK_RESULT enum tide_err tide_block_merge_add(const struct tide_block_mer
                                                      const struct tide_series_samples *samples,
                                                      struct tide_block_builder *builder,
                                                      struct tide_diag *diag);
+/* Adds the exemplars of the series to the current series of a builder, after its samples: those in
+ * the selected time from oldest_ms on that no tombstone deletes. Errors: also those of
+ * tide_block_builder_add_exemplars(). */
+TIDE_CHECK_RESULT enum tide_err tide_block_merge_add_exemplars(struct tide_block_merge *merge,
+                                                               int64_t oldest_ms,
+                                                               struct tide_block_builder *builder,
+                                                               struct tide_diag *diag);
+
+/* Receives an exemplar, which is borrowed during the call. Returns false to stop. */
+typedef bool (*tide_block_exemplar_sink)(void *context, struct tide_labels series,
+                                         const struct tide_exemplar *exemplar);
+/* Passes all selected exemplars that no tombstone deletes to sink. Reads no samples. */
+TIDE_CHECK_RESULT enum tide_err
+tide_block_merge_each_exemplar(const struct tide_block_merge_options *options,
+                               tide_block_exemplar_sink sink, void *context,
+                               struct tide_diag *diag);
 
 #endif

@@ -13,6 +13,10 @@ struct tide_storage_options {
     /* For pages of blocks. The headers of open blocks that no query uses take at most a quarter of
      * this in addition. */
     uint64_t cache_bytes_max;
+    /* Returns the time before which the exemplars in a tenant's blocks have expired. NULL: none do.
+     * Threads: any. */
+    int64_t (*oldest_exemplar)(void *context, struct tide_slice tenant);
+    void *context;
 };
 
 struct tide_storage;
@@ -24,8 +28,8 @@ void tide_storage_free(struct tide_storage *storage);
 /* Returns the source, which lives as long as the storage. Each call sees a consistent snapshot of
  * heads and blocks.
  *
- * Selections, labels, statistics and pairs are those of heads and blocks; exemplars and metadata
- * are only in heads. select.catalog must be NULL.
+ * Selections, labels, statistics, pairs and exemplars are those of heads and blocks; metadata is
+ * only in heads. An exemplar may be returned several times. select.catalog must be NULL.
  *
  * Callers that read samples or labels of many series should set select.any_order and go forward
  * through the set. Each block is then read in the order of its file.
