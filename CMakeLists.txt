@@ -10,7 +10,7 @@ foreach(library IN LISTS libraries)
     get_filename_component(folder ${library} DIRECTORY)
     add_subdirectory(${folder})
 endforeach()
-foreach(folder IN ITEMS proto compactor ingester querier distributor ruler tidemark/admin bench/loadgen web tidemark
-                        packaging tests bench)
+foreach(folder IN ITEMS proto compactor ingester querier distributor ruler dashboards tidemark/admin bench/loadgen web
+                        tidemark packaging tests bench)
     add_subdirectory(${folder})
 endforeach()

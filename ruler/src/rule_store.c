@@ -29,8 +29,6 @@
 #define REST_MS 1000
 /* The process that made a change may have died before it notified the others. */
 #define RESYNC_MS 300000
-/* A KV entry is written at most this often if other clients write it at the same time. */
-#define TRIES 5
 
 struct tide__managed {
     struct tide_ruler *ruler;
@@ -85,25 +83,6 @@ static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *dia
         err = kv->put(kv->context, key, (struct tide_slice){0}, version, &version, diag);
     tide_worker_wake(ruler->managed->worker);
     return err == TIDE_ERR_BUSY ? TIDE_OK : err; /* Another change was recorded since. */
-}
-
-/* Writes a KV entry, or removes it if value is NULL, whatever its version is. */
-static enum tide_err replace(const struct tide_ruler *ruler, struct tide_slice key,
-                             const struct tide_slice *value, struct tide_diag *diag)
-{
-    const struct tide_kv *kv = ruler->options.kv;
-    enum tide_err err = TIDE_ERR_BUSY;
-
-    for (int i = 0; i < TRIES && err == TIDE_ERR_BUSY; i++) {
-        uint64_t version = 0;
-
-        err = kv->get(kv->context, key, take_version, &version, diag);
-        if (err == TIDE_OK && value != NULL)
-            err = kv->put(kv->context, key, *value, version, &version, diag);
-        else if (err == TIDE_OK)
-            err = version == 0 ? TIDE_ERR_NOT_FOUND : kv->remove(kv->context, key, version, diag);
-    }
-    return err;
 }
 
 /* ---- Lists ---- */
@@ -279,7 +258,7 @@ static enum tide_err store(struct tide_ruler *ruler, const Ruler__Managed *group
     if (err == TIDE_OK) {
         const struct tide_slice bytes = tide_buf_view(&value);
 
-        err = replace(ruler, tide_buf_view(&key), &bytes, diag);
+        err = tide_kv_replace(ruler->options.kv, tide_buf_view(&key), &bytes, diag);
     }
     tide_buf_deinit(&key);
     tide_buf_deinit(&value);
@@ -336,7 +315,7 @@ enum tide_err tide__managed_remove(struct tide_ruler *ruler,
         write_key(groups.list[i], &key);
         err = tide_buf_ok(&key);
         if (err == TIDE_OK)
-            err = replace(ruler, tide_buf_view(&key), NULL, diag);
+            err = tide_kv_replace(ruler->options.kv, tide_buf_view(&key), NULL, diag);
         removed = removed || err == TIDE_OK;
         if (err == TIDE_ERR_NOT_FOUND) /* Another client was quicker. */
             err = TIDE_OK;

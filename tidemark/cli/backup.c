@@ -144,10 +144,11 @@ static void print_summary(const struct backup *backup)
     char text[BACKUP_ITEMS_TEXT_BYTES];
 
     backup_count_items(manifest, items);
-    printf("backup %s has %zu blocks with %s, and %zu rule groups; %" PRIu64 " blocks with %" PRIu64
-           " bytes were copied\n",
+    printf("backup %s has %zu blocks with %s, %zu dashboards and %zu rule groups; %" PRIu64
+           " blocks with %" PRIu64 " bytes were copied\n",
            tide_manifest_title(backup->name), manifest->n_blocks, backup_items_text(items, text),
-           manifest->n_rules, backup->result.copied, backup->result.copied_bytes);
+           manifest->n_dashboards, manifest->n_rules, backup->result.copied,
+           backup->result.copied_bytes);
 }
 
 static enum tide_err make_backup(struct backup *backup, uint32_t keep, struct tide_diag *diag)

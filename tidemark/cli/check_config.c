@@ -3,6 +3,7 @@
 #include "config.h"
 
 #include "tide/auth/auth.h"
+#include "tide/dashboards/dashboards.h"
 
 #include <stdio.h>
 
@@ -59,6 +60,8 @@ static enum tide_err check_file(const struct config_flags *flags, struct check *
     err = check_rules(&config, check, diag);
     if (err == TIDE_OK && config.web_config_file != NULL)
         err = tide_auth_check(config.web_config_file, diag);
+    if (err == TIDE_OK && config.dashboards_directory != NULL)
+        err = tide_dashboards_check_directory(config.dashboards_directory, diag);
     if (err == TIDE_OK && check->series != NULL)
         err = relabel_show(config.tenant_relabel, check->series, check->tenant, diag);
     else if (err == TIDE_OK && check->problems == 0)

@@ -5,6 +5,8 @@
 #include "supported_signals.h"
 #include "tide/backup/backup.h"
 #include "tide/base/clock.h"
+#include "tide/codec/compression.h"
+#include "tide/dashboards/dashboards.h"
 #include "tide/model/push.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
@@ -12,6 +14,7 @@
 #include "store.pb-c.h"
 
 #include "backup.pb-c.h"
+#include "dashboard.pb-c.h"
 #include "ruler.pb-c.h"
 
 #include <inttypes.h>
@@ -252,23 +255,37 @@ static void add_escaped(struct tide_buf *path, ProtobufCBinaryData text)
         tide_buf_printf(path, "%%%02X", text.data[i]);
 }
 
+/* A client whose requests name a tenant of the backup. */
+struct tenant_client {
+    char tenant[TIDE_TENANT_BYTES_MAX + 1];
+    struct http_client *http;
+};
+
+static enum tide_err tenant_client_open(const struct flags *flags, struct tide_slice tenant,
+                                        struct tenant_client *out, struct tide_diag *diag)
+{
+    struct http_client_options options = flags->client;
+    const enum tide_err err = tide_tenant_check("a tenant in the backup", tenant, diag);
+
+    if (err != TIDE_OK) /* It becomes a header of a request. */
+        return err;
+    snprintf(out->tenant, sizeof(out->tenant), "%.*s", TIDE_SLICE_ARGS(tenant));
+    options.tenant = out->tenant;
+    return http_client_new(&options, &out->http, diag);
+}
+
 /* Creates a group of rules, unless there is one with its name. */
 static enum tide_err restore_group(const struct flags *flags, const Ruler__Managed *group,
                                    bool *created, struct tide_diag *diag)
 {
-    struct http_client_options options = flags->client;
-    struct http_client *client = NULL;
+    struct tenant_client client = {.http = NULL};
     struct tide_buf path = {0};
-    char tenant[TIDE_TENANT_BYTES_MAX + 1];
     struct http_answer answer = {.status = 0};
     size_t namespace_end;
-    enum tide_err err = tide_tenant_check("the tenant of a rule group in the backup",
-                                          tide_proto_slice(group->tenant), diag);
+    enum tide_err err = tenant_client_open(flags, tide_proto_slice(group->tenant), &client, diag);
 
-    if (err != TIDE_OK) /* It becomes a header of a request. */
+    if (err != TIDE_OK)
         return err;
-    snprintf(tenant, sizeof(tenant), "%.*s", TIDE_SLICE_ARGS(tide_proto_slice(group->tenant)));
-    options.tenant = tenant;
     tide_buf_str(&path, group->is_logql ? "/loki/api/v1/rules" : "/config/v1/rules");
     add_escaped(&path, group->file);
     namespace_end = path.len;
@@ -276,20 +293,18 @@ static enum tide_err restore_group(const struct flags *flags, const Ruler__Manag
     tide_buf_byte(&path, '\0');
     err = tide_buf_ok(&path);
     if (err == TIDE_OK)
-        err = http_client_new(&options, &client, diag);
-    if (err == TIDE_OK)
-        err = http_client_get(client, (const char *)path.ptr, NULL, &answer, diag);
+        err = http_client_get(client.http, (const char *)path.ptr, NULL, &answer, diag);
     *created = err == TIDE_OK && answer.status == 404;
     if (*created) {
         path.ptr[namespace_end] = '\0';
-        err = http_client_post(client, (const char *)path.ptr, tide_proto_slice(group->text), NULL,
-                               &answer, diag);
+        err = http_client_post(client.http, (const char *)path.ptr, tide_proto_slice(group->text),
+                               NULL, &answer, diag);
     }
     if (err == TIDE_OK && answer.status > 299)
         err = tide_diag_err(
             diag, TIDE_ERR_INVALID, "rule group \"%.*s\": the server responded with status %ld: %s",
             TIDE_SLICE_ARGS(tide_proto_slice(group->name)), answer.status, answer.text);
-    http_client_free(client);
+    http_client_free(client.http);
     tide_buf_deinit(&path);
     return err;
 }
@@ -315,12 +330,64 @@ static enum tide_err restore_rules(const struct restore *restore, const struct f
     return err;
 }
 
+/* ---- Dashboards ---- */
+
+/* Uploads a dashboard, unless the tenant has one with its uid. */
+static enum tide_err restore_dashboard(const struct flags *flags,
+                                       const Dashboard__Dashboard *dashboard, bool *created,
+                                       struct tide_diag *diag)
+{
+    const struct tide_slice tenant =
+        flags->as != NULL ? tide_slice_str(flags->as) : tide_proto_slice(dashboard->tenant);
+    struct tenant_client client = {.http = NULL};
+    struct http_answer answer = {.status = 0};
+    struct tide_buf json = {0};
+    enum tide_err err =
+        tide_write_decompress(TIDE_ENCODING_SNAPPY, tide_proto_slice(dashboard->json),
+                              TIDE_DASHBOARD_BYTES_MAX, &json, diag);
+
+    if (err == TIDE_OK)
+        err = tenant_client_open(flags, tenant, &client, diag);
+    if (err == TIDE_OK)
+        err = http_client_post(client.http, "/api/v1/dashboards?version=0", tide_buf_view(&json),
+                               NULL, &answer, diag);
+    *created = err == TIDE_OK && answer.status == 200;
+    if (err == TIDE_OK && answer.status != 200 && answer.status != 409)
+        err = tide_diag_err(
+            diag, TIDE_ERR_INVALID, "dashboard \"%.*s\": the server responded with status %ld: %s",
+            TIDE_SLICE_ARGS(tide_proto_slice(dashboard->title)), answer.status, answer.text);
+    http_client_free(client.http);
+    tide_buf_deinit(&json);
+    return err;
+}
+
+static enum tide_err restore_dashboards(const struct restore *restore, const struct flags *flags,
+                                        size_t *created, struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < restore->backup->n_dashboards; i++) {
+        const Dashboard__Dashboard *dashboard = tide_proto_read(
+            &dashboard__dashboard__descriptor,
+            tide_proto_slice(restore->backup->dashboards[i]->value), restore->arena, &err);
+        bool is_new = false;
+
+        if (dashboard == NULL)
+            return tide_diag_err(diag, err, "failed to decode a dashboard in the backup");
+        if (flags->tenant == NULL ||
+            tide_slice_eq(tide_proto_slice(dashboard->tenant), tide_slice_str(flags->tenant)))
+            err = restore_dashboard(flags, dashboard, &is_new, diag);
+        *created += is_new;
+    }
+    return err;
+}
+
 /* ---- Command line ---- */
 
 static enum tide_err restore_all(struct restore *restore, const struct flags *flags,
                                  struct tide_diag *diag)
 {
-    size_t groups = 0;
+    size_t groups = 0, dashboards = 0;
     uint64_t items[TIDE_SIGNALS] = {0};
     char text[BACKUP_ITEMS_TEXT_BYTES];
     enum tide_err err = backup_client_new(&flags->client, &restore->client, diag);
@@ -336,7 +403,10 @@ static enum tide_err restore_all(struct restore *restore, const struct flags *fl
         err = restore_state(restore, diag);
     if (err == TIDE_OK && flags->as == NULL)
         err = restore_rules(restore, flags, &groups, diag);
-    printf("restored %s and %zu rule groups\n", backup_items_text(items, text), groups);
+    if (err == TIDE_OK)
+        err = restore_dashboards(restore, flags, &dashboards, diag);
+    printf("restored %s, %zu dashboards and %zu rule groups\n", backup_items_text(items, text),
+           dashboards, groups);
     return err;
 }
 

@@ -6,6 +6,7 @@
 #include "tide/base/number.h"
 #include "tide/compactor/compactor.h"
 #include "tide/http/server.h"
+#include "tide/tenant/tenant.h"
 
 #include <unistd.h>
 
@@ -93,6 +94,8 @@ static enum tide_err resolve_server(struct config *c, struct tide_diag *diag)
     if (tide_tenant_check("the name", tenant, &why) != TIDE_OK ||
         tide_tenant_writable(tenant, &why) != TIDE_OK)
         return config_fail(c->values, "jaeger.tenant", diag, "%s", why.text);
+    if (tide_tenant_check("the name", tide_slice_str(c->dashboards_tenant), &why) != TIDE_OK)
+        return config_fail(c->values, "dashboards.tenant", diag, "%s", why.text);
     return resolve_otlp(c, diag);
 }
 

@@ -136,6 +136,7 @@ struct config {
     /* The cluster-wide keys as settings (tide/cluster/settings.h): those that were given, including
      * shards and cluster.replication_factor; and all that belong in a map, with defaults. */
     struct tide_buf cluster_settings_given, cluster_settings;
+    const char *dashboards_directory, *dashboards_tenant;
     struct tide_ruler_config_source ruler; /* The ruler reads its section by itself. */
 
     struct tide_arena *arena;                 /* Owns all strings and lists. */

@@ -597,6 +597,13 @@ static const struct config_key keys[] = {
     {"ruler.tenant", CONFIG_STRING, NO_MEMBER, "anonymous", RULER,
      .help = "The tenant whose data the rules of these files read and write."},
 
+    /* ---- dashboards ---- */
+
+    {"dashboards.directory", CONFIG_PATH, AT(dashboards_directory), NULL, 0,
+     .help = "A directory with dashboards in Grafana's JSON, one in each `*.json` file. Queriers show changes at once."},
+    {"dashboards.tenant", CONFIG_STRING, AT(dashboards_tenant), "anonymous", 0,
+     .help = "The tenant that sees the dashboards of this directory."},
+
     /* ---- cluster ---- */
 
     {"cluster.seeds", CONFIG_STRINGS, AT(seeds), NULL, 0,

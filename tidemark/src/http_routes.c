@@ -15,7 +15,8 @@
 
 #define ROUTES_MAX                                                                                 \
     (TIDE_QUERIER_ROUTES_MAX + TIDE_RULER_ROUTES_MAX + TIDE_BACKUP_ROUTES_MAX +                    \
-     TIDE_DISTRIBUTOR_LOG_ROUTES_MAX + TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX + 64)
+     TIDE_DASHBOARDS_ROUTES_MAX + TIDE_DISTRIBUTOR_LOG_ROUTES_MAX +                                \
+     TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX + 64)
 /* The longest body of a request that needs none. Some clients send one with each request. */
 #define IGNORED_BYTES_MAX 65536u
 /* How long status/cluster waits for the control leader. */
@@ -442,6 +443,7 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
             process->distributor};
     if (process->querier != NULL) {
         count += tide_querier_routes(process->querier, &routes[count]);
+        count += tide_dashboards_routes(&process->dashboards, &routes[count]);
         options.queue_timeout_ms = tide_querier_timeout_ms;
         options.queue_timeout_context = process->querier;
         options.concurrent_max = tide_querier_concurrent_max;

@@ -9,6 +9,7 @@
 
 #include "tide/admin/admin.h"
 #include "tide/admin/backup_api.h"
+#include "tide/dashboards/dashboards.h"
 #include "tide/distributor/traces.h"
 #include "tide/ingester/ingester.h"
 #include "tide/querier/querier.h"
@@ -49,9 +50,10 @@ struct process {
     struct tide_shard_client kv_client; /* These three for queriers and rulers. */
     struct tide_kv kv;
     struct tide_metric_usage *usage;
-    struct tide_ruler *ruler;       /* NULL: this process has no rules. */
-    struct tide_backup_api *backup; /* NULL without the role of a querier. */
-    struct tide_auth *auth;         /* NULL: connections are plain, and there are no users. */
+    struct tide_ruler *ruler;          /* NULL: this process has no rules. */
+    struct tide_backup_api *backup;    /* NULL without the role of a querier. */
+    struct tide_dashboards dashboards; /* Used with the role of a querier. */
+    struct tide_auth *auth;            /* NULL: connections are plain, and there are no users. */
     struct tide_http_server *server;
     struct tide_self_scrape *own_metrics;   /* NULL: they are not stored. */
     struct tide_distributor *own_spans;     /* Writes them. NULL: they are not stored. */

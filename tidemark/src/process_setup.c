@@ -334,6 +334,8 @@ static enum tide_err make_querier(struct process *process)
         .usage = process->usage,
         .others = process_peers(process)};
 
+    process->dashboards =
+        (struct tide_dashboards){&process->kv, c->dashboards_directory, c->dashboards_tenant};
     return tide_querier_new(&options, &process->querier);
 }
 
@@ -347,6 +349,7 @@ static enum tide_err make_backup(struct process *process)
                   .temp_dir = process->config->data_dir},
         .kv = &process->kv,
         .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),
+        .dashboards = TIDE_SLICE(TIDE_DASHBOARDS_KEYS),
         .rule_states = TIDE_SLICE(TIDE_RULER_STATE_KEYS),
         /* Only the heads: the exemplars of blocks are copied with them. */
         .source = process->member == NULL ? tide_ingest_source(process->ingester)

@@ -18,3 +18,26 @@ uint32_t tide_kv_shard(struct tide_slice key, uint32_t shard_count)
 
     return (uint32_t)(((tide_hash64(tag.len > 0 ? tag : key, 0) >> 32) * shard_count) >> 32);
 }
+
+static void take_version(void *context, const struct tide_kv_entry *entry)
+{
+    *(uint64_t *)context = entry->version;
+}
+
+enum tide_err tide_kv_replace(const struct tide_kv *kv, struct tide_slice key,
+                              const struct tide_slice *value, struct tide_diag *diag)
+{
+    const int tries = 5; /* Other clients may write the entry at the same time. */
+    enum tide_err err = TIDE_ERR_BUSY;
+
+    for (int i = 0; i < tries && err == TIDE_ERR_BUSY; i++) {
+        uint64_t version = 0;
+
+        err = kv->get(kv->context, key, take_version, &version, diag);
+        if (err == TIDE_OK && value != NULL)
+            err = kv->put(kv->context, key, *value, version, &version, diag);
+        else if (err == TIDE_OK)
+            err = version == 0 ? TIDE_ERR_NOT_FOUND : kv->remove(kv->context, key, version, diag);
+    }
+    return err;
+}

@@ -46,47 +46,45 @@ static void respond(struct tide_http_exchange *x, enum tide_err err, const struc
 
 /* ---- Listing ---- */
 
-static void add_rule(void *context, const struct tide_kv_entry *entry)
+/* Appends KV entries to a Backup. */
+struct entry_writer {
+    enum { RULES, RULE_STATES, DASHBOARDS } field;
+    struct tide_buf *out;
+};
+
+static void add_entry(void *context, const struct tide_kv_entry *entry)
 {
-    Store__KvEntry rule = STORE__KV_ENTRY__INIT, *rules = &rule;
+    const struct entry_writer *writer = context;
+    Store__KvEntry item = STORE__KV_ENTRY__INIT, *items = &item;
     Backup__Backup message = BACKUP__BACKUP__INIT;
 
-    rule.key = tide_proto_bytes(entry->key);
-    rule.value = tide_proto_bytes(entry->value);
-    rule.version = entry->version;
-    message.n_rules = 1;
-    message.rules = &rules;
-    tide_proto_write(&message, context);
+    item.key = tide_proto_bytes(entry->key);
+    item.value = tide_proto_bytes(entry->value);
+    item.version = writer->field == RULES ? entry->version : 0;
+    message.rules = message.rule_states = message.dashboards = &items;
+    message.n_rules = writer->field == RULES;
+    message.n_rule_states = writer->field == RULE_STATES;
+    message.n_dashboards = writer->field == DASHBOARDS;
+    tide_proto_write(&message, writer->out);
 }
 
-static enum tide_err add_rules(const struct tide_backup_api *api, struct tide_slice tenant,
-                               struct tide_buf *out, struct tide_diag *diag)
+/* Appends the entries of a tenant, or those of all if tenant is empty. */
+static enum tide_err add_entries(const struct tide_kv *kv, struct tide_slice keys,
+                                 struct tide_slice tenant, struct entry_writer writer,
+                                 struct tide_diag *diag)
 {
-    const struct tide_kv *kv = api->options.kv;
     struct tide_buf prefix = {0};
     enum tide_err err;
 
-    tide_buf_slice(&prefix, api->options.rules);
+    tide_buf_slice(&prefix, keys);
     tide_buf_slice(&prefix, tenant);
     if (tenant.len > 0)
         tide_buf_byte(&prefix, '/');
     err = tide_buf_ok(&prefix);
     if (err == TIDE_OK)
-        err = kv->list(kv->context, tide_buf_view(&prefix), add_rule, out, diag);
+        err = kv->list(kv->context, tide_buf_view(&prefix), add_entry, &writer, diag);
     tide_buf_deinit(&prefix);
     return err;
-}
-
-static void add_rule_state(void *context, const struct tide_kv_entry *entry)
-{
-    Store__KvEntry state = STORE__KV_ENTRY__INIT, *states = &state;
-    Backup__Backup message = BACKUP__BACKUP__INIT;
-
-    state.key = tide_proto_bytes(entry->key);
-    state.value = tide_proto_bytes(entry->value);
-    message.n_rule_states = 1;
-    message.rule_states = &states;
-    tide_proto_write(&message, context);
 }
 
 /* Reads the parameter "shard": *first and *end stay as they are if there is none. */
@@ -105,15 +103,15 @@ static enum tide_err shard_param(struct tide_http_exchange *x, uint32_t *first, 
     return TIDE_OK;
 }
 
-/* Responds with a Backup: the catalog of one or all shards, and the rule groups. Heads are flushed
- * first, unless the client opts out. */
+/* Responds with a Backup: the catalog of one or all shards, the rule groups and the dashboards.
+ * Heads are flushed first, unless the client opts out. */
 static void handle_list(void *context, struct tide_http_exchange *x)
 {
     const struct tide_backup_api *api = context;
     struct tide_backup_listing listing = {.flushes = true};
     struct tide_buf body = {0};
     struct tide_diag diag = {""};
-    struct tide_slice flush;
+    struct tide_slice flush, shard;
     uint32_t end = api->options.store.sharding.shard_count;
     enum tide_err err = shard_param(x, &listing.shard, &end, &diag);
 
@@ -126,7 +124,11 @@ static void handle_list(void *context, struct tide_http_exchange *x)
                   ? TIDE_ERR_CANCELED
                   : api->store->list(api->store->context, &listing, &body, &diag);
     if (err == TIDE_OK)
-        err = add_rules(api, listing.tenant, &body, &diag);
+        err = add_entries(api->options.kv, api->options.rules, listing.tenant,
+                          (struct entry_writer){RULES, &body}, &diag);
+    if (err == TIDE_OK && !tide_http_param(x, "shard", &shard))
+        err = add_entries(api->options.kv, api->options.dashboards, listing.tenant,
+                          (struct entry_writer){DASHBOARDS, &body}, &diag);
     respond(x, err, &diag, &body);
 }
 
@@ -144,7 +146,8 @@ static void handle_state(void *context, struct tide_http_exchange *x)
     enum tide_err err;
 
     if (!tide_http_param(x, "tenant", &tenant)) {
-        err = kv->list(kv->context, options->rule_states, add_rule_state, &body, &diag);
+        err = add_entries(kv, options->rule_states, TIDE_SLICE(""),
+                          (struct entry_writer){RULE_STATES, &body}, &diag);
     } else {
         err = tide_tenant_check("the parameter \"tenant\"", tenant, &diag);
         if (err == TIDE_OK)

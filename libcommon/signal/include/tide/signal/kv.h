@@ -44,6 +44,12 @@ struct tide_kv {
                           void *sink_context, struct tide_diag *diag);
 };
 
+/* Writes an entry, or removes it if value is NULL, whatever its version is. Errors: those of put();
+ * TIDE_ERR_BUSY only after several attempts; TIDE_ERR_NOT_FOUND, there is nothing to remove. */
+TIDE_CHECK_RESULT enum tide_err tide_kv_replace(const struct tide_kv *kv, struct tide_slice key,
+                                                const struct tide_slice *value,
+                                                struct tide_diag *diag);
+
 /* Returns the shard that stores this key. */
 uint32_t tide_kv_shard(struct tide_slice key, uint32_t shard_count);
 /* Returns the hash tag of a key, without the braces; empty if there is none. */

@@ -1,0 +1,1 @@
+tide_library(dashboards DEPS base proto codec http signal tenant)

@@ -1,0 +1,31 @@
+/* Dashboards in Grafana's JSON, from a directory or uploaded, and their HTTP API. The library has
+ * no state of its own. Threads: any. */
+#ifndef TIDE_DASHBOARDS_DASHBOARDS_H
+#define TIDE_DASHBOARDS_DASHBOARDS_H
+
+#include "tide/http/server.h"
+#include "tide/signal/kv.h"
+
+/* The keys of uploaded dashboards begin with this, followed by "TENANT/". */
+#define TIDE_DASHBOARDS_KEYS "{dashboards}/"
+/* The size of one dashboard's JSON. Large public dashboards have 0.5 MiB. */
+#define TIDE_DASHBOARD_BYTES_MAX ((size_t)4 << 20)
+
+/* All members are borrowed. */
+struct tide_dashboards {
+    const struct tide_kv *kv;     /* Has the uploaded dashboards. */
+    const char *directory;        /* Has a dashboard in each *.json file. NULL: there is none. */
+    const char *directory_tenant; /* The tenant that sees the dashboards of the directory. */
+};
+
+#define TIDE_DASHBOARDS_ROUTES_MAX 4
+/* Writes the routes, which borrow `dashboards`, and returns their number. */
+size_t tide_dashboards_routes(struct tide_dashboards *dashboards,
+                              struct tide_http_route routes[TIDE_DASHBOARDS_ROUTES_MAX]);
+
+/* Checks all dashboards of a directory. Errors with diag, which names the first bad file:
+ * TIDE_ERR_INVALID, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_dashboards_check_directory(const char *directory,
+                                                                struct tide_diag *diag);
+
+#endif
