@@ -7,6 +7,7 @@
 
 #include "tide/loadgen/fleet.h"
 #include "tide/loadgen/recording.h"
+#include "tide/loadgen/service_graph.h"
 
 #include <math.h>
 
@@ -164,9 +165,52 @@ static void test_recording__says_which_line_is_wrong(void **state)
     tide_recording_free(recording);
 }
 
+static void test_service_graph__traces_are_trees_that_reach_all_services(void **state)
+{
+    static const uint32_t sizes[] = {1, 3, 7, 32};
+    struct tide_simulated_span spans[TIDE_SIMULATED_SPANS_MAX];
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_service_graph graph;
+
+    (void)state;
+    for (size_t size = 0; size < sizeof(sizes) / sizeof(sizes[0]); size++) {
+        uint64_t services = 0, total = 0, failed = 0;
+
+        assert_int_equal(tide_service_graph_make(1, sizes[size], arena, &graph), TIDE_OK);
+        for (uint64_t trace = 0; trace < 1000; trace++) {
+            const size_t count = tide_service_graph_trace(&graph, trace, 1000, spans);
+
+            total += count;
+            failed += spans[0].error != NULL;
+            services |= UINT64_C(1) << spans[0].service;
+            for (const struct tide_simulated_span *span = spans + 1; span < spans + count; span++) {
+                const struct tide_simulated_span *parent = span - 1;
+
+                while (parent > spans && parent->id != span->parent_id)
+                    parent--;
+                assert_true(parent->id == span->parent_id && span->start_ns >= parent->start_ns);
+                assert_true(
+                    span->kind == TIDE_SPAN_KIND_CONSUMER ||
+                    (span->start_ns + span->duration_ns <= parent->start_ns + parent->duration_ns &&
+                     (span->error == NULL || parent->error != NULL)));
+                services |= UINT64_C(1) << span->service;
+            }
+        }
+        assert_int_equal(services, (UINT64_C(1) << sizes[size]) - 1);
+        assert_in_range(failed, 1, 50);
+        assert_in_range(total, sizes[size] < 5 ? 2000 : 15000, 21000);
+    }
+    graph.operations[0].calls[0] = (struct tide_service_call){0, 1}; /* It calls itself. */
+    graph.entry_count = 1;
+    assert_in_range(tide_service_graph_trace(&graph, 0, 0, spans), TIDE_SIMULATED_SPANS_MAX - 1,
+                    TIDE_SIMULATED_SPANS_MAX);
+    tide_arena_free(arena);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_service_graph__traces_are_trees_that_reach_all_services),
         cmocka_unit_test(test_fleet__has_sorted_labels_and_no_series_twice),
         cmocka_unit_test(test_fleet__counters_and_buckets_rise),
         cmocka_unit_test(test_fleet__replaces_the_share_of_instances_that_churn_says),

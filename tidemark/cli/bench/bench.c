@@ -26,7 +26,7 @@ static const char usage[] =
     "Usage: tidemark bench http://HOST:PORT [options]\n"
     "       tidemark bench report FILE... > report.html\n"
     "       tidemark bench load --url URL [options]\n"
-    "       tidemark bench logs --url URL [options]\n"
+    "       tidemark bench logs|traces --url URL [options]\n"
     "\n"
     "Load-tests Prometheus, VictoriaMetrics, Mimir or Tidemark with the samples of a simulated\n"
     "fleet and with dashboard and rule queries. Raises the number of series in steps until an\n"
@@ -350,6 +350,8 @@ int bench_cli(int argc, char **argv)
         return bench_load(argc - 1, argv + 1);
     if (argc > 1 && strcmp(argv[1], "logs") == 0)
         return bench_logs(argc - 1, argv + 1);
+    if (argc > 1 && strcmp(argv[1], "traces") == 0)
+        return bench_traces(argc - 1, argv + 1);
     if (argc > 1 && strcmp(argv[1], "report") == 0)
         return bench_report(argc - 1, argv + 1);
     if (options_help(argc, argv, usage))

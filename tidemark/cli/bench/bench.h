@@ -1,5 +1,5 @@
 /* The parts of `tidemark bench` that have a command line of their own. Each returns the exit code
- * of the process. argv[0] is "load", "logs" or "report". */
+ * of the process. argv[0] is "load", "logs", "traces" or "report". */
 #ifndef TIDEMARK_BENCH_H
 #define TIDEMARK_BENCH_H
 
@@ -11,6 +11,8 @@
 int bench_load(int argc, char **argv);
 /* Writes a history of logs, and measures queries over it. */
 int bench_logs(int argc, char **argv);
+/* Does the same with traces. */
+int bench_traces(int argc, char **argv);
 /* Writes a page that compares the profiles of several runs. */
 int bench_report(int argc, char **argv);
 

@@ -1,0 +1,67 @@
+/* What `tidemark bench logs` and `traces` share: they write a history as fast as the store takes
+ * it, and measure queries over it. */
+#ifndef TIDEMARK_BENCH_BULK_RUN_H
+#define TIDEMARK_BENCH_BULK_RUN_H
+
+#include "api.h"
+#include "options.h"
+
+/* The end of the help of both commands. */
+#define BULK_RUN_USAGE                                                                             \
+    "  --connections N          Concurrent write connections (default: 4).\n"                      \
+    "  --compact                Make a Tidemark flush and compact before the queries.\n"           \
+    "  --no-writes              Only query the data of an earlier run with the same options.\n"    \
+    "  --no-queries             Only write.\n"                                                     \
+    "  --tenant NAME            Sent as X-Scope-OrgID.\n"                                          \
+    "  --http-config-file FILE  Credentials and TLS settings, in promtool's format.\n"             \
+    "  --process [ROLE=]PID|URL  A process of the store, or its /metrics page. May be repeated\n"  \
+    "                           (default: the store's /metrics).\n"                                \
+    "\n"                                                                                           \
+    "Exits with 0 if the run completed, with 1 after an error, and with 3 if a result is wrong.\n"
+
+struct bulk_options {
+    struct http_client_options client;
+    struct option_texts processes;
+    int64_t start_ns, end_ns;
+    uint64_t seed;
+    uint32_t service_count, connections;
+    bool compacts, no_writes, no_queries;
+};
+
+/* Reads the shared options, and at most four of the command's own. Errors with diag:
+ * TIDE_ERR_INVALID. */
+TIDE_CHECK_RESULT enum tide_err bulk_options_read(const char *command, const struct option_row *own,
+                                                  size_t own_count, int argc, char **argv,
+                                                  struct bulk_options *out, struct tide_diag *diag);
+
+/* The queries of a run. */
+struct bulk_queries {
+    struct api api;
+    unsigned wrong; /* Results that differ from what was written. */
+};
+
+struct bulk_workload {
+    const void *context;
+    const char *path; /* It takes protobuf that is compressed with Snappy. */
+    uint64_t push_count;
+    const char *millions; /* The unit of a million of what make_push() counts, such as "MB". */
+    /* Appends the message of a push, and returns its amount. Threads: several at once. */
+    uint64_t (*make_push)(const void *context, uint64_t push, struct tide_buf *out);
+    enum tide_err (*measure)(const void *context, struct bulk_queries *queries,
+                             struct tide_diag *diag);
+};
+
+/* Writes, compacts and queries, as the options say. Returns the exit code of the process. */
+int bulk_run(const struct bulk_options *options, const struct bulk_workload *workload);
+
+/* Gets a path, which need not end with a NUL, and the time that this has taken. Errors: those of
+ * api_get(). */
+TIDE_CHECK_RESULT enum tide_err bulk_query(struct bulk_queries *queries, struct tide_buf *path,
+                                           double *seconds, struct tide_diag *diag);
+/* Prints the head of a table of queries. */
+void bulk_print_head(const char *title, const char *first, const char *second);
+/* Prints a row with two times, and counts it as wrong unless its result is the expected one. */
+void bulk_print_row(struct bulk_queries *queries, const char *name, const double seconds[2],
+                    double result, double expected);
+
+#endif
