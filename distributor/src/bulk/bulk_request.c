@@ -5,8 +5,8 @@
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
 #include "tide/base/mem.h"
+#include "tide/base/units.h"
 
-#define NS_PER_MS INT64_C(1000000)
 /* Pauses while a shard has no room. */
 #define PAUSE_MS_MIN 20
 #define PAUSE_MS_MAX 1000
@@ -232,10 +232,11 @@ static struct tide__bulk_rules rules_of(const struct bulk_request *request,
 
     if (options->window != NULL)
         window = options->window(options->window_context, base->tenant, request->signal->id);
-    if (window.age_ms_max > 0 && window.age_ms_max < rules.now_ns / NS_PER_MS)
-        rules.min_ns = rules.now_ns - window.age_ms_max * NS_PER_MS;
-    if (window.ahead_ms_max > 0 && window.ahead_ms_max < (rules.max_ns - rules.now_ns) / NS_PER_MS)
-        rules.max_ns = rules.now_ns + window.ahead_ms_max * NS_PER_MS;
+    if (window.age_ms_max > 0 && window.age_ms_max < rules.now_ns / TIDE_NS_PER_MS)
+        rules.min_ns = rules.now_ns - window.age_ms_max * TIDE_NS_PER_MS;
+    if (window.ahead_ms_max > 0 &&
+        window.ahead_ms_max < (rules.max_ns - rules.now_ns) / TIDE_NS_PER_MS)
+        rules.max_ns = rules.now_ns + window.ahead_ms_max * TIDE_NS_PER_MS;
     return rules;
 }
 

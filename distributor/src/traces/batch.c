@@ -1,8 +1,7 @@
 #include "batch_private.h"
 
 #include "tide/base/mem.h"
-
-#define NS_PER_MS INT64_C(1000000)
+#include "tide/base/units.h"
 
 struct entry {
     struct entry *next;
@@ -221,7 +220,7 @@ static enum tide_err end_push(struct tide__traces_batch *batch, uint32_t shard,
     const struct tide__bulk_rules *rules = &batch->base.rules;
     struct tide_buf bytes = {0};
     enum tide_err err =
-        tide_traces_push_encode(rules->tenant, rules->now_ns / NS_PER_MS, rules->identity_seed,
+        tide_traces_push_encode(rules->tenant, rules->now_ns / TIDE_NS_PER_MS, rules->identity_seed,
                                 batch->span_metrics, batch->builder, batch->encoder, &bytes);
 
     if (err == TIDE_OK)
