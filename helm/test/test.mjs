@@ -62,7 +62,7 @@ const sets = {
     "a single process with a role for the bucket": {mode: "single", ...role},
     "secrets": secrets,
     "access from outside": outside,
-    "access to everybody": {networkPolicy: {enabled: true}, config: {otlp: {grpc_listen: "0.0.0.0:4317"}}},
+    "access to everybody": {networkPolicy: {enabled: true}, config: {otlp: {grpc_listen: "0.0.0.0:4317"}, jaeger: {thrift_compact_listen: ":6831"}}},
     "rules": {rules, config: {ruler: {alertmanagers: ["http://alertmanager:9093"]}}},
     "autoscaling": {s3, distributor: scaled, querier: scaled, compactor: scaled, ruler: scaled},
     "one ingester": {ingester: {replicas: 1}, config: {cluster: {replication_factor: 1}}},

@@ -41,7 +41,12 @@
 {{- if not (has $store (list "cluster" "none")) }}true{{ end -}}
 {{- end }}
 
-{{- /* The port of otlp.grpc_listen, or nothing. */ -}}
-{{- define "tidemark.grpcPort" -}}
-{{- dig "otlp" "grpc_listen" "" .Values.config | regexFind "[0-9]+$" -}}
+{{- /* The optional ports of distributors, as a mapping from their names to port and protocol. */ -}}
+{{- define "tidemark.receiverPorts" -}}
+{{- range list (list "otlp-grpc" "TCP" "otlp" "grpc_listen") (list "jaeger-compact" "UDP" "jaeger" "thrift_compact_listen") (list "jaeger-binary" "UDP" "jaeger" "thrift_binary_listen") }}
+{{- $port := dig (index . 2) (index . 3) "" $.Values.config | regexFind "[0-9]+$" }}
+{{- if $port }}
+{{ index . 0 }}: {port: {{ $port }}, protocol: {{ index . 1 }}}
+{{- end }}
+{{- end }}
 {{- end }}

@@ -116,8 +116,8 @@ spec:
         - {name: streams, containerPort: 9096}
         {{- end }}
         {{- if has $role (list "distributor" "single") }}
-        {{- with include "tidemark.grpcPort" $root }}
-        - {name: otlp-grpc, containerPort: {{ . }}}
+        {{- range $portName, $receiver := include "tidemark.receiverPorts" $root | fromYaml }}
+        - {name: {{ $portName }}, containerPort: {{ $receiver.port }}, protocol: {{ $receiver.protocol }}}
         {{- end }}
         {{- end }}
       # The port opens when the process has found its cluster, or has read its data. That may take long, later answers may not.

@@ -28,8 +28,8 @@ spec:
             matchLabels: {{- include "tidemark.release" . | nindent 14 }}
     - ports:
         - {port: http}
-        {{- if include "tidemark.grpcPort" . }}
-        - {port: otlp-grpc}
+        {{- range $portName, $receiver := include "tidemark.receiverPorts" . | fromYaml }}
+        - {port: {{ $portName }}, protocol: {{ $receiver.protocol }}}
         {{- end }}
       {{- with .Values.networkPolicy.from }}
       from: {{- toYaml . | nindent 8 }}

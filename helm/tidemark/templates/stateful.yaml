@@ -24,8 +24,10 @@ spec:
     - {name: http, port: 9009, targetPort: http}
     {{- if eq $role "ingester" }}
     - {name: rpc, port: 9095, targetPort: rpc}
-    {{- else if include "tidemark.grpcPort" . }}
-    - {name: otlp-grpc, port: {{ include "tidemark.grpcPort" . }}, targetPort: otlp-grpc}
+    {{- else }}
+    {{- range $portName, $receiver := include "tidemark.receiverPorts" . | fromYaml }}
+    - {name: {{ $portName }}, port: {{ $receiver.port }}, targetPort: {{ $portName }}, protocol: {{ $receiver.protocol }}}
+    {{- end }}
     {{- end }}
 ---
 apiVersion: apps/v1

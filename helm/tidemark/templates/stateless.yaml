@@ -16,8 +16,10 @@ spec:
     app.kubernetes.io/component: {{ $role }}
   ports:
     - {name: http, port: 9009, targetPort: http}
-    {{- if and (eq $role "distributor") (include "tidemark.grpcPort" $) }}
-    - {name: otlp-grpc, port: {{ include "tidemark.grpcPort" $ }}, targetPort: otlp-grpc}
+    {{- if eq $role "distributor" }}
+    {{- range $portName, $receiver := include "tidemark.receiverPorts" $ | fromYaml }}
+    - {name: {{ $portName }}, port: {{ $receiver.port }}, targetPort: {{ $portName }}, protocol: {{ $receiver.protocol }}}
+    {{- end }}
     {{- end }}
 ---
 apiVersion: apps/v1
