@@ -82,6 +82,38 @@ static void test_slo__counts_events_once(void **state)
     tide__rule_file_deinit(&file);
 }
 
+static void test_slo__has_a_result_for_each_group(void **state)
+{
+    struct tide__rule_file file;
+    struct tide_diag diag = {""};
+    struct tide_buf known = {0}, rules = {0};
+
+    (void)state;
+    read_slo(
+        TIDE_SLICE("service: s\nslos:\n"
+                   "- {name: a, objective: 99, by: [service, k8s.zone], total: all, good: ok}\n"
+                   "- {name: b, objective: 99, by: [service], latency: h, below: 1s}\n"),
+        &file);
+    check_expr(&file, 0, "slo:sli_error:increase1m",
+               "60 * ((sum by (service, \"k8s.zone\") (rate(all[1m] anchored))) - fill_right (0) "
+               "(sum by (service, \"k8s.zone\") (rate(ok[1m] anchored)))) > -Inf");
+    for (size_t i = 0; i < 2; i++) { /* The events of the latency objective. */
+        const struct tide_slice expr = file.groups[2].rules[i].expr;
+
+        assert_true(tide_slice_find(expr, TIDE_SLICE("sum by (service) (")) < expr.len);
+        assert_false(tide_slice_find(expr, TIDE_SLICE("sum(")) < expr.len);
+    }
+    tide__rule_file_deinit(&file);
+    assert_int_equal(
+        tide__slo_file_convert(TIDE_SLICE("service: s\nslos: [{name: a, objective: 99, by: [x], "
+                                          "total: sum(all), good: ok}]"),
+                               &known, &rules, &diag),
+        TIDE_ERR_INVALID);
+    assert_non_null(strstr(diag.text, "plain selector"));
+    tide_buf_deinit(&known);
+    tide_buf_deinit(&rules);
+}
+
 static void test_slo__reads_sloth(void **state)
 {
     struct tide__rule_file file;
@@ -265,6 +297,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_slo__counts_events_once),
+        cmocka_unit_test(test_slo__has_a_result_for_each_group),
         cmocka_unit_test(test_slo__reads_sloth),
         cmocka_unit_test(test_slo__reads_openslo),
         cmocka_unit_test(test_slo__names_mistakes),

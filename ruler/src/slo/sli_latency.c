@@ -103,7 +103,7 @@ static const char *buckets_of(const struct tide_selector *from, double seconds,
     return made;
 }
 
-static enum tide_err make_queries(const struct tide_selector *from, double seconds,
+static enum tide_err make_queries(const struct tide_selector *from, double seconds, const char *by,
                                   struct tide_arena *arena, struct tide__sli *out)
 {
     const char *native = selector_of(from, "", TIDE_SLICE(""), arena);
@@ -119,15 +119,15 @@ static enum tide_err make_queries(const struct tide_selector *from, double secon
      * of a series without one are not counted at all. */
     errors = tide_arena_printf(
         arena,
-        "sum(rate(%s[{{.window}}]) - max without (le) (rate(%s[{{.window}}]))) or "
-        "histogram_count(sum(rate(%s[{{.window}}]))) * "
-        "(1 - histogram_fraction(-Inf, %s, sum(rate(%s[{{.window}}]))))",
-        count, buckets, native, threshold, native);
+        "sum%s(rate(%s[{{.window}}]) - max without (le) (rate(%s[{{.window}}]))) or "
+        "histogram_count(sum%s(rate(%s[{{.window}}]))) * "
+        "(1 - histogram_fraction(-Inf, %s, sum%s(rate(%s[{{.window}}]))))",
+        by, count, buckets, by, native, threshold, by, native);
     total = tide_arena_printf(
         arena,
-        "sum(rate(%s[{{.window}}]) and max without (le) (rate(%s[{{.window}}]))) or "
-        "histogram_count(sum(rate(%s[{{.window}}])))",
-        count, buckets, native);
+        "sum%s(rate(%s[{{.window}}]) and max without (le) (rate(%s[{{.window}}]))) or "
+        "histogram_count(sum%s(rate(%s[{{.window}}])))",
+        by, count, buckets, by, native);
     /* A quantile that lies in the bucket +Inf is the highest finite bound. So this makes a
      * histogram whose only event is there, with a further bucket at 0. */
     bucket =
@@ -145,7 +145,7 @@ static enum tide_err make_queries(const struct tide_selector *from, double secon
     return TIDE_OK;
 }
 
-enum tide_err tide__sli_latency(struct tide_slice selector, double seconds,
+enum tide_err tide__sli_latency(struct tide_slice selector, double seconds, const char *by,
                                 struct tide_arena *arena, struct tide__sli *out,
                                 struct tide_diag *diag)
 {
@@ -160,7 +160,7 @@ enum tide_err tide__sli_latency(struct tide_slice selector, double seconds,
     if (query.root->u.selector.name.len == 0)
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "the selector must begin with a name");
     else
-        err = make_queries(&query.root->u.selector, seconds, arena, out);
+        err = make_queries(&query.root->u.selector, seconds, by, arena, out);
     tide_promql_release(&query);
     return err;
 }

@@ -87,12 +87,14 @@ static bool reads_buckets(const struct tide_expr *expr)
 }
 
 /* Appends the text with a rate around each selector. */
-static void add_rates(struct tide_slice text, const struct tide_promql *query, struct tide_buf *out)
+static void add_rates(struct tide_slice text, const struct tide_promql *query, const char *by,
+                      struct tide_buf *out)
 {
     const bool is_selector = tide_expr_unparen(query->root)->kind == TIDE_EXPR_SELECTOR;
     size_t at = 0;
 
-    tide_buf_str(out, is_selector ? "sum(" : "");
+    if (is_selector)
+        tide_buf_printf(out, "sum%s(", by);
     for (size_t i = 0; i < query->selector_count; i++) {
         const struct tide_promql_range pos = query->selectors[i]->pos;
 
@@ -116,7 +118,7 @@ static enum tide_err to_arena(struct tide_buf *text, struct tide_arena *arena,
     return out->ptr == NULL ? TIDE_ERR_NO_MEMORY : err;
 }
 
-enum tide_err tide__sli_events(struct tide_slice text, struct tide_arena *arena,
+enum tide_err tide__sli_events(struct tide_slice text, const char *by, struct tide_arena *arena,
                                struct tide_slice *out, struct tide_diag *diag)
 {
     struct tide_promql query;
@@ -125,6 +127,11 @@ enum tide_err tide__sli_events(struct tide_slice text, struct tide_arena *arena,
     enum tide_err err = parse(text, "5m", arena, &query, &windows, diag);
 
     *out = text;
+    if (err == TIDE_OK && by[0] != '\0' &&
+        tide_expr_unparen(query.root)->kind != TIDE_EXPR_SELECTOR)
+        err = tide_diag_err(diag, TIDE_ERR_INVALID,
+                            "with `by`, each query must be a plain selector; in other queries, "
+                            "write `sum by (...)`");
     if (err != TIDE_OK || windows > 0) {
         tide_promql_release(&query);
         return err;
@@ -133,7 +140,7 @@ enum tide_err tide__sli_events(struct tide_slice text, struct tide_arena *arena,
         tide_promql_release(&query);
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the range must be [{{.window}}]");
     }
-    add_rates(text, &query, &made);
+    add_rates(text, &query, by, &made);
     tide_promql_release(&query);
     err = to_arena(&made, arena, out);
     if (err == TIDE_OK) /* A selector may have had an offset. */
@@ -149,7 +156,7 @@ enum tide_err tide__sli_good(struct tide_slice good, struct tide_arena *arena,
     struct tide_slice events;
     struct tide_promql query;
     size_t windows;
-    enum tide_err err = tide__sli_events(good, arena, &events, diag);
+    enum tide_err err = tide__sli_events(good, "", arena, &events, diag);
 
     if (err == TIDE_OK)
         err = parse(events, "5m", arena, &query, &windows, diag);

@@ -5,6 +5,7 @@
 
 #include "tide/base/hash.h"
 #include "tide/base/number.h"
+#include "tide/labels/labels.h"
 
 #include <stdio.h>
 
@@ -80,6 +81,27 @@ static enum tide_err read_days(struct tide_yaml *yaml, const struct yaml_node_s 
                               DAYS_MAX);
     *(uint32_t *)out = (uint32_t)(ms / day_ms);
     return err;
+}
+
+/* Reads a list of labels as a grouping clause. The parser of the queries checks the names. */
+static enum tide_err read_grouping(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                                   void *out)
+{
+    struct tide_yaml_strings names = {NULL, 0};
+    struct tide_buf text = {0};
+    enum tide_err err = tide_yaml_list(yaml, node, &names);
+
+    if (err != TIDE_OK || names.count == 0)
+        return err;
+    for (size_t i = 0; i < names.count; i++) {
+        tide_buf_str(&text, i > 0 ? ", " : "");
+        tide_print_quoted(&text, names.list[i]);
+    }
+    if (!text.failed)
+        *(const char **)out =
+            tide_arena_printf(yaml->arena, " by (%.*s) ", TIDE_SLICE_ARGS(tide_buf_view(&text)));
+    tide_buf_deinit(&text);
+    return *(const char **)out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 /* ---- Objectives ---- */
@@ -192,6 +214,7 @@ struct sli_node {
     const struct yaml_node_s *events, *raw;
     struct tide_slice errors, total, good, share, latency;
     double below;
+    const char *by; /* NULL, or a clause of PromQL such as " by (service) ". */
 };
 
 struct alerting_node {
@@ -285,24 +308,30 @@ static enum tide_err make_sli(struct slo_reader *r, const struct yaml_node_s *no
     const bool is_good = from->total.len > 0 && from->good.len > 0;
     const int given = (from->latency.len > 0 || from->below != 0) + (from->errors.len > 0) +
                       (from->good.len > 0) + (from->share.len > 0);
+    const char *by = from->by != NULL ? from->by : "";
+    struct tide_slice good = {NULL, 0};
     struct tide_diag why = {{0}};
     enum tide_err err = TIDE_OK;
 
+    if (from->by != NULL && from->share.len > 0)
+        return tide_yaml_fail(&r->yaml, node, "`by` needs `total` or `latency`");
     if (given != 1 || (from->total.len > 0 && !is_errors && !is_good) ||
         !(is_latency || is_errors || is_good || from->share.len > 0))
         return tide_yaml_fail(&r->yaml, node,
                               "it needs `total` with `errors` or `good`, or `latency` with "
                               "`below`, or sloth's `sli`, and only one of them");
     if (is_latency)
-        err = tide__sli_latency(from->latency, from->below, arena, out, &why);
+        err = tide__sli_latency(from->latency, from->below, by, arena, out, &why);
     else if (from->share.len > 0)
         err = tide__sli_ratio(from->share, arena, out, &why);
     else
-        err = tide__sli_events(from->total, arena, &out->total, &why);
+        err = tide__sli_events(from->total, by, arena, &out->total, &why);
     if (err == TIDE_OK && is_errors)
-        err = tide__sli_events(from->errors, arena, &out->errors, &why);
+        err = tide__sli_events(from->errors, by, arena, &out->errors, &why);
     if (err == TIDE_OK && is_good)
-        err = tide__sli_good(from->good, arena, out, &why);
+        err = tide__sli_events(from->good, by, arena, &good, &why);
+    if (err == TIDE_OK && is_good)
+        err = tide__sli_good(good, arena, out, &why);
     if (err == TIDE_OK)
         err = tide__sli_analyze(out, arena, &why);
     return check_query(r, node, err, &why);
@@ -325,6 +354,7 @@ static enum tide_err read_slo(struct slo_reader *r, const struct yaml_node_s *no
         KEY("total", tide_yaml_string, slo_node, queries.total),
         KEY("latency", tide_yaml_string, slo_node, queries.latency),
         KEY("below", read_seconds, slo_node, queries.below),
+        KEY("by", read_grouping, slo_node, queries.by),
     };
     struct slo_node from = {.days = service->days};
     struct tide__slo slo = {.service = service->service, .spec = "prometheus/v1"};

@@ -29,9 +29,11 @@ struct tide__sli {
 /* All of these have results in arena. Errors with diag: TIDE_ERR_INVALID, the query is not valid;
  * TIDE_ERR_NO_MEMORY. */
 
-/* Reads a query for events. If it has no ranges, its selectors are counters, and get a rate. */
-TIDE_CHECK_RESULT enum tide_err tide__sli_events(struct tide_slice text, struct tide_arena *arena,
-                                                 struct tide_slice *out, struct tide_diag *diag);
+/* Reads a query for events. If it has no ranges, its selectors are counters, and get a rate. `by`
+ * is empty, or a clause such as " by (service) " for the sum of a query that is only a selector. */
+TIDE_CHECK_RESULT enum tide_err tide__sli_events(struct tide_slice text, const char *by,
+                                                 struct tide_arena *arena, struct tide_slice *out,
+                                                 struct tide_diag *diag);
 /* Makes the errors from events that were good. */
 TIDE_CHECK_RESULT enum tide_err tide__sli_good(struct tide_slice good, struct tide_arena *arena,
                                                struct tide__sli *sli, struct tide_diag *diag);
@@ -39,10 +41,10 @@ TIDE_CHECK_RESULT enum tide_err tide__sli_good(struct tide_slice good, struct ti
 TIDE_CHECK_RESULT enum tide_err tide__sli_ratio(struct tide_slice text, struct tide_arena *arena,
                                                 struct tide__sli *out, struct tide_diag *diag);
 /* Makes the queries for events that took longer than some seconds, from a selector of a histogram
- * with classic or native buckets. */
+ * with classic or native buckets. `by` is as above. */
 TIDE_CHECK_RESULT enum tide_err tide__sli_latency(struct tide_slice selector, double seconds,
-                                                  struct tide_arena *arena, struct tide__sli *out,
-                                                  struct tide_diag *diag);
+                                                  const char *by, struct tide_arena *arena,
+                                                  struct tide__sli *out, struct tide_diag *diag);
 /* Appends a regular expression for the values of `le` from 0 to some seconds, 1e-9 to 1e9. */
 void tide__sli_bounds_regex(double seconds, struct tide_buf *out);
 /* Completes an indicator whose queries have been read. */
