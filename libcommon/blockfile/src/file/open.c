@@ -96,7 +96,8 @@ static enum tide_err open_copy(const struct tide_block_format *format, const str
         tide_blockfile_unref(block);
         return err;
     }
-    block->memory_bytes += tide_block_index_memory_bytes(&block->index);
+    if (block->index.series.root != NULL) /* Blocks of traces have no index of labels. */
+        block->memory_bytes += tide_block_index_memory_bytes(&block->index);
     *out = block;
     return TIDE_OK;
 }

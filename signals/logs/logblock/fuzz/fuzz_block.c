@@ -12,7 +12,7 @@ static enum tide_err chunk_read(struct tide_block_labels *reader,
                                 const struct tide_logs_chunk_info *chunk)
 {
     struct tide_logs_runs_page *runs = NULL;
-    struct tide_logs_chunk_page *page = NULL;
+    struct tide_bytes_page *page = NULL;
     enum tide_err err = tide_logs_runs_load(&reader->reader, chunk, &runs);
 
     for (size_t i = 0; err == TIDE_OK && i < runs->count; i++) {

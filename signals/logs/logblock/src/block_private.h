@@ -50,39 +50,16 @@ void tide__logs_run_put(const struct tide_logs_block_run *run, struct tide_logs_
                         struct tide_buf *out);
 void tide__logs_run_get(struct tide_reader *r, struct tide_logs_block_run *last);
 
-/* ---- Bloom filters of metadata (bloom_filter.c) ---- */
-
-#define TIDE__RECENT_PAIRS 4096u
-
-/* The metadata pairs of some chunks, as the items of their filter. A zeroed one is empty. */
-struct tide__logs_pairs {
-    uint64_t *items;
-    size_t count, capacity;
-    uint64_t recent[TIDE__RECENT_PAIRS]; /* Keeps out most repetitions. */
-};
+/* ---- Bloom filters of metadata (metadata_filter.c) ---- */
 
 /* Returns the item that says that a chunk has a pair. */
 uint64_t tide__logs_filter_item(const struct tide_label *pair, uint32_t chunk);
 /* Adds the pairs of packed metadata. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__logs_pairs_add(struct tide__logs_pairs *pairs, uint32_t chunk,
+TIDE_CHECK_RESULT enum tide_err tide__logs_pairs_add(struct tide_bloom_items *pairs, uint32_t chunk,
                                                      struct tide_slice metadata);
 /* Does the same for all entries of a batch. */
-TIDE_CHECK_RESULT enum tide_err tide__logs_pairs_add_batch(struct tide__logs_pairs *pairs,
+TIDE_CHECK_RESULT enum tide_err tide__logs_pairs_add_batch(struct tide_bloom_items *pairs,
                                                            uint32_t chunk,
                                                            const struct tide_logs_batch *batch);
-/* Writes a filter of the items, and removes them. Errors: those of tide_page_writer_add(). */
-TIDE_CHECK_RESULT enum tide_err tide__logs_filter_write(struct tide__logs_pairs *pairs,
-                                                        struct tide_page_writer *file,
-                                                        struct tide_logs_filter *out,
-                                                        struct tide_diag *diag);
-/* Returns the only page that may have an item. The filter has pages. */
-struct tide_extent tide__logs_filter_page(const struct tide_logs_filter *filter, uint64_t item);
-/* Gets whether the filter may have an item. */
-TIDE_CHECK_RESULT enum tide_err tide__logs_filter_test(const struct tide_block_index_reader *reader,
-                                                       const struct tide_logs_filter *filter,
-                                                       uint64_t item, bool *out);
-extern const struct tide_page_type tide__logs_filter_page_type;
-/* Parses a page as a struct tide_logs_chunk_page. */
-enum tide_err tide__logs_bytes_parse(struct tide_slice raw, struct tide_cached_page **out);
 
 #endif

@@ -2,6 +2,7 @@
 #include "block_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/blockfile/entry_header.h"
 
 #define LEADING_NAME "service_name"
 #define RUN_BYTES_MIN 6u
@@ -49,14 +50,7 @@ void tide__logs_header_write(const struct tide_block_entry *entry, uint32_t chun
                              struct tide_slice chunks, struct tide_slice index,
                              struct tide_buf *out)
 {
-    tide_buf_bytes(out, entry->tenant);
-    tide_buf_uvarint(out, entry->shard);
-    tide_buf_uvarint(out, entry->level);
-    tide_buf_uvarint(out, (uint64_t)entry->min_ms);
-    tide_buf_uvarint(out, (uint64_t)entry->max_ms);
-    tide_buf_uvarint(out, entry->series);
-    tide_buf_uvarint(out, entry->samples);
-    tide_buf_uvarint(out, chunk_count);
+    tide_entry_header_write(entry, chunk_count, out);
     tide_buf_slice(out, chunks);
     tide_buf_bytes(out, index);
 }
@@ -71,24 +65,11 @@ static enum tide_err header_open(struct tide_blockfile *file, struct tide_slice 
     enum tide_err err;
 
     entry->signal = TIDE_SIGNAL_LOGS;
-    entry->tenant.ptr = (const uint8_t *)block->tenant;
-    entry->tenant.len = (size_t)tide_get_uvarint_max(&r, sizeof(block->tenant));
-    tide_get_copy(&r, block->tenant, entry->tenant.len);
-    entry->shard = (uint32_t)tide_get_uvarint_max(&r, UINT32_MAX);
-    entry->level = (uint32_t)tide_get_uvarint_max(&r, UINT16_MAX);
-    entry->min_ms = (int64_t)tide_get_uvarint_max(&r, (uint64_t)tide_logs_ms(INT64_MAX));
-    entry->max_ms = (int64_t)tide_get_uvarint_max(&r, (uint64_t)tide_logs_ms(INT64_MAX));
-    entry->series = tide_get_uvarint(&r);
-    entry->samples = tide_get_uvarint(&r);
-    block->chunk_count = (uint32_t)tide_get_uvarint_max(&r, UINT32_MAX);
+    block->chunk_count = tide_entry_header_read(&r, block->tenant, entry);
     chunks = tide_get_bytes(&r);
     index = tide_get_bytes(&r);
     block->chunks.columns_min = COLUMNS;
-    /* Each chunk is a page, which bounds the time that a walk through the table takes. */
-    err = entry->min_ms > entry->max_ms || block->chunk_count == 0 ||
-                  block->chunk_count > entry->bytes / TIDE_PAGE_FRAME_HEAD_BYTES
-              ? TIDE_ERR_CORRUPT
-              : tide_get_end(&r);
+    err = tide_get_end(&r);
     if (err == TIDE_OK)
         err = tide_btree_parse(chunks, &block->chunks.root);
     if (err == TIDE_ERR_CORRUPT)
@@ -287,33 +268,18 @@ enum tide_err tide_logs_runs_load(const struct tide_block_index_reader *reader,
 
 /* ---- Chunks ---- */
 
-enum tide_err tide__logs_bytes_parse(struct tide_slice raw, struct tide_cached_page **out)
-{
-    struct tide_logs_chunk_page *page;
-
-    if (raw.len == 0)
-        return TIDE_ERR_CORRUPT;
-    page = tide_mem_alloc(sizeof(*page) + raw.len);
-    if (page == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    page->base.memory_bytes = sizeof(*page) + raw.len;
-    page->bytes = (struct tide_slice){memcpy(page + 1, raw.ptr, raw.len), raw.len};
-    *out = &page->base;
-    return TIDE_OK;
-}
-
 const struct tide_page_type tide_logs_chunk_page_type = {.name = "a chunk",
-                                                         .parse = tide__logs_bytes_parse};
+                                                         .parse = tide_bytes_page_parse};
 
 enum tide_err tide_logs_chunk_load(const struct tide_block_index_reader *reader,
                                    const struct tide_logs_chunk_info *chunk,
-                                   struct tide_logs_chunk_page **out)
+                                   struct tide_bytes_page **out)
 {
     struct tide_cached_page *page;
     const enum tide_err err = tide_page_load(reader->block, &tide_logs_chunk_page_type,
                                              chunk->chunk, &page, reader->diag);
 
     if (err == TIDE_OK)
-        *out = (struct tide_logs_chunk_page *)page;
+        *out = (struct tide_bytes_page *)page;
     return err;
 }

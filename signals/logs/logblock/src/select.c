@@ -128,15 +128,14 @@ static enum tide_err filters_prefetch(const struct tide_block_index_reader *read
     size_t count = 0;
 
     for (; *end < selection->chunk_count && count < PREFETCH_PAGES_MAX; ++*end) {
-        const struct tide_logs_filter *filter = &selection->chunks[*end].filter;
+        const struct tide_bloom_filter *filter = &selection->chunks[*end].filter;
 
         if (filter->pages == 0)
             continue;
-        pages[count] = tide__logs_filter_page(filter, item);
+        pages[count] = tide_bloom_page(filter, item);
         count += count == 0 || pages[count].offset != pages[count - 1].offset;
     }
-    return tide_page_prefetch(reader->block, &tide__logs_filter_page_type, pages, count,
-                              reader->diag);
+    return tide_page_prefetch(reader->block, &tide_bloom_page_type, pages, count, reader->diag);
 }
 
 /* Keeps the chunks that may have a pair, as metadata or as a label of a selected stream. */
@@ -159,8 +158,8 @@ static enum tide_err pair_apply(const struct tide_block_index_reader *reader,
         if (i == end)
             err = filters_prefetch(reader, selection, pair, &end);
         if (err == TIDE_OK && !may_have)
-            err = tide__logs_filter_test(reader, &chunk.filter,
-                                         tide__logs_filter_item(pair, chunk.number), &may_have);
+            err = tide_bloom_test(reader, &chunk.filter, tide__logs_filter_item(pair, chunk.number),
+                                  &may_have);
         if (may_have)
             selection->chunks[kept++] = chunk;
     }

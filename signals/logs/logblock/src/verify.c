@@ -6,7 +6,7 @@
 struct check {
     struct tide_block_labels streams;
     struct tide_logs_decoder *decoder;
-    struct tide__logs_pairs pairs;
+    struct tide_bloom_items pairs;
     uint64_t entries;
     uint64_t end; /* Of the last chunk in the file. */
     int64_t min_ns, max_ns;
@@ -58,7 +58,7 @@ static enum tide_err filter_verify(struct check *c, const struct tide_logs_chunk
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && found && i < c->pairs.count; i++)
-        err = tide__logs_filter_test(&c->streams.reader, &chunk->filter, c->pairs.items[i], &found);
+        err = tide_bloom_test(&c->streams.reader, &chunk->filter, c->pairs.items[i], &found);
     c->pairs.count = 0;
     return err != TIDE_OK || found ? err : mismatch(c, chunk, "its Bloom filter");
 }
@@ -68,7 +68,7 @@ static enum tide_err chunk_verify(void *context, const struct tide_logs_chunk_in
     struct check *c = context;
     const struct tide_block_index_reader *reader = &c->streams.reader;
     struct tide_logs_runs_page *runs = NULL;
-    struct tide_logs_chunk_page *page = NULL;
+    struct tide_bytes_page *page = NULL;
     size_t count = 0;
     enum tide_err err = chunk->chunk.offset < c->end ? mismatch(c, chunk, "its place in the file")
                                                      : tide_logs_runs_load(reader, chunk, &runs);

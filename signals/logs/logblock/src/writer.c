@@ -67,7 +67,7 @@ struct tide_logs_writer {
      */
     struct tide_spill_stream runs;
     uint64_t run_count;
-    struct tide__logs_pairs pairs; /* Of the chunks from filtered_count on. */
+    struct tide_bloom_items pairs; /* Of the chunks from filtered_count on. */
     size_t filtered_count;
 };
 
@@ -143,8 +143,8 @@ uint64_t tide_logs_writer_bytes(const struct tide_logs_writer *w)
 
 static enum tide_err filter_write(struct tide_logs_writer *w, struct tide_diag *diag)
 {
-    struct tide_logs_filter filter;
-    const enum tide_err err = tide__logs_filter_write(&w->pairs, w->file, &filter, diag);
+    struct tide_bloom_filter filter;
+    const enum tide_err err = tide_bloom_write(&w->pairs, w->file, &filter, diag);
 
     while (w->filtered_count < w->chunk_count)
         w->chunks[w->filtered_count++].filter = filter;
@@ -390,7 +390,7 @@ enum tide_err tide_logs_writer_copy(struct tide_logs_writer *w,
 {
     static const struct tide_logs_hints metadata_only = {.needs_all_metadata = true};
     struct tide_logs_runs_page *runs = NULL;
-    struct tide_logs_chunk_page *page = NULL;
+    struct tide_bytes_page *page = NULL;
     size_t count = 0;
     enum tide_err err;
 

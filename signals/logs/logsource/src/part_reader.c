@@ -34,7 +34,7 @@ struct reading {
     const struct tide__chunk *chunk;
     struct tide_logs_hints chunk_hints;
     struct tide__stream_reader streams;
-    struct tide_logs_chunk_page *page;
+    struct tide_bytes_page *page;
     bool is_open;
     struct tide_diag why;
 };

@@ -2,16 +2,11 @@
 #include "rewrite_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/mem.h"
+#include "tide/blockfile/days.h"
 
 #include <stdio.h>
 
-#define DAY_MS INT64_C(86400000)
-#define DAY_NS (DAY_MS * TIDE_NS_PER_MS)
 #define FLUSH_MEMORY_BYTES ((size_t)32 << 20)
-/* A day gets a block of its own if it has this much before compression, and this part of all. */
-#define DAY_BYTES_MIN (4 * TIDE_BLOCK_SPARSE_BYTES)
-#define DAY_PART_MIN 32u
 /* A merge copies chunks of this size. Joining them would save little, and compression is what a
  * merge costs. */
 #define DENSE_CHUNK_BYTES (TIDE_LOGS_CHUNK_BYTES_TARGET / 4)
@@ -56,19 +51,13 @@ static struct tide__time_span content_span(const struct tide_logs_view *view)
 
 /* The size of each day. It needs timestamps only of chunks that span days or lose entries. */
 struct histogram {
-    int64_t first_day;
-    size_t day_count;
-    uint64_t *day_bytes;
-    uint64_t bytes, entries;
+    struct tide_days days;
+    uint64_t entries;
 };
 
 static void histogram_add(struct histogram *h, int64_t time_ns, uint64_t bytes, uint64_t entries)
 {
-    const size_t day = (size_t)(time_ns / DAY_NS - h->first_day);
-
-    TIDE_ASSERT(day < h->day_count);
-    h->day_bytes[day] += bytes;
-    h->bytes += bytes;
+    tide_days_add(&h->days, time_ns, bytes);
     h->entries += entries;
 }
 
@@ -87,7 +76,7 @@ static enum tide_err chunk_count(void *context, const struct tide__chunk *chunk,
     uint64_t entries = 0;
 
     (void)why;
-    if (chunk->span.min_ns / DAY_NS != chunk->span.max_ns / DAY_NS)
+    if (tide_day_of(chunk->span.min_ns) != tide_day_of(chunk->span.max_ns))
         return TIDE_END;
     for (size_t i = 0; i < chunk->run_count; i++)
         entries += chunk->runs[i].count;
@@ -95,18 +84,16 @@ static enum tide_err chunk_count(void *context, const struct tide__chunk *chunk,
     return TIDE_OK;
 }
 
-/* The span is not empty. The caller frees out->day_bytes, also on failure. */
+/* The span is not empty. Deinit out->days, also on failure. */
 static enum tide_err histogram_compute(struct tide_logs_view *view, struct tide__time_span span,
                                        struct histogram *out, struct tide_diag *diag)
 {
     const struct tide_logs_hints lengths_only = {.needs_lines = false};
     const struct tide__part_sink sink = {out, batch_count, chunk_count, true};
+    const enum tide_err err = tide_days_init(&out->days, span.min_ns, span.max_ns);
 
-    *out = (struct histogram){.first_day = span.min_ns / DAY_NS};
-    out->day_count = (size_t)(span.max_ns / DAY_NS - out->first_day + 1);
-    out->day_bytes = tide_mem_array(out->day_count, sizeof(*out->day_bytes));
-    return out->day_bytes == NULL ? TIDE_ERR_NO_MEMORY
-                                  : tide__view_each(view, span, &lengths_only, &sink, diag);
+    out->entries = 0;
+    return err == TIDE_OK ? tide__view_each(view, span, &lengths_only, &sink, diag) : err;
 }
 
 /* ---- Writing ---- */
@@ -171,26 +158,16 @@ static enum tide_err block_write(struct rewrite *r, struct tide__time_span span)
 static enum tide_err days_write(struct rewrite *r, struct tide__time_span span)
 {
     struct histogram h;
-    uint64_t dense_bytes;
+    struct tide_day_group group;
     enum tide_err err;
 
-    if (span.min_ns / DAY_NS == span.max_ns / DAY_NS)
+    if (tide_day_of(span.min_ns) == tide_day_of(span.max_ns))
         return block_write(r, span);
     err = histogram_compute(r->view, span, &h, r->diag);
-    dense_bytes = h.bytes / DAY_PART_MIN > DAY_BYTES_MIN ? h.bytes / DAY_PART_MIN : DAY_BYTES_MIN;
-    for (size_t first = 0, end; err == TIDE_OK && first < h.day_count; first = end) {
-        uint64_t bytes = h.day_bytes[first];
-
-        for (end = first + 1;
-             end < h.day_count && bytes < dense_bytes && h.day_bytes[end] < dense_bytes; end++)
-            bytes += h.day_bytes[end];
-        if (bytes > 0)
-            err = block_write(
-                r, tide__span_intersect(
-                       span, tide__span_of_ms((h.first_day + (int64_t)first) * DAY_MS,
-                                              (h.first_day + (int64_t)end) * DAY_MS - 1)));
-    }
-    tide_mem_free(h.day_bytes);
+    while (err == TIDE_OK && tide_days_next(&h.days, &group))
+        if (group.bytes > 0)
+            err = block_write(r, (struct tide__time_span){group.min_ns, group.max_ns});
+    tide_days_deinit(&h.days);
     return err;
 }
 
@@ -224,7 +201,7 @@ static enum tide_err deletions_find(struct tide_logs_view *view, struct tide__ti
     struct histogram h;
     const enum tide_err err = histogram_compute(view, span, &h, diag);
 
-    tide_mem_free(h.day_bytes);
+    tide_days_deinit(&h.days);
     return err == TIDE_OK && h.entries == view->blocks[0].samples ? TIDE_END : err;
 }
 
@@ -238,18 +215,11 @@ enum tide_err tide__logs_compact(const struct tide_compaction *compaction,
                         .output = &compaction->output,
                         .diag = diag};
     struct tide__time_span span;
-    bool cuts = false;
+    bool cuts;
     enum tide_err err;
 
     TIDE_ASSERT(compaction->kind != TIDE_COMPACTION_DOWNSAMPLE);
-    for (size_t i = 0; i < input->count; i++) {
-        const struct tide_block_entry *entry = &input->entries[i];
-
-        if (entry->level >= r.options.level)
-            r.options.level = entry->level < UINT16_MAX ? entry->level + 1 : UINT16_MAX;
-        /* Only a first merge makes several blocks, so that merging comes to an end. */
-        cuts |= entry->level == 0 && entry->min_ms / DAY_MS != entry->max_ms / DAY_MS;
-    }
+    r.options.level = tide_days_merge_level(input, &cuts);
     err = tide__view_of_input(input, compaction->memory_bytes / 4, compaction->limits, &r.view);
     if (err != TIDE_OK)
         return err;

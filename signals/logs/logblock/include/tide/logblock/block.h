@@ -11,6 +11,7 @@
 #ifndef TIDE_LOGBLOCK_BLOCK_H
 #define TIDE_LOGBLOCK_BLOCK_H
 
+#include "tide/blockfile/bloom_filter.h"
 #include "tide/blockfile/label_reader.h"
 #include "tide/blockfile/open_blocks.h"
 #include "tide/logchunk/chunk.h"
@@ -19,19 +20,13 @@
  * `series` counts streams and `samples` entries. */
 extern const struct tide_block_format tide_logs_block_format;
 
-/* The Bloom filter of some neighbouring chunks: `pages` adjacent pages of the same size. */
-struct tide_logs_filter {
-    struct tide_extent first;
-    uint32_t pages; /* 0: the chunks have no metadata. */
-};
-
 struct tide_logs_chunk_info {
     uint32_t number;
     uint32_t bytes;            /* Its size, as tide/logchunk/chunk.h defines it. */
     int64_t min_ns, max_ns;    /* Both inclusive. */
     struct tide_range streams; /* Its runs belong to some of these. */
     struct tide_extent chunk, runs;
-    struct tide_logs_filter filter;
+    struct tide_bloom_filter filter; /* Of the metadata of some neighbouring chunks. */
 };
 
 /* ---- Selecting ---- */
@@ -77,17 +72,12 @@ struct tide_logs_runs_page {
     struct tide_logs_block_run runs[];
 };
 
-struct tide_logs_chunk_page {
-    struct tide_cached_page base;
-    struct tide_slice bytes;
-};
-
 TIDE_CHECK_RESULT enum tide_err tide_logs_runs_load(const struct tide_block_index_reader *reader,
                                                     const struct tide_logs_chunk_info *chunk,
                                                     struct tide_logs_runs_page **out);
 TIDE_CHECK_RESULT enum tide_err tide_logs_chunk_load(const struct tide_block_index_reader *reader,
                                                      const struct tide_logs_chunk_info *chunk,
-                                                     struct tide_logs_chunk_page **out);
+                                                     struct tide_bytes_page **out);
 /* For tide_page_prefetch(). */
 extern const struct tide_page_type tide_logs_runs_page_type, tide_logs_chunk_page_type;
 
