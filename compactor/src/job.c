@@ -21,6 +21,7 @@ struct run {
     _Atomic uint64_t *bytes_read;
     struct tide_arena *arena;
     struct tide_compaction compaction;
+    uint64_t duplicates;
     struct tide__job_result *result;
 };
 
@@ -76,6 +77,30 @@ static enum tide_err input_init(struct run *run)
                                                       .tombstone_count = job->tombstone_count,
                                                       .context = run,
                                                       .open = source_open};
+    return TIDE_OK;
+}
+
+/* Finds the neighbours of the only source block. */
+static enum tide_err neighbours_init(struct run *run)
+{
+    const struct tide__planner *planner = run->planner;
+    const struct tide_block_entry *source = &planner->blocks[run->job->blocks[0]].entry;
+    const int64_t margin_ms = run->ops->neighbour_ms;
+    struct tide_block_entry *entries =
+        tide_arena_new_array(run->arena, planner->block_count, sizeof(*entries));
+
+    if (entries == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < planner->block_count; i++) {
+        const struct tide_block_entry *entry = &planner->blocks[i].entry;
+
+        if (entry != source && entry->signal == source->signal &&
+            tide_slice_eq(entry->tenant, source->tenant) &&
+            entry->min_ms - margin_ms <= source->max_ms &&
+            entry->max_ms >= source->min_ms - margin_ms)
+            entries[run->compaction.neighbour_count++] = *entry;
+    }
+    run->compaction.neighbours = entries;
     return TIDE_OK;
 }
 
@@ -149,7 +174,7 @@ static enum tide_err verify_blocks(const struct run *run, struct tide_diag *diag
 }
 
 /* Checks that the new blocks do not have more items than the sources. They must have exactly as
- * many if nothing was deleted and the sources do not overlap. */
+ * many, but for duplicates, if nothing was deleted and the sources do not overlap. */
 static enum tide_err verify_count(const struct run *run, struct tide_diag *diag)
 {
     const struct tide_block_input *input = &run->compaction.input;
@@ -162,7 +187,7 @@ static enum tide_err verify_count(const struct run *run, struct tide_diag *diag)
     }
     for (size_t i = 0; i < run->result->count; i++)
         after += run->result->blocks[i].entry.samples;
-    if (after > before || (exact && after != before))
+    if (after > before || (exact && after + run->duplicates != before))
         return tide_diag_err(diag, TIDE_ERR_INTERNAL,
                              "compaction of %llu samples resulted in %llu samples; keeping the "
                              "source blocks",
@@ -252,6 +277,8 @@ static enum tide_err run_job(struct run *run, struct tide_diag *diag)
     const struct tide_block_entry *bad = NULL;
     enum tide_err err = input_init(run);
 
+    if (err == TIDE_OK && run->job->kind == TIDE_COMPACTION_ERASE && run->ops->neighbour_ms > 0)
+        err = neighbours_init(run);
     if (err == TIDE_OK)
         err = run->ops->compact(&run->compaction, &bad, diag);
     if (bad != NULL) {
@@ -286,7 +313,9 @@ enum tide_err tide__job_run(struct tide__job_env *env, const struct tide__planne
                                      .output = {path, &run, output_add},
                                      .identity_seed = env->identity_seed,
                                      .memory_bytes = env->memory_bytes,
-                                     .limits = limits},
+                                     .limits = limits,
+                                     .exemplar_traces = env->exemplar_traces,
+                                     .duplicates = &run.duplicates},
                       .result = out};
     enum tide_err err;
 

@@ -125,6 +125,7 @@ struct tide__job_env {
     struct tide_objects *objects;
     struct tide_signals signals;
     uint64_t identity_seed;
+    struct tide_exemplar_traces exemplar_traces;
     struct tide__throttle throttle;
     uint64_t memory_bytes;                                               /* For one merge. */
     int64_t (*oldest_exemplar)(void *context, struct tide_slice tenant); /* May be NULL. */

@@ -473,7 +473,9 @@ enum tide_err tide__planner_plan(const struct tide__planner *planner,
         downsampling_plan(planner, &tenant, downsamples ? ops->can_downsample : NULL, options,
                           work);
         for (size_t i = 0; i < tenant.block_count; i++)
-            retention_plan(planner, &tenant.job, &tenant.blocks[i], work);
+            if (options->all || ops->neighbour_ms == 0 ||
+                options->mono_ms - tenant.blocks[i].seen_ms >= ops->neighbour_ms)
+                retention_plan(planner, &tenant.job, &tenant.blocks[i], work);
         for (size_t i = 0; i < tenant.downsampled_count; i++)
             if (!has_raw_block(planner, tenant.first, tenant.end, tenant.downsampled[i].index))
                 retention_plan(planner, &tenant.job, &tenant.downsampled[i], work);

@@ -6,6 +6,7 @@
 #define TIDE_COMPACTOR_COMPACTOR_H
 
 #include "tide/object/object.h"
+#include "tide/signal/block_ops.h"
 #include "tide/signal/signal.h"
 #include "tide/tenant/tenant.h"
 
@@ -49,6 +50,8 @@ struct tide_compactor_options {
      * Threads: called from any thread. */
     int64_t (*oldest_exemplar)(void *context, struct tide_slice tenant);
     void *context; /* Passed to the functions above. */
+    /* Tiered retention keeps these traces. Without them it deletes nothing. */
+    struct tide_exemplar_traces exemplar_traces;
 };
 
 /* Creates a compactor and starts its threads. Errors, with a message in diag: TIDE_ERR_INVALID;

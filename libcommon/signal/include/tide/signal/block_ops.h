@@ -53,6 +53,18 @@ enum tide_compaction_kind {
     TIDE_COMPACTION_DOWNSAMPLE
 };
 
+/* Lists the traces that stored exemplars point to. */
+struct tide_exemplar_traces {
+    void *context;
+    /* Calls sink for the trace id of each exemplar of a tenant from min_ms to max_ms, both
+     * inclusive, in heads and blocks of all shards. Ids may be repeated, and sink is called by one
+     * thread at a time. After an error the list is incomplete. NULL: exemplars cannot be read. */
+    enum tide_err (*list)(void *context, struct tide_slice tenant, int64_t min_ms, int64_t max_ms,
+                          struct tide_query_limits *limits,
+                          void (*sink)(void *sink_context, uint64_t id_hi, uint64_t id_lo),
+                          void *sink_context, struct tide_diag *diag);
+};
+
 struct tide_compaction {
     enum tide_compaction_kind kind;
     struct tide_block_input input; /* Blocks of one shard. */
@@ -61,6 +73,14 @@ struct tide_compaction {
     uint64_t memory_bytes;            /* Approximate memory limit. */
     struct tide_query_limits *limits; /* Cancels the compaction. */
     int64_t oldest_exemplar_ms;       /* If it is above 0, older exemplars are dropped. */
+    /* For TIDE_COMPACTION_ERASE: the tenant's other blocks in the shard that are within the
+     * signal's neighbour_ms of the input. input.open opens them. They stay as they are. */
+    const struct tide_block_entry *neighbours;
+    size_t neighbour_count;
+    struct tide_exemplar_traces exemplar_traces;
+    /* A signal whose blocks may repeat their own items adds how many duplicates it has dropped. May
+     * be NULL. */
+    uint64_t *duplicates;
 };
 
 /* How a store routes data to its shards. */
@@ -85,6 +105,10 @@ struct tide_block_ops {
     /* Its blocks are expensive to rewrite, and `compact` cuts them at days instead of block ranges.
      * So they are merged by size tiers within a day, and a day does not always become one block. */
     bool is_size_tiered;
+    /* Above 0 if retention by selector judges items together that may be this far apart, in several
+     * blocks. A block is then not judged before it has existed this long, so that items that were
+     * still in a head have reached blocks. */
+    int64_t neighbour_ms;
 
     /* Reads a whole block, and checks that it is intact and matches the entry, which may be NULL.
      * Takes over the blob, also on failure. memory_bytes is an approximate limit; 0 means a few
