@@ -119,7 +119,7 @@ static struct shared *shared_get(struct tide_traces_builder *b, struct shared_se
 static const struct tide_span_resource *resource_copy(struct tide_traces_builder *b,
                                                       const struct tide_span_resource *from)
 {
-    const struct shared **recent = &b->resources.recent[tide__address_slot(from)];
+    const struct shared **recent = &b->resources.recent[tide_address_slot(from)];
     struct shared *shared;
     bool is_new;
 
@@ -138,7 +138,7 @@ static const struct tide_span_resource *resource_copy(struct tide_traces_builder
 static const struct tide_span_scope *scope_copy(struct tide_traces_builder *b,
                                                 const struct tide_span_scope *from)
 {
-    const struct shared **recent = &b->scopes.recent[tide__address_slot(from)];
+    const struct shared **recent = &b->scopes.recent[tide_address_slot(from)];
     struct shared *shared;
     bool is_new;
 

@@ -42,10 +42,4 @@ bool tide__resource_unpack(struct tide_slice packed, struct tide_span_resource *
 bool tide__scope_unpack(struct tide_slice packed, struct tide_span_scope *out);
 bool tide__rest_unpack(struct tide_slice packed, struct tide_span *out);
 
-/* Returns a slot for an address in a table with 256 of them. */
-static inline uint8_t tide__address_slot(const void *address)
-{
-    return (uint8_t)((uint64_t)(uintptr_t)address * UINT64_C(0x9e3779b97f4a7c15) >> 56);
-}
-
 #endif

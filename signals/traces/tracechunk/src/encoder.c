@@ -104,7 +104,7 @@ static uint32_t shared_number(struct tide_traces_encoder *e, const struct tide_s
 {
     struct shared_column *column = is_scope ? &e->scopes : &e->resources;
     const void *address = is_scope ? (const void *)span->scope : span->resource;
-    const uint8_t slot = tide__address_slot(address);
+    const uint8_t slot = tide_address_slot(address);
     const size_t count = column->texts.count;
 
     if (column->recent[slot].address == address)

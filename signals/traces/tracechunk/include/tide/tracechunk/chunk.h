@@ -39,6 +39,12 @@ static inline size_t tide_span_scope_bytes(const struct tide_span_scope *scope)
            scope->schema_url.len;
 }
 
+/* Returns a slot for the address of a resource or scope, in a cache with 256 of them. */
+static inline uint8_t tide_address_slot(const void *address)
+{
+    return (uint8_t)((uint64_t)(uintptr_t)address * UINT64_C(0x9e3779b97f4a7c15) >> 56);
+}
+
 /* An encoded chunk, borrowed. It has no checksum. */
 struct tide_traces_chunk {
     struct tide_slice table; /* Lists the fragments. It is not compressed. */

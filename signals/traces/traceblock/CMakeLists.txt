@@ -1,0 +1,2 @@
+tide_library(traceblock DEPS base blockfile labels signal tracechunk tracemodel)
+target_link_libraries(tide_traceblock_support PUBLIC tide_tracechunk_support)

@@ -1,0 +1,97 @@
+/* Immutable blocks of traces: one file with spans of one tenant in one shard. It has chunks
+ * (tide/tracechunk/chunk.h), a table of them, Bloom filters and a list of operations, all read in
+ * place. Layout: docs/format/trace-block.md.
+ *
+ * The spans that a block has of a trace are one fragment in one chunk. The exception is a trace of
+ * several MiB: it has consecutive chunks to itself, which may repeat each other's spans. Chunks are
+ * roughly in the order of their first spans. A block has no index of trace ids.
+ *
+ * Errors, unless stated otherwise: those of tide_page_load() and of the reader's limits. Threads:
+ * any. */
+#ifndef TIDE_TRACEBLOCK_BLOCK_H
+#define TIDE_TRACEBLOCK_BLOCK_H
+
+#include "tide/blockfile/bloom_filter.h"
+#include "tide/blockfile/open_blocks.h"
+#include "tide/tracechunk/chunk.h"
+
+/* For tide_blockfile_open(). All blocks below were opened with it. In their catalog entries,
+ * `series` counts fragments and `samples` spans, and the times are those of the spans' starts. */
+extern const struct tide_block_format tide_traces_block_format;
+
+/* ---- The table of chunks ---- */
+
+struct tide_traces_chunk_info {
+    uint32_t number; /* From 0. */
+    uint32_t fragment_count, span_count;
+    uint32_t bytes;         /* Its size, as tide/tracechunk/chunk.h defines it. */
+    int64_t min_ns, max_ns; /* The earliest and the latest start of a span. */
+    int64_t last_first_ns;  /* No fragment's first span starts later. */
+    int64_t duration_max_ns;
+    bool has_error;
+    bool is_piece; /* Its only trace may have more spans in the chunks before and after it. */
+    struct tide_extent table, columns;
+    struct tide_bloom_filter filter;
+};
+
+uint32_t tide_traces_block_chunk_count(const struct tide_blockfile *block);
+/* Gets a chunk. Errors: also TIDE_ERR_CORRUPT if the block has none with this number. */
+TIDE_CHECK_RESULT enum tide_err
+tide_traces_block_chunk(const struct tide_block_index_reader *reader, uint32_t number,
+                        struct tide_traces_chunk_info *out);
+/* Calls visit for each chunk in order, until it returns an error. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_block_chunks(
+    const struct tide_block_index_reader *reader,
+    enum tide_err (*visit)(void *context, const struct tide_traces_chunk_info *), void *context);
+
+/* Gets whether a chunk may have a span that satisfies a condition. It does not read the chunk, but
+ * a page of the Bloom filter for the service, the name and each attribute. Many chunks share these
+ * pages. */
+TIDE_CHECK_RESULT enum tide_err
+tide_traces_chunk_may_match(const struct tide_block_index_reader *reader,
+                            const struct tide_traces_chunk_info *chunk,
+                            const struct tide_span_condition *condition, bool *out);
+
+/* ---- Chunks ---- */
+
+/* The loaded pages of a chunk. A zeroed one has none. */
+struct tide_traces_chunk_pages {
+    struct tide_traces_chunk chunk; /* Borrows from the pages. */
+    struct tide_bytes_page *table, *columns;
+};
+
+/* Releases what *pages had, and loads the table of a chunk, for tide_traces_table_open(). It takes
+ * about 25 bytes for each trace, and has been checked. With `columns`, it loads those too, for
+ * tide_traces_decoder_open(). */
+TIDE_CHECK_RESULT enum tide_err tide_traces_chunk_load(const struct tide_block_index_reader *reader,
+                                                       const struct tide_traces_chunk_info *chunk,
+                                                       bool columns,
+                                                       struct tide_traces_chunk_pages *pages);
+void tide_traces_chunk_release(struct tide_traces_chunk_pages *pages);
+/* For tide_page_prefetch(). */
+extern const struct tide_page_type tide_traces_table_page_type, tide_traces_columns_page_type;
+
+/* ---- Operations ---- */
+
+/* Passes the operations of a service, or of all services if `service` is empty. Some may be passed
+ * several times. It reads no chunk. Errors: also those of sink. */
+TIDE_CHECK_RESULT enum tide_err
+tide_traces_block_operations(const struct tide_block_index_reader *reader,
+                             struct tide_slice service, tide_span_operation_sink sink,
+                             void *context);
+
+/* ---- Deletions ---- */
+
+/* Returns whether a tombstone of a block's tenant deletes the spans of that block that start from
+ * its min_ms to its max_ms. Spans have no labels, so its matchers must match the empty set. */
+bool tide_traces_tombstone_applies(const struct tide_tombstone *tombstone,
+                                   const struct tide_block_entry *block);
+
+/* ---- Checking ---- */
+
+/* Reads and decodes the whole block, and checks that its parts agree. It does not search for traces
+ * in several chunks. Errors with diag: TIDE_ERR_CORRUPT, those of the blob. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_block_verify(struct tide_blockfile *block,
+                                                         struct tide_diag *diag);
+
+#endif

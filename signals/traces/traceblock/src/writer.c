@@ -1,0 +1,246 @@
+#include "writer_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/blockfile/entry_header.h"
+
+/* A Bloom filter ends at either limit. A value that all chunks have takes an item for each in a
+ * single page. */
+#define FILTER_CHUNKS_MAX 256u
+#define FILTER_ITEMS_MAX ((size_t)1 << 18)
+
+_Static_assert(TIDE__TRACE_BYTES_MAX < TIDE_TRACES_CHUNK_BYTES_MAX &&
+                   3 * (TIDE_SPAN_BYTES_MAX + TIDE_SPAN_OVERHEAD_BYTES) <
+                       TIDE_TRACES_CHUNK_BYTES_MAX,
+               "a piece may not fit into a chunk");
+
+struct tide__traces_writer {
+    struct tide_block_entry entry;
+    struct tide_page_writer *file;
+    struct tide_traces_encoder *encoder;
+    struct tide_traces_decoder *decoder; /* Gives the distinct values of a new chunk. */
+    struct tide_traces_chunk_info *chunks;
+    size_t chunk_count, chunk_capacity;
+    struct tide_bloom_items items; /* Of the chunks from filtered_count on. */
+    size_t filtered_count;
+    struct tide__operations operations;
+    struct tide_buf operation_pages;
+};
+
+void tide__traces_writer_free(struct tide__traces_writer *w)
+{
+    if (w == NULL)
+        return;
+    tide_page_writer_free(w->file);
+    tide_traces_encoder_free(w->encoder);
+    tide_traces_decoder_free(w->decoder);
+    tide_mem_free(w->chunks);
+    tide_mem_free(w->items.items);
+    tide__operations_deinit(&w->operations);
+    tide_buf_deinit(&w->operation_pages);
+    tide_mem_free(w);
+}
+
+enum tide_err tide__traces_writer_new(const struct tide_block_entry *entry, const char *path,
+                                      struct tide__traces_writer **out, struct tide_diag *diag)
+{
+    struct tide__traces_writer *w;
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
+
+    if (entry->tenant.len > TIDE_BLOCK_TENANT_BYTES_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "block: the name of the tenant is too long");
+    w = tide_mem_new(sizeof(*w));
+    if (w == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    w->entry = (struct tide_block_entry){.shard = entry->shard,
+                                         .signal = TIDE_SIGNAL_TRACES,
+                                         .level = entry->level,
+                                         .tenant = entry->tenant,
+                                         .min_ms = INT64_MAX};
+    tide__operations_init(&w->operations);
+    w->encoder = tide_traces_encoder_new();
+    w->decoder = tide_traces_decoder_new();
+    if (w->encoder != NULL && w->decoder != NULL)
+        err = tide_page_writer_new(&tide_traces_block_format, path, false, &w->file, diag);
+    if (err == TIDE_OK)
+        *out = w;
+    else
+        tide__traces_writer_free(w);
+    return err;
+}
+
+uint64_t tide__traces_writer_bytes(const struct tide__traces_writer *w)
+{
+    return tide_page_writer_bytes(w->file) + w->items.count * sizeof(uint16_t);
+}
+
+/* ---- Cutting traces into chunks ---- */
+
+/* An upper bound on the size of a chunk. A resource or scope that was forgotten counts again. */
+struct chunk_size {
+    size_t bytes;
+    const void *counted[256];
+};
+
+static void shared_count(struct chunk_size *size, const void *address, size_t bytes)
+{
+    const void **slot = &size->counted[tide_address_slot(address)];
+
+    size->bytes += *slot == address ? 0 : bytes;
+    *slot = address;
+}
+
+/* Counts spans, and returns how many of them keep the size within TIDE__TRACE_BYTES_MAX. */
+static size_t spans_count(struct chunk_size *size, const struct tide_span *spans, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        size->bytes += tide_span_bytes(&spans[i]);
+        shared_count(size, spans[i].resource, tide_span_resource_bytes(spans[i].resource));
+        shared_count(size, spans[i].scope, tide_span_scope_bytes(spans[i].scope));
+        if (size->bytes > TIDE__TRACE_BYTES_MAX)
+            return i;
+    }
+    return count;
+}
+
+/* Returns how many whole traces make up the next chunk; 0 if the first is too large. */
+static size_t traces_that_fit(const struct tide__trace_queue *queue)
+{
+    struct chunk_size size = {.bytes = 0};
+    size_t count = 0;
+
+    for (; count < queue->count && size.bytes < TIDE_TRACES_CHUNK_BYTES_TARGET; count++) {
+        const struct tide_trace *trace = &queue->traces[count];
+
+        if (spans_count(&size, trace->spans, trace->span_count) < trace->span_count)
+            break;
+    }
+    return count;
+}
+
+/* Takes the next spans of the first trace, and at least one. */
+static struct tide_trace piece_take(struct tide__trace_queue *queue)
+{
+    const struct tide_trace *trace = queue->traces;
+    struct tide_trace piece = {.id = trace->id, .spans = trace->spans + queue->spans_written};
+    struct chunk_size size = {.bytes = 0};
+
+    piece.span_count = spans_count(&size, piece.spans, trace->span_count - queue->spans_written);
+    piece.span_count += piece.span_count == 0;
+    queue->spans_written += piece.span_count;
+    if (queue->spans_written == trace->span_count) {
+        queue->spans_written = 0;
+        queue->traces++;
+        queue->count--;
+    }
+    return piece;
+}
+
+/* ---- Writing ---- */
+
+static enum tide_err filter_write(struct tide__traces_writer *w, struct tide_diag *diag)
+{
+    struct tide_bloom_filter filter;
+    const enum tide_err err = tide_bloom_write(&w->items, w->file, &filter, diag);
+
+    for (; w->filtered_count < w->chunk_count; w->filtered_count++)
+        w->chunks[w->filtered_count].filter = filter;
+    return err;
+}
+
+/* Adds the values of the last chunk to the Bloom filter and to the list of operations. */
+static enum tide_err values_add(struct tide__traces_writer *w, struct tide_traces_chunk chunk,
+                                struct tide_diag *diag)
+{
+    enum tide_err err = tide_traces_decoder_open(w->decoder, chunk, diag);
+
+    if (err == TIDE_OK)
+        err = tide__traces_items_add(w->decoder, (uint32_t)w->chunk_count - 1, &w->items, diag);
+    if (err == TIDE_OK)
+        err =
+            tide_traces_decoder_operations(w->decoder, tide__operations_add, &w->operations, diag);
+    if (err == TIDE_OK && tide__operations_are_many(&w->operations))
+        err = tide__operations_write(&w->operations, w->file, &w->operation_pages, diag);
+    if (err == TIDE_OK && (w->chunk_count - w->filtered_count >= FILTER_CHUNKS_MAX ||
+                           w->items.count >= FILTER_ITEMS_MAX))
+        err = filter_write(w, diag);
+    return err;
+}
+
+static void entry_extend(struct tide_block_entry *entry, const struct tide_traces_table *table)
+{
+    const int64_t min_ms = tide_span_ms(table->min_ns), max_ms = tide_span_ms(table->max_ns);
+
+    entry->series += table->fragment_count;
+    entry->samples += table->span_count;
+    entry->min_ms = min_ms < entry->min_ms ? min_ms : entry->min_ms;
+    entry->max_ms = max_ms > entry->max_ms ? max_ms : entry->max_ms;
+}
+
+static enum tide_err chunk_write(struct tide__traces_writer *w, const struct tide_trace *traces,
+                                 size_t count, bool is_piece, struct tide_diag *diag)
+{
+    struct tide_traces_chunk_info *info;
+    struct tide_traces_chunk chunk;
+    struct tide_traces_table table;
+    enum tide_err err =
+        tide_mem_grow((void **)&w->chunks, &w->chunk_capacity, w->chunk_count + 1, sizeof(*info));
+
+    if (err == TIDE_OK)
+        err = tide_traces_encode(w->encoder, traces, count, TIDE_FRAME_DENSE, &chunk);
+    if (err != TIDE_OK)
+        return err;
+    (void)tide_traces_table_open(chunk.table, &table);
+    entry_extend(&w->entry, &table);
+    info = &w->chunks[w->chunk_count];
+    *info = (struct tide_traces_chunk_info){.number = (uint32_t)w->chunk_count++,
+                                            .fragment_count = table.fragment_count,
+                                            .span_count = table.span_count,
+                                            .bytes = table.bytes,
+                                            .min_ns = table.min_ns,
+                                            .max_ns = table.max_ns,
+                                            .is_piece = is_piece};
+    for (size_t i = 0; i < count; i++)
+        tide__traces_chunk_describe(info, &traces[i]);
+    err = tide_page_writer_add(w->file, chunk.table, &info->table, diag);
+    if (err == TIDE_OK)
+        err = tide_page_writer_add_uncompressed(w->file, chunk.columns, &info->columns, diag);
+    return err == TIDE_OK ? values_add(w, chunk, diag) : err;
+}
+
+enum tide_err tide__traces_writer_add(struct tide__traces_writer *w,
+                                      struct tide__trace_queue *queue, struct tide_diag *diag)
+{
+    const size_t count = queue->spans_written > 0 || queue->is_piece ? 0 : traces_that_fit(queue);
+    const struct tide_trace *traces = queue->traces;
+
+    if (count == 0) {
+        const struct tide_trace piece = piece_take(queue);
+
+        return chunk_write(w, &piece, 1, true, diag);
+    }
+    queue->traces += count;
+    queue->count -= count;
+    return chunk_write(w, traces, count, false, diag);
+}
+
+enum tide_err tide__traces_writer_finish(struct tide__traces_writer *w,
+                                         struct tide_block_entry *out, struct tide_diag *diag)
+{
+    struct tide_buf header = {0};
+    enum tide_err err = filter_write(w, diag);
+
+    *out = w->entry;
+    tide_entry_header_write(out, (uint32_t)w->chunk_count, &header);
+    if (err == TIDE_OK)
+        err = tide__operations_write(&w->operations, w->file, &w->operation_pages, diag);
+    if (err == TIDE_OK)
+        err = tide__traces_chunks_write(w->file, w->chunks, w->chunk_count, &header, diag);
+    tide_buf_slice(&header, tide_buf_view(&w->operation_pages));
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&header);
+    if (err == TIDE_OK)
+        err = tide_page_writer_finish(w->file, tide_buf_view(&header), &out->bytes, &out->tail_hash,
+                                      diag);
+    tide_buf_deinit(&header);
+    return err;
+}
