@@ -76,6 +76,6 @@ const packages = [...new Set(Object.keys(metafile.inputs).flatMap((file) => file
 writeFileSync(out + "/../licences.txt", packages.map((name) => `${name}\n\n${licence("node_modules/" + name)}\n`).join("\n"));
 
 const compressed = (some) => some.reduce((sum, file) => sum + gzipSync(readFileSync(file)).length, 0);
-const first = compressed([out + "/index.html", ...needed("src/begin.ts", "src/style.css", "src/main.tsx", "src/query.tsx", "src/editor.tsx")]);
+const first = compressed([out + "/index.html", ...needed("src/begin.ts", "src/style.css", "src/main.tsx", "src/query.tsx", "src/editor.ts")]);
 console.log(`web: ${files.length} files, ${Math.round(compressed(files) / 1000)} KB compressed, ${Math.round(first / 1000)} KB for the first page`);
 if (first > FIRST_PAGE_BYTES_MAX) throw new Error(`the first page has ${first} bytes compressed, more than ${FIRST_PAGE_BYTES_MAX}`);

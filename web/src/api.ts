@@ -49,14 +49,17 @@ export function send(path: RequestInfo | URL, init: RequestInit = {}): Promise<R
   return fetch(path, { ...init, headers });
 }
 
-async function read<T>(request: Promise<Response>): Promise<Answer<T>> {
-  let response: Response;
+async function reach(request: Promise<Response>): Promise<Response> {
   try {
-    response = await request;
+    return await request;
   } catch (error) {
     if (error instanceof DOMException && error.name === "AbortError") throw error;
     throw new ApiError("Tidemark is not responding. Check that it is running and that this machine can reach it.", "network");
   }
+}
+
+async function read<T>(request: Promise<Response>): Promise<Answer<T>> {
+  const response = await reach(request);
   const body = await response.json().catch(() => null);
   if (body?.status !== "success")
     throw new ApiError(body?.error || `The server responded with status ${response.status}.`, body?.errorType || "http", response.status);
@@ -71,6 +74,17 @@ export function get<T>(path: string, params: Params = {}, signal?: AbortSignal):
 /** Sends the parameters in a form, because queries can be longer than an address. */
 export function post<T>(path: string, params: Params, signal?: AbortSignal, tenant?: string): Promise<Answer<T>> {
   return read<T>(send(`api/v1/${path}`, { method: "POST", body: new URLSearchParams(encode(params)), signal, headers: tenant ? { "X-Scope-OrgID": tenant } : {} }));
+}
+
+/** Calls a path of Loki's, Tempo's or Jaeger's API, whose errors are plain text or JSON of several forms. A POST has the parameters in a form. */
+export async function call(path: string, params: Params, init: RequestInit): Promise<Response> {
+  const query = encode(params);
+  const response = await reach(init.method === "POST" ? send(path, { ...init, body: new URLSearchParams(query) }) : send(`${path}?${query}`, init));
+  if (response.ok) return response;
+  const text = (await response.clone().text()).trim();
+  const body = await response.json().catch(() => null);
+  const message = body?.error?.message ?? body?.errors?.[0]?.msg ?? body?.error ?? text;
+  throw new ApiError(message || `The server responded with status ${response.status}.`, "http", response.status);
 }
 
 /** Calls a list that only some processes of a cluster have. Returns null if this one does not. */

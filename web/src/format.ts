@@ -76,6 +76,12 @@ export function numberText(value: number, unit: Unit = ""): string {
   return size < 1e4 ? String(Number(value.toPrecision(5))) : scaled(value, 1000, ["", "k", "M", "G", "T"]);
 }
 
+/** Formats a share of 1. A small share does not look like none. */
+export const percentText = (share: number): string => (share > 0 && share < 0.0001 ? "< 0.01 %" : `${Number((100 * share).toPrecision(3))} %`);
+
+/** Returns a regular expression that matches exactly this text, for JavaScript and for RE2. */
+export const escapeRegex = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
+
 export const bytesText = (value: number | undefined): string => (value === undefined ? "" : numberText(value, "bytes"));
 export const countText = (value: number): string => value.toLocaleString("en");
 export const plural = (n: number, one: string, many = one + "s"): string => `${countText(n)} ${n === 1 ? one : many}`;

@@ -24,6 +24,8 @@ export interface GraphProps {
   focus: number;
   marks: Mark[];
   label: string;
+  /** Pixels. By default it depends on the height of the window. */
+  height?: number;
   onZoom(from: number, to: number): void;
 }
 
@@ -111,7 +113,8 @@ export function openTraces(u: uPlot, find: () => Mark | undefined): void {
   u.over.addEventListener("mousedown", (event) => { from = event.clientX; });
   u.over.addEventListener("click", (event) => {
     const href = Math.abs(event.clientX - from) < REACH && find()?.href;
-    if (href) open(href, "_blank", "noopener,noreferrer");
+    if (href && href.startsWith("#")) location.hash = href;
+    else if (href) open(href, "_blank", "noopener,noreferrer");
   });
 }
 
@@ -141,6 +144,7 @@ export function Graph(props: GraphProps) {
     const alone = times.length < 2 || lines.every((line) => line.values.filter((value) => value !== null).length < 2);
     const made = new uPlot({
       ...base,
+      height: props.height ?? base.height,
       scales: { x: { time: true, range: [times[0]!, Math.max(times.at(-1)!, times[0]! + 1)] }, y: stack ? { range: (_u, min, max) => [Math.min(0, min), max * 1.05 || 1] } : {} },
       axes: axes((value) => numberText(value, unit), unit === "bytes"),
       series: [{}, ...lines.map((line): uPlot.Series => ({

@@ -22,7 +22,10 @@ const titles = { ...groups.main, ...groups.more };
 const lazy = (load: () => Promise<Component>) => later(async () => ({ default: await load() }));
 
 const PAGES: Record<keyof typeof titles, Page> = {
+  services: { page: lazy(async () => (await import("./services/page")).ServicesPage) },
   query: { page: lazy(async () => (await import("./query")).QueryPage) },
+  logs: { page: lazy(async () => (await import("./logs/page")).LogsPage) },
+  traces: { page: lazy(async () => (await import("./traces/page")).TracesPage) },
   alerts: { page: lazy(async () => (await import("./alerts")).AlertsPage) },
   slos: { page: lazy(async () => (await import("./slos")).SlosPage) },
   explore: { page: lazy(async () => (await import("./explore")).ExplorePage) },
@@ -94,7 +97,7 @@ function SettingsDialog({ settings, version, onClose }: { settings: Settings; ve
         <label>Time zone <select value={String(settings.utc)} onChange={(event) => changeSettings({ utc: event.currentTarget.value === "true" })}>
           <option value="false">Local</option><option value="true">UTC</option></select></label>
         <label>Tenant <input value={settings.tenant} placeholder="anonymous" onChange={(event) => changeSettings({ tenant: event.currentTarget.value.trim() })} /></label>
-        <label>Trace URL template <input value={settings.traces} placeholder="https://traces.example/trace/{trace_id}" onChange={(event) => changeSettings({ traces: event.currentTarget.value.trim() })} /></label>
+        <label>Trace URL template, if traces are in another store <input value={settings.traces} placeholder="https://traces.example/trace/{trace_id}" onChange={(event) => changeSettings({ traces: event.currentTarget.value.trim() })} /></label>
       </div>
       <p class="quiet">These settings stay in this browser. {version && `Tidemark ${version}.`} <a href="metrics">Metrics of this process</a></p>
     </Dialog>

@@ -1,8 +1,8 @@
 /* One query with its result. */
-import { useLayoutEffect, useMemo, useRef } from "preact/hooks";
+import { useMemo, useRef } from "preact/hooks";
 import { ApiError, post, type Result, type Series } from "./api";
-import type { EditorProps } from "./editor";
 import { csvOf, download } from "./export";
+import { laterEditor, placeOf, type EditorProps } from "./field";
 import { plural, spanText } from "./format";
 import { Choice, later, Problem, useLoaded } from "./parts";
 import type { Panel as PanelState, Style, View } from "./place";
@@ -56,14 +56,6 @@ async function load(panel: PanelState, { end, range, step }: Moment, signal: Abo
   };
 }
 
-/** Returns the place in the text that an error of the parser names as line:column, and the rest of its message. */
-export function placeOf(error: unknown, expr: string): EditorProps["problem"] {
-  const found = error instanceof ApiError && /(\d+):(\d+): (.*)/s.exec(error.message);
-  if (!found) return null;
-  const before = expr.split("\n").slice(0, Number(found[1]) - 1);
-  return { at: before.reduce((sum, line) => sum + line.length + 1, 0) + Number(found[2]) - 1, text: found[3]! };
-}
-
 const isSeries = (result: Result): result is Result & { result: Series[] } => result.resultType === "vector" || result.resultType === "matrix";
 
 function Shown({ data, panel, series, onZoom }: { data: Reply; panel: PanelState; series: Series[]; onZoom(from: number, to: number): void }) {
@@ -71,20 +63,7 @@ function Shown({ data, panel, series, onZoom }: { data: Reply; panel: PanelState
   return <GraphResult series={series} times={data.times} style={panel.style} expr={panel.expr} exemplars={data.exemplars} onZoom={onZoom} />;
 }
 
-/** The field until the editor is loaded, which then goes on at the same character. */
-function PlainField({ label, hint, value, caret, onChange }: EditorProps) {
-  const field = useRef<HTMLTextAreaElement>(null);
-  useLayoutEffect(() => {
-    const made = field.current!;
-    if (caret.current) made.focus();
-    return () => {
-      caret.current = document.activeElement === made ? { anchor: made.selectionStart, head: made.selectionEnd } : null;
-    };
-  }, []);
-  return <textarea class="editor" ref={field} aria-label={label} placeholder={hint} rows={1} value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
-}
-
-const Editor = later<EditorProps>(() => import("./editor"), PlainField);
+const Editor = laterEditor(() => import("./editor"));
 const Tree = later<{ expr: string; moment: Moment }>(() => import("./tree"));
 
 export function Panel(props: PanelProps) {

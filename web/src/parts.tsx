@@ -1,6 +1,6 @@
 /* Small components that several pages use. */
 import type { ComponentChildren, ComponentType } from "preact";
-import { useEffect, useRef, useState } from "preact/hooks";
+import { useEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError } from "./api";
 
 export function Problem({ error, what }: { error: unknown; what?: string }) {
@@ -18,6 +18,16 @@ export function Choice<T extends string>({ label, value, options, onChange }: { 
   return (
     <div class="choice" role="group" aria-label={label}>
       {options.map(([name, text]) => <button type="button" key={name} aria-pressed={name === value} onClick={() => onChange(name)}>{text}</button>)}
+    </div>
+  );
+}
+
+/** The parts of a query, each with a button that removes it. */
+export function Stages({ stages, onChange }: { stages: { text: string; without: string }[]; onChange(query: string): void }) {
+  if (stages.length === 0) return null;
+  return (
+    <div class="stages" role="group" aria-label="Filters">{stages.map(({ text, without }, n) => (
+      <button key={n} type="button" aria-label={`Remove ${text}`} title="Remove" onClick={() => onChange(without)}><code>{text}</code> ✕</button>))}
     </div>
   );
 }
@@ -106,6 +116,13 @@ export function later<T extends object>(load: () => Promise<{ default: Component
     if (error) return <Problem what="Cannot load this part of the application. Reload the page." error={error} />;
     return Loaded ? <Loaded {...props} /> : <Waiting {...props} />;
   };
+}
+
+/** Is like useLoaded, but returns nothing of the old `keys` while it loads for new ones. A change of `again` keeps what is shown. */
+export function useFresh<T>(load: (signal: AbortSignal) => Promise<T>, keys: unknown[], again?: unknown): Loaded<T> {
+  const mark = useMemo(() => ({}), keys);
+  const { data, reload } = useLoaded((signal) => load(signal).then((data) => ({ mark, data }), (error) => ({ mark, error })), [mark, again]);
+  return { ...(data?.mark === mark ? data : {}), reload };
 }
 
 export const isKind = (error: unknown, kind: string): boolean => error instanceof ApiError && error.kind === kind;

@@ -2,7 +2,7 @@
  * links (g0.expr=…), so links can be exchanged. Their times are absolute and in UTC: a link shows the same moment everywhere. */
 import { useLayoutEffect, useState } from "preact/hooks";
 import { durationText, parseDuration, parseTime, timeText } from "./format";
-import { latestRange } from "./range";
+import { changedHref, latestRange, type Params } from "./range";
 
 export interface Place {
   page: string;
@@ -33,6 +33,7 @@ export interface Query {
 
 export const NEW_PANEL: Panel = { expr: "", view: "graph", style: "lines", exemplars: false };
 const PANELS_MAX = 20;
+const PAUSE_MS = 150;
 
 /** Returns the present moment in whole seconds, rounded up, so that a sample that has just been written is in the range. */
 export const present = (): number => Math.ceil(Date.now() / 1000);
@@ -81,6 +82,22 @@ export function go(href: string, live = false, replace = false): void {
   const depth = (history.state?.depth ?? 0) + (replace ? 0 : 1);
   history[replace ? "replaceState" : "pushState"]({ live, depth }, "", href);
   tell();
+}
+
+/** Changes parameters of the present page. */
+export const change = (place: Place, params: Params, replace = false): void => go(changedHref(place, params), false, replace);
+
+/** Returns a parameter that changes with every key, and its setter. The address follows after a pause: browsers limit how often it changes. */
+export function useParam(place: Place, name: string): [string, (value: string) => void] {
+  const stored = place.params.get(name) ?? "";
+  const [value, set] = useState(stored);
+  useLayoutEffect(() => set(stored), [stored]);
+  useLayoutEffect(() => {
+    if (value === stored) return;
+    const timer = setTimeout(() => change(place, { [name]: value }, true), PAUSE_MS);
+    return () => clearTimeout(timer);
+  }, [value, place]);
+  return [value, set];
 }
 
 /** Tells whether history.back() stays in the application. */

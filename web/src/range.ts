@@ -8,12 +8,24 @@ export interface TimeRange {
   end: number | null;
 }
 
+/** Unix times in whole seconds. */
+export interface Period {
+  start: number;
+  end: number;
+}
+
 export type Params = Record<string, string | number | string[] | null | undefined>;
 
 let latest: TimeRange = { range: 3600, end: null };
 
 /** Returns the range of the last page that had one. */
 export const latestRange = (): TimeRange => latest;
+
+/** Returns the times of that range. */
+export function latestPeriod(): Period {
+  const end = latest.end ?? Math.ceil(Date.now() / 1000);
+  return { start: end - latest.range, end };
+}
 
 export function keepRange(range: TimeRange): void {
   latest = range;

@@ -4,6 +4,7 @@ import type { Histogram, Labels, Result, Series } from "./api";
 import { numberText, plural, seriesText, timeText, unitOf, type Unit } from "./format";
 import { Graph, type Mark } from "./graph";
 import { Heatmap } from "./heatmap";
+import { exemplarHref } from "./links";
 import { Empty, Table, type Column } from "./parts";
 import type { Style } from "./place";
 import { heatOf, linesOf, splitLabels, type Line } from "./series";
@@ -46,7 +47,7 @@ export function GraphResult({ series, times, style, expr, exemplars, onZoom }: G
   const native = series.some((one) => one.histograms) && !series.some((one) => one.values);
   const heat = useMemo(() => (style === "heatmap" || native ? heatOf(series) : null), [series, style, native]);
   const shown = useMemo(() => lines.filter((line) => !hidden.has(seriesText(line.metric))), [lines, hidden]);
-  const marks = useMemo(() => exemplars.map((one): Mark => ({ time: one.timestamp, value: Number(one.value), text: seriesText(one.labels), href: traceHref(settings().traces, one.labels) })), [exemplars, settings().traces]);
+  const marks = useMemo(() => exemplars.map(markOf), [exemplars, settings().traces]);
 
   if (series.length === 0) return <Nothing />;
   const unit = unitOf(expr, heat !== null);
@@ -107,32 +108,23 @@ function Legend({ label, lines, unit, hidden, onHide, onFocus }: LegendProps) {
   );
 }
 
-/** Returns the address of an exemplar's trace, or null if the settings have none for its labels. Only web addresses are allowed. */
-export function traceHref(template: string, labels: Labels): string | null {
-  let complete = /^https?:\/\//.test(template);
-  const href = template.replace(/\{([^}]+)\}/g, (_, name: string) => {
-    const value = labels[name] ?? labels[name.replaceAll("_", "")] ?? labels[name.replace(/_(.)/g, (_all, letter: string) => letter.toUpperCase())];
-    if (value === undefined) complete = false;
-    return encodeURIComponent(value ?? "");
-  });
-  return complete ? href : null;
-}
+export const markOf = (one: Exemplar): Mark =>
+  ({ time: one.timestamp, value: Number(one.value), text: seriesText(one.labels), href: exemplarHref(settings().traces, one.labels) });
 
-function Exemplars({ exemplars, unit }: { exemplars: Exemplar[]; unit: Unit }) {
+export function Exemplars({ exemplars, unit }: { exemplars: Exemplar[]; unit: Unit }) {
   if (exemplars.length === 0) return null;
   const columns: Column<Exemplar>[] = [
     { title: "time", by: (one) => one.timestamp, cell: (one) => timeText(one.timestamp) },
     { title: "value", number: true, by: (one) => Number(one.value), cell: (one) => numberText(Number(one.value), unit) },
     { title: "labels", cell: (one) => {
-      const href = traceHref(settings().traces, one.labels);
+      const href = exemplarHref(settings().traces, one.labels);
       const text = seriesText(one.labels);
-      return href ? <a href={href} target="_blank" rel="noopener noreferrer">{text}</a> : text;
+      return href ? <a href={href} target={href.startsWith("#") ? undefined : "_blank"} rel="noopener noreferrer">{text}</a> : text;
     } },
   ];
   return (
     <details class="exemplars">
       <summary>{plural(exemplars.length, "exemplar")}</summary>
-      {!settings().traces && <p>Set a trace URL template in the settings, and these become links.</p>}
       <Table columns={columns} rows={exemplars} sort={1} max={20} label="Exemplars" />
     </details>
   );

@@ -1,15 +1,11 @@
 /* The time range of a page, which is in the parameters `range`, `end` and `refresh` of its address. */
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
-import { go, present, type Place } from "./place";
-import { between, changedHref, keepRange, latestRange, rangeIn, rangeParams, type TimeRange } from "./range";
+import { go, type Place } from "./place";
+import { between, changedHref, keepRange, latestPeriod, latestRange, rangeIn, rangeParams, type Period, type TimeRange } from "./range";
 import { TimeBar } from "./timebar";
 
-/** Unix times in whole seconds. */
-export interface Period {
-  start: number;
-  end: number;
-}
+export type { Period };
 
 export interface PageTime {
   /** A new object whenever the page should load its data again, and only then. */
@@ -28,13 +24,10 @@ export function useTime(place: Place): PageTime {
   const refresh = Math.max(0, Number(place.params.get("refresh")) || 0);
   const [runs, setRuns] = useState(0);
   const reload = () => setRuns((n) => n + 1);
-  const period = useMemo(() => {
-    const end = chosen.end ?? present();
-    return { start: end - chosen.range, end };
-  }, [chosen.range, chosen.end, runs]);
   const hrefOf = (range: TimeRange) => changedHref(place, rangeParams(range));
 
   keepRange(chosen); /* Before the page renders its links. */
+  const period = useMemo(latestPeriod, [chosen.range, chosen.end, runs]);
   useLayoutEffect(() => void (named || go(hrefOf(chosen), false, true)), [place]);
   useEffect(() => {
     if (!refresh || chosen.end !== null) return;

@@ -1,26 +1,13 @@
-/* The field for PromQL: CodeMirror with Prometheus' own language support. It is a bundle of its own, which is loaded after the page. */
+/* What the editors of all query languages share. */
 import { autocompletion, closeBrackets, closeBracketsKeymap } from "@codemirror/autocomplete";
 import { defaultKeymap, history, historyKeymap, insertNewline } from "@codemirror/commands";
 import { bracketMatching, forceParsing, HighlightStyle, syntaxHighlighting, syntaxTree } from "@codemirror/language";
 import { forceLinting, linter, lintKeymap, type Diagnostic } from "@codemirror/lint";
-import { EditorState, Prec, StateEffect } from "@codemirror/state";
+import { EditorState, Prec, StateEffect, type Extension } from "@codemirror/state";
 import { EditorView, keymap, placeholder } from "@codemirror/view";
 import { tags } from "@lezer/highlight";
-import { PromQLExtension } from "@prometheus-io/codemirror-promql";
-import { useEffect, useLayoutEffect, useRef, type MutableRef } from "preact/hooks";
-import { send } from "./api";
-
-export interface EditorProps {
-  value: string;
-  label: string;
-  hint: string;
-  /** An error that the server has found, and its place in the text. */
-  problem: { at: number; text: string } | null;
-  /** The selection in the field, or null if it does not have the focus. The plain field that is there first leaves it to the editor. */
-  caret: MutableRef<{ anchor: number; head: number } | null>;
-  onChange(value: string): void;
-  onRun(): void;
-}
+import { useEffect, useLayoutEffect, useRef } from "preact/hooks";
+import type { EditorProps } from "./field";
 
 /* The colours are variables of the page, so the editor follows its theme. */
 const look = EditorView.theme({
@@ -67,8 +54,7 @@ function problemsOf({ problem }: EditorProps, length: number): Diagnostic[] {
   return [{ from, to: from + 1, severity: "error", message: problem.text }];
 }
 
-function extensions(props: () => EditorProps) {
-  const promql = new PromQLExtension().setComplete({ remote: { url: ".", fetchFn: send, httpMethod: "GET", cache: { maxAge: 60000 } } });
+function extensions(props: () => EditorProps, language: Extension) {
   return [
     /* The keys of the list of completions go first: their precedence is the highest. */
     Prec.high(keymap.of([
@@ -77,7 +63,7 @@ function extensions(props: () => EditorProps) {
       /* Tab leaves the field, as everywhere else on the page. */
     ])),
     keymap.of([...closeBracketsKeymap, ...defaultKeymap, ...historyKeymap, ...lintKeymap]),
-    history(), bracketMatching(), closeBrackets(), autocompletion(), promql.asExtension(),
+    history(), bracketMatching(), closeBrackets(), autocompletion(), language,
     linter((view) => problemsOf(props(), view.state.doc.length), {
       /* On a busy machine the text is parsed in pieces, and the end of a piece looks like a mistake until the next one is parsed. */
       needsRefresh: (update) => syntaxTree(update.startState) !== syntaxTree(update.state) ||
@@ -88,9 +74,9 @@ function extensions(props: () => EditorProps) {
   ];
 }
 
-/** Edits one expression. CodeMirror adds styles to its document, which the Content-Security-Policy forbids, so it gets a shadow root:
+/** Returns a component that edits one expression. CodeMirror adds styles to its document, which the Content-Security-Policy forbids, so it gets a shadow root:
  * there it uses constructed style sheets. */
-export default function Editor(props: EditorProps) {
+export const editorFor = (language: () => Extension) => function Editor(props: EditorProps) {
   const host = useRef<HTMLDivElement>(null);
   const view = useRef<EditorView>();
   const latest = useRef(props);
@@ -100,7 +86,7 @@ export default function Editor(props: EditorProps) {
   useLayoutEffect(() => {
     const root = host.current!.shadowRoot ?? host.current!.attachShadow({ mode: "open", delegatesFocus: true });
     const { value, caret } = latest.current;
-    const state = EditorState.create({ doc: value, selection: caret.current ?? undefined, extensions: extensions(() => latest.current) });
+    const state = EditorState.create({ doc: value, selection: caret.current ?? undefined, extensions: extensions(() => latest.current, language()) });
     const made = new EditorView({ state, parent: root, root });
     view.current = made;
     forceParsing(made, state.doc.length, PARSE_MS); /* Else the end of the first piece would be marked as a mistake for a moment. */
@@ -120,4 +106,4 @@ export default function Editor(props: EditorProps) {
   }, [props.problem]);
 
   return <div class="editor" ref={host} />;
-}
+};

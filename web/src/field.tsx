@@ -1,0 +1,67 @@
+/* The field for a query. It is a plain one until CodeMirror, which is large, has been loaded. */
+import type { ComponentChildren, ComponentType } from "preact";
+import { useLayoutEffect, useMemo, useRef, useState, type MutableRef } from "preact/hooks";
+import { ApiError } from "./api";
+import { later } from "./parts";
+
+export interface EditorProps {
+  value: string;
+  label: string;
+  hint: string;
+  /** An error that the server has found, and its place in the text. */
+  problem: { at: number; text: string } | null;
+  /** The selection in the field, or null if it does not have the focus. The plain field that is there first leaves it to the editor. */
+  caret: MutableRef<{ anchor: number; head: number } | null>;
+  onChange(value: string): void;
+  onRun(): void;
+}
+
+/** Returns the place in the text that an error of the parser names as "1:2" or "line 1, col 2", and the rest of its message. */
+export function placeOf(error: unknown, expr: string): EditorProps["problem"] {
+  const found = error instanceof ApiError && /(\d+)(?::|, col )(\d+): (.*)/s.exec(error.message);
+  if (!found) return null;
+  const before = expr.split("\n").slice(0, Number(found[1]) - 1);
+  return { at: before.reduce((sum, line) => sum + line.length + 1, 0) + Number(found[2]) - 1, text: found[3]! };
+}
+
+/** The field until the editor is loaded, which then goes on at the same character. */
+function PlainField({ label, hint, value, caret, onChange }: EditorProps) {
+  const field = useRef<HTMLTextAreaElement>(null);
+  useLayoutEffect(() => {
+    const made = field.current!;
+    if (caret.current) made.focus();
+    return () => {
+      caret.current = document.activeElement === made ? { anchor: made.selectionStart, head: made.selectionEnd } : null;
+    };
+  }, []);
+  return <textarea class="editor" ref={field} aria-label={label} placeholder={hint} rows={1} value={value} onInput={(event) => onChange(event.currentTarget.value)} />;
+}
+
+export const laterEditor = (load: () => Promise<{ default: ComponentType<EditorProps> }>) => later(load, PlainField);
+
+interface QueryFieldProps {
+  Editor: ComponentType<EditorProps>;
+  query: string;
+  label: string;
+  hint: string;
+  /** What the server has answered to `query`. */
+  error: unknown;
+  onRun(query: string): void;
+  /** Further buttons. */
+  children?: ComponentChildren;
+}
+
+/** The only query of a page, with the button that runs it. */
+export function QueryField({ Editor, query, label, hint, error, onRun, children }: QueryFieldProps) {
+  const [draft, setDraft] = useState(query);
+  const caret = useRef<EditorProps["caret"]["current"]>(query ? null : { anchor: 0, head: 0 });
+  const problem = useMemo(() => placeOf(error, query), [error]);
+  const run = () => onRun(draft.trim());
+  useLayoutEffect(() => setDraft(query), [query]);
+  return (
+    <div class="ask">
+      <Editor value={draft} label={label} hint={hint} problem={draft === query ? problem : null} caret={caret} onChange={setDraft} onRun={run} />
+      <div class="buttons"><button type="button" class="run" onClick={run} title="Enter">Run</button>{children}</div>
+    </div>
+  );
+}

@@ -1,0 +1,123 @@
+/* Log entries and their fields. Nothing here uses the document. */
+import type { Labels } from "../api";
+import { idIn, parseTraceId } from "../links";
+
+export interface Entry {
+  /** Tells the entry from all others. */
+  key: string;
+  /** Unix time in nanoseconds. */
+  time: bigint;
+  line: string;
+  stream: Labels;
+  /** Structured metadata, and the labels that the query has parsed. */
+  labels: Labels;
+}
+
+/** A stream of a response with the flag categorize-labels. */
+export interface Stream {
+  stream: Labels;
+  values: [time: string, line: string, more?: { structuredMetadata?: Labels; parsed?: Labels }][];
+}
+
+export type Direction = "backward" | "forward";
+
+/** Where a field is: a query has to parse the line before it can filter by a field of the kinds json and logfmt. */
+export type Kind = "stream" | "label" | "json" | "logfmt";
+
+export interface Field {
+  name: string;
+  kind: Kind;
+}
+
+/** From the most severe. */
+export const LEVELS = ["critical", "error", "warn", "info", "debug", "trace", "unknown"] as const;
+export type Level = (typeof LEVELS)[number];
+
+const ALIASES = new Map([["fatal", "critical"], ["warning", "warn"]]);
+const DEPTH_MAX = 8; /* Of the objects in a JSON line whose fields are listed. */
+
+export function levelOf(detected = ""): Level {
+  const name = ALIASES.get(detected) ?? detected;
+  return LEVELS.find((level) => level === name) ?? "unknown";
+}
+
+export const secondsOf = (time: bigint): number => Number(time / 1000n) / 1e6;
+
+export function sorted(entries: Entry[], direction: Direction): Entry[] {
+  return entries.sort((a, b) => Number(direction === "forward" ? a.time - b.time : b.time - a.time));
+}
+
+export function entriesOf(streams: Stream[], direction: Direction): Entry[] {
+  return sorted(streams.flatMap(({ stream, values }) => values.map(([time, line, more]): Entry => {
+    const labels = { ...more?.structuredMetadata, ...more?.parsed };
+    return { key: JSON.stringify([time, stream, labels, line]), time: BigInt(time), line, stream, labels };
+  })), direction);
+}
+
+const labelName = (key: string) => key.replace(/\W/g, "_").replace(/^\d/, "_$&");
+
+function flatten(object: object, prefix: string, depth: number): [string, string][] {
+  return Object.entries(object).flatMap(([key, value]): [string, string][] => {
+    if (typeof value !== "object") return [[labelName(prefix + key), String(value)]];
+    return value === null || Array.isArray(value) || depth === DEPTH_MAX ? [] : flatten(value, `${prefix}${key}_`, depth + 1);
+  });
+}
+
+function parsed(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/** Returns the fields that `| json` or `| logfmt` would find in a line. */
+function parseLine(line: string): { kind: Kind; pairs: [string, string][] } {
+  const object = line.startsWith("{") && parsed(line);
+  if (object) return { kind: "json", pairs: flatten(object, "", 1) };
+  const found = /^[\w.-]+=/.test(line) ? [...line.matchAll(/(?:^|\s)([\w.-]+)=("(?:\\.|[^"\\])*"|[^\s"]+)/g)] : [];
+  return { kind: "logfmt", pairs: found.map(([, key, value]) => [labelName(key), value[0] === '"' ? String(parsed(value) ?? value) : value]) };
+}
+
+const known = new WeakMap<Entry, Map<string, Field & { value: string }>>();
+
+/** Returns all fields of an entry by name. Of equal names the first counts, as in LogQL. */
+export function fieldsOf(entry: Entry): Map<string, Field & { value: string }> {
+  let fields = known.get(entry);
+  if (fields) return fields;
+  known.set(entry, fields = new Map());
+  const parts: { kind: Kind; pairs: [string, string][] }[] = [
+    { kind: "stream", pairs: Object.entries(entry.stream) }, { kind: "label", pairs: Object.entries(entry.labels) }, parseLine(entry.line)];
+  for (const { kind, pairs } of parts) for (const [name, value] of pairs) if (!fields.has(name)) fields.set(name, { name, kind, value });
+  return fields;
+}
+
+export interface FieldCounts extends Field {
+  /** The number of entries with each value. */
+  values: Map<string, number>;
+}
+
+export function countFields(entries: Entry[]): FieldCounts[] {
+  const found = new Map<string, FieldCounts>();
+  for (const entry of entries) {
+    for (const { name, kind, value } of fieldsOf(entry).values()) {
+      const { values } = found.get(name) ?? found.set(name, { name, kind, values: new Map() }).get(name)!;
+      values.set(value, (values.get(value) ?? 0) + 1);
+    }
+  }
+  return [...found.values()].sort((a, b) => a.name.localeCompare(b.name));
+}
+
+/** Returns the trace and the span of an entry, from its labels or else from its text. */
+export function traceOf({ labels, line }: Entry): { trace: string; span?: string } | null {
+  const trace = parseTraceId(idIn(labels, "trace") ?? /trace[_.-]?id\W{1,5}([0-9a-f]{16,32})\b/i.exec(line)?.[1] ?? "");
+  const span = idIn(labels, "span") ?? /span[_.-]?id\W{1,5}([0-9a-f]{16})\b/i.exec(line)?.[1];
+  return trace ? { trace, span: span?.toLowerCase() } : null;
+}
+
+const isoOf = (time: bigint) => new Date(Number(time / 1000000n)).toISOString().slice(0, 20) + String(time % 1000000000n).padStart(9, "0") + "Z";
+
+export const textOf = (entries: Entry[]): string => entries.map(({ time, line }) => `${isoOf(time)} ${line.trimEnd()}\n`).join("");
+
+export const jsonLinesOf = (entries: Entry[]): string =>
+  entries.map(({ time, line, stream, labels }) => JSON.stringify({ time: isoOf(time), labels: { ...labels, ...stream }, line }) + "\n").join("");

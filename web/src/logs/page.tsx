@@ -1,0 +1,110 @@
+/* The Logs page. Its address has `query`, `direction`, `live`, `wrap`, `column`, and `context` with `stream`. */
+import { useEffect } from "preact/hooks";
+import type { Series } from "../api";
+import { laterEditor, QueryField } from "../field";
+import { bytesText, seriesText } from "../format";
+import { logsHref, parseTraceId } from "../links";
+import { Empty, Problem, Stages, useFresh } from "../parts";
+import { change, type Place } from "../place";
+import type { Period } from "../range";
+import { GraphResult } from "../results";
+import { chooseStep, gridOf } from "../series";
+import { useTime } from "../time";
+import { ALL_STREAMS, firstWithLines, loki, querySeries, traceQueries } from "./api";
+import { Context } from "./context";
+import { usePages, useTail } from "./feed";
+import { isLogQuery, queryOf, stagesOf } from "./logql";
+import { Results } from "./results";
+import "./page.css";
+
+const PAGE = 200;
+const POINTS = 400;
+const SERVICES_MAX = 300;
+
+const Editor = laterEditor(() => import("./editor"));
+
+/** Without a query: the services that have logs. */
+function Start({ period }: { period: Period }) {
+  const { data, error } = useFresh(async (signal) => {
+    const { result } = await loki<{ result: Series[] }>("index/volume", { query: ALL_STREAMS, ...period, limit: SERVICES_MAX }, signal);
+    return result.map(({ metric, value }) => ({ name: metric.service_name, bytes: Number(value![1]) })).sort((a, b) => b.bytes - a.bytes);
+  }, [], period);
+  if (!data) return error ? <Problem error={error} what="Cannot list the services." /> : <p aria-busy="true" />;
+  if (data.length === 0) {
+    return (
+      <Empty title="There are no logs in this range.">
+        <p>Send them to <code>/loki/api/v1/push</code> or <code>/otlp/v1/logs</code>; <code>docs/logs/sending.md</code> has examples.</p>
+      </Empty>);
+  }
+  return (
+    <section class="card">
+      <h2>Services with logs</h2>
+      <p class="links">
+        <a href={logsHref(ALL_STREAMS)}>All lines</a>
+        <a href={logsHref(`${ALL_STREAMS} | detected_level=~"error|critical|fatal"`)}>All errors</a>
+      </p>
+      <ul class="log-services">{data.map(({ name, bytes }) => (
+        <li key={name}>
+          <a class="log-value" href={logsHref(seriesText({ service_name: name }))} style={{ "--share": `${(100 * bytes) / data[0].bytes}%` }}>{name}</a>
+          <span class="quiet">{bytesText(bytes)}</span>
+        </li>))}
+      </ul>
+    </section>
+  );
+}
+
+/** Replaces the parameters `trace` and `span` of a link by the query that finds their lines. */
+function TraceLink({ place, period }: { place: Place; period: Period }) {
+  const traces = place.params.getAll("trace").flatMap((id) => parseTraceId(id) ?? []);
+  const queries = traceQueries(traces, place.params.get("span") ?? undefined);
+  const { data, error } = useFresh((signal) => firstWithLines(queries, period, 1, signal), [queries[0]]);
+  useEffect(() => data && change(place, { query: data.query, trace: null, span: null, direction: "forward" }, true), [data]);
+  return error ? <Problem error={error} /> : <p class="quiet" aria-busy="true">Searching …</p>;
+}
+
+export function LogsPage({ place }: { place: Place }) {
+  const { params } = place;
+  const time = useTime(place);
+  const { period } = time;
+  const query = params.get("query") ?? "";
+  const hasLines = isLogQuery(query);
+  const live = hasLines && params.get("live") === "1";
+  const direction = params.get("direction") === "forward" ? "forward" : "backward";
+  const pages = usePages(hasLines && !live ? query : "", period, direction, PAGE);
+  const tail = useTail(live ? query : "", period);
+  const graph = useFresh(async (signal) => {
+    if (!query || hasLines) return null;
+    const step = chooseStep(period.end - period.start, POINTS);
+    return { series: await querySeries("query_range", { query, ...period, step }, signal), times: gridOf(period.start, period.end, step) };
+  }, [query], period);
+  const feed = live ? tail : pages;
+  const error = graph.error ?? (live || !feed.entries ? feed.error : undefined);
+  const context = params.get("context") ?? "";
+
+  const run = (typed: string) => {
+    if (queryOf(typed) !== query) change(place, { query: queryOf(typed), trace: null, span: null });
+    time.reload();
+  };
+  const toggleLive = () => {
+    change(place, { live: live ? null : 1, end: null, refresh: null });
+    time.reload();
+  };
+  return (
+    <>
+      {time.bar}
+      <section class="card" aria-label="Query">
+        <QueryField Editor={Editor} query={query} label="Query in LogQL" error={error} onRun={run}
+          hint='Text to search for, or LogQL: {service_name="shop"} |= "timeout"'>
+          <button type="button" aria-pressed={live} disabled={!hasLines} title="Show lines as they arrive" onClick={toggleLive}>Live</button>
+        </QueryField>
+        {hasLines && !error && <Stages stages={stagesOf(query)} onChange={(without) => change(place, { query: without })} />}
+        <Problem error={error} what={live ? "The live tail has ended. Run starts it again." : undefined} />
+        {graph.data && <GraphResult {...graph.data} style="lines" expr={query} exemplars={[]} onZoom={time.zoom} />}
+      </section>
+      {hasLines && <Results place={place} query={query} time={time} direction={direction} live={live} feed={feed} />}
+      {!query && (params.has("trace") ? <TraceLink place={place} period={period} /> : <Start period={period} />)}
+      {/^\d{11,19}$/.test(context) && (
+        <Context key={context} stream={params.get("stream") ?? ""} time={BigInt(context)} onClose={() => change(place, { context: null, stream: null }, true)} />)}
+    </>
+  );
+}

@@ -1,0 +1,85 @@
+/* Calls of Tempo's API. Whole traces come from Jaeger's, which has true OTLP with ids in hexadecimal. */
+import { call, type Series } from "../api";
+import { parseTraceId } from "../links";
+import type { Period } from "../range";
+import { valueText, type Attribute, type ResourceSpans } from "./trace";
+
+/** A trace that a search has found. */
+export interface Found {
+  id: string;
+  service: string;
+  name: string;
+  /** Unix time in seconds. */
+  start: number;
+  /** Seconds, in whole milliseconds. */
+  duration: number;
+  spans: number;
+  errors: number;
+  /** Those with errors first. */
+  services: { name: string; errors: number }[];
+  /** The first span that matches. */
+  span?: string;
+}
+
+interface SearchResult {
+  traceID: string;
+  rootServiceName?: string;
+  rootTraceName?: string;
+  startTimeUnixNano: string;
+  durationMs?: number;
+  spanSets?: { spans?: { spanID: string }[] }[];
+  serviceStats?: Record<string, { spanCount?: number; errorCount?: number }>;
+}
+
+const json = async <T>(path: string, params: Parameters<typeof call>[1], signal?: AbortSignal): Promise<T> =>
+  (await call(path, params, { signal })).json();
+
+function foundOf(result: SearchResult): Found {
+  const stats = Object.entries(result.serviceStats ?? {});
+  return {
+    id: parseTraceId(result.traceID.padStart(32, "0")) ?? result.traceID,
+    service: result.rootServiceName ?? "",
+    name: result.rootTraceName ?? "",
+    start: Number(result.startTimeUnixNano) / 1e9,
+    duration: (result.durationMs ?? 0) / 1000,
+    spans: stats.reduce((sum, [, one]) => sum + (one.spanCount ?? 0), 0),
+    errors: stats.reduce((sum, [, one]) => sum + (one.errorCount ?? 0), 0),
+    services: stats.map(([name, one]) => ({ name, errors: one.errorCount ?? 0 })).sort((a, b) => b.errors - a.errors),
+    span: result.spanSets?.[0]?.spans?.[0]?.spanID,
+  };
+}
+
+/** Returns the newest traces that match. */
+export async function search(q: string, period: Period, limit: number, signal: AbortSignal): Promise<Found[]> {
+  const { traces = [] } = await json<{ traces?: SearchResult[] }>("tempo/api/search", { q, ...period, limit, spss: 1 }, signal);
+  return traces.map(foundOf);
+}
+
+export async function getTrace(id: string, signal: AbortSignal): Promise<{ resourceSpans: ResourceSpans[]; warnings: string[] }> {
+  type Body = { result: { resourceSpans?: ResourceSpans[] }; warnings?: string[] };
+  const { result, warnings = [] } = await json<Body>(`jaeger/api/v3/traces/${encodeURIComponent(id)}`, {}, signal);
+  return { resourceSpans: result.resourceSpans ?? [], warnings };
+}
+
+/** Returns the names of attributes with their scope, such as span.http.method. */
+export async function attributeNames(period: Period, signal?: AbortSignal): Promise<string[]> {
+  const { scopes = [] } = await json<{ scopes?: { name: string; tags?: string[] }[] }>("tempo/api/v2/search/tags", { ...period }, signal);
+  return scopes.filter(({ name }) => name !== "intrinsic")
+    .flatMap(({ name, tags = [] }) => tags.map((tag) => `${name}.${/^[\w.-]+$/.test(tag) ? tag : JSON.stringify(tag)}`));
+}
+
+/** Returns the values of an attribute in the spans that match `q`, which may be empty. */
+export async function attributeValues(name: string, q: string, period: Period, signal?: AbortSignal): Promise<{ type: string; value: string }[]> {
+  const path = `tempo/api/v2/search/tag/${encodeURIComponent(name)}/values`;
+  return (await json<{ tagValues?: { type: string; value: string }[] }>(path, { q, ...period }, signal)).tagValues ?? [];
+}
+
+/** Returns the result of a metrics query in the form of Prometheus. */
+export async function queryMetrics(q: string, period: Period, step: number, signal: AbortSignal): Promise<Series[]> {
+  type Body = { series?: { labels?: Attribute[]; samples?: { timestampMs: string; value?: number | string }[] }[] };
+  const { series = [] } = await json<Body>("tempo/api/metrics/query_range", { q, ...period, step: `${step}s` }, signal);
+  return series.map(({ labels = [], samples = [] }) => ({
+    metric: Object.fromEntries(labels.map(({ key, value }) => [key, valueText(value)])),
+    values: samples.map(({ timestampMs, value = 0 }) => [Number(timestampMs) / 1000, String(value).replace("Infinity", "Inf")]),
+  }));
+}
