@@ -43,7 +43,7 @@ void tide_logs_result_free(struct tide_logs_result *base)
         return;
     tide_engine_result_free(result->metric);
     tide_mem_free(result->hits);
-    tide__memory_deinit(&result->memory);
+    tide_query_memory_deinit(&result->memory);
     tide_mem_free(result);
 }
 
@@ -59,7 +59,7 @@ enum tide_err tide__result_begin(const struct tide_logs_engine *engine,
         return TIDE_ERR_INVALID;
     }
     result = tide_mem_new(sizeof(*result));
-    if (result == NULL || tide__memory_init(&result->memory, limits) != TIDE_OK) {
+    if (result == NULL || tide_query_memory_init(&result->memory, limits) != TIDE_OK) {
         tide_mem_free(result);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -96,15 +96,15 @@ enum tide_err tide__result_end(struct tide__result *result, enum tide_err err,
 enum tide_err tide__result_add(struct tide__result *result, const struct tide__hit *hit)
 {
     enum tide_err err =
-        tide__memory_grow(&result->memory, (void **)&result->hits, &result->hit_capacity,
-                          result->base.hit_count + 1, sizeof(*result->hits));
+        tide_query_memory_grow(&result->memory, (void **)&result->hits, &result->hit_capacity,
+                               result->base.hit_count + 1, sizeof(*result->hits));
 
     if (err == TIDE_OK)
         err = tide__hit_decode(hit, result->memory.arena, &result->hits[result->base.hit_count]);
     if (err != TIDE_OK)
         return err;
     result->base.hit_count++;
-    return tide__memory_charge(&result->memory, 0);
+    return tide_query_memory_charge(&result->memory, 0);
 }
 
 /* ---- Queries ---- */
@@ -324,7 +324,7 @@ static const void *keep_array(struct tide__result *result, struct tide_buf *arra
 
     if (*err == TIDE_OK)
         *err = tide_buf_ok(array);
-    copy = tide__memory_array(&result->memory, array->len, 1, err);
+    copy = tide_query_memory_array(&result->memory, array->len, 1, err);
     if (copy != NULL && array->len > 0)
         memcpy(copy, array->ptr, array->len);
     tide_buf_deinit(array);

@@ -27,7 +27,7 @@ struct tide__result {
     struct tide_logs_result base;
     struct tide__query query; /* Not valid after tide__result_end(). */
     int64_t begun_ns;
-    struct tide__memory memory; /* Holds what `base` points to, except for the next two. */
+    struct tide_query_memory memory; /* Holds what `base` points to, except for the next two. */
     struct tide_engine_result *metric;
     struct tide_logs_hit *hits;
     size_t hit_capacity;
@@ -55,10 +55,10 @@ TIDE_CHECK_RESULT enum tide_err tide__limit_check(uint32_t limit, struct tide_di
 
 /* Runs a request for each tenant of the query, in this process or on the ingesters. It sets the
  * tenant and the threads of the request, and takes the statistics itself. Errors: those of
- * tide__job_execute() and tide_read_fanout_run(). */
+ * tide__job_run() and tide_scatter_run(). */
 TIDE_CHECK_RESULT enum tide_err tide__fetch_records(struct tide__query *query,
                                                     const struct tide__request *request,
-                                                    struct tide__sink sink);
+                                                    struct tide_record_sink sink);
 /* Fetches the hits of a request, sorted. Call tide__hits_deinit() also after a failure. */
 TIDE_CHECK_RESULT enum tide_err tide__fetch_hits(struct tide__query *query,
                                                  const struct tide__request *request,

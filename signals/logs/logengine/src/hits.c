@@ -12,7 +12,7 @@ enum tide_err tide__hits_init(struct tide__hits *hits, const struct tide__reques
                               struct tide_query_limits *limits)
 {
     *hits = (struct tide__hits){.limit = request->limit, .forward = request->forward};
-    return tide__memory_init(&hits->memory, limits);
+    return tide_query_memory_init(&hits->memory, limits);
 }
 
 void tide__hits_deinit(struct tide__hits *hits)
@@ -20,7 +20,7 @@ void tide__hits_deinit(struct tide__hits *hits)
     for (size_t i = 0; i < hits->count; i++)
         tide_mem_free(hits->items[i]);
     tide_mem_free(hits->items);
-    tide__memory_deinit(&hits->memory);
+    tide_query_memory_deinit(&hits->memory);
 }
 
 static int compare(const struct tide__hit *a, const struct tide__hit *b)
@@ -92,10 +92,10 @@ static enum tide_err offer(struct tide__hits *hits, struct tide_slice record)
     if (err == TIDE_OK && is_full && !precedes(hits, &offered, hits->items[0]))
         return TIDE_END;
     if (err == TIDE_OK && !is_full)
-        err = tide__memory_grow(&hits->memory, (void **)&hits->items, &hits->capacity,
-                                hits->count + 1, sizeof(struct tide__hit *));
+        err = tide_query_memory_grow(&hits->memory, (void **)&hits->items, &hits->capacity,
+                                     hits->count + 1, sizeof(struct tide__hit *));
     if (err == TIDE_OK)
-        err = tide__memory_charge(&hits->memory, sizeof(*hit) + record.len);
+        err = tide_query_memory_charge(&hits->memory, sizeof(*hit) + record.len);
     if (err != TIDE_OK)
         return err;
     hit = tide_mem_alloc(sizeof(*hit) + record.len);
@@ -107,7 +107,7 @@ static enum tide_err offer(struct tide__hits *hits, struct tide_slice record)
         sift_up(hits, hit);
         return TIDE_OK;
     }
-    tide__memory_release(&hits->memory, sizeof(*hit) + hits->items[0]->record.len);
+    tide_query_memory_release(&hits->memory, sizeof(*hit) + hits->items[0]->record.len);
     tide_mem_free(hits->items[0]);
     sift_down(hits, hits->count, hit);
     return TIDE_OK;

@@ -3,8 +3,9 @@
 #ifndef TIDE_LOGENGINE_HITS_PRIVATE_H
 #define TIDE_LOGENGINE_HITS_PRIVATE_H
 
-#include "memory_private.h"
 #include "request_private.h"
+
+#include "tide/signal/query_memory.h"
 
 /* A record, with the fields that decide its order. */
 struct tide__hit {
@@ -18,7 +19,7 @@ struct tide__hit {
 
 /* Threads: one at a time. */
 struct tide__hits {
-    struct tide__memory memory;
+    struct tide_query_memory memory;
     size_t limit;
     bool forward;
     struct tide__hit **items; /* A binary heap. Its root is the last one in the result. */
@@ -31,8 +32,8 @@ TIDE_CHECK_RESULT enum tide_err tide__hits_init(struct tide__hits *hits,
                                                 const struct tide__request *request,
                                                 struct tide_query_limits *limits);
 void tide__hits_deinit(struct tide__hits *hits);
-/* Implements tide__sink.take: keeps a copy of the record if it is among the first ones. Errors:
- * TIDE_ERR_CORRUPT, TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */
+/* Implements tide_record_sink.take: keeps a copy of the record if it is among the first ones.
+ * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */
 enum tide_err tide__hits_take(void *hits, struct tide_slice record);
 /* Puts the items into the order of the result. No more may be added. */
 void tide__hits_sort(struct tide__hits *hits);

@@ -2,42 +2,37 @@
 #ifndef TIDE_LOGENGINE_JOB_PRIVATE_H
 #define TIDE_LOGENGINE_JOB_PRIVATE_H
 
-#include "memory_private.h"
 #include "request_private.h"
 
 #include "tide/logql/parse.h"
 #include "tide/logql/pipeline.h"
-
-/* The most threads that work on a request. */
-#define TIDE__THREADS_MAX 64u
+#include "tide/scatter/scan.h"
+#include "tide/signal/query_memory.h"
 
 struct tide__job {
     const struct tide_logs_local *local;
     const struct tide__request *request;
+    const struct tide_job *shared; /* The next three are its members. */
     struct tide_query_limits *limits;
-    struct tide__sink sink;
+    struct tide_record_sink sink;
     struct tide_diag *diag;
-    struct tide__memory memory;
+    struct tide_query_memory memory;
     struct tide_logql query;
     struct tide_logs_select select;
     const struct tide_logql_pipeline *pipeline;
-    unsigned threads; /* From 1 to TIDE__THREADS_MAX. */
+    unsigned threads; /* From 1 to TIDE_SCAN_THREADS_MAX. */
     struct tide_logs_stats stats;
-    struct tide__lost_shards *lost; /* NULL: the job never starts again. */
 };
 
-/* Runs a request. The sink gets its records only after the source has been read without an error.
- * If the request names shards, the records have nothing of those that are reported as missing,
- * because the querier will read these again.
- * Errors, with diag: those of tide_logs_query() and of the sink. */
-TIDE_CHECK_RESULT enum tide_err tide__job_execute(const struct tide_logs_local *local,
-                                                  const struct tide__request *request,
-                                                  struct tide_query_limits *limits,
-                                                  struct tide__sink sink, struct tide_diag *diag);
+/* A request, and the logs of this process. */
+struct tide__task {
+    const struct tide_logs_local *local;
+    const struct tide__request *request; /* Its tenant and shards are taken from the job. */
+};
 
-/* Errors: TIDE_ERR_UNAVAILABLE if a shard went missing, so that the job will start again without
- * it. Threads: any. */
-TIDE_CHECK_RESULT enum tide_err tide__job_check_shards(const struct tide__job *job);
+/* Implements tide_job_runner for a struct tide__task. Errors, with diag: those of tide_logs_query()
+ * and of the sink. */
+enum tide_err tide__job_run(void *context, const struct tide_job *shared);
 
 /* Each kind of request has one of these. job->select is complete except for its hints. */
 TIDE_CHECK_RESULT enum tide_err tide__job_hits(struct tide__job *job);

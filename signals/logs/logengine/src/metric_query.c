@@ -23,13 +23,13 @@ static int matchers_by_name(const void *a, const void *b)
 }
 
 /* Gets the labels of absent_over_time(): those whose only matcher demands one value. */
-static enum tide_err absent_labels(const struct tide_logql_log *log, struct tide__memory *memory,
-                                   struct tide_labels *out)
+static enum tide_err absent_labels(const struct tide_logql_log *log,
+                                   struct tide_query_memory *memory, struct tide_labels *out)
 {
     const size_t count = log->matcher_count;
     enum tide_err err = TIDE_OK;
-    struct tide_matcher *m = tide__memory_array(memory, count, sizeof(*m), &err);
-    struct tide_label *pairs = tide__memory_array(memory, count, sizeof(*pairs), &err);
+    struct tide_matcher *m = tide_query_memory_array(memory, count, sizeof(*m), &err);
+    struct tide_label *pairs = tide_query_memory_array(memory, count, sizeof(*pairs), &err);
 
     if (err != TIDE_OK)
         return err;
@@ -91,7 +91,8 @@ static enum tide_err pass_series(struct tide__range_table *table,
 {
     struct tide__values values;
     enum tide_err err = tide__values_init(&values, table, range, windows);
-    int64_t *times_ms = tide__memory_array(&table->memory, windows->count, sizeof(int64_t), &err);
+    int64_t *times_ms =
+        tide_query_memory_array(&table->memory, windows->count, sizeof(int64_t), &err);
     struct tide_result_series series = {.times_ms = times_ms,
                                         .values = values.values,
                                         .present = values.present,
@@ -131,7 +132,7 @@ static enum tide_err evaluate_leaf(const struct evaluation *evaluation,
     err = tide__range_table_init(&table, range, &windows, call->limits);
     if (err == TIDE_OK)
         err = tide__fetch_records(evaluation->query, &request,
-                                  (struct tide__sink){tide__merge_take, &merge});
+                                  (struct tide_record_sink){tide__merge_take, &merge});
     if (err == TIDE_OK && tide_query_count_series(call->limits, table.series.count) != TIDE_OK)
         err = tide_diag_err(diag, TIDE_ERR_LIMIT, "query exceeded the limit on series");
     if (err == TIDE_OK)

@@ -5,16 +5,6 @@
 
 #include "logs.pb-c.h"
 
-enum tide_err tide__record_send(struct tide__sink sink, struct tide_buf *record)
-{
-    enum tide_err err = tide_buf_ok(record);
-
-    if (err == TIDE_OK)
-        err = sink.take(sink.context, tide_buf_view(record));
-    tide_buf_reset(record);
-    return err;
-}
-
 enum tide_err tide__request_write(const struct tide__request *request, struct tide_buf *out)
 {
     Logs__Query query;
@@ -93,27 +83,6 @@ enum tide_err tide__request_read(struct tide_slice message, struct tide_arena *a
                                   .key = (enum tide_logs_volume_key)query->key,
                                   .names = names,
                                   .name_count = query->n_names};
-    return TIDE_OK;
-}
-
-void tide__result_write(struct tide_slice record, struct tide_buf *out)
-{
-    Logs__Result result;
-
-    logs__result__init(&result);
-    result.record = tide_proto_bytes(record);
-    tide_proto_write_sized(&result, out);
-}
-
-enum tide_err tide__result_read(struct tide_slice message, struct tide_arena *arena,
-                                struct tide_slice *record)
-{
-    enum tide_err err;
-    const Logs__Result *result = tide_proto_read(&logs__result__descriptor, message, arena, &err);
-
-    if (result == NULL)
-        return err;
-    *record = tide_proto_slice(result->record);
     return TIDE_OK;
 }
 

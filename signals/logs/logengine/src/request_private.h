@@ -5,6 +5,7 @@
 #define TIDE_LOGENGINE_REQUEST_PRIVATE_H
 
 #include "tide/logengine/engine.h"
+#include "tide/scatter/scatter.h"
 
 /* The values are those of logs.Query.Kind. */
 enum tide__kind { TIDE__HITS, TIDE__AGGREGATE, TIDE__VOLUMES, TIDE__LABELS };
@@ -34,28 +35,12 @@ struct tide__request {
     size_t name_count;
 };
 
-/* Receives records. */
-struct tide__sink {
-    /* The record is borrowed, and may come from another process. An error ends the request. */
-    enum tide_err (*take)(void *context, struct tide_slice record);
-    void *context;
-};
-
-/* Passes the record in a buffer to a sink, and empties the buffer. Errors: TIDE_ERR_NO_MEMORY if an
- * append has failed; those of the sink. */
-TIDE_CHECK_RESULT enum tide_err tide__record_send(struct tide__sink sink, struct tide_buf *record);
-
 /* Appends a logs.Query, which has neither tenant nor shards. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__request_write(const struct tide__request *request,
                                                     struct tide_buf *out);
 /* Reads it into arena. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_UNSUPPORTED, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err
 tide__request_read(struct tide_slice message, struct tide_arena *arena, struct tide__request *out);
-/* Appends a record as a logs.Result, after its length. */
-void tide__result_write(struct tide_slice record, struct tide_buf *out);
-/* Reads the record of a logs.Result into arena. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err
-tide__result_read(struct tide_slice message, struct tide_arena *arena, struct tide_slice *record);
 
 /* Reads what tide_labels_pack() has written. Unlike tide_labels_unpack(), it accepts empty values.
  * The pairs are in arena, and their texts borrow from `packed`. Errors: TIDE_ERR_CORRUPT,

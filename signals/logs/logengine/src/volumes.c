@@ -18,7 +18,7 @@ struct group {
 
 struct groups {
     const struct tide__request *request;
-    struct tide__memory *memory;
+    struct tide_query_memory *memory;
     struct tide_map map;
     struct tide_diag *diag;
 };
@@ -32,9 +32,9 @@ static size_t counts_of(const struct tide__request *request)
 static struct group *group_of(struct groups *groups, struct tide_slice key, enum tide_err *err)
 {
     struct tide_query_limits *limits = groups->memory->limits;
-    struct group *group =
-        tide__memory_entry(groups->memory, &groups->map, key,
-                           sizeof(*group) + counts_of(groups->request) * sizeof(uint64_t), err);
+    struct group *group = tide_query_memory_entry(
+        groups->memory, &groups->map, key,
+        sizeof(*group) + counts_of(groups->request) * sizeof(uint64_t), err);
 
     if (group == NULL || groups->request->kind == TIDE__LABELS || limits->series_max == 0 ||
         groups->map.count <= limits->series_max)
@@ -44,7 +44,7 @@ static struct group *group_of(struct groups *groups, struct tide_slice key, enum
     return NULL;
 }
 
-static enum tide_err groups_send(const struct groups *groups, struct tide__sink sink)
+static enum tide_err groups_send(const struct groups *groups, struct tide_record_sink sink)
 {
     struct tide_buf record = {0};
     enum tide_err err = TIDE_OK;
@@ -55,7 +55,7 @@ static enum tide_err groups_send(const struct groups *groups, struct tide__sink 
         tide_buf_bytes(&record, group->node.key);
         for (size_t i = 0; i < counts_of(groups->request); i++)
             tide_buf_uvarint(&record, group->counts[i]);
-        err = tide__record_send(sink, &record);
+        err = tide_record_send(sink, &record);
     }
     tide_buf_deinit(&record);
     return err;
@@ -188,8 +188,8 @@ static enum tide_err take_stream(void *context, const struct tide_logs_stream_st
     if (stats->max_ns < request->start_ns || stats->min_ns >= request->end_ns)
         return TIDE_OK;
     hash = tide_labels_identity(request->tenant, stream, 0);
-    if (tide__memory_entry(&summary->job->memory, &summary->seen, TIDE_MAP_KEY(hash),
-                           sizeof(struct tide_map_node), &err) != NULL)
+    if (tide_query_memory_entry(&summary->job->memory, &summary->seen, TIDE_MAP_KEY(hash),
+                                sizeof(struct tide_map_node), &err) != NULL)
         err = tide__job_stream(summary->job, summary->scratch, &stream);
     if (err != TIDE_OK)
         return err;
@@ -206,7 +206,7 @@ static enum tide_err sort_names(struct summary *summary)
     const struct tide__request *request = summary->job->request;
     enum tide_err err = TIDE_OK;
     struct tide_slice *names =
-        tide__memory_array(&summary->job->memory, request->name_count, sizeof(*names), &err);
+        tide_query_memory_array(&summary->job->memory, request->name_count, sizeof(*names), &err);
 
     summary->names = names;
     if (names == NULL || request->name_count == 0)
@@ -289,10 +289,10 @@ enum tide_err tide__fetch_volumes(struct tide__result *result, const struct tide
 {
     struct groups groups = {
         .request = request, .memory = &result->memory, .diag = result->query.diag};
-    enum tide_err err =
-        tide__fetch_records(&result->query, request, (struct tide__sink){groups_take, &groups});
+    enum tide_err err = tide__fetch_records(&result->query, request,
+                                            (struct tide_record_sink){groups_take, &groups});
     struct tide_logs_volume *volumes =
-        tide__memory_array(&result->memory, groups.map.count, sizeof(*volumes), &err);
+        tide_query_memory_array(&result->memory, groups.map.count, sizeof(*volumes), &err);
     size_t count = 0;
 
     for (const struct group *group = tide_map_first(&groups.map); err == TIDE_OK && group != NULL;
@@ -305,7 +305,7 @@ enum tide_err tide__fetch_volumes(struct tide__result *result, const struct tide
                                                    .step_count = request->step_count};
         err = tide__labels_read(group->node.key, result->memory.arena, &volumes[count++].labels);
         if (err == TIDE_OK)
-            err = tide__memory_charge(&result->memory, 0);
+            err = tide_query_memory_charge(&result->memory, 0);
     }
     tide_map_clear(&groups.map, NULL);
     if (err != TIDE_OK)
@@ -319,10 +319,10 @@ enum tide_err tide__fetch_volumes(struct tide__result *result, const struct tide
 enum tide_err tide__fetch_labels(struct tide__result *result, const struct tide__request *request)
 {
     struct groups groups = {.request = request, .memory = &result->memory};
-    enum tide_err err =
-        tide__fetch_records(&result->query, request, (struct tide__sink){groups_take, &groups});
+    enum tide_err err = tide__fetch_records(&result->query, request,
+                                            (struct tide_record_sink){groups_take, &groups});
     struct tide_slice *texts =
-        tide__memory_array(&result->memory, groups.map.count, sizeof(*texts), &err);
+        tide_query_memory_array(&result->memory, groups.map.count, sizeof(*texts), &err);
 
     if (texts != NULL) {
         TIDE_MAP_EACH (const struct group, group, &groups.map)

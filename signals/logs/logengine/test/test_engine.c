@@ -519,9 +519,6 @@ static void test_job__returns_nothing_of_a_missing_shard(void **state)
     static const uint32_t shards[] = {0, 1, 3};
     const struct tide_logs_local local = {&fake.source, promql};
     struct tide__request request = {.kind = TIDE__AGGREGATE,
-                                    .tenant = TIDE_SLICE("t"),
-                                    .shards = shards,
-                                    .shard_count = 3,
                                     .expr = TIDE_SLICE("rate(" ALL "[30s])"),
                                     .start_ns = T0,
                                     .step_ns = 30 * S,
@@ -534,10 +531,15 @@ static void test_job__returns_nothing_of_a_missing_shard(void **state)
     limits.missing_context = &missing;
     for (int i = 0; i < 4; i++) { /* The last two find results in the cache. */
         int series = 0;
+        struct tide__task task = {&local, &request};
+        const struct tide_job job = {.tenant = TIDE_SLICE("t"),
+                                     .shards = shards,
+                                     .shard_count = 3,
+                                     .limits = &limits,
+                                     .sink = {count_series, &series}};
 
         fake.loses_shard_0 = i % 2 == 0;
-        assert_int_equal(tide__job_execute(&local, &request, &limits,
-                                           (struct tide__sink){count_series, &series}, NULL),
+        assert_int_equal(tide_job_execute(&job, (struct tide_job_runner){tide__job_run, &task}),
                          TIDE_OK);
         assert_int_equal(series, 2 + i % 2);
         assert_int_equal(missing, i / 2 + 1);

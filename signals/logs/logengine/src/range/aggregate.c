@@ -129,7 +129,7 @@ static enum tide_err take_batch(void *context, struct tide__worker *worker,
         if (adder.pane.is_used)
             err = add_rows(&adder, from, to);
     }
-    return err == TIDE_OK ? tide__memory_charge(&adder.table->memory, 0) : err;
+    return err == TIDE_OK ? tide_query_memory_charge(&adder.table->memory, 0) : err;
 }
 
 enum tide_err tide__aggregation_scan(struct tide__aggregation *aggregation, int64_t from_ns,
@@ -144,7 +144,8 @@ enum tide_err tide__aggregation_scan(struct tide__aggregation *aggregation, int6
     return tide__scan(job, (struct tide__consumer){take_batch, NULL, aggregation});
 }
 
-enum tide_err tide__aggregation_send(struct tide__aggregation *aggregation, struct tide__sink sink)
+enum tide_err tide__aggregation_send(struct tide__aggregation *aggregation,
+                                     struct tide_record_sink sink)
 {
     enum tide_err err;
     struct tide__merge merge = {.table = tide__aggregation_table(aggregation, 0, &err),
@@ -152,7 +153,7 @@ enum tide_err tide__aggregation_send(struct tide__aggregation *aggregation, stru
 
     for (unsigned slot = 1; err == TIDE_OK && slot < aggregation->job->threads; slot++) {
         err = tide__range_table_drain(&aggregation->tables[slot],
-                                      (struct tide__sink){tide__merge_take, &merge});
+                                      (struct tide_record_sink){tide__merge_take, &merge});
         tide__range_table_deinit(&aggregation->tables[slot]);
     }
     return err == TIDE_OK ? tide__range_table_drain(merge.table, sink) : err;

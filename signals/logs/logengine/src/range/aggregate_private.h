@@ -10,7 +10,7 @@ struct tide__aggregation {
     struct tide__leaf leaf;
     struct tide__windows windows;
     struct tide__range_table
-        tables[TIDE__THREADS_MAX]; /* One for each thread; zeroed until it is used. */
+        tables[TIDE_SCAN_THREADS_MAX]; /* One for each thread; zeroed until it is used. */
 };
 
 /* Adds the entries from from_ns up to, but not including, to_ns to the tables. Errors: those of
@@ -22,7 +22,7 @@ struct tide__range_table *tide__aggregation_table(struct tide__aggregation *aggr
                                                   unsigned slot, enum tide_err *err);
 /* Merges the tables, and passes their records to a sink. */
 TIDE_CHECK_RESULT enum tide_err tide__aggregation_send(struct tide__aggregation *aggregation,
-                                                       struct tide__sink sink);
+                                                       struct tide_record_sink sink);
 /* Empties the tables. */
 void tide__aggregation_clear(struct tide__aggregation *aggregation);
 

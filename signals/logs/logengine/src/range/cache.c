@@ -103,7 +103,7 @@ static enum tide_err find_valid(struct cached *cached, const struct tide__window
     enum tide_err err = TIDE_OK;
 
     cached->is_valid =
-        tide__memory_array(&job->memory, 2 * (size_t)windows->count, sizeof(bool), &err);
+        tide_query_memory_array(&job->memory, 2 * (size_t)windows->count, sizeof(bool), &err);
     if (cached->is_valid == NULL)
         return err;
     for (int64_t time_ns = windows->start_ns + 1; time_ns < windows->end_ns;) {
@@ -157,7 +157,7 @@ static enum tide_err add_valid(struct cached *cached, const struct tide__windows
                                 .pane_count = 2 * old->count,
                                 .diag = aggregation->job->diag};
     uint32_t *panes =
-        tide__memory_array(&aggregation->job->memory, merge.pane_count, sizeof(*panes), &err);
+        tide_query_memory_array(&aggregation->job->memory, merge.pane_count, sizeof(*panes), &err);
     int64_t reused = 0;
 
     if (panes == NULL)
@@ -243,12 +243,12 @@ enum tide_err tide__aggregation_run_cached(struct tide__aggregation *aggregation
     if (err == TIDE_OK)
         err = fill(&cached);
     if (err == TIDE_OK)
-        err = tide__job_check_shards(job);
+        err = tide_job_check_shards(job->shared);
     tide_buf_deinit(&cached.bytes);
     tide_buf_varint(&cached.bytes, job->request->start_ns);
     tide_buf_uvarint(&cached.bytes, aggregation->windows.count);
     if (err == TIDE_OK)
-        err = tide__aggregation_send(aggregation, (struct tide__sink){keep_record, &cached});
+        err = tide__aggregation_send(aggregation, (struct tide_record_sink){keep_record, &cached});
     if (err == TIDE_OK && !cached.is_too_large && !cached.bytes.failed)
         tide_engine_cache_put(job->local->engine, cached.key, job->request->tenant, epoch,
                               &cached.bytes);

@@ -68,27 +68,28 @@ static size_t item_bytes_of(enum tide__state state)
 }
 
 enum tide_err tide__cell_init(struct tide__cell *cell, enum tide__state state,
-                              struct tide__memory *memory)
+                              struct tide_query_memory *memory)
 {
     enum tide_err err = TIDE_OK;
 
     *cell = (struct tide__cell){0};
     if (state == TIDE__STATE_FIRST || state == TIDE__STATE_LAST)
-        cell->u.edge = tide__memory_array(memory, 1, sizeof(*cell->u.edge), &err);
+        cell->u.edge = tide_query_memory_array(memory, 1, sizeof(*cell->u.edge), &err);
     if (sums_of(state) > 0)
-        cell->u.sums = tide__memory_array(memory, sums_of(state), sizeof(*cell->u.sums), &err);
+        cell->u.sums = tide_query_memory_array(memory, sums_of(state), sizeof(*cell->u.sums), &err);
     for (size_t i = 0; err == TIDE_OK && i < sums_of(state); i++)
         if (!tide_exact_init(&cell->u.sums[i], memory->arena, 1))
             err = TIDE_ERR_NO_MEMORY;
     return err;
 }
 
-void tide__cell_deinit(struct tide__cell *cell, enum tide__state state, struct tide__memory *memory)
+void tide__cell_deinit(struct tide__cell *cell, enum tide__state state,
+                       struct tide_query_memory *memory)
 {
     if (!tide__state_is_list(state))
         return;
     tide_mem_free(cell->u.list);
-    tide__memory_release(memory, cell->capacity * item_bytes_of(state));
+    tide_query_memory_release(memory, cell->capacity * item_bytes_of(state));
 }
 
 void tide__cell_clear(struct tide__cell *cell, enum tide__state state)
@@ -120,15 +121,15 @@ static void add_edge(struct tide__cell *cell, enum tide__state state,
 }
 
 static enum tide_err add_item(struct tide__cell *cell, enum tide__state state,
-                              const struct tide__sample *sample, struct tide__memory *memory)
+                              const struct tide__sample *sample, struct tide_query_memory *memory)
 {
     size_t capacity = cell->capacity;
     enum tide_err err = TIDE_OK;
 
     if (cell->count == capacity)
         err = capacity >= LIST_MAX ? TIDE_ERR_LIMIT
-                                   : tide__memory_grow(memory, &cell->u.list, &capacity,
-                                                       capacity + 1, item_bytes_of(state));
+                                   : tide_query_memory_grow(memory, &cell->u.list, &capacity,
+                                                            capacity + 1, item_bytes_of(state));
     if (err != TIDE_OK)
         return err;
     cell->capacity = (uint32_t)capacity;
@@ -140,7 +141,7 @@ static enum tide_err add_item(struct tide__cell *cell, enum tide__state state,
 }
 
 enum tide_err tide__cell_add(struct tide__cell *cell, enum tide__state state,
-                             const struct tide__sample *sample, struct tide__memory *memory)
+                             const struct tide__sample *sample, struct tide_query_memory *memory)
 {
     switch (state) {
     case TIDE__STATE_COUNT:
@@ -236,7 +237,7 @@ uint64_t tide__cell_write(const struct tide__cell *cell, enum tide__state state,
 }
 
 static enum tide_err list_read(struct tide__cell *cell, enum tide__state state, uint64_t count,
-                               struct tide_reader *in, struct tide__memory *memory)
+                               struct tide_reader *in, struct tide_query_memory *memory)
 {
     enum tide_err err = TIDE_OK;
 
@@ -250,7 +251,7 @@ static enum tide_err list_read(struct tide__cell *cell, enum tide__state state, 
 }
 
 enum tide_err tide__cell_read(struct tide__cell *cell, enum tide__state state,
-                              struct tide_reader *in, struct tide__memory *memory)
+                              struct tide_reader *in, struct tide_query_memory *memory)
 {
     struct tide__cell other = {.count = tide_get_uvarint_max(in, COUNT_MAX)};
     struct tide__sample edge;

@@ -3,10 +3,9 @@
 #ifndef TIDE_LOGENGINE_RANGE_CELL_PRIVATE_H
 #define TIDE_LOGENGINE_RANGE_CELL_PRIVATE_H
 
-#include "memory_private.h"
-
 #include "tide/logql/ast.h"
 #include "tide/promql/exact_sum.h"
+#include "tide/signal/query_memory.h"
 
 /* What a cell keeps beside its count. */
 enum tide__state {
@@ -57,13 +56,13 @@ struct tide__cell {
 /* Errors of the functions below: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
 
 TIDE_CHECK_RESULT enum tide_err tide__cell_init(struct tide__cell *cell, enum tide__state state,
-                                                struct tide__memory *memory);
+                                                struct tide_query_memory *memory);
 void tide__cell_deinit(struct tide__cell *cell, enum tide__state state,
-                       struct tide__memory *memory);
+                       struct tide_query_memory *memory);
 /* Adds an entry. The value of TIDE__STATE_BYTES is the length of the line. */
 TIDE_CHECK_RESULT enum tide_err tide__cell_add(struct tide__cell *cell, enum tide__state state,
                                                const struct tide__sample *sample,
-                                               struct tide__memory *memory);
+                                               struct tide_query_memory *memory);
 /* These two are not for lists. */
 void tide__cell_clear(struct tide__cell *cell, enum tide__state state);
 TIDE_CHECK_RESULT enum tide_err tide__cell_merge(struct tide__cell *cell, enum tide__state state,
@@ -77,6 +76,6 @@ uint64_t tide__cell_write(const struct tide__cell *cell, enum tide__state state,
  * change the value. */
 TIDE_CHECK_RESULT enum tide_err tide__cell_read(struct tide__cell *cell, enum tide__state state,
                                                 struct tide_reader *in,
-                                                struct tide__memory *memory);
+                                                struct tide_query_memory *memory);
 
 #endif

@@ -17,7 +17,7 @@ enum tide_err tide__range_table_init(struct tide__range_table *table,
 {
     *table = (struct tide__range_table){.state = tide__state_of(range),
                                         .pane_count = 2 * windows->count};
-    return tide__memory_init(&table->memory, limits);
+    return tide_query_memory_init(&table->memory, limits);
 }
 
 void tide__series_clear(struct tide__range_table *table, struct tide__series *series)
@@ -25,7 +25,7 @@ void tide__series_clear(struct tide__range_table *table, struct tide__series *se
     for (size_t i = 0; i < series->count; i++)
         tide__cell_deinit(&series->cells[i], table->state, &table->memory);
     tide_mem_free(series->cells);
-    tide__memory_release(&table->memory, series->capacity * sizeof(*series->cells));
+    tide_query_memory_release(&table->memory, series->capacity * sizeof(*series->cells));
     series->cells = NULL;
     series->count = series->capacity = series->recent = 0;
 }
@@ -35,7 +35,7 @@ void tide__range_table_deinit(struct tide__range_table *table)
     TIDE_MAP_EACH (struct tide__series, series, &table->series)
         tide__series_clear(table, series);
     tide_map_clear(&table->series, NULL);
-    tide__memory_deinit(&table->memory);
+    tide_query_memory_deinit(&table->memory);
     *table = (struct tide__range_table){0};
 }
 
@@ -45,7 +45,7 @@ enum tide_err tide__range_table_series(struct tide__range_table *table, struct t
     struct tide_query_limits *limits = table->memory.limits;
     enum tide_err err;
 
-    *out = tide__memory_entry(&table->memory, &table->series, labels, sizeof(**out), &err);
+    *out = tide_query_memory_entry(&table->memory, &table->series, labels, sizeof(**out), &err);
     if (err != TIDE_OK || limits->series_max == 0 || table->series.count <= limits->series_max)
         return err;
     return tide_diag_err(diag, tide_query_count_series(limits, table->series.count),
@@ -62,8 +62,8 @@ static enum tide_err insert(struct tide__range_table *table, struct tide__series
     if (err == TIDE_OK && series->count - at > SLOW_MOVE_CELLS)
         err = tide_query_check(table->memory.limits);
     if (err == TIDE_OK)
-        err = tide__memory_grow(&table->memory, (void **)&series->cells, &series->capacity,
-                                series->count + 1, sizeof(cell));
+        err = tide_query_memory_grow(&table->memory, (void **)&series->cells, &series->capacity,
+                                     series->count + 1, sizeof(cell));
     if (err != TIDE_OK)
         return err;
     memmove(series->cells + at + 1, series->cells + at, (series->count - at) * sizeof(cell));
@@ -101,7 +101,7 @@ enum tide_err tide__range_table_cell(struct tide__range_table *table, struct tid
 
 static enum tide_err series_send(const struct tide__range_table *table,
                                  const struct tide__series *series, struct tide_buf *record,
-                                 struct tide__sink sink)
+                                 struct tide_record_sink sink)
 {
     enum tide_err err = TIDE_OK;
 
@@ -116,14 +116,14 @@ static enum tide_err series_send(const struct tide__range_table *table,
             tide_buf_uvarint(record, cell->pane);
             done += tide__cell_write(cell, table->state, done, record);
             if (record->len >= RECORD_BYTES + series->node.key.len)
-                err = tide__record_send(sink, record);
+                err = tide_record_send(sink, record);
         }
     }
-    return err == TIDE_OK && (record->len > 0 || record->failed) ? tide__record_send(sink, record)
+    return err == TIDE_OK && (record->len > 0 || record->failed) ? tide_record_send(sink, record)
                                                                  : err;
 }
 
-enum tide_err tide__range_table_drain(struct tide__range_table *table, struct tide__sink sink)
+enum tide_err tide__range_table_drain(struct tide__range_table *table, struct tide_record_sink sink)
 {
     struct tide_buf record = {0};
     enum tide_err err = TIDE_OK;
@@ -193,6 +193,6 @@ enum tide_err tide__merge_take(void *context, struct tide_slice record)
             err = tide__cell_read(cell, table->state, &in, &table->memory);
     }
     if (err == TIDE_OK)
-        err = tide__memory_charge(&table->memory, 0);
+        err = tide_query_memory_charge(&table->memory, 0);
     return err == TIDE_OK ? tide_get_ok(&in) : err;
 }

@@ -15,7 +15,7 @@ struct tide__series {
 };
 
 struct tide__range_table {
-    struct tide__memory memory;
+    struct tide_query_memory memory;
     enum tide__state state;
     uint32_t pane_count;
     struct tide_map series;
@@ -49,7 +49,7 @@ void tide__series_clear(struct tide__range_table *table, struct tide__series *se
 /* Passes all cells to a sink as records, and frees them. Errors: also those of the sink and of
  * tide_query_check(). */
 TIDE_CHECK_RESULT enum tide_err tide__range_table_drain(struct tide__range_table *table,
-                                                        struct tide__sink sink);
+                                                        struct tide_record_sink sink);
 
 /* Adds records to a table. */
 struct tide__merge {
@@ -62,7 +62,7 @@ struct tide__merge {
     struct tide_buf *nonempty;
     struct tide_diag *diag;
 };
-/* Implements tide__sink.take for a struct tide__merge. Errors: also TIDE_ERR_CORRUPT. */
+/* Implements tide_record_sink.take for a struct tide__merge. Errors: also TIDE_ERR_CORRUPT. */
 enum tide_err tide__merge_take(void *merge, struct tide_slice record);
 
 #endif

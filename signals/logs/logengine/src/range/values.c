@@ -11,16 +11,17 @@ enum tide_err tide__values_init(struct tide__values *values, struct tide__range_
                                 const struct tide_logql_range *range,
                                 const struct tide__windows *windows)
 {
-    struct tide__memory *memory = &table->memory;
+    struct tide_query_memory *memory = &table->memory;
     /* A counter needs an exact sum of its resets. */
     const enum tide__state scratch =
         tide__state_is_list(table->state) ? TIDE__STATE_SUM : table->state;
     enum tide_err err = TIDE_OK;
 
     *values = (struct tide__values){.table = table, .range = range, .windows = windows};
-    values->panes = tide__memory_array(memory, windows->count, sizeof(*values->panes), &err);
-    values->values = tide__memory_array(memory, windows->count, sizeof(double), &err);
-    values->present = tide__memory_array(memory, windows->count / 64 + 1, sizeof(uint64_t), &err);
+    values->panes = tide_query_memory_array(memory, windows->count, sizeof(*values->panes), &err);
+    values->values = tide_query_memory_array(memory, windows->count, sizeof(double), &err);
+    values->present =
+        tide_query_memory_array(memory, windows->count / 64 + 1, sizeof(uint64_t), &err);
     for (uint32_t i = 0; err == TIDE_OK && i < windows->count; i++) {
         const int64_t start_ns = windows->start_ns + i * windows->step_ns;
 
@@ -288,7 +289,7 @@ static enum tide_err counter_windows(struct tide__values *values, const struct t
 /* Joins the lists of all cells, and evaluates the windows over the result. */
 static enum tide_err list_windows(struct tide__values *values, const struct tide__series *series)
 {
-    struct tide__memory *memory = &values->table->memory;
+    struct tide_query_memory *memory = &values->table->memory;
     const bool is_counter = values->table->state == TIDE__STATE_SAMPLES;
     const size_t item_bytes = is_counter ? sizeof(struct tide__sample) : sizeof(double);
     size_t count = 0, bytes;
@@ -298,7 +299,7 @@ static enum tide_err list_windows(struct tide__values *values, const struct tide
     for (size_t i = 0; i < series->count; i++)
         count += series->cells[i].count;
     bytes = count * (item_bytes + (is_counter ? 0 : 2 * sizeof(uint64_t)));
-    err = count > UINT32_MAX ? TIDE_ERR_LIMIT : tide__memory_charge(memory, bytes);
+    err = count > UINT32_MAX ? TIDE_ERR_LIMIT : tide_query_memory_charge(memory, bytes);
     if (err != TIDE_OK || count == 0)
         return err;
     items = tide_mem_alloc(bytes);
@@ -316,7 +317,7 @@ static enum tide_err list_windows(struct tide__values *values, const struct tide
         quantile_windows(values, series, &ranks);
     }
     tide_mem_free(items);
-    tide__memory_release(memory, bytes);
+    tide_query_memory_release(memory, bytes);
     return err;
 }
 

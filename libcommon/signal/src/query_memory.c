@@ -1,4 +1,4 @@
-#include "memory_private.h"
+#include "tide/signal/query_memory.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
@@ -6,13 +6,14 @@
 /* Memory is charged in multiples of this, because all threads share the counters of a query. */
 #define CHARGE_BYTES ((uint64_t)16 << 10)
 
-enum tide_err tide__memory_init(struct tide__memory *memory, struct tide_query_limits *limits)
+enum tide_err tide_query_memory_init(struct tide_query_memory *memory,
+                                     struct tide_query_limits *limits)
 {
-    *memory = (struct tide__memory){.limits = limits, .arena = tide_arena_new(0)};
+    *memory = (struct tide_query_memory){.limits = limits, .arena = tide_arena_new(0)};
     return memory->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-static void give_back(struct tide__memory *memory, uint64_t bytes)
+static void give_back(struct tide_query_memory *memory, uint64_t bytes)
 {
     const enum tide_err err = tide_query_charge(memory->limits, -(int64_t)bytes);
 
@@ -20,15 +21,15 @@ static void give_back(struct tide__memory *memory, uint64_t bytes)
     memory->charged -= bytes;
 }
 
-void tide__memory_deinit(struct tide__memory *memory)
+void tide_query_memory_deinit(struct tide_query_memory *memory)
 {
     tide_arena_free(memory->arena);
     give_back(memory, memory->charged);
-    *memory = (struct tide__memory){0};
+    *memory = (struct tide_query_memory){0};
 }
 
 /* Charges what is in use, and `more` bytes. */
-static enum tide_err reserve(struct tide__memory *memory, uint64_t more)
+static enum tide_err reserve(struct tide_query_memory *memory, uint64_t more)
 {
     const uint64_t needed = memory->heap_bytes + tide_arena_bytes(memory->arena) + more;
     uint64_t bytes;
@@ -45,7 +46,7 @@ static enum tide_err reserve(struct tide__memory *memory, uint64_t more)
     return err;
 }
 
-enum tide_err tide__memory_charge(struct tide__memory *memory, uint64_t bytes)
+enum tide_err tide_query_memory_charge(struct tide_query_memory *memory, uint64_t bytes)
 {
     const enum tide_err err = reserve(memory, bytes);
 
@@ -54,7 +55,7 @@ enum tide_err tide__memory_charge(struct tide__memory *memory, uint64_t bytes)
     return err;
 }
 
-void tide__memory_release(struct tide__memory *memory, uint64_t bytes)
+void tide_query_memory_release(struct tide_query_memory *memory, uint64_t bytes)
 {
     uint64_t needed;
 
@@ -65,8 +66,8 @@ void tide__memory_release(struct tide__memory *memory, uint64_t bytes)
         give_back(memory, memory->charged - needed);
 }
 
-void *tide__memory_array(struct tide__memory *memory, size_t count, size_t bytes_each,
-                         enum tide_err *err)
+void *tide_query_memory_array(struct tide_query_memory *memory, size_t count, size_t bytes_each,
+                              enum tide_err *err)
 {
     size_t bytes;
     void *array;
@@ -81,8 +82,8 @@ void *tide__memory_array(struct tide__memory *memory, size_t count, size_t bytes
     return *err == TIDE_OK ? array : NULL;
 }
 
-enum tide_err tide__memory_grow(struct tide__memory *memory, void **array, size_t *capacity,
-                                size_t count, size_t item_bytes)
+enum tide_err tide_query_memory_grow(struct tide_query_memory *memory, void **array,
+                                     size_t *capacity, size_t count, size_t item_bytes)
 {
     const size_t wanted = count > 2 * *capacity ? count : 2 * *capacity;
     const uint64_t more = (uint64_t)(wanted - *capacity) * item_bytes;
@@ -91,12 +92,12 @@ enum tide_err tide__memory_grow(struct tide__memory *memory, void **array, size_
 
     if (count <= *capacity)
         return TIDE_OK;
-    err = tide__memory_charge(memory, more);
+    err = tide_query_memory_charge(memory, more);
     if (err != TIDE_OK)
         return err;
     grown = tide_mem_realloc(*array, wanted * item_bytes);
     if (grown == NULL) {
-        tide__memory_release(memory, more);
+        tide_query_memory_release(memory, more);
         return TIDE_ERR_NO_MEMORY;
     }
     *array = grown;
@@ -104,16 +105,16 @@ enum tide_err tide__memory_grow(struct tide__memory *memory, void **array, size_
     return TIDE_OK;
 }
 
-void *tide__memory_entry(struct tide__memory *memory, struct tide_map *map, struct tide_slice key,
-                         size_t entry_bytes, enum tide_err *err)
+void *tide_query_memory_entry(struct tide_query_memory *memory, struct tide_map *map,
+                              struct tide_slice key, size_t entry_bytes, enum tide_err *err)
 {
     uint8_t *entry = tide_map_get(map, key);
 
     *err = TIDE_OK;
     if (entry != NULL)
         return entry;
-    *err = tide__memory_charge(memory, 2 * sizeof(struct tide_map_node *)); /* Its buckets. */
-    entry = tide__memory_array(memory, 1, entry_bytes + key.len, err);
+    *err = tide_query_memory_charge(memory, 2 * sizeof(struct tide_map_node *)); /* Its buckets. */
+    entry = tide_query_memory_array(memory, 1, entry_bytes + key.len, err);
     if (entry == NULL)
         return NULL;
     if (key.len > 0)

@@ -1,0 +1,1 @@
+tide_library(scatter DEPS base proto signal shardrpc tenant)
