@@ -1,0 +1,1 @@
+tide_library(traceql DEPS base signal tracemodel)
