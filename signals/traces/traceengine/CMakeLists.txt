@@ -1,0 +1,1 @@
+tide_library(traceengine DEPS tracemodel tracechunk traceql promql scatter cluster proto)
