@@ -363,6 +363,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     if (ingester->replicas == NULL)
         tide_log(TIDE_LOG_INFO, "ingester", "shards are open", "shards=%u seconds=%.3f",
                  options->shard_count, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
+    tide__signals_start(ingester);
     *out = ingester;
     return TIDE_OK;
 }
@@ -371,6 +372,7 @@ void tide_ingester_close(struct tide_ingester *ingester)
 {
     if (ingester == NULL)
         return;
+    tide__signals_stop(ingester);
     tide__throttle_stop(ingester);
     tide__quotas_stop(ingester);
     tide__migration_stop(ingester);

@@ -376,6 +376,21 @@ enum tide_err tide_pinned_blocks_end(const struct tide_pinned *pinned,
     return err;
 }
 
+void tide_pinned_list(const struct tide_pinned *pinned, size_t i, struct tide_slice tenant,
+                      const struct tide_catalog_sink *sink)
+{
+    const struct catalog_filter filter = {pinned->signal, tenant, INT64_MIN, INT64_MAX};
+    struct shard_state *state = pinned->pins[i].state;
+    struct catalog_read read;
+    enum tide_err err;
+
+    pthread_rwlock_rdlock(&state->lock);
+    tide__catalog_read_begin(&state->blocks, &filter, sink, &read);
+    err = tide__catalog_read_end(&state->blocks, &filter, sink, &read);
+    pthread_rwlock_unlock(&state->lock);
+    TIDE_ASSERT(err == TIDE_OK); /* Nothing has changed in between. */
+}
+
 /* ---- Votes ---- */
 
 void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_read_vote_sink sink)

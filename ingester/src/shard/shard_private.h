@@ -246,7 +246,8 @@ struct tide_ingester {
     uint64_t identity_seed;
     struct tide_raft_node *node;
     struct tide_push_sink sink;
-    void *contexts[TIDE_SIGNALS]; /* From tide_signal.open. */
+    void *contexts[TIDE_SIGNALS];         /* From tide_signal.open. */
+    struct signal_worker *signal_workers; /* A list. */
     struct tide_catalog catalog;
     struct flusher *flusher;   /* NULL: everything stays in memory. */
     struct replaced *replaced; /* NULL without an object store. */
@@ -437,6 +438,9 @@ uint32_t tide__state_series(const struct shard_state *state, struct tide_slice t
 
 /* Opens the signals of the options. Close them also after an error, when all shards are freed. */
 TIDE_CHECK_RESULT enum tide_err tide__signals_open(struct tide_ingester *ingester);
+/* Start and stop the threads of tide_ingester_add_worker(). */
+void tide__signals_start(struct tide_ingester *ingester);
+void tide__signals_stop(struct tide_ingester *ingester);
 void tide__signals_close(struct tide_ingester *ingester);
 /* Return the signal with an id, or that of a push; NULL if this process does not store it. */
 const struct tide_signal *tide__signal(const struct tide_ingester *ingester, uint32_t id);

@@ -2,6 +2,56 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/mem.h"
+
+struct signal_worker {
+    struct signal_worker *next;
+    struct tide_worker *worker;
+    tide_worker_fn fn;
+    void *context;
+    _Atomic bool is_started; /* Set with release, so that fn sees the open ingester. */
+};
+
+static int64_t worker_turn(void *context)
+{
+    struct signal_worker *self = context;
+
+    return atomic_load_explicit(&self->is_started, memory_order_acquire) &&
+                   !tide_worker_stopping(self->worker)
+               ? self->fn(self->context)
+               : TIDE_WORKER_IDLE;
+}
+
+enum tide_err tide_ingester_add_worker(struct tide_ingester *ingester, tide_worker_fn fn,
+                                       void *context, struct tide_worker **out)
+{
+    struct signal_worker *self = tide_mem_new(sizeof(*self));
+    enum tide_err err;
+
+    if (self == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    self->next = ingester->signal_workers;
+    self->fn = fn;
+    self->context = context;
+    ingester->signal_workers = self;
+    err = tide_worker_new(worker_turn, self, 1, &self->worker);
+    *out = self->worker;
+    return err;
+}
+
+void tide__signals_start(struct tide_ingester *ingester)
+{
+    for (struct signal_worker *each = ingester->signal_workers; each != NULL; each = each->next) {
+        atomic_store_explicit(&each->is_started, true, memory_order_release);
+        tide_worker_wake(each->worker);
+    }
+}
+
+void tide__signals_stop(struct tide_ingester *ingester)
+{
+    for (struct signal_worker *each = ingester->signal_workers; each != NULL; each = each->next)
+        tide_worker_stop(each->worker);
+}
 
 enum tide_err tide__signals_open(struct tide_ingester *ingester)
 {
@@ -25,6 +75,13 @@ void tide__signals_close(struct tide_ingester *ingester)
     for (size_t i = 0; i < TIDE_SIGNALS; i++)
         if (ingester->contexts[i] != NULL)
             ingester->options.signals.of[i]->close(ingester->contexts[i]);
+    while (ingester->signal_workers != NULL) {
+        struct signal_worker *first = ingester->signal_workers;
+
+        ingester->signal_workers = first->next;
+        tide_worker_free(first->worker);
+        tide_mem_free(first);
+    }
 }
 
 const struct tide_signal *tide__signal(const struct tide_ingester *ingester, uint32_t id)

@@ -3,6 +3,7 @@
 #ifndef TIDE_INGESTER_SHARD_H
 #define TIDE_INGESTER_SHARD_H
 
+#include "tide/base/worker.h"
 #include "tide/ingester/ingester.h"
 
 /* ---- The ingester. Threads: any. ---- */
@@ -18,6 +19,12 @@ void tide_ingester_each_head(struct tide_ingester *ingester, enum tide_signal_id
 void tide_ingester_each_led_head(struct tide_ingester *ingester, enum tide_signal_id signal,
                                  void (*visit)(void *context, uint32_t shard, void *head),
                                  void *context);
+/* Gives a signal a background thread, which calls fn only from the end of tide_ingester_open() to
+ * the start of tide_ingester_close(). *out may be woken until the signal is closed. Only in
+ * tide_signal.open. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_ingester_add_worker(struct tide_ingester *ingester,
+                                                         tide_worker_fn fn, void *context,
+                                                         struct tide_worker **out);
 
 /* ---- One replica of a shard. Only in tide_signal.decode and .apply. ---- */
 
@@ -129,5 +136,10 @@ TIDE_CHECK_RESULT enum tide_err
 tide_pinned_blocks_end(const struct tide_pinned *pinned,
                        const struct tide_selector_tombstones *selectors, int64_t min_ms,
                        int64_t max_ms, const struct tide_catalog_sink *sink);
+/* Passes all blocks and tombstones of the signal that the i-th shard has now to sink: those of a
+ * tenant, or of all if it is empty. It replaces the two functions above for a signal without
+ * selectors and overwritten items. Call it after reading the heads. */
+void tide_pinned_list(const struct tide_pinned *pinned, size_t i, struct tide_slice tenant,
+                      const struct tide_catalog_sink *sink);
 
 #endif

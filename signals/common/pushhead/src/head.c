@@ -53,8 +53,8 @@ enum tide_err tide__push_head_append(struct tide_push_head *head, struct tide_pu
             head->deferred_sequence = record->sequence;
         count_locked(head, record, 1);
         if (record->min_ns <= record->max_ns)
-            tide_changes_mark(&head->changes, record->min_ns / NS_PER_MS,
-                              record->max_ns / NS_PER_MS);
+            tide_changes_mark(&head->changes, record->min_ns / TIDE_NS_PER_MS,
+                              record->max_ns / TIDE_NS_PER_MS);
     }
     pthread_mutex_unlock(&head->lock);
     if (err != TIDE_OK)

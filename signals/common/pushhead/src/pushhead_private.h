@@ -1,9 +1,8 @@
 #ifndef TIDE_PUSHHEAD_PRIVATE_H
 #define TIDE_PUSHHEAD_PRIVATE_H
 
+#include "tide/base/units.h"
 #include "tide/pushhead/head.h"
-
-#define NS_PER_MS INT64_C(1000000)
 
 /* ---- record.c ---- */
 

@@ -3,7 +3,7 @@
 
 #include "tide/base/mem.h"
 
-#define LAST_MS (INT64_MAX / NS_PER_MS - 1)
+#define LAST_MS (INT64_MAX / TIDE_NS_PER_MS - 1)
 /* A record counts as this much larger than it is. That is about what each query spends on a push
  * besides its bytes, so a head of pushes of one item is flushed when it has some thousands. */
 #define OVERHEAD_BYTES 1024u
@@ -14,12 +14,12 @@
 
 int64_t tide_ms_first_ns(int64_t time_ms)
 {
-    return time_ms <= 0 ? 0 : time_ms > LAST_MS ? INT64_MAX : time_ms * NS_PER_MS;
+    return time_ms <= 0 ? 0 : time_ms > LAST_MS ? INT64_MAX : time_ms * TIDE_NS_PER_MS;
 }
 
 int64_t tide_ms_last_ns(int64_t time_ms)
 {
-    return time_ms < 0 ? -1 : time_ms > LAST_MS ? INT64_MAX : (time_ms + 1) * NS_PER_MS - 1;
+    return time_ms < 0 ? -1 : time_ms > LAST_MS ? INT64_MAX : (time_ms + 1) * TIDE_NS_PER_MS - 1;
 }
 
 static struct tide_push_record *record_new(enum tide_push_record_kind kind, struct tide_slice bytes)

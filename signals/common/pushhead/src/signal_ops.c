@@ -101,7 +101,8 @@ bool tide_push_head_count_before(void *context, int64_t before_ms, bool exact, u
     *items = 0;
     pthread_mutex_lock(&head->lock);
     for (size_t i = 0; i < head->count; i++)
-        *items += head->records[i]->min_ns / NS_PER_MS < before_ms ? head->records[i]->items : 0;
+        *items +=
+            head->records[i]->min_ns / TIDE_NS_PER_MS < before_ms ? head->records[i]->items : 0;
     pthread_mutex_unlock(&head->lock);
     return *items > 0;
 }
@@ -111,7 +112,7 @@ bool tide_push_head_count_before(void *context, int64_t before_ms, bool exact, u
 static bool is_expired(const struct tide_push_record *record, const void *before_ms)
 {
     return record->kind == TIDE_RECORD_PUSH &&
-           record->max_ns / NS_PER_MS < *(const int64_t *)before_ms;
+           record->max_ns / TIDE_NS_PER_MS < *(const int64_t *)before_ms;
 }
 
 enum tide_err tide_push_head_truncate(void *head, int64_t before_ms)
