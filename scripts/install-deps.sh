@@ -18,7 +18,7 @@ packages="
     cmake ninja-build gcc g++ pkg-config git python3 ca-certificates
     libsimdjson-dev libsnappy-dev liblz4-dev zlib1g-dev libisal-dev libzstd-dev libevent-dev libnghttp2-dev libwslay-dev libxxhash-dev libroaring-dev
     libre2-dev libutf8proc-dev libyaml-dev libjansson-dev libjemalloc-dev libuv1-dev libgrpc-dev libssl-dev
-    libcurl4-openssl-dev libexpat1-dev libprotobuf-c-dev protobuf-c-compiler"
+    libcurl4-openssl-dev libexpat1-dev libprotobuf-c-dev protobuf-c-compiler librocksdb-dev"
 # Some machines have Node.js from another source, which conflicts with Debian's npm.
 command -v npm >/dev/null || packages="$packages nodejs npm"
 for group in "$@"; do

@@ -1,0 +1,2 @@
+tide_library(traceindex DEPS base signal blockfile tracechunk traceblock PACKAGES rocksdb)
+target_link_libraries(traceindex_test_index PRIVATE tide_tracechunk_support tide_ingester_support)

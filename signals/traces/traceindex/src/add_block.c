@@ -1,0 +1,242 @@
+/* Adds a block to the index. It reads only the tables of the chunks. */
+#include "index_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/log.h"
+#include "tide/base/metrics.h"
+#include "tide/base/waiter.h"
+
+/* When a block that could not be read is tried again. */
+#define RETRY_MS 1000
+#define RETRY_CORRUPT_MS 60000
+/* The tables of this many chunks are requested from the object store together. */
+#define PREFETCH_CHUNKS 32u
+
+TIDE_COUNTER(added, "tide_traces_index_added_fragments_total", "",
+             "Fragments of traces that were added to the index of trace ids.");
+
+struct adding {
+    struct tide_traces_index *index;
+    const struct block_set *set;
+    uint64_t number, fragments;
+    struct lsm_batch *batch;
+    struct tide_buf before, after; /* The value of a trace. */
+    bool has_index_failed;
+    struct tide_diag *diag;
+};
+
+static void mark_split(struct adding *adding, const struct key *trace, uint64_t number,
+                       uint32_t chunk)
+{
+    struct key key = tide__split_key(number, chunk);
+
+    memcpy(key.bytes + key.len, trace->bytes + 1, HASH_BYTES);
+    key.len += HASH_BYTES;
+    tide__lsm_put(adding->batch, tide__key_view(&key), TIDE_SLICE(""));
+}
+
+/* Copies the locations that are still needed from adding->before to adding->after, except one that
+ * `own` continues, which is joined with it. Returns how many of them are in live blocks of the set,
+ * and sets *other to one of those. */
+static size_t keep_locations(struct adding *adding, bool is_piece, struct location *own,
+                             struct location *other)
+{
+    struct tide_traces_index *index = adding->index;
+    struct tide_reader locations = tide_reader(tide_buf_view(&adding->before));
+    struct location location;
+    size_t live = 0;
+
+    pthread_mutex_lock(&index->lock);
+    while (tide__location_next(&locations, &location)) {
+        const struct numbered_block *block = tide__number_find_locked(index, location.number);
+
+        if (block == NULL || !tide__number_is_needed_locked(index, block))
+            continue;
+        if (is_piece && location.number == own->number &&
+            location.chunk + location.chunk_count == own->chunk) {
+            own->chunk = location.chunk;
+            own->chunk_count += location.chunk_count;
+            continue;
+        }
+        if (block->set == adding->set) {
+            *other = location;
+            live++;
+        }
+        tide__location_write(&adding->after, &location);
+    }
+    pthread_mutex_unlock(&index->lock);
+    return live;
+}
+
+static enum tide_err add_trace(struct adding *adding, const struct tide_traces_chunk_info *chunk,
+                               struct tide_trace_id id)
+{
+    struct tide_traces_index *index = adding->index;
+    const struct key key = tide__trace_key(index->seed, id);
+    struct location own = {adding->number, chunk->number, 1}, other = own;
+    struct tide_diag cause;
+    size_t live = 0;
+    enum tide_err err;
+
+    cause.text[0] = '\0';
+    err = tide__lsm_get(index->lsm, tide__key_view(&key), &adding->before, &cause);
+    if (err != TIDE_OK)
+        return tide__index_check(index, err, &cause, adding->diag);
+    tide_buf_reset(&adding->after);
+    if (adding->before.len > 0)
+        live = keep_locations(adding, chunk->is_piece, &own, &other);
+    if (live > 0)
+        mark_split(adding, &key, own.number, chunk->number);
+    if (live == 1) /* If there are more, they were marked when the second came. */
+        mark_split(adding, &key, other.number, other.chunk);
+    tide__location_write(&adding->after, &own);
+    err = tide_buf_ok(&adding->after);
+    if (err == TIDE_OK)
+        tide__lsm_put(adding->batch, tide__key_view(&key), tide_buf_view(&adding->after));
+    return err;
+}
+
+static enum tide_err add_chunk(struct adding *adding, const struct tide_block_index_reader *reader,
+                               const struct tide_traces_chunk_info *chunk)
+{
+    struct tide_traces_chunk_pages pages = {.table = NULL};
+    struct tide_traces_table table;
+    struct tide_trace_fragment fragment;
+    enum tide_err err = tide_traces_chunk_load(reader, chunk, false, &pages);
+
+    if (err == TIDE_OK && tide_traces_table_open(pages.chunk.table, &table)) {
+        while (err == TIDE_OK && tide_traces_table_next(&table, &fragment))
+            err = add_trace(adding, chunk, fragment.id);
+        if (err == TIDE_OK)
+            err = tide__index_write(adding->index, adding->batch, adding->diag);
+        adding->has_index_failed = err != TIDE_OK;
+        tide_metric_add(&added, table.fragment_count);
+    }
+    tide_traces_chunk_release(&pages);
+    return err;
+}
+
+static enum tide_err add_chunks(struct adding *adding, const struct tide_block_index_reader *reader)
+{
+    const uint32_t total = tide_traces_block_chunk_count(reader->block);
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t first = 0; err == TIDE_OK && first < total; first += PREFETCH_CHUNKS) {
+        const uint32_t count = total - first < PREFETCH_CHUNKS ? total - first : PREFETCH_CHUNKS;
+        struct tide_traces_chunk_info chunks[PREFETCH_CHUNKS] = {{.number = 0}};
+        struct tide_extent tables[PREFETCH_CHUNKS];
+
+        err = tide_waiter_check(false);
+        for (uint32_t i = 0; err == TIDE_OK && i < count; i++) {
+            err = tide_traces_block_chunk(reader, first + i, &chunks[i]);
+            tables[i] = chunks[i].table;
+        }
+        if (err == TIDE_OK)
+            err = tide_page_prefetch(reader->block, &tide_traces_table_page_type, tables, count,
+                                     reader->diag);
+        for (uint32_t i = 0; err == TIDE_OK && i < count; i++)
+            err = add_chunk(adding, reader, &chunks[i]);
+    }
+    return err;
+}
+
+/* The header has the number before any entry does. */
+static enum tide_err take_number(struct adding *adding)
+{
+    struct tide_traces_index *index = adding->index;
+    enum tide_err err;
+
+    pthread_mutex_lock(&index->header_lock);
+    index->last_number++;
+    err = tide__index_write_header(index, adding->batch, adding->diag);
+    pthread_mutex_lock(&index->lock);
+    if (err == TIDE_OK)
+        err = tide__number_add_locked(
+            index, &(struct numbered_block){index->last_number, adding->fragments, adding->set, 0});
+    pthread_mutex_unlock(&index->lock);
+    adding->number = err == TIDE_OK ? index->last_number : 0;
+    pthread_mutex_unlock(&index->header_lock);
+    adding->has_index_failed = err != TIDE_OK;
+    return err;
+}
+
+static enum tide_err write_record(struct adding *adding, const struct tide_block_entry *entry)
+{
+    const struct key key = tide__block_key(adding->number);
+    struct tide_buf *value = &adding->after;
+    enum tide_err err;
+
+    tide_buf_reset(value);
+    tide_buf_uvarint(value, adding->set->shard);
+    tide_buf_bytes(value, tide__set_tenant(adding->set));
+    tide_buf_bytes(value, entry->name);
+    tide_buf_uvarint(value, adding->fragments);
+    err = tide_buf_ok(value);
+    if (err == TIDE_OK) {
+        tide__lsm_put(adding->batch, tide__key_view(&key), tide_buf_view(value));
+        err = tide__index_write(adding->index, adding->batch, adding->diag);
+    }
+    adding->has_index_failed = err != TIDE_OK;
+    return err;
+}
+
+static enum tide_err add(struct adding *adding, const struct tide_block_entry *entry,
+                         struct tide_diag *cause)
+{
+    struct tide_block_index_reader reader = {.diag = cause};
+    enum tide_err err = tide_open_blocks_get(adding->index->blocks, entry, &reader.block, cause);
+
+    if (err != TIDE_OK)
+        return err;
+    adding->batch = tide__lsm_batch_new();
+    err = take_number(adding);
+    if (err == TIDE_OK)
+        err = add_chunks(adding, &reader);
+    if (err == TIDE_OK)
+        err = write_record(adding, entry);
+    tide__lsm_batch_free(adding->batch);
+    tide_buf_deinit(&adding->before);
+    tide_buf_deinit(&adding->after);
+    tide_blockfile_unref(reader.block);
+    tide_open_blocks_trim(adding->index->blocks);
+    return err;
+}
+
+enum tide_err tide__index_add_block(struct tide_traces_index *index, struct block_set *set,
+                                    const struct tide_block_entry *entry, struct tide_diag *diag)
+{
+    struct adding adding = {.index = index, .set = set, .fragments = entry->series, .diag = diag};
+    struct tide_diag cause = {{0}};
+    struct named_block *named;
+    bool is_of_block, is_news;
+    enum tide_err err;
+
+    pthread_mutex_lock(&index->lock);
+    named = tide__named_locked(set, entry->name);
+    pthread_mutex_unlock(&index->lock);
+    err = named == NULL ? TIDE_ERR_NO_MEMORY : add(&adding, entry, &cause);
+    is_of_block = err != TIDE_OK && err != TIDE_ERR_NO_MEMORY && !adding.has_index_failed &&
+                  tide_waiter_check(false) == TIDE_OK;
+    /* A block that is not found has mostly just been replaced. */
+    is_news = is_of_block && err != named->failure && err != TIDE_ERR_NOT_FOUND;
+
+    pthread_mutex_lock(&index->lock);
+    if (err == TIDE_OK) {
+        named->number = adding.number;
+        named->failure = TIDE_OK;
+        set->digest += tide__name_hash(entry->name);
+    } else if (adding.number != 0) {
+        tide__number_retire_locked(index, adding.number);
+    }
+    if (is_of_block) {
+        named->failure = err;
+        named->retry_ms =
+            tide_clock_mono_ms() + (err == TIDE_ERR_CORRUPT ? RETRY_CORRUPT_MS : RETRY_MS);
+    }
+    pthread_mutex_unlock(&index->lock);
+    if (is_news)
+        tide_log(TIDE_LOG_WARN, "traces", "failed to index a block; it will be tried again",
+                 "block=%.*s error=%s", TIDE_SLICE_ARGS(entry->name),
+                 cause.text[0] != '\0' ? cause.text : tide_err_text(err));
+    return is_of_block ? TIDE_OK : err;
+}
