@@ -1,0 +1,193 @@
+/* Lists the traces of a read, and the places that may have their fragments. */
+#include "reader_private.h"
+
+#include "tide/base/mem.h"
+
+/* A trace that is being added. */
+struct adding {
+    struct reader *reader;
+    struct tide_trace_id id;
+    uint64_t owner;
+    size_t first; /* Its first reference. */
+};
+
+static struct adding adding_begin(struct reader *reader, struct tide_trace_id id, uint64_t owner)
+{
+    return (struct adding){reader, id, owner, reader->reference_count};
+}
+
+static enum tide_err add_place(const struct adding *adding, struct place place)
+{
+    struct reader *reader = adding->reader;
+    const enum tide_err err =
+        tide_mem_grow((void **)&reader->references, &reader->reference_capacity,
+                      reader->reference_count + 1, sizeof(*reader->references));
+
+    if (err == TIDE_OK)
+        reader->references[reader->reference_count++] =
+            (struct reference){.id = adding->id,
+                               .place = place,
+                               .trace = (uint32_t)reader->trace_count,
+                               .fragment = NO_FRAGMENT};
+    return err;
+}
+
+/* Returns TIDE_END if the trace belongs to this push instead. */
+static enum tide_err add_push(void *context, uint32_t record)
+{
+    const struct adding *adding = context;
+    const struct place place = {IN_HEAD, record};
+
+    if (tide__place_order(place) > adding->owner &&
+        tide__view_scans_record(adding->reader->shard, record))
+        return TIDE_END;
+    return add_place(adding, place);
+}
+
+static enum tide_err add_pushes(struct adding *adding)
+{
+    const struct shard_view *shard = adding->reader->shard;
+
+    return tide__head_index_find(shard->head_index, &shard->head, adding->id, add_push, adding);
+}
+
+static enum tide_err add_chunk(void *context, size_t block, uint32_t chunk)
+{
+    return add_place(context, (struct place){(uint32_t)block, chunk});
+}
+
+static enum tide_err add_chunks(struct adding *adding, struct tide_diag *diag)
+{
+    struct reader *reader = adding->reader;
+
+    return tide_traces_index_find(&reader->shard->catalog, adding->id, &reader->locations,
+                                  add_chunk, adding, diag);
+}
+
+/* Keeps the trace, unless adding its places has ended with `err`. TIDE_END is no error. */
+static enum tide_err adding_end(const struct adding *adding, enum tide_err err)
+{
+    struct reader *reader = adding->reader;
+    const size_t place_count = reader->reference_count - adding->first;
+
+    if (err == TIDE_OK)
+        err = tide_mem_grow((void **)&reader->traces, &reader->trace_capacity,
+                            reader->trace_count + 1, sizeof(*reader->traces));
+    if (err != TIDE_OK) {
+        reader->reference_count = adding->first;
+        return err == TIDE_END ? TIDE_OK : err;
+    }
+    reader->traces[reader->trace_count++] =
+        (struct planned_trace){.owner = adding->owner,
+                               .place_count = (uint32_t)place_count,
+                               .unmet = (uint32_t)((UINT64_C(1) << reader->condition_count) - 1)};
+    return place_count > 1 ? tide__reader_check(reader) : TIDE_OK;
+}
+
+/* ---- Scans ---- */
+
+static bool overlaps(const struct reader *reader, const struct tide_trace_fragment *fragment)
+{
+    return fragment->max_ns >= reader->select->start_ns &&
+           fragment->min_ns < reader->select->end_ns;
+}
+
+enum tide_err tide__plan_push(struct reader *reader, uint32_t record)
+{
+    struct tide_traces_table table = tide__push_of(reader->shard->head.records[record]).table;
+    struct tide_trace_fragment fragment;
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && tide_traces_table_next(&table, &fragment)) {
+        struct adding adding =
+            adding_begin(reader, fragment.id, tide__place_order((struct place){IN_HEAD, record}));
+
+        err = add_pushes(&adding);
+        if (err == TIDE_OK)
+            err = add_chunks(&adding, reader->diag);
+        err = adding_end(&adding, err);
+    }
+    return err;
+}
+
+static enum tide_err plan_fragment(struct reader *reader,
+                                   const struct tide_trace_fragment *fragment, bool may_match)
+{
+    const struct cursor *cursor = &reader->cursor;
+    struct adding adding = adding_begin(reader, fragment->id, tide__place_order(cursor->place));
+    enum tide_err err = add_pushes(&adding);
+
+    if (err != TIDE_OK)
+        return adding_end(&adding, err);
+    if (cursor->info.is_piece ||
+        tide_traces_index_is_split(&reader->shard->catalog, &reader->split_traces, fragment->id))
+        err = add_chunks(&adding, reader->diag);
+    else if (reader->reference_count > adding.first || (may_match && overlaps(reader, fragment)))
+        err = add_place(&adding, cursor->place);
+    else
+        err = TIDE_END;
+    return adding_end(&adding, err);
+}
+
+/* A chunk that cannot meet the conditions still counts for those of its traces that have other
+ * fragments. The index knows those in blocks. Those with a push that the scan reads belong to it.
+ */
+enum tide_err tide__plan_chunk(struct reader *reader, struct place place)
+{
+    const struct shard_view *shard = reader->shard;
+    struct tide_traces_table table;
+    struct tide_trace_fragment fragment;
+    bool may_match = true;
+    enum tide_err err = tide_traces_index_split_traces(&shard->catalog, place.block, place.number,
+                                                       &reader->split_traces, reader->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    err = tide__cursor_move(reader, place);
+    for (size_t i = 0; err == TIDE_OK && may_match && i < reader->condition_count; i++)
+        err = tide__cursor_may_match(reader, i, &may_match);
+    if (err == TIDE_OK && !may_match && reader->split_traces.len == 0 &&
+        !reader->cursor.info.is_piece && !shard->skips_pushes)
+        return TIDE_OK;
+    if (err == TIDE_OK)
+        err = tide__cursor_table(reader, &table);
+    if (err != TIDE_OK)
+        return tide__cursor_failure(reader, err);
+    while (err == TIDE_OK && tide_traces_table_next(&table, &fragment))
+        err = plan_fragment(reader, &fragment, may_match);
+    return err;
+}
+
+/* ---- Lookups ---- */
+
+static enum tide_err add_all_chunks(struct adding *adding, uint32_t block)
+{
+    struct reader *reader = adding->reader;
+    enum tide_err err = tide__cursor_move(reader, (struct place){block, 0});
+    uint32_t count;
+
+    if (err != TIDE_OK)
+        return tide__cursor_failure(reader, err);
+    count = tide_traces_block_chunk_count(reader->cursor.block.block);
+    for (uint32_t i = 0; err == TIDE_OK && i < count; i++)
+        err = add_chunk(adding, block, i);
+    return err;
+}
+
+enum tide_err tide__plan_lookup(struct reader *reader, struct tide_trace_id id)
+{
+    const struct shard_view *shard = reader->shard;
+    struct adding adding = adding_begin(reader, id, UINT64_MAX);
+    enum tide_err err = add_chunks(&adding, NULL);
+    const bool probes_all = err == TIDE_ERR_UNAVAILABLE; /* The index has just failed. */
+
+    if (probes_all) {
+        reader->reference_count = adding.first;
+        err = TIDE_OK;
+    }
+    for (uint32_t i = 0; err == TIDE_OK && i < shard->catalog.block_count; i++)
+        if ((probes_all || shard->catalog.blocks[i].number == 0) &&
+            tide__view_scans_block(shard, i))
+            err = add_all_chunks(&adding, i);
+    return adding_end(&adding, err == TIDE_OK ? add_pushes(&adding) : err);
+}

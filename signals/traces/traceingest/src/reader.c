@@ -1,0 +1,230 @@
+/* The state of a read, and its access to pushes and chunks of blocks alike. */
+#include "reader_private.h"
+
+#include "tide/base/mem.h"
+
+/* A builder takes one to three times the size of its spans. */
+#define BUILDER_FACTOR 2u
+
+void tide__reader_free(void *context)
+{
+    struct reader *reader = context;
+
+    if (reader == NULL)
+        return;
+    tide_mem_free(reader->traces);
+    tide_mem_free(reader->references);
+    tide_mem_free(reader->found);
+    tide_mem_free(reader->matches);
+    tide_mem_free(reader->visible);
+    tide_buf_deinit(&reader->split_traces);
+    tide_buf_deinit(&reader->locations);
+    tide_traces_decoder_free(reader->decoder);
+    tide_traces_builder_free(reader->builder);
+    tide_traces_builder_free(reader->spare);
+    tide_mem_free(reader);
+}
+
+static struct reader *reader_new(void)
+{
+    struct reader *reader = tide_mem_new(sizeof(*reader));
+
+    if (reader == NULL)
+        return NULL;
+    reader->decoder = tide_traces_decoder_new();
+    reader->builder = tide_traces_builder_new();
+    reader->spare = tide_traces_builder_new();
+    if (reader->decoder != NULL && reader->builder != NULL && reader->spare != NULL)
+        return reader;
+    tide__reader_free(reader);
+    return NULL;
+}
+
+enum tide_err tide__reader_begin(void **scratch, const struct shard_view *shard,
+                                 tide_trace_sink sink, void *context, struct tide_diag *diag)
+{
+    const struct tide_traces_select *select = &shard->view->select;
+    struct reader *reader = *scratch != NULL ? *scratch : reader_new();
+
+    if (reader == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *scratch = reader;
+    reader->shard = shard;
+    reader->select = select;
+    reader->condition_count = select->hints.condition_count < CONDITIONS_MAX
+                                  ? select->hints.condition_count
+                                  : CONDITIONS_MAX;
+    reader->sink = sink;
+    reader->sink_context = context;
+    reader->diag = diag;
+    reader->trace_count = reader->reference_count = 0;
+    reader->outer_waiter = tide_waiter_set(tide_query_waiter(select->limits));
+    return TIDE_OK;
+}
+
+enum tide_err tide__reader_finish(struct reader *reader, enum tide_err err)
+{
+    if (err == TIDE_OK && reader->trace_count > 0)
+        err = tide__reader_visit(reader);
+    if (err == TIDE_OK && reader->trace_count > 0)
+        err = tide__reader_join(reader);
+    tide_traces_chunk_release(&reader->cursor.pages);
+    tide_blockfile_unref(reader->cursor.block.block);
+    reader->cursor.block.block = NULL;
+    (void)!tide_query_charge(reader->select->limits, -(int64_t)reader->charged);
+    reader->charged = 0;
+    (void)tide_waiter_set(reader->outer_waiter);
+    return err;
+}
+
+enum tide_err tide__reader_check(struct reader *reader)
+{
+    struct tide_query_limits *limits = reader->select->limits;
+    const uint64_t bytes = reader->trace_capacity * sizeof(*reader->traces) +
+                           reader->reference_capacity * sizeof(*reader->references) +
+                           tide_traces_decoder_bytes(reader->decoder) +
+                           BUILDER_FACTOR * (tide_traces_builder_bytes(reader->builder) +
+                                             tide_traces_builder_bytes(reader->spare));
+    enum tide_err err = limits == NULL ? TIDE_OK : tide_query_check(limits);
+
+    if (err != TIDE_OK || bytes <= reader->charged)
+        return err;
+    err = tide_query_charge(limits, (int64_t)(bytes - reader->charged));
+    if (err == TIDE_OK)
+        reader->charged = bytes;
+    return err;
+}
+
+/* ---- The cursor ---- */
+
+enum tide_err tide__cursor_move(struct reader *reader, struct place place)
+{
+    struct cursor *cursor = &reader->cursor;
+    enum tide_err err = tide__reader_check(reader);
+
+    tide_traces_chunk_release(&cursor->pages);
+    if (place.block != cursor->place.block) {
+        tide_blockfile_unref(cursor->block.block);
+        cursor->block.block = NULL;
+    }
+    cursor->place = place;
+    cursor->is_decoding = false;
+    cursor->cause.text[0] = '\0';
+    if (place.block == IN_HEAD) {
+        const struct tide_push_record *record = reader->shard->head.records[place.number];
+
+        cursor->info =
+            (struct tide_traces_chunk_info){.min_ns = record->min_ns, .max_ns = record->max_ns};
+        cursor->pages.chunk = tide__push_of(record).chunk;
+        return err;
+    }
+    if (err == TIDE_OK && cursor->block.block == NULL)
+        err = tide__view_open_block(reader->shard, place.block, &cursor->block, &cursor->cause);
+    return err == TIDE_OK ? tide_traces_block_chunk(&cursor->block, place.number, &cursor->info)
+                          : err;
+}
+
+static enum tide_err load(struct cursor *cursor, bool columns)
+{
+    return cursor->place.block == IN_HEAD
+               ? TIDE_OK
+               : tide_traces_chunk_load(&cursor->block, &cursor->info, columns, &cursor->pages);
+}
+
+enum tide_err tide__cursor_table(struct reader *reader, struct tide_traces_table *out)
+{
+    const enum tide_err err = load(&reader->cursor, false);
+
+    if (err != TIDE_OK)
+        return err;
+    return tide_traces_table_open(reader->cursor.pages.chunk.table, out) ? TIDE_OK
+                                                                         : TIDE_ERR_CORRUPT;
+}
+
+enum tide_err tide__cursor_decode(struct reader *reader)
+{
+    struct cursor *cursor = &reader->cursor;
+    enum tide_err err;
+
+    if (cursor->is_decoding)
+        return TIDE_OK;
+    err = load(cursor, true);
+    if (err == TIDE_OK)
+        err = tide_traces_decoder_open(reader->decoder, cursor->pages.chunk, &cursor->cause);
+    cursor->is_decoding = err == TIDE_OK;
+    return err;
+}
+
+enum tide_err tide__cursor_may_match(struct reader *reader, size_t condition, bool *out)
+{
+    const struct cursor *cursor = &reader->cursor;
+
+    *out = true;
+    return cursor->place.block == IN_HEAD
+               ? TIDE_OK
+               : tide_traces_chunk_may_match(&cursor->block, &cursor->info,
+                                             &reader->select->hints.conditions[condition], out);
+}
+
+enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment, unsigned columns,
+                                 struct tide_trace *out)
+{
+    struct cursor *cursor = &reader->cursor;
+    size_t count = 0;
+    enum tide_err err = tide__cursor_decode(reader);
+
+    if (err == TIDE_OK)
+        err = tide_traces_decoder_trace(reader->decoder, fragment, columns, out, &cursor->cause);
+    if (err != TIDE_OK || tide__view_hides(reader->shard, cursor->place, cursor->info.min_ns,
+                                           cursor->info.max_ns) == HIDDEN_NONE)
+        return err;
+    err = tide_mem_grow((void **)&reader->visible, &reader->visible_capacity, out->span_count,
+                        sizeof(*reader->visible));
+    for (size_t i = 0; err == TIDE_OK && i < out->span_count; i++) {
+        const struct tide_span *span = &out->spans[i];
+
+        if (tide__view_hides(reader->shard, cursor->place, span->start_ns, span->start_ns) ==
+            HIDDEN_NONE)
+            reader->visible[count++] = *span;
+    }
+    out->spans = reader->visible;
+    out->span_count = count;
+    return err;
+}
+
+enum tide_err tide__cursor_failure(struct reader *reader, enum tide_err err)
+{
+    return tide__view_failure(reader->shard, reader->cursor.place.block, err, &reader->cursor.cause,
+                              reader->diag);
+}
+
+/* ---- Results ---- */
+
+bool tide__reader_selects(const struct reader *reader, const struct tide_trace *trace)
+{
+    for (size_t i = 0; i < trace->span_count; i++)
+        if (trace->spans[i].start_ns >= reader->select->start_ns)
+            return trace->spans[i].start_ns < reader->select->end_ns;
+    return false;
+}
+
+size_t tide__reader_spans_allowed(const struct reader *reader, const struct tide_trace *trace)
+{
+    size_t count = 1, bytes = tide_span_bytes(&trace->spans[0]);
+
+    for (; count < trace->span_count && count < reader->select->spans_per_trace_max; count++) {
+        bytes += tide_span_bytes(&trace->spans[count]);
+        if (bytes > reader->select->bytes_per_trace_max)
+            break;
+    }
+    return count;
+}
+
+enum tide_err tide__reader_emit(struct reader *reader, struct tide_trace trace)
+{
+    const size_t count = tide__reader_spans_allowed(reader, &trace);
+
+    trace.is_truncated = count < trace.span_count;
+    trace.span_count = count;
+    return reader->sink(reader->sink_context, &trace);
+}

@@ -1,0 +1,252 @@
+/* The table of the traces signal. Most of its operations are those of a head of pushes. */
+#include "traceingest_private.h"
+
+#include "tide/base/assert.h"
+#include "tide/base/format.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+#include "tide/traceblock/block_ops.h"
+
+#include <stdio.h>
+
+#define PARTITION_MS INT64_C(1800000)
+/* The index of trace ids gets this part of the memory that the heads may have. */
+#define INDEX_MEMORY_DIVISOR 4u
+
+static bool read_header(struct tide_slice bytes, struct tide_push_header *out)
+{
+    struct tide_traces_push push;
+
+    if (tide_traces_push_read(bytes, &push, NULL) != TIDE_OK)
+        return false;
+    *out = (struct tide_push_header){.tenant = push.tenant,
+                                     .keys = push.keys,
+                                     .clock_ms = push.clock_ms,
+                                     .items = push.table.span_count,
+                                     .min_ns = push.table.min_ns,
+                                     .max_ns = push.table.max_ns,
+                                     .raw_bytes = push.table.bytes,
+                                     .index_bytes = (uint64_t)push.table.fragment_count *
+                                                    HEAD_INDEX_FRAGMENT_BYTES};
+    return true;
+}
+
+static const struct tide_push_format push_format = {TIDE_SIGNAL_TRACES, read_header};
+
+struct tide_traces_push tide__push_of(const struct tide_push_record *record)
+{
+    struct tide_traces_push push;
+    const enum tide_err err = tide_traces_push_read(tide_push_record_bytes(record), &push, NULL);
+
+    TIDE_ASSERT(err == TIDE_OK);
+    return push;
+}
+
+/* ---- The state for an ingester ---- */
+
+static void traces_close(void *context)
+{
+    struct traces *traces = context;
+
+    tide_traces_index_free(traces->index);
+    tide_open_blocks_free(traces->blocks);
+    tide_traces_decoder_free(traces->decoder);
+    pthread_mutex_destroy(&traces->decoder_lock);
+    tide_mem_free(traces->absent_ms);
+    tide_mem_free(traces);
+}
+
+static enum tide_err traces_open(struct tide_ingester *ingester,
+                                 const struct tide_ingester_options *options, void **context)
+{
+    const struct tide_bulk_options *share = &options->bulk[TIDE_SIGNAL_TRACES];
+    struct traces *traces = tide_mem_new(sizeof(*traces));
+    char dir[4200];
+    enum tide_err err;
+
+    if (traces == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    traces->heads.format = &push_format;
+    traces->ingester = ingester;
+    pthread_mutex_init(&traces->decoder_lock, NULL);
+    atomic_init(&traces->ready.ingester, ingester);
+    traces->source = tide_traces_ingester_source_when_ready(&traces->ready);
+    traces->decoder = tide_traces_decoder_new();
+    err = traces->decoder == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    if (err == TIDE_OK && options->objects != NULL)
+        err = tide_open_blocks_new(&tide_traces_block_format, options->objects,
+                                   share->cache_bytes_max, &traces->blocks);
+    snprintf(dir, sizeof(dir), "%s/trace-index", options->data_dir);
+    if (err == TIDE_OK)
+        err = tide_traces_index_new(dir, traces->blocks,
+                                    share->memory_bytes_max / INDEX_MEMORY_DIVISOR, &traces->index);
+    if (err == TIDE_OK && options->objects != NULL)
+        err = tide_ingester_add_worker(ingester, tide__indexer_turn, traces, &traces->indexer);
+    if (err == TIDE_OK)
+        *context = traces;
+    else
+        traces_close(traces);
+    return err;
+}
+
+static void collect(void *context, struct tide_buf *out)
+{
+    struct traces *traces = context;
+    const struct tide_traces_index_usage index = tide_traces_index_usage(traces->index);
+    const struct {
+        const char *name, *type, *help;
+        uint64_t value;
+    } metrics[] = {
+        {"tide_traces_head_bytes", "gauge",
+         "Memory of the heads of traces, as it counts towards traces.head_memory_limit.",
+         traces->heads.bytes},
+        {"tide_traces_head_spans", "gauge", "Spans in the heads.", traces->heads.items},
+        {"tide_traces_applied_spans_total", "counter",
+         "Spans applied from the Raft log. Each replica counts its own.",
+         traces->heads.applied_items},
+        {"tide_traces_flushed_spans_total", "counter",
+         "Spans that left the heads in flushes. Each replica counts its own.",
+         traces->heads.flushed_items},
+        {"tide_traces_index_blocks", "gauge", "Blocks in the index of trace ids.", index.blocks},
+        {"tide_traces_index_disk_bytes", "gauge", "Size of the files of the index of trace ids.",
+         index.disk_bytes},
+        {"tide_traces_index_memory_bytes", "gauge",
+         "Memory of the write buffers and the cache of the index of trace ids.",
+         index.memory_bytes},
+    };
+
+    for (size_t i = 0; i < sizeof(metrics) / sizeof(metrics[0]); i++) {
+        tide_metrics_family(out, metrics[i].name, metrics[i].type, metrics[i].help);
+        tide_metrics_sample(out, metrics[i].name, "", (double)metrics[i].value);
+    }
+}
+
+/* ---- Pushes ---- */
+
+static uint8_t push_version(void)
+{
+    return TIDE_TRACES_PUSH_VERSION;
+}
+
+static bool peek(struct tide_slice push, struct tide_slice *tenant, bool *has_new_series)
+{
+    *has_new_series = false;
+    return tide_traces_push_peek(push, tenant);
+}
+
+/* Uses the buffers of the last check, unless another thread has them. */
+static enum tide_err check(void *context, struct tide_slice push, struct tide_push_summary *out,
+                           struct tide_diag *diag)
+{
+    struct traces *traces = context;
+    const uint64_t seed = tide_ingester_identity_seed(traces->ingester);
+    enum tide_err err;
+
+    if (pthread_mutex_trylock(&traces->decoder_lock) != 0)
+        return tide_traces_push_check(NULL, push, seed, out, diag);
+    err = tide_traces_push_check(traces->decoder, push, seed, out, diag);
+    pthread_mutex_unlock(&traces->decoder_lock);
+    return err;
+}
+
+/* ---- Heads ---- */
+
+static enum tide_err head_new(const struct tide_head_owner *owner, void **out)
+{
+    struct trace_head *head = tide_mem_new(sizeof(*head));
+
+    if (head == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide_push_head_init(&head->pushes, owner);
+    *out = head;
+    return TIDE_OK;
+}
+
+static void head_free(void *context)
+{
+    struct trace_head *head = context;
+
+    tide__head_index_drop(head);
+    tide_push_head_deinit(&head->pushes);
+    tide_mem_free(head);
+}
+
+static enum tide_err checkpoint_read(const struct tide_head_owner *owner,
+                                     struct tide_reader *reader, void **out, struct tide_diag *diag)
+{
+    void *head = NULL;
+    enum tide_err err = head_new(owner, &head);
+
+    if (err == TIDE_OK)
+        err = tide_push_head_restore(head, reader, diag);
+    if (err == TIDE_OK)
+        *out = head;
+    else if (head != NULL)
+        head_free(head);
+    return err;
+}
+
+/* No results are cached, but the tenant's blocks may have changed. */
+static void invalidate(void *head, int64_t min_ms, int64_t max_ms)
+{
+    (void)min_ms;
+    (void)max_ms;
+    tide_worker_wake(((struct traces *)((struct tide_push_head *)head)->heads)->indexer);
+}
+
+static enum tide_err truncate_before(void *context, int64_t before_ms)
+{
+    struct trace_head *head = context;
+    const uint64_t generation = head->pushes.generation;
+    const enum tide_err err = tide_push_head_truncate(head, before_ms);
+
+    if (head->pushes.generation != generation)
+        tide__head_index_drop(head);
+    return err;
+}
+
+static enum tide_err flush_commit(void *head, const struct tide_flush_commit *commit)
+{
+    const enum tide_err err = tide_push_head_flush_commit(head, commit);
+
+    tide__head_index_drop(head);
+    return err;
+}
+
+const struct tide_signal tide_traces_signal = {
+    .id = TIDE_SIGNAL_TRACES,
+    .name = "traces",
+    .partition_ms = PARTITION_MS,
+    .format_level = TIDE_FORMAT_TRACES,
+    .open = traces_open,
+    .close = traces_close,
+    .collect = collect,
+    .bulk_bytes = tide_push_heads_bulk_bytes,
+    .applier_new = tide_push_head_applier_new,
+    .applier_free = tide_mem_free,
+    .push_version = push_version,
+    .peek = peek,
+    .check = check,
+    .set_clock = tide_traces_push_set_clock,
+    .decode = tide_push_head_decode,
+    .apply = tide_push_head_apply,
+    .head_new = head_new,
+    .head_free = head_free,
+    .usage = tide_push_head_usage,
+    .is_empty = tide_push_head_is_empty,
+    .count_before = tide_push_head_count_before,
+    .invalidate = invalidate,
+    .digest = tide_push_head_digest,
+    .split = tide__trace_head_split,
+    .truncate = truncate_before,
+    .delete_step = tide_push_head_delete_step,
+    .delete_plan = tide_push_head_delete_plan,
+    .freeze = tide_push_head_freeze,
+    .frozen_free = tide_push_head_frozen_free,
+    .checkpoint_write = tide_push_head_checkpoint_write,
+    .checkpoint_read = checkpoint_read,
+    .flush = tide__trace_head_flush,
+    .flush_commit = flush_commit,
+    .unseal = tide_push_head_unseal,
+    .blocks = &tide_traces_block_ops,
+};

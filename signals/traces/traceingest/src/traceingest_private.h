@@ -1,0 +1,80 @@
+#ifndef TIDE_TRACEINGEST_PRIVATE_H
+#define TIDE_TRACEINGEST_PRIVATE_H
+
+#include "tide/pushhead/head.h"
+#include "tide/tracechunk/push.h"
+#include "tide/traceindex/index.h"
+#include "tide/traceingest/traceingest.h"
+
+/* The signal's state for an ingester. */
+struct traces {
+    struct tide_push_heads heads; /* Must be first. */
+    struct tide_ingester *ingester;
+    struct tide_open_blocks *blocks; /* NULL without an object store. */
+    struct tide_traces_index *index;
+    struct tide_ingester_readiness ready; /* Always has the ingester. The context of `source`. */
+    struct tide_traces_source source;
+
+    struct tide_worker *indexer;
+    /* For the indexer alone. For each shard: since when this node has had no current replica, by
+     * tide_clock_mono_ms(); 0 if it has one. */
+    int64_t *absent_ms;
+
+    pthread_mutex_t decoder_lock; /* Only ever tried. Guards the decoder. */
+    struct tide_traces_decoder *decoder;
+};
+
+struct trace_head {
+    struct tide_push_head pushes; /* Must be first. */
+    struct head_index *index;     /* Guarded by pushes.lock. NULL until a query needs it. */
+};
+
+/* Returns the header of a record that is a push, which was read before. */
+struct tide_traces_push tide__push_of(const struct tide_push_record *record);
+
+/* ---- head_index.c ---- */
+
+/* The trace ids and operations of the pushes of a head. Queries build it, so followers and tenants
+ * that nobody reads spend nothing on it. It is reference-counted, and belongs to one generation of
+ * the head. Threads: any. */
+struct head_index;
+
+/* About what it takes for each fragment. */
+#define HEAD_INDEX_FRAGMENT_BYTES 48u
+
+/* Returns a reference to the index for a complete snapshot of the head. NULL: no memory. */
+struct head_index *tide__head_index_get(struct trace_head *head,
+                                        const struct tide_push_snapshot *snapshot);
+void tide__head_index_unref(struct head_index *index); /* NULL is allowed. */
+/* Frees the head's index once no query uses it. */
+void tide__head_index_drop(struct trace_head *head);
+/* Adds the ids of the pushes that it lacks. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__head_index_add_ids(struct head_index *index,
+                                                         const struct tide_push_snapshot *snapshot);
+/* Calls visit for each record of the snapshot with spans of a trace, the newest first, until it
+ * returns an error. Its ids must have been added. */
+TIDE_CHECK_RESULT enum tide_err
+tide__head_index_find(struct head_index *index, const struct tide_push_snapshot *snapshot,
+                      struct tide_trace_id id,
+                      enum tide_err (*visit)(void *context, uint32_t record), void *context);
+/* Passes the operations of the first records to sink, and sets *covered to their number. That is
+ * less than the snapshot has if there are too many operations to remember. Errors: those of the
+ * decoder and of sink. */
+TIDE_CHECK_RESULT enum tide_err
+tide__head_index_operations(struct head_index *index, const struct tide_push_snapshot *snapshot,
+                            struct tide_traces_decoder *decoder, tide_span_operation_sink sink,
+                            void *context, size_t *covered, struct tide_diag *diag);
+
+/* ---- rewrite.c ---- */
+
+/* Implement tide_signal.split and tide_signal.flush. */
+enum tide_err tide__trace_head_split(void *head, uint32_t key, bool upper);
+enum tide_err tide__trace_head_flush(void *head, const struct tide_flush *flush,
+                                     struct tide_diag *diag);
+
+/* ---- indexer.c ---- */
+
+/* The function of traces.indexer. */
+int64_t tide__indexer_turn(void *traces);
+
+#endif

@@ -1,0 +1,185 @@
+/* Pins shards, takes their heads and catalogs, and decides which spans are visible. */
+#include "view_private.h"
+
+#include "tide/base/mem.h"
+
+static void list(void *context, struct tide_slice tenant, const struct tide_catalog_sink *sink)
+{
+    const struct shard_view *shard = context;
+
+    tide_pinned_list(&shard->view->pinned, shard->pin, tenant, sink);
+}
+
+static enum tide_err add_deletion(struct shard_view *shard, struct deletion deletion)
+{
+    const enum tide_err err = tide_mem_grow((void **)&shard->deletions, &shard->deletion_capacity,
+                                            shard->deletion_count + 1, sizeof(deletion));
+
+    if (err == TIDE_OK)
+        shard->deletions[shard->deletion_count++] = deletion;
+    return err;
+}
+
+static enum tide_err take_head(struct shard_view *shard, bool needs_ids)
+{
+    struct trace_head *head = tide_pinned_head(&shard->view->pinned, shard->pin);
+    enum tide_err err =
+        head == NULL ? TIDE_OK : tide_push_snapshot_take(&head->pushes, NULL, &shard->head);
+
+    if (err != TIDE_OK || shard->head.count == 0)
+        return err;
+    for (size_t i = 0; err == TIDE_OK && i < shard->head.count; i++) {
+        const struct tide_push_record *record = shard->head.records[i];
+
+        if (record->kind == TIDE_RECORD_TOMBSTONE)
+            err = add_deletion(shard, (struct deletion){true, i, record->min_ns, record->max_ns});
+    }
+    for (uint32_t i = 0; i < shard->head.count && !shard->skips_pushes; i++)
+        shard->skips_pushes =
+            shard->head.records[i]->kind == TIDE_RECORD_PUSH && !tide__view_scans_record(shard, i);
+    if (err == TIDE_OK && (shard->head_index = tide__head_index_get(head, &shard->head)) == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK && needs_ids)
+        err = tide__head_index_add_ids(shard->head_index, &shard->head);
+    return err;
+}
+
+/* Reads the head before the catalog, so that a push that is flushed meanwhile is not missed. */
+static enum tide_err shard_open(struct shard_view *shard, enum tide_traces_index_use use,
+                                struct tide_diag *diag)
+{
+    const struct view *view = shard->view;
+    const struct tide_traces_catalog catalog = {tide_pinned_shard(&view->pinned, shard->pin), shard,
+                                                list};
+    enum tide_err err = take_head(shard, use != TIDE_TRACES_INDEX_UNUSED);
+
+    if (err == TIDE_OK)
+        err = tide_traces_index_view_open(view->traces->index, &catalog, view->select.tenant, use,
+                                          &shard->catalog, diag);
+    for (size_t i = 0; err == TIDE_OK && i < shard->catalog.tombstone_count; i++) {
+        const struct tide_tombstone *tombstone = &shard->catalog.tombstones[i];
+
+        err = add_deletion(shard, (struct deletion){false, tombstone->index,
+                                                    tide_ms_first_ns(tombstone->min_ms),
+                                                    tide_ms_last_ns(tombstone->max_ms)});
+    }
+    return err;
+}
+
+enum tide_err tide__view_open(struct tide_ingester *ingester,
+                              const struct tide_traces_select *select,
+                              enum tide_traces_index_use use, struct view *view,
+                              struct tide_diag *diag)
+{
+    const struct tide_pin_request request = {TIDE_SIGNAL_TRACES, select->tenant, select->shards,
+                                             select->shard_count};
+    enum tide_err err;
+
+    *view = (struct view){.traces = tide_ingester_context(ingester, TIDE_SIGNAL_TRACES),
+                          .select = *select};
+    if (select->tenant.len == 0) /* It would select the blocks of all. */
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the query has no tenant");
+    err = tide_ingester_pin(ingester, &request, select->limits, &view->pinned, diag);
+    if (err != TIDE_OK)
+        return err;
+    view->oldest_ns = tide_ms_first_ns(tide_pinned_oldest(&view->pinned));
+    if (select->start_ns < view->oldest_ns)
+        view->select.start_ns = view->oldest_ns;
+    view->shards = tide_mem_array(view->pinned.count, sizeof(*view->shards));
+    if (view->shards == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide_pinned_hold_blocks(&view->pinned);
+    for (size_t i = 0; err == TIDE_OK && i < view->pinned.count; i++) {
+        view->shards[i] = (struct shard_view){.view = view, .pin = i};
+        err = shard_open(&view->shards[i], use, diag);
+    }
+    return err;
+}
+
+void tide__view_close(struct view *view)
+{
+    for (size_t i = 0; view->shards != NULL && i < view->pinned.count; i++) {
+        struct shard_view *shard = &view->shards[i];
+
+        tide_traces_index_view_close(&shard->catalog);
+        tide__head_index_unref(shard->head_index);
+        tide_push_snapshot_deinit(&shard->head);
+        tide_mem_free(shard->deletions);
+    }
+    tide_mem_free(view->shards);
+    tide_pinned_release(&view->pinned);
+    if (view->traces->blocks != NULL)
+        tide_open_blocks_trim(view->traces->blocks);
+}
+
+/* ---- Visibility ---- */
+
+enum hidden tide__view_hides(const struct shard_view *shard, struct place place, int64_t min_ns,
+                             int64_t max_ns)
+{
+    const bool is_in_head = place.block == IN_HEAD;
+    const uint64_t index =
+        is_in_head ? place.number : shard->catalog.blocks[place.block].entry.index;
+    bool hides_some = min_ns < shard->view->oldest_ns;
+
+    if (max_ns < shard->view->oldest_ns)
+        return HIDDEN_ALL;
+    for (size_t i = 0; i < shard->deletion_count; i++) {
+        const struct deletion *deletion = &shard->deletions[i];
+
+        if (deletion->is_in_head != is_in_head || deletion->before <= index ||
+            deletion->min_ns > max_ns || deletion->max_ns < min_ns)
+            continue;
+        if (deletion->min_ns <= min_ns && deletion->max_ns >= max_ns)
+            return HIDDEN_ALL;
+        hides_some = true;
+    }
+    return hides_some ? HIDDEN_SOME : HIDDEN_NONE;
+}
+
+bool tide__view_scans(const struct shard_view *shard, struct place place, int64_t min_ns,
+                      int64_t max_ns)
+{
+    const struct tide_traces_select *select = &shard->view->select;
+
+    return max_ns >= select->start_ns && min_ns < select->end_ns &&
+           tide__view_hides(shard, place, min_ns, max_ns) != HIDDEN_ALL;
+}
+
+bool tide__view_scans_record(const struct shard_view *shard, uint32_t position)
+{
+    const struct tide_push_record *record = shard->head.records[position];
+
+    return record->kind == TIDE_RECORD_PUSH &&
+           tide__view_scans(shard, (struct place){IN_HEAD, position}, record->min_ns,
+                            record->max_ns);
+}
+
+bool tide__view_scans_block(const struct shard_view *shard, uint32_t block)
+{
+    const struct tide_block_entry *entry = &shard->catalog.blocks[block].entry;
+
+    return tide__view_scans(shard, (struct place){block, 0}, tide_ms_first_ns(entry->min_ms),
+                            tide_ms_last_ns(entry->max_ms));
+}
+
+/* ---- Blocks ---- */
+
+enum tide_err tide__view_open_block(const struct shard_view *shard, uint32_t block,
+                                    struct tide_block_index_reader *out, struct tide_diag *cause)
+{
+    *out = (struct tide_block_index_reader){.limits = shard->view->select.limits, .diag = cause};
+    return tide_open_blocks_get(shard->view->traces->blocks, &shard->catalog.blocks[block].entry,
+                                &out->block, cause);
+}
+
+enum tide_err tide__view_failure(const struct shard_view *shard, uint32_t block, enum tide_err err,
+                                 const struct tide_diag *cause, struct tide_diag *diag)
+{
+    if (err == TIDE_OK)
+        return TIDE_OK;
+    if (block == IN_HEAD)
+        return cause->text[0] == '\0' ? err : tide_diag_err(diag, err, "%s", cause->text);
+    return tide_block_failure(&shard->catalog.blocks[block].entry, err, cause->text,
+                              shard->view->select.limits, diag);
+}

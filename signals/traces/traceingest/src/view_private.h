@@ -1,0 +1,87 @@
+/* What a query reads: the pushes, blocks and deletions of a tenant at one moment. */
+#ifndef TIDE_TRACEINGEST_VIEW_PRIVATE_H
+#define TIDE_TRACEINGEST_VIEW_PRIVATE_H
+
+#include "traceingest_private.h"
+
+/* The place of a chunk in a shard: a push in the head, or a chunk of a block. */
+struct place {
+    uint32_t block;  /* The position in shard_view.catalog.blocks, or IN_HEAD. */
+    uint32_t number; /* That of the chunk, or the position of the record. */
+};
+#define IN_HEAD UINT32_MAX
+
+/* Places are ordered by this number, so pushes come after all blocks. */
+static inline uint64_t tide__place_order(struct place place)
+{
+    return (uint64_t)place.block << 32 | place.number;
+}
+
+struct deletion {
+    bool is_in_head; /* It applies to pushes, else to blocks. */
+    uint64_t before; /* To those with a lower position or index. */
+    int64_t min_ns, max_ns;
+};
+
+struct shard_view {
+    const struct view *view;
+    size_t pin;
+    struct tide_push_snapshot head;
+    struct head_index *head_index; /* NULL if the head is empty. */
+    struct tide_traces_index_view catalog;
+    struct deletion *deletions;
+    size_t deletion_count, deletion_capacity;
+    bool skips_pushes; /* A scan leaves out some pushes, because of their times. */
+};
+
+/* Immutable once it is open. */
+struct view {
+    struct traces *traces;
+    struct tide_traces_select select; /* Without the time that is past the retention. */
+    int64_t oldest_ns;                /* Earlier spans are past the retention. */
+    struct tide_pinned pinned;
+    struct shard_view *shards; /* One for each pinned shard. */
+};
+
+/* ---- view.c ---- */
+
+/* Opens a view, which must be closed also after an error. Heads have their ids indexed unless the
+ * index is unused. Errors: those of tide_traces_source. */
+TIDE_CHECK_RESULT enum tide_err tide__view_open(struct tide_ingester *ingester,
+                                                const struct tide_traces_select *select,
+                                                enum tide_traces_index_use use, struct view *view,
+                                                struct tide_diag *diag);
+void tide__view_close(struct view *view);
+
+enum hidden { HIDDEN_NONE, HIDDEN_SOME, HIDDEN_ALL };
+/* Returns how many spans at a place that start in a range may be deleted or past the retention. It
+ * is never HIDDEN_SOME for a single time. For a block, the number of the chunk is ignored. */
+enum hidden tide__view_hides(const struct shard_view *shard, struct place place, int64_t min_ns,
+                             int64_t max_ns);
+/* Returns whether a scan reads a chunk with spans in this range. If it does not, none of them is
+ * both visible and in the selected time. */
+bool tide__view_scans(const struct shard_view *shard, struct place place, int64_t min_ns,
+                      int64_t max_ns);
+/* Do the same for a record of the head, and for all of a block. */
+bool tide__view_scans_record(const struct shard_view *shard, uint32_t record);
+bool tide__view_scans_block(const struct shard_view *shard, uint32_t block);
+
+/* Opens a block into out->block, which the caller releases. out->diag is `cause`. */
+TIDE_CHECK_RESULT enum tide_err tide__view_open_block(const struct shard_view *shard,
+                                                      uint32_t block,
+                                                      struct tide_block_index_reader *out,
+                                                      struct tide_diag *cause);
+/* Returns the error for the query after reading a block, or the head, has ended with `err`. That is
+ * TIDE_OK if it accepts partial results. */
+TIDE_CHECK_RESULT enum tide_err tide__view_failure(const struct shard_view *shard, uint32_t block,
+                                                   enum tide_err err, const struct tide_diag *cause,
+                                                   struct tide_diag *diag);
+
+/* ---- scan.c ---- */
+
+TIDE_CHECK_RESULT enum tide_err tide__scan_open(struct tide_ingester *ingester,
+                                                const struct tide_traces_select *select,
+                                                struct tide_traces_scan *out,
+                                                struct tide_diag *diag);
+
+#endif
