@@ -9,6 +9,7 @@
 #include "tide/codec/json.h"
 #include "tide/logblock/block.h"
 #include "tide/source/block_merge.h"
+#include "tide/traceblock/block.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -29,7 +30,7 @@ static const char usage_text[] =
     "inspect prints the tenant, time range, sample counts and section sizes of block files.\n"
     "verify checks every checksum and decodes every sample. It exits with 1 if a file is "
     "corrupt,\n"
-    "and says where. Both also read blocks of logs.\n"
+    "and says where. Both also read blocks of logs and of traces.\n"
     "\n"
     "Options of inspect:\n"
     "  --series  Also list each series with its time range and number of samples, or each stream.\n"
@@ -263,18 +264,29 @@ struct inspect {
     bool series, json;
 };
 
-/* ---- Blocks of logs ---- */
+/* ---- Blocks of logs and of traces ---- */
 
-static bool is_of_logs(const char *path)
+static const struct chunked_format {
+    const struct tide_block_format *format;
+    enum tide_err (*verify)(struct tide_blockfile *block, struct tide_diag *diag);
+    const char *item, *items, *series; /* The words for what its catalog entry counts. */
+} chunked_formats[] = {
+    {&tide_logs_block_format, tide_logs_block_verify, "line", "lines", "streams"},
+    {&tide_traces_block_format, tide_traces_block_verify, "span", "spans", "traces"}};
+
+/* Returns NULL for other files. */
+static const struct chunked_format *chunked_format_of(const char *path)
 {
     char magic[TIDE_BLOCK_MAGIC_BYTES];
     FILE *file = fopen(path, "rb");
-    const bool is = file != NULL && fread(magic, sizeof(magic), 1, file) == 1 &&
-                    memcmp(magic, tide_logs_block_format.magic, sizeof(magic)) == 0;
+    const bool has_magic = file != NULL && fread(magic, sizeof(magic), 1, file) == 1;
 
     if (file != NULL)
         fclose(file);
-    return is;
+    for (size_t i = 0; has_magic && i < sizeof(chunked_formats) / sizeof(*chunked_formats); i++)
+        if (memcmp(magic, chunked_formats[i].format->magic, sizeof(magic)) == 0)
+            return &chunked_formats[i];
+    return NULL;
 }
 
 /* Appends the labels of each stream to json->out: as JSON, or on lines of their own. */
@@ -307,8 +319,9 @@ static enum tide_err print_streams(struct tide_blockfile *block, bool as_json,
     return err;
 }
 
-static enum tide_err print_logs(const struct inspect *how, const char *path,
-                                struct tide_blockfile *block, struct tide_diag *diag)
+static enum tide_err print_chunked(const struct inspect *how, const struct chunked_format *of,
+                                   const char *path, struct tide_blockfile *block,
+                                   struct tide_diag *diag)
 {
     const struct tide_block_entry *entry = &block->entry;
     struct tide_buf text = {0};
@@ -324,8 +337,8 @@ static enum tide_err print_logs(const struct inspect *how, const char *path,
         pair_u64(&json, "level", entry->level);
         pair_i64(&json, "minTimeMs", entry->min_ms);
         pair_i64(&json, "maxTimeMs", entry->max_ms);
-        pair_u64(&json, "streams", entry->series);
-        pair_u64(&json, "lines", entry->samples);
+        pair_u64(&json, of->series, entry->series);
+        pair_u64(&json, of->items, entry->samples);
         pair_u64(&json, "bytes", entry->bytes);
         if (how->series) {
             tide_json_field_array(&json, "labelSets");
@@ -340,10 +353,10 @@ static enum tide_err print_logs(const struct inspect *how, const char *path,
             path, TIDE_SLICE_ARGS(entry->tenant), entry->shard, entry->level);
         tide_buf_printf(&text, "  times       %s to %s\n", time_text(entry->min_ms, from),
                         time_text(entry->max_ms, to));
-        tide_buf_printf(&text, "  streams     %" PRIu64 "\n  lines       %" PRIu64 "\n",
-                        entry->series, entry->samples);
-        tide_buf_printf(&text, "  bytes       %" PRIu64 ", %.1f a line\n", entry->bytes,
-                        per(entry->bytes, entry->samples));
+        tide_buf_printf(&text, "  %-12s%" PRIu64 "\n  %-12s%" PRIu64 "\n", of->series,
+                        entry->series, of->items, entry->samples);
+        tide_buf_printf(&text, "  bytes       %" PRIu64 ", %.1f a %s\n", entry->bytes,
+                        per(entry->bytes, entry->samples), of->item);
         if (how->series)
             err = print_streams(block, false, &json, diag);
     }
@@ -355,7 +368,8 @@ static enum tide_err print_logs(const struct inspect *how, const char *path,
     return err;
 }
 
-static int logs_file(const struct inspect *how, bool verify, const char *path)
+static int chunked_file(const struct inspect *how, const struct chunked_format *of, bool verify,
+                        const char *path)
 {
     struct tide_diag diag = {""};
     struct tide_blockfile *block = NULL;
@@ -363,12 +377,12 @@ static int logs_file(const struct inspect *how, bool verify, const char *path)
     enum tide_err err = tide_blob_open_file(path, &file, &diag);
 
     if (err == TIDE_OK)
-        err = tide_blockfile_open(&tide_logs_block_format, &file, NULL, how->cache, &block, &diag);
+        err = tide_blockfile_open(of->format, &file, NULL, how->cache, &block, &diag);
     if (err == TIDE_OK)
-        err = verify ? tide_logs_block_verify(block, &diag) : print_logs(how, path, block, &diag);
+        err = verify ? of->verify(block, &diag) : print_chunked(how, of, path, block, &diag);
     if (err == TIDE_OK && verify)
-        printf("%s: sound, %" PRIu64 " lines in %" PRIu64 " streams\n", path, block->entry.samples,
-               block->entry.series);
+        printf("%s: sound, %" PRIu64 " %s in %" PRIu64 " %s\n", path, block->entry.samples,
+               of->items, block->entry.series, of->series);
     tide_blockfile_unref(block);
     return err == TIDE_OK ? EXIT_GOOD : file_failure(path, err, &diag);
 }
@@ -430,9 +444,10 @@ int block_cli(int argc, char **argv)
     if (tide_block_cache_new(CACHE_BYTES, &how.cache) != TIDE_OK)
         return file_failure(argv[1], TIDE_ERR_NO_MEMORY, &diag);
     for (int i = 1; i <= file_count; i++) {
-        const int one = is_of_logs(argv[i]) ? logs_file(&how, verify, argv[i])
-                        : verify            ? verify_file(&how, argv[i])
-                                            : inspect_file(&how, argv[i]);
+        const struct chunked_format *of = chunked_format_of(argv[i]);
+        const int one = of != NULL ? chunked_file(&how, of, verify, argv[i])
+                        : verify   ? verify_file(&how, argv[i])
+                                   : inspect_file(&how, argv[i]);
 
         status = one != EXIT_GOOD ? one : status;
     }
