@@ -12,8 +12,8 @@
 #define BEGIN_MS (1000 * TIDE_BLOCK_RANGE_MS)
 
 /* Planning reads no block. */
-static const struct tide_block_ops no_ops;
-static const struct tide_signal any_signal = {.blocks = &no_ops};
+static struct tide_block_ops ops;
+static const struct tide_signal any_signal = {.blocks = &ops};
 
 /* A shard with one merged block of a day, and a retention tombstone. */
 struct shard {
@@ -115,11 +115,27 @@ static void test_planner__a_request_to_merge_everything_does_not_wait(void **sta
     tide__work_deinit(&shard.work);
 }
 
+static void test_planner__waits_for_neighbours_that_may_be_in_heads(void **state)
+{
+    struct shard shard = {.hidden_until_ms = BEGIN_MS + TIDE__DAY_MS, .setting = 1};
+
+    (void)state;
+    ops.neighbour_ms = 6 * HOUR_MS;
+    assert_false(is_due(&shard, HOUR_MS, false));
+    assert_true(is_due(&shard, HOUR_MS, true));
+    assert_false(is_due(&shard, 7 * HOUR_MS - 1, false));
+    assert_true(is_due(&shard, 7 * HOUR_MS, false));
+    ops.neighbour_ms = 0;
+    tide__planner_deinit(&shard.planner);
+    tide__work_deinit(&shard.work);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_planner__rewrites_a_block_once_all_of_it_is_past_the_retention),
         cmocka_unit_test(test_planner__a_request_to_merge_everything_does_not_wait),
+        cmocka_unit_test(test_planner__waits_for_neighbours_that_may_be_in_heads),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

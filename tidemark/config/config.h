@@ -51,6 +51,10 @@ struct config_tenant {
     const char *name;
     struct tide_tenant_limits limits;
     struct tide_retention retention;
+    struct {
+        int64_t after_ms, slow_ms;
+        double fraction;
+    } trace_sampling;
     const struct config_value *retention_selectors, *logs_retention_selectors, *blocked_queries,
         *relabel_configs;
     const char *ha_replica_label, *ha_cluster_label;

@@ -427,6 +427,18 @@ static const struct config_key keys[] = {
      .help = "If a tenant's blocks of traces exceed this size, the oldest are deleted. 0 means no "
              "limit.",
      .tenant = "traces_retention_size", .default_help = "no limit"},
+    {"traces.sample_after", CONFIG_RETENTION, AT(defaults.trace_sampling.after_ms), NULL, SHARED,
+     .help = "Tiered retention: of older traces, compaction keeps only those with an error, slow "
+             "ones, those that exemplars point to, and a fraction of the rest. 0 keeps all. A "
+             "change deletes only after a grace period of one hour.",
+     .tenant = "traces_sample_after", .default_help = "never"},
+    {"traces.keep_slower_than", CONFIG_DURATION, AT(defaults.trace_sampling.slow_ms), "1s", SHARED,
+     .help = "`traces.sample_after` keeps traces that take at least this long. 0 keeps none for "
+             "being slow.",
+     .tenant = "traces_keep_slower_than"},
+    {"traces.keep_fraction", CONFIG_FRACTION, AT(defaults.trace_sampling.fraction), "0.01", SHARED,
+     .help = "`traces.sample_after` keeps this fraction of all other traces, by their ids.",
+     .tenant = "traces_keep_fraction"},
     {"traces.head_memory_limit", CONFIG_SIZE, AT(traces_share.memory_bytes_max), NULL, 0,
      .help = "The memory of an ingester for compressed spans that are not in blocks yet. They are "
              "flushed at half of it. At the limit, exports of spans wait and are then rejected.",

@@ -4,6 +4,7 @@
 
 #include "tide/base/regex.h"
 #include "tide/tenant/tenant.h"
+#include "tide/traceblock/sampling.h"
 
 #include <stddef.h>
 #include <stdlib.h>
@@ -79,6 +80,44 @@ static enum tide_err resolve_list(struct config *c, const struct config_values *
     return config_resolve_selectors(c, owner, key, signal, retention, out, diag);
 }
 
+static enum tide_err selectors_append(struct config *c, struct tide_selectors more,
+                                      struct tide_selectors *to)
+{
+    struct tide_selector_retention *both;
+
+    if (more.count == 0)
+        return TIDE_OK;
+    both = tide_arena_new_array(c->arena, to->count + more.count, sizeof(*both));
+    if (both == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < to->count + more.count; i++)
+        both[i] = i < to->count ? to->list[i] : more.list[i - to->count];
+    *to = (struct tide_selectors){both, to->count + more.count};
+    return TIDE_OK;
+}
+
+/* Appends the selector of tiered retention, if the root or a tenant has that. */
+static enum tide_err resolve_sampling(struct config *c, const struct config_values *values,
+                                      const struct config_tenant *tenant,
+                                      struct tide_selectors *out, struct tide_diag *diag)
+{
+    const struct tide_traces_sampling sampling = {tenant->trace_sampling.slow_ms,
+                                                  tenant->trace_sampling.fraction};
+    struct tide_selector_retention selector = {NULL, 1, tenant->trace_sampling.after_ms,
+                                               TIDE_SIGNAL_TRACES};
+
+    if (selector.time_ms == 0)
+        return TIDE_OK;
+    if (!has_blocks(c))
+        return config_fail(
+            values, values == c->values ? "traces.sample_after" : "traces_sample_after", diag,
+            "traces are sampled when blocks are compacted, but blocks.store is none");
+    selector.matchers = tide_traces_sampling_matcher(sampling, c->arena);
+    return selector.matchers == NULL
+               ? TIDE_ERR_NO_MEMORY
+               : selectors_append(c, (struct tide_selectors){&selector, 1}, out);
+}
+
 /* Resolves the selectors of metrics and of logs into one list. Each comes from the root or from a
  * tenant. */
 static enum tide_err resolve_selectors(struct config *c, const struct config_values *of_metrics,
@@ -88,7 +127,6 @@ static enum tide_err resolve_selectors(struct config *c, const struct config_val
 {
     struct tide_retention logs_retention = tide_retention_for(*retention, TIDE_SIGNAL_LOGS);
     struct tide_selectors logs = {NULL, 0};
-    struct tide_selector_retention *both;
     enum tide_err err = resolve_list(c, of_metrics, "retention_selectors", TIDE_SIGNAL_METRICS,
                                      retention, out, diag);
 
@@ -98,21 +136,20 @@ static enum tide_err resolve_selectors(struct config *c, const struct config_val
                                                 : "logs_retention_selectors",
                            TIDE_SIGNAL_LOGS, &logs_retention, &logs, diag);
     retention->logs.time_ms = logs_retention.time_ms;
-    if (err != TIDE_OK || logs.count == 0)
-        return err;
-    both = tide_arena_new_array(c->arena, out->count + logs.count, sizeof(*both));
-    if (both == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < out->count + logs.count; i++)
-        both[i] = i < out->count ? out->list[i] : logs.list[i - out->count];
-    *out = (struct tide_selectors){both, out->count + logs.count};
-    return TIDE_OK;
+    return err == TIDE_OK ? selectors_append(c, logs, out) : err;
 }
 
 static bool same_times(const struct tide_retention *a, const struct tide_retention *b)
 {
     return a->time_ms == b->time_ms && a->logs.time_ms == b->logs.time_ms &&
            memcmp(a->rows_ms, b->rows_ms, sizeof(a->rows_ms)) == 0;
+}
+
+static bool same_sampling(const struct config_tenant *a, const struct config_tenant *b)
+{
+    return a->trace_sampling.after_ms == b->trace_sampling.after_ms &&
+           a->trace_sampling.slow_ms == b->trace_sampling.slow_ms &&
+           a->trace_sampling.fraction == b->trace_sampling.fraction;
 }
 
 static enum tide_err resolve_retention(struct config *c, const struct config_values *values,
@@ -127,10 +164,13 @@ static enum tide_err resolve_retention(struct config *c, const struct config_val
     if (err != TIDE_OK)
         return err;
     if (tenant->retention_selectors != NULL || tenant->logs_retention_selectors != NULL ||
-        !same_times(&out->retention, &c->defaults.retention))
-        return resolve_selectors(c, tenant->retention_selectors != NULL ? values : c->values,
-                                 tenant->logs_retention_selectors != NULL ? values : c->values,
-                                 &out->retention, &out->selectors, diag);
+        !same_times(&out->retention, &c->defaults.retention) ||
+        !same_sampling(tenant, &c->defaults)) {
+        err = resolve_selectors(c, tenant->retention_selectors != NULL ? values : c->values,
+                                tenant->logs_retention_selectors != NULL ? values : c->values,
+                                &out->retention, &out->selectors, diag);
+        return err == TIDE_OK ? resolve_sampling(c, values, tenant, &out->selectors, diag) : err;
+    }
     out->retention.time_ms = c->retention.time_ms;
     out->retention.logs.time_ms = c->retention.logs.time_ms;
     out->selectors = c->selectors;
@@ -229,7 +269,8 @@ static enum tide_err resolve_tenant(struct config *c, const struct config_values
 {
     const char *name = config_given(values, "name")->text;
     struct config_tenant tenant = {.limits = inherited_limits(c, name),
-                                   .retention = c->defaults.retention};
+                                   .retention = c->defaults.retention,
+                                   .trace_sampling = c->defaults.trace_sampling};
     struct tide_diag cause = {{0}};
     enum tide_err err;
 
@@ -268,6 +309,8 @@ enum tide_err config_resolve_tenants(struct config *c, struct tide_diag *diag)
     err = check_retention(c, c->values, &c->retention, diag);
     if (err == TIDE_OK)
         err = resolve_selectors(c, c->values, c->values, &c->retention, &c->selectors, diag);
+    if (err == TIDE_OK)
+        err = resolve_sampling(c, c->values, &c->defaults, &c->selectors, diag);
     if (err == TIDE_OK)
         err = resolve_blocked(c, c->defaults.blocked_queries, &c->limits.blocked, diag);
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {

@@ -117,6 +117,37 @@ static void test_tenants_inherit_and_override(void **state)
     config_deinit(&c);
 }
 
+static void assert_sampling(struct tide_selectors selectors, int64_t after_ms, const char *policy)
+{
+    assert_int_equal(selectors.count, 1);
+    assert_int_equal(selectors.list[0].signal, TIDE_SIGNAL_TRACES);
+    assert_int_equal(selectors.list[0].time_ms, after_ms);
+    assert_true(tide_slice_eq(selectors.list[0].matchers[0].value, tide_slice_str(policy)));
+}
+
+static void test_tiered_retention_becomes_a_selector_of_each_tenant(void **state)
+{
+    struct config own, blank, c;
+
+    (void)state;
+    LOAD(&own, "traces.sample_after=2h", "traces.keep_fraction=0.5",
+         "limits.tenants.a.traces_keep_slower_than=3s", "limits.tenants.b.traces_sample_after=0",
+         "limits.tenants.c.ingestion_rate=1", "limits.tenants.d.traces_keep_fraction=0");
+    LOAD(&blank, "cluster.seeds=a:1", "target=querier");
+    assert_int_equal(blank.selectors.count, 0);
+    assert_int_equal(config_with_settings(&blank, tide_buf_view(&own.cluster_settings), &c, NULL),
+                     TIDE_OK);
+    assert_sampling(c.selectors, 7200000, "1000,2147483648");
+    /* The first tenant is Tidemark's own. */
+    assert_sampling(c.tenants[1].selectors, 7200000, "3000,2147483648");
+    assert_int_equal(c.tenants[2].selectors.count, 0);
+    assert_sampling(c.tenants[3].selectors, 7200000, "1000,2147483648");
+    assert_sampling(c.tenants[4].selectors, 7200000, "1000,0");
+    config_deinit(&c);
+    config_deinit(&blank);
+    config_deinit(&own);
+}
+
 /* Names with dots interleave when the settings are sorted. The model is the number in each value.
  */
 static void test_settings_carry_the_limits_of_every_tenant(void **state)
@@ -229,6 +260,7 @@ int main(void)
         cmocka_unit_test(test_every_row_is_consistent),
         cmocka_unit_test(test_unknown_names_lead_to_the_nearest_key),
         cmocka_unit_test(test_tenants_inherit_and_override),
+        cmocka_unit_test(test_tiered_retention_becomes_a_selector_of_each_tenant),
         cmocka_unit_test(test_settings_carry_the_limits_of_every_tenant),
         cmocka_unit_test(test_only_cluster_wide_keys_are_settings),
         cmocka_unit_test(test_a_derived_configuration_only_borrows_the_join_token),
