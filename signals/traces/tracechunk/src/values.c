@@ -44,7 +44,8 @@ static bool list_next(unsigned place, struct tide_reader *text, struct tide_slic
         (void)tide_get_uvarint(text);
     } else if (place != TIDE__LINKS) {
         *out = tide_get_slice(text, text->rest.len);
-    } else if (tide_span_link_next(text, &link)) {
+    } else {
+        (void)tide_span_link_next(text, &link);
         *out = link.attributes;
     }
     return !text->failed;
