@@ -2,11 +2,9 @@
 """Sends the same log lines to Tidemark and to VictoriaLogs, one after the other, and runs the same queries. README.md explains the figures."""
 import argparse
 import collections
-import concurrent.futures
 import hashlib
 import json
 import lzma
-import math
 import pathlib
 import re
 import sys
@@ -14,10 +12,11 @@ import time
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parent.parent / "tests/support"))
 import logs  # noqa: E402
-from processes import memory_peak_bytes  # noqa: E402
-from tidemark import Tidemark, snappy  # noqa: E402
+import side_by_side  # noqa: E402
+from tidemark import snappy  # noqa: E402
 
 SPAN_S = 3600
+IDLE_S = 6  # VictoriaLogs has background work every few seconds.
 REQUEST_BYTES = 1 << 20
 IDS = re.compile(r"\b(?:[0-9a-f]{16}){1,2}\b")
 
@@ -39,11 +38,8 @@ COUNT_QUERIES = (
 )
 
 
-class OwnStore(Tidemark):
-    name, push_path, flush_path = "tidemark", logs.PUSH, "/api/v1/admin/compact?wait=true"
-
-    def stored_bytes(self):
-        return sum(pathlib.Path(path).stat().st_size for path in self.block_files())
+class OwnStore(side_by_side.OwnStore):
+    push_path = logs.PUSH
 
     def count(self, query, _, start_s):
         counts = "count_over_time" in query
@@ -52,16 +48,9 @@ class OwnStore(Tidemark):
         return sum(int(value[1]) if counts else 1 for series in result for value in series["values"])
 
 
-class VictoriaLogs(Tidemark):
+class VictoriaLogs(side_by_side.VictoriaStore):
     """Keeps lines whole, as Tidemark does. By default it would split those in JSON into fields."""
-    name, push_path, flush_path = "victorialogs", "/insert/loki/api/v1/push?disable_message_parsing=1", "/internal/force_flush"
-
-    def command(self):
-        return [self.program, "-storageDataPath", self.data_dir, "-httpListenAddr", "%s:%d" % (self.host, self.port), "-search.maxQueryDuration", "10m"]
-
-    def stored_bytes(self):
-        self.stop()  # Small parts stay in memory until then.
-        return sum(path.stat().st_size for path in pathlib.Path(self.data_dir).rglob("*") if path.is_file())
+    name, push_path = "victorialogs", "/insert/loki/api/v1/push?disable_message_parsing=1"
 
     def count(self, _, query, start_s):
         reply = self.get("/select/logsql/query", query=query, start=start_s, end=start_s + SPAN_S)
@@ -96,40 +85,6 @@ def requests_of(entries):
     return [snappy(logs.protobuf_body((dict(labels), rows) for labels, rows in batch.items())) for batch in batches.values()]
 
 
-def write(store, requests):
-    """Returns when the store has flushed, and its background work has ended."""
-    def send(body):
-        while (reply := logs.post(store, store.push_path, body, "application/x-protobuf")).status in (429, 503):
-            time.sleep(0.2)
-        assert reply.status // 100 == 2, reply
-
-    with concurrent.futures.ThreadPoolExecutor(4) as pool:
-        list(pool.map(send, requests))
-    assert store.request("POST", store.flush_path).status // 100 == 2
-    used = -1
-    while store.cpu_seconds() - used > 0.05:
-        used = store.cpu_seconds()
-        time.sleep(6)  # VictoriaLogs has background work every few seconds.
-
-
-def measure(store, requests, entries, queries, start_s):
-    try:
-        store.launch().wait_for("/metrics")
-        before = store.cpu_seconds()
-        write(store, requests)
-        report = {"store": store.name, "cpu_s_per_gb": round((store.cpu_seconds() - before) * 1e9 / sum(len(e[2]) for e in entries), 1),
-                  "memory_mib": memory_peak_bytes(store) >> 20, "query_cpu_ms": {}, "lines": {}}
-        for name, *texts in queries:
-            before, runs = store.cpu_seconds(), 0
-            while runs < 50 and store.cpu_seconds() - before < 1:  # The kernel counts CPU time in steps of 10 ms.
-                report["lines"][name] = store.count(*texts, start_s)
-                runs += 1
-            report["query_cpu_ms"][name] = round((store.cpu_seconds() - before) * 1000 / runs, 1)
-        return {**report, "bytes_per_line": round(store.stored_bytes() / len(entries), 1)}
-    finally:
-        store.close()
-
-
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--victoria-logs", metavar="PROGRAM", help="without it, only Tidemark is measured")
@@ -142,22 +97,11 @@ def main():
     entries = sorted(e for path, size in zip(options.files, sizes) for e in read_entries(path, options.mb * 1e6 * size / sum(sizes), start_s))
     app = collections.Counter(dict(e[1])["app"] for e in entries).most_common(1)[0][0]
     trace_id = next((found for e in entries[len(entries) // 2:] for found in IDS.findall(e[2]) if len(found) == 32), "none")
-    queries = [[text.replace("$APP", app).replace("$ID", trace_id) for text in query] for query in LINE_QUERIES + COUNT_QUERIES]
-    requests = requests_of(entries)
-    print(json.dumps({"lines": len(entries), "bytes": sum(len(e[2]) for e in entries), "streams": len({e[1] for e in entries})}))
-
-    own = measure(OwnStore(), requests, entries, queries, start_s)
-    print(json.dumps(own), flush=True)
-    if not options.victoria_logs:
-        return 0
-    store = VictoriaLogs()
-    store.program = options.victoria_logs
-    peer = measure(store, requests, entries, queries, start_s)
-    print(json.dumps(peer))
-    ratios = [max(own["query_cpu_ms"][name], 0.2) / max(ms, 0.2) for name, ms in peer["query_cpu_ms"].items()]
-    print(json.dumps({"ratios": {**{key: round(own[key] / peer[key], 2) for key in ("cpu_s_per_gb", "bytes_per_line", "memory_mib")},
-                                 "query_geometric_mean": round(math.prod(ratios) ** (1 / len(ratios)), 2), "worst_query": round(max(ratios), 2)}}))
-    return 0 if own["lines"] == peer["lines"] else "the stores found different numbers of lines"
+    queries = {name: [text.replace("$APP", app).replace("$ID", trace_id) for text in texts] + [start_s] for name, *texts in LINE_QUERIES + COUNT_QUERIES}
+    size = sum(len(e[2]) for e in entries)
+    print(json.dumps({"lines": len(entries), "bytes": size, "streams": len({e[1] for e in entries})}))
+    load = side_by_side.Load(requests_of(entries), queries, ("cpu_s_per_gb", size / 1e9), ("bytes_per_line", len(entries)), IDLE_S)
+    return side_by_side.compare(OwnStore(), VictoriaLogs(options.victoria_logs) if options.victoria_logs else None, load)
 
 
 if __name__ == "__main__":
