@@ -1,1 +1,1 @@
-tide_library(querier DEPS base proto model formats http promql logql logengine tracing)
+tide_library(querier DEPS base proto model formats http promql logql logengine traceengine tracing)

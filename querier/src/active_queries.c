@@ -65,13 +65,16 @@ struct shown {
 
 static struct tide_slice text_of(const struct tide_http_exchange *x)
 {
+    /* A search in Jaeger's APIs has no query, so its service is shown. */
+    static const char *const names[] = {"query",   "match[]",           "q",
+                                        "service", "query.serviceName", "tags"};
     struct tide_slice text;
 
-    if (!tide_http_param_peek(x, "query", &text) && !tide_http_param_peek(x, "match[]", &text))
-        return (struct tide_slice){NULL, 0};
-    if (text.len > TEXT_BYTES_MAX)
-        text.len = TEXT_BYTES_MAX;
-    return text;
+    for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
+        if (tide_http_param_peek(x, names[i], &text))
+            return (struct tide_slice){text.ptr,
+                                       text.len < TEXT_BYTES_MAX ? text.len : TEXT_BYTES_MAX};
+    return (struct tide_slice){NULL, 0};
 }
 
 /* The list has copies, since it may be read after the response was sent. */

@@ -28,6 +28,9 @@ static struct tide_querier_limits bounds_of(struct tide_querier *querier, struct
     bounds.threads_max = own.query_threads;
     bounds.entries_max = own.logs_query_entries_max;
     bounds.tails_max = own.logs_tails_max;
+    bounds.traces_max = own.traces_search_max;
+    bounds.spans_per_trace_max = own.spans_per_trace_max;
+    bounds.bytes_per_trace_max = own.bytes_per_trace_max;
     return bounds;
 }
 
@@ -54,6 +57,9 @@ struct tide_querier_limits tide__tenant_query_limits(struct tide_querier *querie
         lower(&bounds.series_max, other.series_max);
         lower(&bounds.entries_max, other.entries_max);
         lower(&bounds.tails_max, other.tails_max);
+        lower(&bounds.traces_max, other.traces_max);
+        lower(&bounds.spans_per_trace_max, other.spans_per_trace_max);
+        lower(&bounds.bytes_per_trace_max, other.bytes_per_trace_max);
         lower(&range_ms, (uint64_t)other.range_max_ms);
         lower(&threads, other.threads_max);
         bounds.range_max_ms = (int64_t)range_ms;

@@ -175,5 +175,9 @@ size_t tide_querier_routes(struct tide_querier *querier,
                                              .context = querier};
     if (querier->options.logs != NULL)
         count = add_endpoints(querier, tide__loki_endpoints, routes, count);
+    if (querier->options.traces != NULL) {
+        count = add_endpoints(querier, tide__jaeger_endpoints, routes, count);
+        count = add_endpoints(querier, tide__tempo_endpoints, routes, count);
+    }
     return count;
 }

@@ -118,8 +118,7 @@ TIDE_CHECK_RESULT enum tide_err tide__query_begin(struct call *call, struct tide
 struct tide_querier_limits tide__process_limits(struct tide_querier *querier);
 /* Frees the memory of a call, after its response was sent. */
 void tide__call_finish(struct call *call);
-/* Responds with call->diag, or the error's own text: in the error envelope, or as plain text in
- * Loki's API. */
+/* Responds with call->diag, or the error's own text: in the form of the API that was called. */
 void tide__call_fail(struct call *call, enum tide_err err);
 /* Does the same for a request that has no call. */
 void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const char *message);
@@ -283,8 +282,11 @@ struct response {
     struct call *call;
     struct tide_buf buf;
     struct tide_json json; /* Writes the data. */
+    const char *content_type;
     bool streaming;
-    enum tide_err err; /* The client has gone, or there was no memory. The rest is not written. */
+    /* The client has gone, or there was no memory. The rest is not written. A call that fails after
+     * the response has begun sets it, too. */
+    enum tide_err err;
 };
 
 void tide__response_begin(struct response *response, struct call *call);
@@ -295,6 +297,8 @@ void tide__response_flush(struct response *response);
 /* Ends the response. Warnings and infos may be NULL with count 0. */
 void tide__response_end(struct response *response, const struct tide_slice *warnings,
                         size_t warning_count, const struct tide_slice *infos, size_t info_count);
+/* Sends the rest of a response whose buffer is complete. It need not be JSON. */
+void tide__response_finish(struct response *response);
 /* Handles a whole call that responds with an object; write writes its fields. */
 void tide__respond_object(struct tide_querier *querier, struct tide_http_exchange *x,
                           void (*write)(const struct tide_querier *querier,
@@ -316,9 +320,12 @@ TIDE_CHECK_RESULT enum tide_err tide__promql_run(struct call *call,
 void tide__write_result(struct response *response, const struct tide_engine_result *result,
                         size_t series_count);
 
-/* ---- loki/request.c ---- */
+/* ---- loki/request.c, jaeger/routes.c, tempo/request.c ---- */
 
-extern const struct endpoint tide__loki_endpoints[];
+extern const struct endpoint tide__loki_endpoints[], tide__jaeger_endpoints[],
+    tide__tempo_endpoints[];
+/* Responds with an error in the envelope of one of Jaeger's APIs. */
+void tide__jaeger_respond_error(struct tide_http_exchange *x, int status, const char *message);
 
 /* ---- query_stats.c ---- */
 

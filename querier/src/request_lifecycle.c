@@ -17,28 +17,38 @@ TIDE_COUNTER(responses_failed, "tide_querier_requests_total", "outcome=\"failed\
 
 /* ---- Errors ---- */
 
-/* Responds as Loki does: with plain text, and with its statuses. */
-static void respond_loki_error(struct tide_http_exchange *x, enum tide_err err, const char *message)
+/* Returns the status of an error in the APIs for logs and traces. */
+static int status_of(enum tide_err err)
 {
     const int status = tide_http_api_status(err);
+
+    return err == TIDE_ERR_TIMEOUT    ? 504
+           : err == TIDE_ERR_CANCELED ? 499
+           : status == 422            ? 400
+                                      : status;
+}
+
+static void respond_plain_error(struct tide_http_exchange *x, int status, const char *message)
+{
     struct tide_buf body = {0};
 
-    tide_buf_printf(&body, "%s\n", message[0] != '\0' ? message : tide_err_text(err));
+    tide_buf_printf(&body, "%s\n", message);
     tide_http_add_header(x, "X-Content-Type-Options", "nosniff");
-    tide_http_respond(x,
-                      err == TIDE_ERR_TIMEOUT    ? 504
-                      : err == TIDE_ERR_CANCELED ? 499
-                      : status == 422            ? 400
-                                                 : status,
-                      "text/plain; charset=utf-8", &body);
+    tide_http_respond(x, status, "text/plain; charset=utf-8", &body);
 }
 
 void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const char *message)
 {
+    const struct tide_slice path = tide_http_path(x);
+    const char *text = message[0] != '\0' ? message : tide_err_text(err);
+
     /* Counted first, so that the client finds its request in the metrics. */
     tide_metric_add(tide_http_api_status(err) < 500 ? &responses_bad : &responses_failed, 1);
-    if (tide_slice_starts(tide_http_path(x), TIDE_SLICE("/loki/")))
-        respond_loki_error(x, err, message);
+    if (tide_slice_starts(path, TIDE_SLICE("/loki/")) ||
+        tide_slice_starts(path, TIDE_SLICE("/tempo/")))
+        respond_plain_error(x, status_of(err), text);
+    else if (tide_slice_starts(path, TIDE_SLICE("/jaeger/")))
+        tide__jaeger_respond_error(x, status_of(err), text);
     else
         tide_http_api_respond_error(x, err, message);
 }
@@ -215,7 +225,7 @@ void tide__call_finish(struct call *call)
 
 void tide__response_begin_bare(struct response *response, struct call *call)
 {
-    *response = (struct response){.call = call};
+    *response = (struct response){.call = call, .content_type = JSON_TYPE};
     response->json = tide_json(&response->buf);
     tide_json_object_begin(&response->json);
 }
@@ -233,7 +243,7 @@ static void send(struct response *response)
     if (tide_buf_ok(&response->buf) != TIDE_OK)
         response->err = TIDE_ERR_NO_MEMORY;
     if (response->err == TIDE_OK && !response->streaming) {
-        tide_http_begin(response->call->x, 200, JSON_TYPE);
+        tide_http_begin(response->call->x, 200, response->content_type);
         response->streaming = true;
     }
     if (response->err == TIDE_OK)
@@ -267,12 +277,18 @@ static void write_annotations(struct response *response, const char *key,
 void tide__response_end(struct response *response, const struct tide_slice *warnings,
                         size_t warning_count, const struct tide_slice *infos, size_t info_count)
 {
+    write_annotations(response, "warnings", warnings, warning_count,
+                      tide__missing_any(response->call));
+    write_annotations(response, "infos", infos, info_count, false);
+    tide_json_object_end(&response->json);
+    tide__response_finish(response);
+}
+
+void tide__response_finish(struct response *response)
+{
     struct call *call = response->call;
     bool is_long;
 
-    write_annotations(response, "warnings", warnings, warning_count, tide__missing_any(call));
-    write_annotations(response, "infos", infos, info_count, false);
-    tide_json_object_end(&response->json);
     /* A long response counts until its client has received it. */
     is_long = !response->streaming && response->err == TIDE_OK && !response->buf.failed &&
               response->buf.len >= FLUSH_BYTES;
@@ -287,9 +303,12 @@ void tide__response_end(struct response *response, const struct tide_slice *warn
     } else if (tide_buf_ok(&response->buf) != TIDE_OK) {
         tide_buf_deinit(&response->buf);
         tide__respond_error(call->x, TIDE_ERR_NO_MEMORY, "");
+    } else if (response->err != TIDE_OK) {
+        tide_buf_deinit(&response->buf);
+        tide__call_fail(call, response->err);
     } else {
         tide_metric_add(&responses_ok, 1);
-        tide_http_respond(call->x, 200, JSON_TYPE, &response->buf);
+        tide_http_respond(call->x, 200, response->content_type, &response->buf);
     }
 }
 

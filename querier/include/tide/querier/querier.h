@@ -1,6 +1,7 @@
 /* The querier serves the reading part of the Prometheus HTTP API with a query engine and a series
- * source, and that of Loki's API with an engine for logs. Source: Prometheus documentation, "HTTP
- * API"; the endpoints that Grafana uses are in docs/api.md and docs/logs/api.md. */
+ * source, that of Loki's API with an engine for logs, and those of Jaeger's and Tempo's APIs with
+ * one for traces. Source: Prometheus documentation, "HTTP API"; the endpoints that Grafana uses are
+ * in docs/api.md, docs/logs/api.md and docs/traces/api.md. */
 #ifndef TIDE_QUERIER_QUERIER_H
 #define TIDE_QUERIER_QUERIER_H
 
@@ -14,6 +15,7 @@
 
 struct tide_logs_engine;
 struct tide_querier;
+struct tide_traces_engine;
 
 /* Calls for operators. All of them block. Deadlines are times of tide_clock_mono_ms(). */
 struct tide_querier_admin {
@@ -68,12 +70,15 @@ struct tide_querier_limits {
     uint32_t threads_max;
     uint64_t entries_max; /* The highest limit of a log query. */
     uint64_t tails_max;   /* Live tails in this process. */
+    uint64_t traces_max;  /* The highest limit of a search for traces. */
+    uint64_t spans_per_trace_max, bytes_per_trace_max; /* Larger traces are truncated. */
 };
 
 struct tide_querier_options {
     struct tide_engine *engine; /* Borrowed until free, like source. */
     const struct tide_source *source;
-    struct tide_logs_engine *logs; /* Borrowed until free. NULL: Loki's API is not served. */
+    struct tide_logs_engine *logs;     /* Borrowed until free. NULL: Loki's API is not served. */
+    struct tide_traces_engine *traces; /* The same for Jaeger's and Tempo's APIs. */
     /* Returns the tenant of a request. Errors: TIDE_ERR_INVALID with diag. */
     enum tide_err (*tenant)(const struct tide_http_exchange *x, struct tide_slice *out,
                             struct tide_diag *diag);
@@ -98,7 +103,7 @@ void tide_querier_free(struct tide_querier *querier); /* The HTTP server must ha
 void tide_querier_limits_set(struct tide_querier *querier,
                              const struct tide_querier_limits *bounds);
 
-#define TIDE_QUERIER_ROUTES_MAX 60
+#define TIDE_QUERIER_ROUTES_MAX 90
 /* Writes the querier's routes and returns their number. */
 size_t tide_querier_routes(struct tide_querier *querier,
                            struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX]);

@@ -1,0 +1,146 @@
+/* The endpoints for the names and the values of tags. */
+#include "tempo_private.h"
+
+#define LIMIT 5000u
+#define ALL_SCOPES ((1u << TIDE_TRACES_TAG_SCOPES) - 1)
+#define INTRINSICS (1u << TIDE_TRACES_TAGS_INTRINSIC)
+
+static enum tide_err run(struct call *call, struct traces_request *request,
+                         struct tide_traces_result **out)
+{
+    enum tide_err err = tide__tempo_params(call, &request->params);
+
+    if (err == TIDE_OK)
+        err = tide__tempo_count(call, "limit", &request->limit);
+    if (request->limit == 0)
+        request->limit = LIMIT;
+    return err == TIDE_OK ? tide__traces_run(call, request, out) : err;
+}
+
+/* Responds with the texts of all tags, sorted and each once. Frees the result. */
+static enum tide_err respond_texts(struct call *call, const char *key,
+                                   struct tide_traces_result *result)
+{
+    struct list list = {.call = call, .item_bytes = sizeof(struct tide_slice)};
+    const struct tide_slice *texts;
+    struct response response;
+
+    for (size_t i = 0; i < result->tag_count; i++) {
+        if (!tide__list_add(&list, &result->tags[i].text)) {
+            tide__list_deinit(&list);
+            tide_traces_result_free(result);
+            return list.err;
+        }
+    }
+    texts = tide__list_sort_texts(&list);
+    tide__response_begin_bare(&response, call);
+    tide_json_field_array(&response.json, key);
+    for (size_t i = 0; i < list.count; i++) {
+        tide_json_string(&response.json, texts[i]);
+        tide__response_flush(&response);
+    }
+    tide_json_array_end(&response.json);
+    tide__list_deinit(&list);
+    return tide__tempo_response_end(&response, result);
+}
+
+/* ---- Names ---- */
+
+/* Finds the names in the scope of the request, or else in `scopes`. */
+static enum tide_err find_names(struct call *call, unsigned scopes, struct tide_traces_result **out)
+{
+    const struct tide_slice name = tide__param_text(call, "scope");
+    struct traces_request request = {.kind = TIDE__TRACES_TAG_NAMES};
+
+    if (name.len == 0 || tide_slice_eq(name, TIDE_SLICE("none")) ||
+        tide_slice_eq(name, TIDE_SLICE("all")))
+        request.scopes = scopes;
+    for (enum tide_traces_tag_scope scope = 0; scope < TIDE_TRACES_TAG_SCOPES; scope++)
+        if (tide_slice_eq(name, tide_slice_str(tide_traces_tag_scope_name(scope))))
+            request.scopes = 1u << scope;
+    if (request.scopes == 0)
+        return tide__param_invalid(call, "scope",
+                                   "resource, span, event, link, instrumentation or intrinsic");
+    return run(call, &request, out);
+}
+
+enum tide_err tide__tempo_tags(struct call *call)
+{
+    struct tide_traces_result *result = NULL;
+    enum tide_err err = find_names(call, ALL_SCOPES & ~INTRINSICS, &result);
+
+    return err == TIDE_OK ? respond_texts(call, "tagNames", result) : err;
+}
+
+enum tide_err tide__tempo_tags_v2(struct call *call)
+{
+    struct tide_traces_result *result = NULL;
+    struct response response;
+    struct tide_json *json = &response.json;
+    enum tide_err err = find_names(call, ALL_SCOPES, &result);
+
+    if (err != TIDE_OK)
+        return err;
+    tide__response_begin_bare(&response, call);
+    tide_json_field_array(json, "scopes");
+    for (size_t i = 0; i < result->tag_count;) {
+        const enum tide_traces_tag_scope scope = result->tags[i].scope;
+
+        tide_json_object_begin(json);
+        tide_json_field_str(json, "name", tide_traces_tag_scope_name(scope));
+        tide_json_field_array(json, "tags");
+        for (; i < result->tag_count && result->tags[i].scope == scope; i++) {
+            tide_json_string(json, result->tags[i].text);
+            tide__response_flush(&response);
+        }
+        tide_json_array_end(json);
+        tide_json_object_end(json);
+    }
+    tide_json_array_end(json);
+    return tide__tempo_response_end(&response, result);
+}
+
+/* ---- Values ---- */
+
+static enum tide_err find_values(struct call *call, struct tide_traces_result **out)
+{
+    const struct tide_slice suffix = TIDE_SLICE("/values");
+    struct traces_request request = {.kind = TIDE__TRACES_TAG_VALUES,
+                                     .name = tide_http_path_arg(call->x)};
+
+    if (!tide_slice_ends(request.name, suffix))
+        return tide_diag_err(&call->diag, TIDE_ERR_NOT_FOUND,
+                             "not found: the path must end in tag/NAME/values");
+    request.name.len -= suffix.len;
+    return run(call, &request, out);
+}
+
+enum tide_err tide__tempo_values(struct call *call)
+{
+    struct tide_traces_result *result = NULL;
+    enum tide_err err = find_values(call, &result);
+
+    return err == TIDE_OK ? respond_texts(call, "tagValues", result) : err;
+}
+
+enum tide_err tide__tempo_values_v2(struct call *call)
+{
+    struct tide_traces_result *result = NULL;
+    struct response response;
+    struct tide_json *json = &response.json;
+    enum tide_err err = find_values(call, &result);
+
+    if (err != TIDE_OK)
+        return err;
+    tide__response_begin_bare(&response, call);
+    tide_json_field_array(json, "tagValues");
+    for (size_t i = 0; i < result->tag_count; i++) {
+        tide_json_object_begin(json);
+        tide_json_field_str(json, "type", result->tags[i].type);
+        tide_json_field_string(json, "value", result->tags[i].text);
+        tide_json_object_end(json);
+        tide__response_flush(&response);
+    }
+    tide_json_array_end(json);
+    return tide__tempo_response_end(&response, result);
+}
