@@ -312,6 +312,17 @@ struct tide_logs_engine_options member_logs(const struct member *member)
     return options;
 }
 
+struct tide_traces_engine_options member_traces(const struct member *member)
+{
+    struct tide_traces_engine_options options = {.view = member->view};
+
+    if (member->node != NULL) {
+        options.local = node_traces(member->node);
+        options.local_node = node_identity(member->node)->node;
+    }
+    return options;
+}
+
 struct tide_cluster_view *member_view(const struct member *member)
 {
     return member->view;

@@ -10,6 +10,7 @@
 #include "tide/model/push.h"
 #include "tide/model/source.h"
 #include "tide/object/object.h"
+#include "tide/traceengine/engine.h"
 
 struct member;
 
@@ -38,6 +39,8 @@ const struct tide_push_sink *member_bulk_sink(const struct member *member); /* O
 const struct tide_source *member_source(const struct member *member);
 /* Returns the options of an engine for the logs of the cluster, without its PromQL engine. */
 struct tide_logs_engine_options member_logs(const struct member *member);
+/* Does the same for traces. */
+struct tide_traces_engine_options member_traces(const struct member *member);
 struct tide_cluster_view *member_view(const struct member *member);
 uint64_t member_identity_seed(const struct member *member);
 uint32_t member_shard_count(const struct member *member);

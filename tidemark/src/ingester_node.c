@@ -19,6 +19,8 @@
 #include "tide/shardrpc/fetch.h"
 #include "tide/shardrpc/push.h"
 #include "tide/shardrpc/raft_transport.h"
+#include "tide/traceengine/read_ops.h"
+#include "tide/traceingest/traceingest.h"
 
 #include "tide/shardrpc/read_server.h"
 
@@ -55,6 +57,8 @@ struct node {
     struct pushdown *pushdown;
     struct tide_logs_source logs_source; /* Reads through the readiness check. */
     struct tide_logs_local logs;
+    struct tide_traces_source traces_source; /* Reads through the readiness check. */
+    struct tide_traces_local traces;
     bool control_started;
     struct tide_alarms *alarms;
     struct tide_ingester *ingester;
@@ -262,9 +266,13 @@ static enum tide_err open_readers(struct node *self)
 
     self->heads = tide_ingest_source_when_ready(&self->readiness);
     self->logs_source = tide_logs_ingester_source_when_ready(&self->readiness);
+    self->traces_source = tide_traces_ingester_source_when_ready(&self->readiness);
     err = pushdown_open(self->config, self->cluster_settings, &self->heads, &self->pushdown);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
         self->logs = (struct tide_logs_local){&self->logs_source, pushdown_engine(self->pushdown)};
+        self->traces =
+            (struct tide_traces_local){&self->traces_source, pushdown_engine(self->pushdown)};
+    }
     tide_metrics_register("tide_logs_query_");
     return err;
 }
@@ -276,6 +284,7 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
         .services[TIDE_SIGNAL_METRICS] = {process_signals()->of[TIDE_SIGNAL_METRICS]->reads,
                                           pushdown_source(self->pushdown)},
         .services[TIDE_SIGNAL_LOGS] = {&tide_logs_read_ops, &self->logs},
+        .services[TIDE_SIGNAL_TRACES] = {&tide_traces_read_ops, &self->traces},
         .votes = report_votes,
         .votes_context = self,
         .threads = 4 * self->config->query_threads};
@@ -462,6 +471,11 @@ const struct tide_source *node_source(const struct node *self)
 struct tide_logs_local node_logs(const struct node *self)
 {
     return self->logs;
+}
+
+struct tide_traces_local node_traces(const struct node *self)
+{
+    return self->traces;
 }
 
 const struct tide_identity *node_identity(const struct node *self)

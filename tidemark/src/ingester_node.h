@@ -9,6 +9,7 @@
 #include "tide/ingester/readiness.h"
 #include "tide/logengine/engine.h"
 #include "tide/object/object.h"
+#include "tide/traceengine/engine.h"
 
 struct node;
 struct tide_peerstore;
@@ -28,8 +29,9 @@ void node_close(struct node *self);
  * subexpressions. A distributor or querier of the same process uses them without RPC. */
 const struct tide_ingester_readiness *node_readiness(const struct node *self);
 const struct tide_source *node_source(const struct node *self);
-/* Returns its logs, for the same purpose. */
+/* Return its logs and its traces, for the same purpose. */
 struct tide_logs_local node_logs(const struct node *self);
+struct tide_traces_local node_traces(const struct node *self);
 const struct tide_identity *node_identity(const struct node *self);
 /* Applies the new map of the view. Threads: any. */
 void node_map_changed(struct node *self);

@@ -44,8 +44,9 @@ struct process {
     struct tide_worker *tenant_usage_worker; /* NULL: there is no cluster. */
     struct tide_distributor *distributor;    /* NULL without the role, as the next two. */
     struct tide_engine *engine;
-    struct tide_logs_engine *logs_engine; /* It exists if `engine` does. */
-    struct tide_querier_peers others;     /* Its context is the process. */
+    struct tide_logs_engine *logs_engine;     /* It exists if `engine` does. */
+    struct tide_traces_engine *traces_engine; /* It exists if `querier` does. */
+    struct tide_querier_peers others;         /* Its context is the process. */
     struct tide_querier *querier;
     struct tide_shard_client kv_client; /* These three for queriers and rulers. */
     struct tide_kv kv;

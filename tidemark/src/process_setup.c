@@ -7,6 +7,7 @@
 #include "tide/base/log.h"
 #include "tide/ingest/ingest.h"
 #include "tide/logingest/logingest.h"
+#include "tide/traceingest/traceingest.h"
 
 /* References the distributor remembers: 16-byte slots, so at most 1 GiB. */
 #define CACHE_SERIES_MAX (32u << 20)
@@ -314,6 +315,17 @@ static enum tide_err make_logs_engine(struct process *process)
     return tide_logs_engine_new(&options, &process->logs_engine);
 }
 
+static enum tide_err make_traces_engine(struct process *process)
+{
+    struct tide_traces_engine_options options = {.local.engine = process->engine};
+
+    if (process->member != NULL)
+        options = member_traces(process->member);
+    else
+        options.local.source = tide_traces_ingester_source(process->ingester);
+    return tide_traces_engine_new(&options, &process->traces_engine);
+}
+
 static enum tide_err make_querier(struct process *process)
 {
     const struct config *c = process->config;
@@ -321,6 +333,7 @@ static enum tide_err make_querier(struct process *process)
         .engine = process->engine,
         .source = process->source,
         .logs = process->logs_engine,
+        .traces = process->traces_engine,
         .tenant = tide_tenants_of,
         .tokens = {process->identity_seed, process->shard_count},
         .bounds = process_query_limits(c),
@@ -388,6 +401,8 @@ enum tide_err process_make_roles(struct process *process, struct tide_diag *diag
         err = make_admin(process, diag);
     if (err == TIDE_OK && (process->config->roles & (CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER)) != 0)
         err = make_reader(process, diag);
+    if (err == TIDE_OK && (process->config->roles & CONFIG_ROLE_QUERIER) != 0)
+        err = make_traces_engine(process);
     if (err == TIDE_OK && (process->config->roles & CONFIG_ROLE_QUERIER) != 0)
         err = make_querier(process);
     if (err == TIDE_OK && (process->config->roles & CONFIG_ROLE_QUERIER) != 0)

@@ -214,6 +214,7 @@ static void stop_all(struct process *process)
     tide_backup_api_free(process->backup);
     memory_reclaimer_remove(process->engine);
     tide_ruler_free(process->ruler);
+    tide_traces_engine_free(process->traces_engine);
     tide_logs_engine_free(process->logs_engine);
     tide_engine_free(process->engine);
     tide_metric_usage_free(process->usage);
