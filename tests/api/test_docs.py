@@ -151,6 +151,10 @@ class Docs(unittest.TestCase):
         paths = re.findall(r'\{"[A-Z,]+",\s*"(/[^"]*)"', (ROOT / "querier/src/loki/request.c").read_text(encoding="utf-8"))
         self.assertEqual(set(paths), set(re.findall(r"`(/loki/api/v1/[^` ]+)`", page("logs/api.md"))))
 
+    def test_the_paths_of_the_apis_for_traces_are_documented(self):
+        paths = {route["path"] for route in self.node.get("/api/v1/status/routes").json()["data"] if route["path"].startswith(("/jaeger/", "/tempo/"))}
+        self.assertEqual(paths, set(re.findall(r"`(/(?:jaeger|tempo)/api/[^` ]+)`", page("traces/api.md"))))
+
     def test_every_path_of_api_md_is_served(self):
         paths = set(re.findall(r"`(/[^` ]*)`", page("api.md").split("## Writing")[0]))
         with Tidemark() as tide:
