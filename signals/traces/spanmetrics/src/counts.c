@@ -6,6 +6,7 @@
 
 /* Beyond this many cells, 16 MiB, counts lose their times rather than take more memory. */
 #define CELLS_MAX ((size_t)1 << 19)
+#define PREFETCH_CELLS 16u
 
 /* The default buckets of Prometheus' client libraries, and two shorter ones. */
 const int64_t tide__bounds_us[TIDE__BUCKETS - 1] = {1000,    2500,    5000,    10000,  25000,
@@ -89,11 +90,20 @@ void tide__counts_clear(struct counts *counts)
     *counts = (struct counts){.cell_count = 0};
 }
 
+struct label_set *tide__counts_prefetch(const struct counts *counts, struct tide_slice key)
+{
+    struct label_set *set = tide_map_get(&counts->label_sets, key);
+
+    for (size_t i = 0; set != NULL && i < set->count && i < PREFETCH_CELLS; i += 2)
+        __builtin_prefetch(&set->cells[set->count - 1 - i]);
+    return set;
+}
+
 struct label_set *tide__counts_label_set(struct counts *counts, struct tide_slice key,
                                          size_t label_sets_max)
 {
     const uint8_t overflow[4] = {key.ptr[0]};
-    struct label_set *set = tide_map_get(&counts->label_sets, key);
+    struct label_set *set = tide__counts_prefetch(counts, key);
 
     if (set == NULL && counts->label_sets.count >= label_sets_max) {
         key = TIDE_MAP_KEY(overflow);

@@ -105,6 +105,8 @@ void tide__counts_clear(struct counts *counts);
  * a new key gets the overflow label set of its type instead. Returns NULL if there is no memory. */
 struct label_set *tide__counts_label_set(struct counts *counts, struct tide_slice key,
                                          size_t label_sets_max);
+/* Returns the label set of a packed key, or NULL, and prefetches its newest cells. */
+struct label_set *tide__counts_prefetch(const struct counts *counts, struct tide_slice key);
 /* Adds a cell to a label set. If the table has too many cells, it is added at the newest time that
  * the label set has. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__counts_add(struct counts *counts, struct label_set *set,

@@ -5,6 +5,8 @@
 
 /* Bounds the memory that a push can ask for. */
 #define SPANS_REMEMBERED_MAX 100000000u
+/* Spans that are prefetched together. */
+#define GROUP_SPANS 16u
 
 /* The spans of one trace that are being counted. */
 struct counting {
@@ -41,24 +43,28 @@ static struct call_end end_of(const struct tide_span *span)
                                              span->kind == TIDE_SPAN_KIND_CONSUMER};
 }
 
-/* Counts a span in the first histogram of a label set, and returns that; NULL if there is no
- * memory. The slowest span of a batch becomes its exemplar. */
-static struct label_set *observe(const struct counting *c, struct tide_slice key,
-                                 const struct call_end *end)
+/* Returns NULL if there is no memory. */
+static struct label_set *label_set_of(const struct counting *c, struct tide_slice key)
 {
-    struct counts *pending = &c->state->pending;
-    struct label_set *set = tide__counts_label_set(pending, key, c->label_sets_max);
+    return tide__counts_label_set(&c->state->pending, key, c->label_sets_max);
+}
+
+/* Counts a span in the first histogram of a label set, which is NULL if there was no memory. The
+ * slowest span of a batch becomes its exemplar. */
+static enum tide_err observe(const struct counting *c, struct label_set *set,
+                             const struct call_end *end)
+{
     const struct cell cell = {sample_time(c, end->end_ms), 1, end->duration_us, end->bucket};
 
-    if (set == NULL || tide__counts_add(pending, set, cell) != TIDE_OK)
-        return NULL;
+    if (set == NULL)
+        return TIDE_ERR_NO_MEMORY;
     if (set->exemplar.time_ms == 0 || end->duration_us > set->exemplar.duration_us)
         set->exemplar =
             (struct exemplar){.time_ms = end->end_ms < c->clock_ms ? end->end_ms : c->clock_ms,
                               .duration_us = end->duration_us,
                               .trace_id = c->trace_id,
                               .bucket = end->bucket};
-    return set;
+    return tide__counts_add(&c->state->pending, set, cell);
 }
 
 /* ---- Calls ---- */
@@ -75,8 +81,8 @@ static enum tide_err count_call(const struct counting *c, struct tide_slice clie
     const struct key key = {KEY_CALL, (uint8_t)connection, 0, client_service, server_service};
     const int64_t time_ms = sample_time(c, server->end_ms);
     uint8_t room[TIDE__KEY_BYTES_MAX];
-    struct label_set *set = observe(c, tide__key_pack(&key, room), server);
-    enum tide_err err = set == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    struct label_set *set = label_set_of(c, tide__key_pack(&key, room));
+    enum tide_err err = observe(c, set, server);
 
     if (err == TIDE_OK && client != NULL)
         err = tide__counts_add(&c->state->pending, set,
@@ -166,60 +172,85 @@ static enum tide_err add_server(const struct counting *c, uint64_t parent_id,
                      server);
 }
 
+static bool is_client(const struct tide_span *span)
+{
+    return span->kind == TIDE_SPAN_KIND_CLIENT || span->kind == TIDE_SPAN_KIND_PRODUCER;
+}
+
 static enum tide_err pair(const struct counting *c, const struct tide_span *span,
                           struct tide_slice service, const struct call_end *end)
 {
-    const bool is_client =
-        span->kind == TIDE_SPAN_KIND_CLIENT || span->kind == TIDE_SPAN_KIND_PRODUCER;
     const bool is_server =
         span->kind == TIDE_SPAN_KIND_SERVER || span->kind == TIDE_SPAN_KIND_CONSUMER;
 
     if (span->kind == TIDE_SPAN_KIND_SERVER && span->parent_id == 0)
         return count_call(c, TIDE_SLICE("user"), NULL, service, end);
-    if (!is_client && (!is_server || span->parent_id == 0))
+    if (!is_client(span) && (!is_server || span->parent_id == 0))
         return TIDE_OK;
     /* About half of all spans are clients or wait for one. */
     tide__window_advance(&c->state->calls, c->spans_max / 2, c->clock_ms);
-    return is_client ? add_client(c, span->id, service, end)
-                     : add_server(c, span->parent_id, service, *end);
+    return is_client(span) ? add_client(c, span->id, service, end)
+                           : add_server(c, span->parent_id, service, *end);
 }
 
 /* ---- Spans ---- */
 
-/* Remembers a span, and sets *is_new unless it was remembered already. */
-static enum tide_err remember(const struct counting *c, const struct tide_span *span,
-                              struct tide_slice key, bool *is_new)
+/* A span whose memory is being prefetched. Cache misses take most of the time of counting, and this
+ * way those of several spans overlap. */
+struct prepared {
+    uint64_t fingerprint;
+    struct tide_slice key;
+    struct label_set *set; /* NULL: it was not in the table. */
+    uint8_t room[TIDE__KEY_BYTES_MAX];
+};
+
+static void prepare(const struct counting *c, const struct tide_span *span, struct prepared *out)
 {
+    const struct key key = {KEY_OPERATION, span->kind, span->status, span->resource->service,
+                            span->name};
     const uint64_t words[] = {
         c->trace_id.hi,  c->trace_id.lo,           span->id,
         span->parent_id, (uint64_t)span->start_ns, (uint64_t)span->duration_ns};
-    const uint64_t fingerprint = tide_hash64(key, hash_words(words, 6, c->seed));
-    struct window *spans = &c->state->spans;
-    size_t slot;
 
-    *is_new = tide__generation_find(&spans->generations[0], fingerprint) == SIZE_MAX &&
-              tide__generation_find(&spans->generations[1], fingerprint) == SIZE_MAX;
-    if (!*is_new)
-        return TIDE_OK;
-    tide__window_advance(spans, c->spans_max, c->clock_ms);
-    return tide__window_add(spans, fingerprint, c->clock_ms, &slot);
+    out->key = tide__key_pack(&key, out->room);
+    out->fingerprint = tide_hash64(out->key, hash_words(words, 6, c->seed));
+    tide__window_prefetch(&c->state->spans, out->fingerprint);
+    if (is_client(span))
+        tide__window_prefetch(&c->state->calls, call_key(c, span->id, 0));
 }
 
-static enum tide_err count_span(const struct counting *c, const struct tide_span *span)
+static enum tide_err count_span(const struct counting *c, const struct tide_span *span,
+                                const struct prepared *prepared)
 {
-    const struct key values = {KEY_OPERATION, span->kind, span->status, span->resource->service,
-                               span->name};
-    uint8_t room[TIDE__KEY_BYTES_MAX];
-    const struct tide_slice key = tide__key_pack(&values, room);
+    struct window *spans = &c->state->spans;
     const struct call_end end = end_of(span);
-    bool is_new;
-    const enum tide_err err = remember(c, span, key, &is_new);
+    size_t slot;
+    enum tide_err err;
 
-    if (err != TIDE_OK || !is_new)
-        return err;
-    if (observe(c, key, &end) == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    return pair(c, span, tide__key_service(key), &end);
+    if (tide__generation_find(&spans->generations[0], prepared->fingerprint) != SIZE_MAX ||
+        tide__generation_find(&spans->generations[1], prepared->fingerprint) != SIZE_MAX)
+        return TIDE_OK;
+    tide__window_advance(spans, c->spans_max, c->clock_ms);
+    err = tide__window_add(spans, prepared->fingerprint, c->clock_ms, &slot);
+    if (err == TIDE_OK)
+        err = observe(c, prepared->set != NULL ? prepared->set : label_set_of(c, prepared->key),
+                      &end);
+    return err == TIDE_OK ? pair(c, span, tide__key_service(prepared->key), &end) : err;
+}
+
+static enum tide_err count_group(const struct counting *c, const struct tide_span *spans,
+                                 size_t count)
+{
+    struct prepared prepared[GROUP_SPANS];
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; i < count; i++)
+        prepare(c, &spans[i], &prepared[i]);
+    for (size_t i = 0; i < count; i++)
+        prepared[i].set = tide__counts_prefetch(&c->state->pending, prepared[i].key);
+    for (size_t i = 0; err == TIDE_OK && i < count; i++)
+        err = count_span(c, &spans[i], &prepared[i]);
+    return err;
 }
 
 static uint32_t at_most(uint32_t value, uint32_t max)
@@ -249,8 +280,10 @@ enum tide_err tide_span_metrics_add(struct tide_span_metrics *state,
     state->interval_ms =
         (uint32_t)tide__round_up(at_most(settings->interval_ms, TIDE__INTERVAL_MS_MAX), 1000);
     state->label_sets_max = label_sets_max;
-    for (size_t i = 0; err == TIDE_OK && i < trace->span_count; i++)
-        err = count_span(&c, &trace->spans[i]);
+    for (size_t i = 0; err == TIDE_OK && i < trace->span_count; i += GROUP_SPANS)
+        err =
+            count_group(&c, &trace->spans[i],
+                        trace->span_count - i < GROUP_SPANS ? trace->span_count - i : GROUP_SPANS);
     pthread_mutex_unlock(&state->lock);
     return err;
 }

@@ -64,6 +64,18 @@ static size_t probe(const struct generation *generation, uint64_t key)
     return slot;
 }
 
+void tide__window_prefetch(const struct window *window, uint64_t key)
+{
+    const struct generation *newer = &window->generations[0], *older = &window->generations[1];
+
+    if (newer->count > 0)
+        __builtin_prefetch(&newer->keys[key & (newer->capacity - 1)]);
+    if (newer->ends != NULL)
+        __builtin_prefetch(&newer->ends[key & (newer->capacity - 1)]);
+    if (older->count > 0)
+        __builtin_prefetch(&older->keys[key & (older->capacity - 1)]);
+}
+
 size_t tide__generation_find(const struct generation *generation, uint64_t key)
 {
     size_t slot;

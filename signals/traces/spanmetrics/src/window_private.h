@@ -37,6 +37,7 @@ uint64_t tide__window_bytes(const struct window *window);
 /* Begins a new generation if the newer one has count_max keys or is too old. Drops all that is too
  * old. */
 void tide__window_advance(struct window *window, size_t count_max, int64_t now_ms);
+void tide__window_prefetch(const struct window *window, uint64_t key);
 /* Returns the slot of a key, or SIZE_MAX. */
 size_t tide__generation_find(const struct generation *generation, uint64_t key);
 /* Gets the slot of a key in the newer generation, and adds the key if it is new. Other slots may
