@@ -8,6 +8,7 @@ import unittest
 
 import aging
 from backups import run
+from clocks import HOUR, PASSED_TIME, Clock
 from tidemark import Tidemark, v1_series
 
 CONFIG = "shards: 2\nblocks: {downsample: %s}\n"
@@ -169,7 +170,9 @@ class ExemplarsInBlocks(unittest.TestCase):
         day = 24 * 60 * self.MINUTE
         self.begin = (int(time.time() * 1000) // day - 7) * day
         seconds = lambda minute: (self.begin + minute * self.MINUTE) / 1000
-        tide = self.start("shards: 2\n")
+        clock = Clock(PASSED_TIME)
+        self.addCleanup(clock.close)
+        tide = self.start("shards: 2\n", env=clock.env)
         self.write(tide, range(0, 12))
         self.write(tide, range(12, 24))
         self.restart(tide, "shards: 2\n" + self.SMALL_RING)
@@ -188,12 +191,15 @@ class ExemplarsInBlocks(unittest.TestCase):
         self.post(tide, "tsdb/clean_tombstones")
         self.assertEqual(self.found(tide), expected)
 
-        self.restart(tide, "shards: 2\ntraces: {retention: 3d}\n" + self.SMALL_RING)
-        self.assertEqual(self.found(tide), set())
-        self.assertEqual(tide.write(b"".join(v1_series({"__name__": "n", "i": str(i)}, [(self.begin, 1.0)]) for i in range(100))).status, 204)
-        self.post(tide, "compact?wait=true")
-        self.restart(tide, "shards: 2\n" + self.SMALL_RING)
-        self.assertEqual(self.found(tide), set())
+        for hours, left in ((0, expected), (2, set())):  # A merge drops them only after the grace period.
+            self.restart(tide, "shards: 2\ntraces: {retention: 3d}\n" + self.SMALL_RING)
+            self.assertEqual(self.found(tide), set())
+            clock.move(hours * HOUR)
+            body = b"".join(v1_series({"__name__": "n", "i": str(i)}, [(self.begin + hours, 1.0)]) for i in range(100))
+            self.assertEqual(tide.write(body).status, 204)
+            self.post(tide, "compact?wait=true")
+            self.restart(tide, "shards: 2\n" + self.SMALL_RING)
+            self.assertEqual(self.found(tide), left)
 
 
 if __name__ == "__main__":

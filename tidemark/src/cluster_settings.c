@@ -14,6 +14,10 @@
 TIDE_GAUGE(differing, "tide_cluster_settings_mismatched", "",
            "Configuration keys of this process whose values differ from the cluster settings.");
 
+/* Compactions drop no exemplars for this long after the settings have changed, so that a wrong
+ * retention can be corrected. */
+#define EXEMPLAR_GRACE_MS 3600000
+
 struct cluster_settings {
     const struct config *own; /* The configuration at the start of the process. */
     struct tide_objects *objects;
@@ -25,6 +29,7 @@ struct cluster_settings {
 
     pthread_mutex_t lock;  /* Guards the rest. The ingester's and the store's are taken under it. */
     struct config now;     /* Its shared settings apply. */
+    int64_t now_since_ms;  /* By tide_clock_mono_ms(). */
     bool owned;            /* now is ours to free; else it is own. */
     struct tide_buf given; /* The shared settings that the configuration gives, as last read. */
     struct tide_buf settings; /* The cluster's settings. */
@@ -246,6 +251,7 @@ static enum tide_err take_locked(struct cluster_settings *cluster_settings, stru
     if (cluster_settings->owned)
         config_deinit(&cluster_settings->now);
     cluster_settings->now = *next;
+    cluster_settings->now_since_ms = tide_clock_mono_ms();
     cluster_settings->owned = true;
     return TIDE_OK;
 }
@@ -412,12 +418,24 @@ struct tide_write_window cluster_settings_write_window(void *context, struct tid
     return window;
 }
 
-int64_t cluster_settings_oldest_exemplar(void *context, struct tide_slice tenant)
+int64_t cluster_settings_oldest_visible_exemplar(void *context, struct tide_slice tenant)
 {
     const int64_t age_ms =
         cluster_settings_write_window(context, tenant, TIDE_SIGNAL_TRACES).age_ms_max;
 
     return age_ms == 0 ? INT64_MIN : tide_clock_wall_ms() - age_ms;
+}
+
+int64_t cluster_settings_oldest_exemplar(void *context, struct tide_slice tenant)
+{
+    struct cluster_settings *cluster_settings = context;
+    const int64_t oldest_ms = cluster_settings_oldest_visible_exemplar(context, tenant);
+    bool is_settled;
+
+    pthread_mutex_lock(&cluster_settings->lock);
+    is_settled = tide_clock_mono_ms() - cluster_settings->now_since_ms >= EXEMPLAR_GRACE_MS;
+    pthread_mutex_unlock(&cluster_settings->lock);
+    return is_settled ? oldest_ms : INT64_MIN;
 }
 
 bool cluster_settings_downsamples(void *context)
@@ -473,6 +491,7 @@ enum tide_err cluster_settings_new(const struct config *own, struct cluster_sett
     pthread_mutex_init(&cluster_settings->locations_lock, NULL);
     cluster_settings->own = own;
     cluster_settings->now = *own;
+    cluster_settings->now_since_ms = tide_clock_mono_ms();
     cluster_settings->shards = own->shards;
     tide_buf_slice(&cluster_settings->given, tide_buf_view(&own->cluster_settings_given));
     err = tide_buf_ok(&cluster_settings->given);

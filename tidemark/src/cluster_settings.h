@@ -46,6 +46,8 @@ uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tena
                                            enum tide_signal_id signal);
 bool cluster_settings_downsamples(void *context);
 int64_t cluster_settings_oldest_exemplar(void *context, struct tide_slice tenant);
+/* Implements tide_storage_options.oldest_exemplar. Unlike the above, it has no grace period. */
+int64_t cluster_settings_oldest_visible_exemplar(void *context, struct tide_slice tenant);
 /* Implements tide_distributor_options.window. */
 struct tide_write_window cluster_settings_write_window(void *context, struct tide_slice tenant,
                                                        enum tide_signal_id signal);

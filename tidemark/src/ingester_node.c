@@ -1,5 +1,6 @@
 #include "ingester_node.h"
 
+#include "exemplar_traces.h"
 #include "memory_management.h"
 #include "process.h"
 #include "pushdown_setup.h"
@@ -63,6 +64,7 @@ struct node {
     struct tide_alarms *alarms;
     struct tide_ingester *ingester;
     struct tide_compactor *compactor;
+    struct exemplar_traces exemplar_traces; /* For the compactor. */
     struct tide_shard_compactor shard_compactor;
 };
 
@@ -379,6 +381,10 @@ static enum tide_err start_compactor(struct node *self, struct tide_diag *diag)
 
     snprintf(dir, sizeof(dir), "%s/merge-led", self->config->data_dir);
     options.catalog = tide_ingester_catalog(self->ingester);
+    self->exemplar_traces =
+        (struct exemplar_traces){self->cluster_settings, self->identity.seed, self->view, NULL};
+    options.exemplar_traces =
+        (struct tide_exemplar_traces){&self->exemplar_traces, exemplar_traces_list};
     options.temp_dir = dir;
     options.on_demand = on_demand;
     options.on_demand_context = self;

@@ -6,6 +6,7 @@
 #include "cluster_member.h"
 #include "cluster_settings.h"
 #include "config.h"
+#include "exemplar_traces.h"
 
 #include "tide/admin/admin.h"
 #include "tide/admin/backup_api.h"
@@ -36,7 +37,8 @@ struct process {
     const struct tide_source *source; /* Heads; heads and blocks once `tier` is set. */
     struct tide_storage *storage;     /* NULL without the role of a querier. */
     struct tide_source storage_source;
-    struct tide_admin *admin; /* NULL without a role that needs it. */
+    struct tide_admin *admin;               /* NULL without a role that needs it. */
+    struct exemplar_traces exemplar_traces; /* For its compactor. */
     uint64_t identity_seed;
     uint32_t shard_count;
     struct tide_usage *tenant_usage; /* How much of their limits tenants use in this process. */

@@ -77,7 +77,8 @@ struct tide_storage_options process_source_options(const struct config *config,
 
     return (struct tide_storage_options){.objects = cluster_settings_objects(cluster_settings),
                                          .cache_bytes_max = config->blocks_cache_bytes_max / share,
-                                         .oldest_exemplar = cluster_settings_oldest_exemplar,
+                                         .oldest_exemplar =
+                                             cluster_settings_oldest_visible_exemplar,
                                          .context = cluster_settings};
 }
 
@@ -265,6 +266,10 @@ static enum tide_err make_admin(struct process *process, struct tide_diag *diag)
         .compactor =
             process_compactor_options(c, process->cluster_settings, process->identity_seed)};
 
+    process->exemplar_traces = (struct exemplar_traces){
+        process->cluster_settings, process->identity_seed, options.view, process->source};
+    options.compactor.exemplar_traces =
+        (struct tide_exemplar_traces){&process->exemplar_traces, exemplar_traces_list};
     options.compactor.on_demand = skips_compaction;
     options.compactor.on_demand_context = process;
     return tide_admin_new(&options, &process->admin, diag);
