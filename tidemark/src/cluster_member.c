@@ -214,10 +214,10 @@ static enum tide_err open_remote(struct member *member)
                                                        .local_node = number};
     enum tide_err err = TIDE_OK;
 
-    /* Queriers backfill rules, and restore metadata and exemplars. Each process may write its own
-     * metrics. */
-    if ((member->config->roles &
-         (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER | CONFIG_ROLE_QUERIER)) != 0 ||
+    /* Queriers backfill rules, and restore metadata and exemplars. Ingesters write span metrics.
+     * Each process may write its own metrics. */
+    if ((member->config->roles & (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER |
+                                  CONFIG_ROLE_QUERIER | CONFIG_ROLE_INGESTER)) != 0 ||
         member->config->metrics_interval_ms > 0 || member->config->tracing_store)
         err = tide_push_client_new(&sink, &member->sink);
     if (err == TIDE_OK &&
@@ -321,6 +321,11 @@ struct tide_traces_engine_options member_traces(const struct member *member)
         options.local_node = node_identity(member->node)->node;
     }
     return options;
+}
+
+struct tide_ingester *member_ingester(const struct member *member)
+{
+    return member->node == NULL ? NULL : atomic_load(&node_readiness(member->node)->ingester);
 }
 
 struct tide_cluster_view *member_view(const struct member *member)

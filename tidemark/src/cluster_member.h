@@ -41,6 +41,8 @@ const struct tide_source *member_source(const struct member *member);
 struct tide_logs_engine_options member_logs(const struct member *member);
 /* Does the same for traces. */
 struct tide_traces_engine_options member_traces(const struct member *member);
+/* Returns the shards of this process, or NULL if it is not an ingester. */
+struct tide_ingester *member_ingester(const struct member *member);
 struct tide_cluster_view *member_view(const struct member *member);
 uint64_t member_identity_seed(const struct member *member);
 uint32_t member_shard_count(const struct member *member);

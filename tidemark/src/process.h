@@ -58,9 +58,10 @@ struct process {
     struct tide_dashboards dashboards; /* Used with the role of a querier. */
     struct tide_auth *auth;            /* NULL: connections are plain, and there are no users. */
     struct tide_http_server *server;
-    struct tide_self_scrape *own_metrics;   /* NULL: they are not stored. */
-    struct tide_distributor *own_spans;     /* Writes them. NULL: they are not stored. */
-    struct tide_jaeger_agent *jaeger_agent; /* NULL: it is off. */
+    struct tide_self_scrape *own_metrics;     /* NULL: they are not stored. */
+    struct tide_distributor *own_spans;       /* Writes them. NULL: they are not stored. */
+    struct tide_jaeger_agent *jaeger_agent;   /* NULL: it is off. */
+    struct span_metrics_worker *span_metrics; /* NULL: this process has no shards. */
     bool memory_watched;
 };
 
@@ -96,6 +97,13 @@ TIDE_CHECK_RESULT enum tide_err process_open_access(struct process *process,
 /* Begins to store the metrics of the process and to send its spans, as configured. The HTTP server
  * must run. */
 TIDE_CHECK_RESULT enum tide_err process_start_telemetry(struct process *process);
+
+/* ---- span_metrics_worker.c ---- */
+
+/* Begins to write the span metrics of the shards that this process leads. Stop it also after an
+ * error, before the store is closed. */
+TIDE_CHECK_RESULT enum tide_err process_span_metrics_start(struct process *process);
+void process_span_metrics_stop(struct process *process);
 
 /* ---- ruler_setup.c ---- */
 

@@ -203,6 +203,7 @@ static void stop_all(struct process *process)
     }
     tide_jaeger_agent_free(process->jaeger_agent);
     member_end_writes(process->member);
+    process_span_metrics_stop(process);
     tide_tracing_stop();
     tide_distributor_free(process->own_spans);
     tide_self_scrape_free(process->own_metrics);
@@ -263,6 +264,8 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
         process_status_fanout_start(&process);
         err = process_start_telemetry(&process);
     }
+    if (err == TIDE_OK)
+        err = process_span_metrics_start(&process);
     atomic_store(&signals.started, true);
     if (err == TIDE_OK) {
         process_reload_metrics_register();

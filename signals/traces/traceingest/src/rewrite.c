@@ -74,14 +74,20 @@ static enum tide_err filter_push(void *context, struct tide_slice bytes, struct 
 
 enum tide_err tide__trace_head_split(void *context, uint32_t key, bool upper)
 {
-    struct tide_push_head *head = context;
+    struct trace_head *whole = context;
+    struct tide_push_head *head = &whole->pushes;
     struct filter filter = {
         .identity_seed = tide_ingester_identity_seed(((struct traces *)head->heads)->ingester),
         .keys = {upper ? key : 0, upper ? UINT32_MAX : key - 1}};
     const enum tide_err err = tide_push_head_split(head, key, upper, filter_push, &filter);
 
     filter_deinit(&filter);
-    return err;
+    if (err != TIDE_OK || !upper)
+        return err;
+    /* Only the lower half keeps the counts, so that they are added once. */
+    tide_span_metrics_free(whole->span_metrics);
+    whole->span_metrics = tide_span_metrics_new(head->tenant);
+    return whole->span_metrics == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 /* Gets the chunk of a push without its deleted spans, in arena if it has any. It is empty if no

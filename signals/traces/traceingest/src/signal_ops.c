@@ -89,6 +89,19 @@ static enum tide_err traces_open(struct tide_ingester *ingester,
     return err;
 }
 
+static void add_span_metrics_bytes(void *sum, void *head)
+{
+    *(uint64_t *)sum += tide_span_metrics_bytes(((struct trace_head *)head)->span_metrics);
+}
+
+static uint64_t span_metrics_bytes(struct traces *traces)
+{
+    uint64_t sum = 0;
+
+    tide_ingester_each_head(traces->ingester, TIDE_SIGNAL_TRACES, add_span_metrics_bytes, &sum);
+    return sum;
+}
+
 static void collect(void *context, struct tide_buf *out)
 {
     struct traces *traces = context;
@@ -113,6 +126,9 @@ static void collect(void *context, struct tide_buf *out)
         {"tide_traces_index_memory_bytes", "gauge",
          "Memory of the write buffers and the cache of the index of trace ids.",
          index.memory_bytes},
+        {"tide_span_metrics_memory_bytes", "gauge",
+         "Memory of the remembered spans and the counts of span metrics.",
+         span_metrics_bytes(traces)},
     };
 
     for (size_t i = 0; i < sizeof(metrics) / sizeof(metrics[0]); i++) {
@@ -125,13 +141,15 @@ static void collect(void *context, struct tide_buf *out)
 
 static uint8_t push_version(void)
 {
-    return TIDE_TRACES_PUSH_VERSION;
+    _Static_assert(TIDE_SPAN_COMMAND_VERSION > TIDE_TRACES_PUSH_VERSION, "return the newer one");
+    return TIDE_SPAN_COMMAND_VERSION;
 }
 
 static bool peek(struct tide_slice push, struct tide_slice *tenant, bool *has_new_series)
 {
     *has_new_series = false;
-    return tide_traces_push_peek(push, tenant);
+    return tide_span_command_is(push) ? tide_span_command_peek(push, tenant)
+                                      : tide_traces_push_peek(push, tenant);
 }
 
 /* Uses the buffers of the last check, unless another thread has them. */
@@ -142,11 +160,21 @@ static enum tide_err check(void *context, struct tide_slice push, struct tide_pu
     const uint64_t seed = tide_ingester_identity_seed(traces->ingester);
     enum tide_err err;
 
+    if (tide_span_command_is(push))
+        return tide_span_command_check(push, out) == TIDE_OK
+                   ? TIDE_OK
+                   : tide_diag_err(diag, TIDE_ERR_CORRUPT, "a command of span metrics is invalid");
     if (pthread_mutex_trylock(&traces->decoder_lock) != 0)
         return tide_traces_push_check(NULL, push, seed, out, diag);
     err = tide_traces_push_check(traces->decoder, push, seed, out, diag);
     pthread_mutex_unlock(&traces->decoder_lock);
     return err;
+}
+
+static enum tide_err set_clock(struct tide_buf *push, int64_t clock_ms)
+{
+    return tide_span_command_is(tide_buf_view(push)) ? tide_span_command_set_clock(push, clock_ms)
+                                                     : tide_traces_push_set_clock(push, clock_ms);
 }
 
 /* ---- Heads ---- */
@@ -155,8 +183,10 @@ static enum tide_err head_new(const struct tide_head_owner *owner, void **out)
 {
     struct trace_head *head = tide_mem_new(sizeof(*head));
 
-    if (head == NULL)
+    if (head == NULL || (head->span_metrics = tide_span_metrics_new(owner->tenant)) == NULL) {
+        tide_mem_free(head);
         return TIDE_ERR_NO_MEMORY;
+    }
     tide_push_head_init(&head->pushes, owner);
     *out = head;
     return TIDE_OK;
@@ -167,6 +197,7 @@ static void head_free(void *context)
     struct trace_head *head = context;
 
     tide__head_index_drop(head);
+    tide_span_metrics_free(head->span_metrics);
     tide_push_head_deinit(&head->pushes);
     tide_mem_free(head);
 }
@@ -179,6 +210,9 @@ static enum tide_err checkpoint_read(const struct tide_head_owner *owner,
 
     if (err == TIDE_OK)
         err = tide_push_head_restore(head, reader, diag);
+    if (err == TIDE_OK)
+        err = tide_span_metrics_read(((struct trace_head *)head)->span_metrics,
+                                     tide_get_bytes(reader));
     if (err == TIDE_OK)
         *out = head;
     else if (head != NULL)
@@ -222,28 +256,29 @@ const struct tide_signal tide_traces_signal = {
     .close = traces_close,
     .collect = collect,
     .bulk_bytes = tide_push_heads_bulk_bytes,
-    .applier_new = tide_push_head_applier_new,
-    .applier_free = tide_mem_free,
+    .applier_new = tide__trace_applier_new,
+    .applier_free = tide__trace_applier_free,
     .push_version = push_version,
     .peek = peek,
     .check = check,
-    .set_clock = tide_traces_push_set_clock,
-    .decode = tide_push_head_decode,
-    .apply = tide_push_head_apply,
+    .set_clock = set_clock,
+    .decode = tide__trace_decode,
+    .apply = tide__trace_apply,
     .head_new = head_new,
     .head_free = head_free,
     .usage = tide_push_head_usage,
-    .is_empty = tide_push_head_is_empty,
+    .is_empty = tide__trace_head_is_empty,
     .count_before = tide_push_head_count_before,
     .invalidate = invalidate,
-    .digest = tide_push_head_digest,
+    .digest = tide__trace_head_digest,
     .split = tide__trace_head_split,
     .truncate = truncate_before,
+    .expire = tide__trace_head_expire,
     .delete_step = tide_push_head_delete_step,
     .delete_plan = tide_push_head_delete_plan,
-    .freeze = tide_push_head_freeze,
-    .frozen_free = tide_push_head_frozen_free,
-    .checkpoint_write = tide_push_head_checkpoint_write,
+    .freeze = tide__trace_head_freeze,
+    .frozen_free = tide__trace_head_frozen_free,
+    .checkpoint_write = tide__trace_head_checkpoint_write,
     .checkpoint_read = checkpoint_read,
     .flush = tide__trace_head_flush,
     .flush_commit = flush_commit,

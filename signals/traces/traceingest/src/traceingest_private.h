@@ -27,6 +27,7 @@ struct traces {
 struct trace_head {
     struct tide_push_head pushes; /* Must be first. */
     struct head_index *index;     /* Guarded by pushes.lock. NULL until a query needs it. */
+    struct tide_span_metrics *span_metrics;
 };
 
 /* Returns the header of a record that is a push, which was read before. */
@@ -71,6 +72,20 @@ tide__head_index_operations(struct head_index *index, const struct tide_push_sna
 enum tide_err tide__trace_head_split(void *head, uint32_t key, bool upper);
 enum tide_err tide__trace_head_flush(void *head, const struct tide_flush *flush,
                                      struct tide_diag *diag);
+
+/* ---- span_metrics.c: the operations of tide_signal with these names ---- */
+
+enum tide_err tide__trace_applier_new(void *context, struct tide_shard *shard, void **applier);
+void tide__trace_applier_free(void *applier);
+enum tide_err tide__trace_decode(void *applier, struct tide_apply *apply);
+enum tide_err tide__trace_apply(void *applier, void *head, struct tide_apply *apply);
+bool tide__trace_head_is_empty(void *head, bool keeps_metadata);
+enum tide_err tide__trace_head_expire(void *head, int64_t now_ms, bool *removed);
+enum tide_err tide__trace_head_digest(void *head, struct tide_hash128 *out);
+enum tide_err tide__trace_head_freeze(void *head, void **frozen);
+void tide__trace_head_frozen_free(void *frozen);
+enum tide_err tide__trace_head_checkpoint_write(const void *frozen, struct tide_file_writer *writer,
+                                                struct tide_diag *diag);
 
 /* ---- indexer.c ---- */
 

@@ -5,13 +5,15 @@
 
 #include "tide/ingester/readiness.h"
 #include "tide/signal/signal.h"
+#include "tide/spanmetrics/generator.h"
 #include "tide/tracemodel/source.h"
 
 /* The traces signal, for tide_ingester_options.signals. Its pushes are those of
- * tide/tracechunk/push.h. It takes or rejects a push as a whole, and does not check timestamps. A
- * tombstone has no matchers, and deletes the spans that start in its time range. The index is in
- * the folder trace-index of the data directory, and takes a quarter of the memory of the signal's
- * share in addition. It has no `reads`: those of traces run queries, and belong to the engine. */
+ * tide/tracechunk/push.h, and the commands of tide/spanmetrics/state.h. It takes or rejects a push
+ * as a whole, and does not check timestamps. A tombstone has no matchers, and deletes the spans
+ * that start in its time range. The index is in the folder trace-index of the data directory, and
+ * takes a quarter of the memory of the signal's share in addition. It has no `reads`: those of
+ * traces run queries, and belong to the engine. */
 extern const struct tide_signal tide_traces_signal;
 
 /* Returns the source of the heads and blocks of an ingester that has the traces signal. It lives as
@@ -23,5 +25,8 @@ const struct tide_traces_source *tide_traces_ingester_source(const struct tide_i
  * passes all calls to tide_traces_ingester_source(). It borrows `readiness`. */
 struct tide_traces_source
 tide_traces_ingester_source_when_ready(struct tide_ingester_readiness *readiness);
+
+/* Implements tide_span_generator_options.each_state. The context is an ingester. */
+void tide_traces_each_span_metrics(void *ingester, tide_span_metrics_visit visit, void *context);
 
 #endif
