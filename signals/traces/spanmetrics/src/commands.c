@@ -12,7 +12,7 @@
 
 /* ---- The encoded form ---- */
 
-void tide__command_write(const struct command *command, struct tide_buf *out)
+void tide__span_command_write(const struct command *command, struct tide_buf *out)
 {
     tide_buf_byte(out, TIDE_SIGNAL_TRACES * TIDE_PUSH_VERSIONS + TIDE_SPAN_COMMAND_VERSION);
     tide_buf_u64(out, (uint64_t)command->clock_ms);

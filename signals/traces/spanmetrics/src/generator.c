@@ -59,7 +59,7 @@ static struct outgoing *enqueue(struct step *step, uint32_t shard, const struct 
         return NULL;
     out = &step->commands[step->count++];
     *out = (struct outgoing){.shard = shard};
-    tide__command_write(command, &out->push);
+    tide__span_command_write(command, &out->push);
     return out;
 }
 
@@ -97,7 +97,7 @@ static void queue_batch(void *context, uint32_t shard, struct tide_span_metrics 
         return;
     command.kind = COMMAND_ACKNOWLEDGE;
     out->source = shard;
-    tide__command_write(&command, &out->acknowledgement);
+    tide__span_command_write(&command, &out->acknowledgement);
 }
 
 static void mark_applied(void *context, uint32_t shard, const struct tide_push_result *result)

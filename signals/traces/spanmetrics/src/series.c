@@ -50,7 +50,7 @@ void tide__sums_add(struct sums *sums, const struct cell *cell)
     *sum_us = tide__add_saturating(*sum_us, cell->sum_us);
 }
 
-void tide__series_values(enum key_type type, const struct sums *sums, double out[TIDE__SERIES])
+void tide__span_series_values(enum key_type type, const struct sums *sums, double out[TIDE__SERIES])
 {
     for (size_t i = 0; i < 2; i++) {
         const struct family *family = &families[type][i];
@@ -79,8 +79,8 @@ static void label_add(struct tide_label *pairs, size_t *count, const char *name,
         pairs[(*count)++] = (struct tide_label){tide_slice_str(name), value};
 }
 
-struct tide_labels tide__series_labels(const struct key *key, size_t series,
-                                       struct tide_label room[TIDE__SERIES_LABELS_MAX])
+struct tide_labels tide__span_series_labels(const struct key *key, size_t series,
+                                            struct tide_label room[TIDE__SERIES_LABELS_MAX])
 {
     const struct family *family = &families[key->type][series / TIDE__HISTOGRAM_SERIES];
     const size_t part = series % TIDE__HISTOGRAM_SERIES;

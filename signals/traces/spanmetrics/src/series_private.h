@@ -19,10 +19,11 @@ struct sums {
 };
 
 void tide__sums_add(struct sums *sums, const struct cell *cell);
-void tide__series_values(enum key_type type, const struct sums *sums, double out[TIDE__SERIES]);
+void tide__span_series_values(enum key_type type, const struct sums *sums,
+                              double out[TIDE__SERIES]);
 /* Returns the labels of a series, which are in `room` and borrow from the key. */
-struct tide_labels tide__series_labels(const struct key *key, size_t series,
-                                       struct tide_label room[TIDE__SERIES_LABELS_MAX]);
+struct tide_labels tide__span_series_labels(const struct key *key, size_t series,
+                                            struct tide_label room[TIDE__SERIES_LABELS_MAX]);
 /* Gets the value of an exemplar in one of the two histograms, or returns false if that has none. */
 bool tide__exemplar_value(enum key_type type, size_t histogram, const struct exemplar *exemplar,
                           double *out);

@@ -73,6 +73,6 @@ struct command {
     struct tide_slice batch;
 };
 
-void tide__command_write(const struct command *command, struct tide_buf *out);
+void tide__span_command_write(const struct command *command, struct tide_buf *out);
 
 #endif

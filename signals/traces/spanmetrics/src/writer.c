@@ -156,7 +156,7 @@ static uint32_t series_ref(struct writing *w, struct written *written, const str
 
     if (*place != TIDE_PUSH_NEW)
         return *place;
-    labels = tide__series_labels(key, series, room);
+    labels = tide__span_series_labels(key, series, room);
     identity = tide_labels_identity(w->writer->node.key, labels, w->options->identity_seed);
     written->shards[series] = tide_shard_of(identity, w->options->sink->shard_count);
     push = &w->pushes[written->shards[series]];
@@ -217,7 +217,7 @@ static void label_set_add(struct writing *w, struct written *written, struct enc
     for (; time_ms <= w->writer->newest_ms; time_ms += w->writer->interval_ms) {
         for (; has_cell && cell.time_ms <= time_ms; has_cell = tide__cell_next(set, &cell))
             tide__sums_add(&sums, &cell);
-        tide__series_values(key.type, &sums, values);
+        tide__span_series_values(key.type, &sums, values);
         for (size_t i = 0; i < TIDE__SERIES; i++)
             tide_push_add_sample(&w->pushes[written->shards[i]].builder, refs[i], time_ms,
                                  tide_value_bits(values[i]));
