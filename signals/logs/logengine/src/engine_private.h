@@ -55,7 +55,7 @@ TIDE_CHECK_RESULT enum tide_err tide__limit_check(uint32_t limit, struct tide_di
 
 /* Runs a request for each tenant of the query, in this process or on the ingesters. It sets the
  * tenant and the threads of the request, and takes the statistics itself. Errors: those of
- * tide__job_run() and tide_scatter_run(). */
+ * tide__log_job_run() and tide_scatter_run(). */
 TIDE_CHECK_RESULT enum tide_err tide__fetch_records(struct tide__query *query,
                                                     const struct tide__request *request,
                                                     struct tide_record_sink sink);

@@ -45,7 +45,7 @@ enum tide_err tide__fetch_records(struct tide__query *query, const struct tide__
                                                               .limits = query->limits,
                                                               .sink = {take_record, &fetch},
                                                               .diag = query->diag},
-                                                      .runner = {tide__job_run, &task},
+                                                      .runner = {tide__log_job_run, &task},
                                                       .view = options->view,
                                                       .local_node = options->local_node,
                                                       .has_local = options->local.source != NULL,

@@ -102,7 +102,7 @@ static enum tide_err send_stats(const struct tide__job *job, int64_t clock_ms)
     return err;
 }
 
-enum tide_err tide__job_run(void *context, const struct tide_job *shared)
+enum tide_err tide__log_job_run(void *context, const struct tide_job *shared)
 {
     const struct tide__task *task = context;
     const int64_t clock_ms = tide_clock_wall_ms();
@@ -141,7 +141,7 @@ static enum tide_err serve(const void *source, const struct tide_read_request *r
     out->operation = "read logs";
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "cannot read the request for logs: %s", tide_err_text(err));
-    return tide_job_serve(read, (struct tide_job_runner){tide__job_run, &task}, diag);
+    return tide_job_serve(read, (struct tide_job_runner){tide__log_job_run, &task}, diag);
 }
 
 const struct tide_read_ops tide_logs_read_ops = {.open = serve};

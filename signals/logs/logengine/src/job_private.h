@@ -32,7 +32,7 @@ struct tide__task {
 
 /* Implements tide_job_runner for a struct tide__task. Errors, with diag: those of tide_logs_query()
  * and of the sink. */
-enum tide_err tide__job_run(void *context, const struct tide_job *shared);
+enum tide_err tide__log_job_run(void *context, const struct tide_job *shared);
 
 /* Each kind of request has one of these. job->select is complete except for its hints. */
 TIDE_CHECK_RESULT enum tide_err tide__job_hits(struct tide__job *job);

@@ -539,7 +539,7 @@ static void test_job__returns_nothing_of_a_missing_shard(void **state)
                                      .sink = {count_series, &series}};
 
         fake.loses_shard_0 = i % 2 == 0;
-        assert_int_equal(tide_job_execute(&job, (struct tide_job_runner){tide__job_run, &task}),
+        assert_int_equal(tide_job_execute(&job, (struct tide_job_runner){tide__log_job_run, &task}),
                          TIDE_OK);
         assert_int_equal(series, 2 + i % 2);
         assert_int_equal(missing, i / 2 + 1);
