@@ -1,0 +1,133 @@
+#include "support_source.h"
+
+#include "support_spans.h"
+
+#include <stdlib.h>
+
+/* Its memory is not Tidemark's, so that tests of failed allocations see only the engine. */
+struct scan {
+    const struct fake_source *fake;
+    const struct tide_traces_select *select;
+    size_t next;
+};
+
+static enum tide_err pass(const struct tide_traces_select *select, struct tide_trace trace,
+                          tide_trace_sink sink, void *context)
+{
+    const unsigned columns = select->hints.columns;
+    struct tide_span *spans = calloc(trace.span_count, sizeof(*spans));
+    const struct tide_slice none = {0};
+    enum tide_err err;
+
+    if (spans == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    trace.is_truncated = trace.span_count > select->spans_per_trace_max;
+    if (trace.is_truncated)
+        trace.span_count = select->spans_per_trace_max;
+    for (size_t i = 0; i < trace.span_count; i++) {
+        spans[i] = trace.spans[i];
+        spans[i].attributes = columns & TIDE_SPAN_COLUMN_ATTRIBUTES ? spans[i].attributes : none;
+        spans[i].events = columns & TIDE_SPAN_COLUMN_EVENTS ? spans[i].events : none;
+        spans[i].links = columns & TIDE_SPAN_COLUMN_LINKS ? spans[i].links : none;
+        spans[i].status_message = columns & TIDE_SPAN_COLUMN_REST ? spans[i].status_message : none;
+    }
+    trace.spans = spans;
+    err = sink(context, &trace);
+    free(spans);
+    return err;
+}
+
+static bool is_selected(const struct tide_traces_select *select, const struct tide_trace *trace)
+{
+    bool is_found = false;
+
+    for (size_t i = 0; i < trace->span_count; i++)
+        is_found |= trace->spans[i].start_ns >= select->start_ns &&
+                    trace->spans[i].start_ns < select->end_ns;
+    for (size_t k = 0; is_found && k < select->hints.condition_count; k++) {
+        is_found = false;
+        for (size_t i = 0; i < trace->span_count && !is_found; i++)
+            is_found = span_satisfies(&trace->spans[i], &select->hints.conditions[k]);
+    }
+    return is_found;
+}
+
+static enum tide_err next(void *state, struct tide_traces_part *out, struct tide_diag *diag)
+{
+    struct scan *scan = state;
+    const struct tide_trace *first;
+
+    (void)diag;
+    if (scan->next >= scan->fake->count)
+        return TIDE_END;
+    first = &scan->fake->traces[scan->next];
+    *out = (struct tide_traces_part){first->spans[0].start_ns, (void *)(uintptr_t)first};
+    scan->next += scan->fake->part_size;
+    return TIDE_OK;
+}
+
+static enum tide_err read_part(void *state, struct tide_traces_part *part, void **scratch,
+                               tide_trace_sink sink, void *context, struct tide_diag *diag)
+{
+    const struct scan *scan = state;
+    const struct fake_source *fake = scan->fake;
+    const size_t first = (size_t)((const struct tide_trace *)part->state - fake->traces);
+    enum tide_err err = TIDE_OK;
+
+    (void)scratch;
+    (void)diag;
+    for (size_t i = first + fake->part_size; sink != NULL && err == TIDE_OK && i-- > first;)
+        if (i < fake->count && is_selected(scan->select, &fake->traces[i]))
+            err = pass(scan->select, fake->traces[i], sink, context);
+    return err;
+}
+
+static enum tide_err open_scan(void *context, const struct tide_traces_select *select,
+                               struct tide_traces_scan *out, struct tide_diag *diag)
+{
+    struct scan *scan = malloc(sizeof(*scan));
+
+    (void)diag;
+    if (scan == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    *scan = (struct scan){context, select, 0};
+    *out = (struct tide_traces_scan){scan, next, read_part, free, free};
+    return TIDE_OK;
+}
+
+static enum tide_err lookup(void *context, const struct tide_traces_select *select,
+                            struct tide_trace_id id, tide_trace_sink sink, void *sink_context,
+                            struct tide_diag *diag)
+{
+    const struct fake_source *fake = context;
+
+    (void)diag;
+    for (size_t i = 0; i < fake->count; i++)
+        if (tide_trace_id_eq(fake->traces[i].id, id))
+            return pass(select, fake->traces[i], sink, sink_context);
+    return TIDE_OK;
+}
+
+static enum tide_err operations(void *context, const struct tide_traces_select *select,
+                                struct tide_slice service, tide_span_operation_sink sink,
+                                void *sink_context, struct tide_diag *diag)
+{
+    const struct fake_source *fake = context;
+    enum tide_err err = TIDE_OK;
+
+    (void)select;
+    (void)diag;
+    for (const struct tide_trace *trace = fake->traces; trace < fake->traces + fake->count; trace++)
+        for (const struct tide_span *span = trace->spans;
+             err == TIDE_OK && span < trace->spans + trace->span_count; span++)
+            if (service.len == 0 || tide_slice_eq(service, span->resource->service))
+                err = sink(sink_context, &(struct tide_span_operation){span->resource->service,
+                                                                       span->name, span->kind});
+    return err;
+}
+
+void fake_init(struct fake_source *fake, const struct tide_trace *traces, size_t count,
+               size_t part_size)
+{
+    *fake = (struct fake_source){{fake, open_scan, lookup, operations}, traces, count, part_size};
+}
