@@ -314,7 +314,7 @@ static size_t check_search(const char *expr, uint32_t limit, double *span_counts
 
 static void test_search__agrees_with_a_plain_evaluator(void **state)
 {
-    const char *wanted = getenv("TIDE_TRACEQL_QUERIES");
+    const char *wanted = getenv("TRACEQL_QUERIES");
     const long count = wanted != NULL ? strtol(wanted, NULL, 10) : 10000;
     long nonempty = 0;
 
