@@ -8,7 +8,12 @@ const theme = (() => {
 })();
 if (theme === "light" || theme === "dark") document.documentElement.dataset.theme = theme;
 
-const start = () => void import("./main");
+/* A busy browser can paint before it has parsed the whole page. It would add the rest behind the application. */
+function start(): void {
+  if (document.readyState === "loading") document.addEventListener("DOMContentLoaded", start);
+  else void import("./main");
+}
+
 /* The browser paints after the callbacks of an animation frame, and then the timer fires. Hidden pages have no animation frames. */
 if (document.hidden) start();
 else requestAnimationFrame(() => setTimeout(start));
