@@ -8,7 +8,7 @@ option(TIDE_WEB "Build the web application, which needs npm. Without it, / has a
 
 set(embedded ${CMAKE_CURRENT_BINARY_DIR}/files.c)
 if(TIDE_WEB)
-    file(GLOB_RECURSE sources CONFIGURE_DEPENDS src/*)
+    file(GLOB_RECURSE sources CONFIGURE_DEPENDS src/* ../docs/dashboards/*)
     set(site ${CMAKE_SOURCE_DIR}/build/web)
     add_custom_command(OUTPUT ${embedded}
         COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/build.sh ${site}

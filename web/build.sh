@@ -8,7 +8,7 @@ mkdir -p "$out"
 exec 9>"$out/lock"
 flock 9
 
-sum=$(find build.mjs package-lock.json src -type f | sort | xargs cat | sha256sum)
+sum=$(find build.mjs package-lock.json src ../docs/dashboards -type f | sort | xargs cat | sha256sum)
 [ "$(cat "$out/sum" 2>/dev/null)" != "$sum" ] || exit 0
 if ! cmp -s package-lock.json node_modules/installed-lock.json; then
     npm ci --loglevel=error >"$out/npm.log" 2>&1 ||

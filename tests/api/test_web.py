@@ -33,6 +33,11 @@ class Pages(unittest.TestCase):
                   Cluster(ingesters=0, distributors=1, queriers=0, all_roles=1, replication=1) as cluster):
                 run_in_browser("pages.test.mjs", ALONE=alone, RULER=ruler, CLUSTER=cluster.nodes["a1"], DISTRIBUTOR=cluster.nodes["d1"])
 
+    @own_loopback()
+    def test_dashboards_in_a_browser(self):
+        with Tidemark() as tide:
+            run_in_browser("dashboards.test.mjs", SERVER=tide)
+
 
 if __name__ == "__main__":
     unittest.main()

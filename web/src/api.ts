@@ -66,20 +66,23 @@ async function read<T>(request: Promise<Response>): Promise<Answer<T>> {
   return { data: body.data, warnings: body.warnings ?? [], infos: body.infos ?? [] };
 }
 
-export function get<T>(path: string, params: Params = {}, signal?: AbortSignal): Promise<Answer<T>> {
+const naming = (tenant?: string): HeadersInit => (tenant ? { "X-Scope-OrgID": tenant } : {});
+
+export function get<T>(path: string, params: Params = {}, signal?: AbortSignal, tenant?: string): Promise<Answer<T>> {
   const query = encode(params);
-  return read<T>(send(`api/v1/${path}${query && "?" + query}`, { signal }));
+  return read<T>(send(`api/v1/${path}${query && "?" + query}`, { signal, headers: naming(tenant) }));
 }
 
 /** Sends the parameters in a form, because queries can be longer than an address. */
 export function post<T>(path: string, params: Params, signal?: AbortSignal, tenant?: string): Promise<Answer<T>> {
-  return read<T>(send(`api/v1/${path}`, { method: "POST", body: new URLSearchParams(encode(params)), signal, headers: tenant ? { "X-Scope-OrgID": tenant } : {} }));
+  return read<T>(send(`api/v1/${path}`, { method: "POST", body: new URLSearchParams(encode(params)), signal, headers: naming(tenant) }));
 }
 
-/** Calls a path of Loki's, Tempo's or Jaeger's API, whose errors are plain text or JSON of several forms. A POST has the parameters in a form. */
+/** Calls a path of Loki's, Tempo's or Jaeger's API, whose errors are plain text or JSON of several forms. A POST without a body has the
+ * parameters in a form. */
 export async function call(path: string, params: Params, init: RequestInit): Promise<Response> {
   const query = encode(params);
-  const response = await reach(init.method === "POST" ? send(path, { ...init, body: new URLSearchParams(query) }) : send(`${path}?${query}`, init));
+  const response = await reach(init.method === "POST" && !init.body ? send(path, { ...init, body: new URLSearchParams(query) }) : send(`${path}?${query}`, init));
   if (response.ok) return response;
   const text = (await response.clone().text()).trim();
   const body = await response.json().catch(() => null);

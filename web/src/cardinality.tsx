@@ -4,7 +4,7 @@ import { useState } from "preact/hooks";
 import { get, post, type Result, type Series } from "./api";
 import { exploreHref } from "./explore";
 import { bytesText, countText, parseTime, seriesText, shellText, timeText } from "./format";
-import { OWN_TENANT } from "./history";
+import { OWN_TENANT } from "./own-metrics";
 import { Copyable, Dialog, Empty, Problem, Table, useLoaded, type Column } from "./parts";
 import { go, present, type Place } from "./place";
 import { changeSettings, settings } from "./settings";

@@ -53,27 +53,30 @@ export function parseTime(text: string, utc = settings().utc): number | null {
   return Number.isFinite(ms) ? ms / 1000 : null;
 }
 
-export type Unit = "" | "bytes" | "seconds";
+/** A function formats numbers like numberText(). */
+export type Unit = "" | "bytes" | "seconds" | ((value: number, more?: number) => string);
 
-const scaled = (value: number, base: number, names: string[]): string => {
+const scaled = (value: number, base: number, names: string[], digits: number): string => {
   let size = 0;
   while (Math.abs(value) >= base && size < names.length - 1) {
     value /= base;
     size++;
   }
-  return `${Number(value.toPrecision(4))}${names[size]}`;
+  return `${Number(value.toPrecision(digits))}${names[size]}`;
 };
 
-/** Formats a number in short form. Its exact value belongs beside it, in a title or an export. */
-export function numberText(value: number, unit: Unit = ""): string {
+/** Formats a number in short form, with `more` digits than usual. Its exact value belongs beside it, in a title or an export. */
+export function numberText(value: number, unit: Unit = "", more = 0): string {
+  if (typeof unit === "function") return unit(value, more);
+  const digits = 4 + more;
   if (!Number.isFinite(value)) return Number.isNaN(value) ? "NaN" : value > 0 ? "+Inf" : "-Inf";
   if (value === 0) return "0";
   const size = Math.abs(value);
-  if (unit === "bytes" && size >= 1) return scaled(value, 1024, [" B", " KiB", " MiB", " GiB", " TiB", " PiB"]);
-  if (unit === "seconds" && size < 60) return size >= 1 ? `${Number(value.toPrecision(4))} s` : size >= 1e-3 ? `${Number((value * 1e3).toPrecision(4))} ms` : `${Number((value * 1e6).toPrecision(4))} µs`;
+  if (unit === "bytes" && size >= 1) return scaled(value, 1024, [" B", " KiB", " MiB", " GiB", " TiB", " PiB"], digits);
+  if (unit === "seconds" && size < 60) return size >= 1 ? `${Number(value.toPrecision(digits))} s` : size >= 1e-3 ? `${Number((value * 1e3).toPrecision(digits))} ms` : `${Number((value * 1e6).toPrecision(digits))} µs`;
   if (unit === "seconds" && size < 1e9) return (value < 0 ? "-" : "") + spanText(size);
-  if (size < 1e-4 || size >= 1e15) return value.toExponential(3).replace(/\.?0+e/, "e");
-  return size < 1e4 ? String(Number(value.toPrecision(5))) : scaled(value, 1000, ["", "k", "M", "G", "T"]);
+  if (size < 1e-4 || size >= 1e15) return value.toExponential(digits - 1).replace(/\.?0+e/, "e");
+  return size < 1e4 ? String(Number(value.toPrecision(digits + 1))) : scaled(value, 1000, ["", "k", "M", "G", "T"], digits);
 }
 
 /** Formats a share of 1. A small share does not look like none. */
@@ -82,13 +85,22 @@ export const percentText = (share: number): string => (share > 0 && share < 0.00
 /** Returns a regular expression that matches exactly this text, for JavaScript and for RE2. */
 export const escapeRegex = (text: string): string => text.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&");
 
+/** Formats the ticks of an axis with as many digits as tell them apart. Empty texts stay. */
+export function tickTexts(values: number[], format: (value: number, more: number) => string): string[] {
+  for (let more = 0; more <= 10; more++) {
+    const texts = values.map((value) => format(value, more));
+    if (texts.every((text, n) => !text || text !== texts[n - 1])) return texts;
+  }
+  return values.map((value) => format(value, 0));
+}
+
 export const bytesText = (value: number | undefined): string => (value === undefined ? "" : numberText(value, "bytes"));
 export const countText = (value: number): string => value.toLocaleString("en");
 export const plural = (n: number, one: string, many = one + "s"): string => `${countText(n)} ${n === 1 ? one : many}`;
 
 /** Guesses the unit of a query's values from the names of its metrics. Returns "" in doubt. With `buckets` it is the unit of the bounds
  * of histograms, which stays the same whatever is done with their counts. */
-export function unitOf(expr: string, buckets = false): Unit {
+export function unitOf(expr: string, buckets = false): Unit & string {
   const text = expr.replace(/"(\\.|[^"\\])*"|'(\\.|[^'\\])*'/g, "");
   if (/[/*]|\bcount\b|count_over_time|changes|resets|absent|[<>=]\s*bool/.test(text)) return "";
   const seconds = /_seconds(_bucket)?\b/.test(text) && (buckets || !/\b(rate|irate|increase|delta|deriv)\b/.test(text.replace(/histogram_quantile.*/, "")));

@@ -2,7 +2,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
 import uPlot from "uplot";
-import { numberText, timeText, type Unit } from "./format";
+import { numberText, tickTexts, timeText, type Unit } from "./format";
 import { stacked, type Line } from "./series";
 import { isDark, settings } from "./settings";
 
@@ -51,21 +51,21 @@ function axisTimes(u: uPlot, splits: number[], _axis: number, _space: number, in
   });
 }
 
-export function axes(format: (value: number) => string, binary = false): uPlot.Axis[] {
+export function axes(format: (value: number, more: number) => string, binary = false): uPlot.Axis[] {
   const dark = isDark();
   const size = parseFloat(getComputedStyle(document.documentElement).fontSize) * 0.8; /* Larger on very large screens. */
   const common = { stroke: dark ? "#a3b3ba" : "#54656d", font: `${size}px system-ui, sans-serif`, ticks: { show: false }, grid: { stroke: dark ? "#273338" : "#e4e9eb", width: 1 } };
   return [
     { ...common, values: axisTimes, space: 6 * size, size: 4 * size },
-    { ...common, incrs: binary ? POWERS_OF_TWO : undefined, values: (_u, splits) => splits.map(format), size: (_u, values) => size * (1.3 + 0.6 * Math.max(3, ...(values ?? []).map((value) => value.length))) },
+    { ...common, incrs: binary ? POWERS_OF_TWO : undefined, values: (_u, splits) => tickTexts(splits, format), size: (_u, values) => size * (1.3 + 0.6 * Math.max(3, ...(values ?? []).map((value) => value.length))) },
   ];
 }
 
-/** Returns the options that all graphs share. A drag over the graph zooms. */
+/** Returns the options that all graphs share. A drag over the graph zooms. If the empty host has a height, the graph fills it. */
 export function baseOptions(host: HTMLElement, onZoom: (from: number, to: number) => void): Pick<uPlot.Options, "width" | "height" | "legend" | "tzDate" | "select" | "hooks" | "padding"> {
   return {
     width: host.clientWidth,
-    height: Math.round(Math.min(640, Math.max(220, innerHeight * 0.4))),
+    height: host.clientHeight || Math.round(Math.min(640, Math.max(220, innerHeight * 0.4))),
     padding: [10, 20, 0, 0],
     legend: { show: false },
     tzDate: (time) => (settings().utc ? uPlot.tzDate(new Date(time * 1000), "Etc/UTC") : new Date(time * 1000)),
@@ -79,7 +79,7 @@ export function baseOptions(host: HTMLElement, onZoom: (from: number, to: number
 }
 
 /** Draws exemplars as diamonds. Those outside the scale are at its edge. */
-function drawMarks(u: uPlot, marks: Mark[]): void {
+export function drawMarks(u: uPlot, marks: Mark[]): void {
   const { ctx } = u;
   const size = 4 * devicePixelRatio;
   ctx.save();
@@ -119,12 +119,12 @@ export function openTraces(u: uPlot, find: () => Mark | undefined): void {
 }
 
 /** Returns the line whose value at a time is nearest to the pointer. */
-function nearest(u: uPlot, columns: (number | null)[][], at: number, top: number): number {
+export function nearest(u: uPlot, columns: (number | null | undefined)[][], at: number, top: number): number {
   let best = -1, distance = Infinity;
   columns.forEach((values, n) => {
     const value = values[at];
     if (value === null || value === undefined) return;
-    const away = Math.abs(u.valToPos(value, "y") - top);
+    const away = Math.abs(u.valToPos(value, u.series[n + 1]!.scale!) - top);
     if (away < distance) [best, distance] = [n, away];
   });
   return best;
@@ -146,7 +146,7 @@ export function Graph(props: GraphProps) {
       ...base,
       height: props.height ?? base.height,
       scales: { x: { time: true, range: [times[0]!, Math.max(times.at(-1)!, times[0]! + 1)] }, y: stack ? { range: (_u, min, max) => [Math.min(0, min), max * 1.05 || 1] } : {} },
-      axes: axes((value) => numberText(value, unit), unit === "bytes"),
+      axes: axes((value, more) => numberText(value, unit, more), unit === "bytes"),
       series: [{}, ...lines.map((line): uPlot.Series => ({
         stroke: line.colour, width: stack ? 1 : 1.5, points: { show: alone ? true : undefined },
         ...(stack ? { fill: line.colour.replace(")", " / 0.45)") } : {}),

@@ -78,7 +78,7 @@ export function Heatmap(props: HeatmapProps) {
       },
     }, [times, times.map(() => null)], host.current!);
     openTraces(made, () => find(made));
-    const watch = new ResizeObserver(() => made.setSize({ width: host.current!.clientWidth, height: made.height }));
+    const watch = new ResizeObserver(() => host.current && made.setSize({ width: host.current!.clientWidth, height: host.current!.clientHeight }));
     watch.observe(host.current!);
     return () => {
       watch.disconnect();

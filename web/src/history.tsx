@@ -1,26 +1,11 @@
-/* Graphs of Tidemark's own metrics. They are in a tenant of their own, or in that of the settings if a Prometheus collects them. */
-import { post, type Result, type Series } from "./api";
+/* Graphs of Tidemark's own metrics. */
+import { ownMetrics } from "./own-metrics";
 import { useLoaded } from "./parts";
-import { present } from "./place";
 import { QuickGraph } from "./quick";
-
-const STEPS = 168;
-/** The tenant in which Tidemark stores its own metrics. */
-export const OWN_TENANT = "_tidemark";
-const TENANTS = [OWN_TENANT, undefined];
 
 export function History({ graphs, range }: { graphs: readonly (readonly [title: string, expr: string])[]; range: number }) {
   /* A store that is younger than the range gets shorter graphs. */
-  const found = useLoaded(async (signal) => {
-    const end = present();
-    const step = range / STEPS;
-    for (const tenant of TENANTS) {
-      const answer = await post<Result>("query_range", { query: "count(tide_build_info)", start: end - range, end, step }, signal, tenant).catch(() => null); /* The user may lack the right. */
-      const first = (answer?.data.result as Series[] | undefined)?.[0]?.values?.[0]?.[0];
-      if (first !== undefined) return { tenant, span: Math.min(range, Math.max(3600, Math.round(end - first + step))) };
-    }
-    return null;
-  }, [range]).data;
+  const found = useLoaded((signal) => ownMetrics(range, signal), [range]).data;
   if (found === undefined) return null;
   return (
     <section class="card">

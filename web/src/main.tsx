@@ -23,6 +23,7 @@ const lazy = (load: () => Promise<Component>) => later(async () => ({ default: a
 
 const PAGES: Record<keyof typeof titles, Page> = {
   services: { page: lazy(async () => (await import("./services/page")).ServicesPage) },
+  dashboards: { page: lazy(async () => (await import("./dashboards/page")).DashboardsPage) },
   query: { page: lazy(async () => (await import("./query")).QueryPage) },
   logs: { page: lazy(async () => (await import("./logs/page")).LogsPage) },
   traces: { page: lazy(async () => (await import("./traces/page")).TracesPage) },
@@ -98,6 +99,10 @@ function SettingsDialog({ settings, version, onClose }: { settings: Settings; ve
           <option value="false">Local</option><option value="true">UTC</option></select></label>
         <label>Tenant <input value={settings.tenant} placeholder="anonymous" onChange={(event) => changeSettings({ tenant: event.currentTarget.value.trim() })} /></label>
         <label>Trace URL template, if traces are in another store <input value={settings.traces} placeholder="https://traces.example/trace/{trace_id}" onChange={(event) => changeSettings({ traces: event.currentTarget.value.trim() })} /></label>
+        <label>Scrape interval, for the rates of dashboards <input value={settings.scrape} placeholder="15s"
+          onChange={(event) => changeSettings({ scrape: event.currentTarget.value.trim() })} /></label>
+        <label>Alertmanager, for silences <input value={settings.alertmanager} placeholder="the one that receives the alerts"
+          onChange={(event) => changeSettings({ alertmanager: event.currentTarget.value.trim() })} /></label>
       </div>
       <p class="quiet">These settings stay in this browser. {version && `Tidemark ${version}.`} <a href="metrics">Metrics of this process</a></p>
     </Dialog>

@@ -1,5 +1,5 @@
 /* One query with its result. */
-import { useMemo, useRef } from "preact/hooks";
+import { useMemo, useRef, useState } from "preact/hooks";
 import { ApiError, post, type Result, type Series } from "./api";
 import { csvOf, download } from "./export";
 import { laterEditor, placeOf, type EditorProps } from "./field";
@@ -66,9 +66,12 @@ function Shown({ data, panel, series, onZoom }: { data: Reply; panel: PanelState
 const Editor = laterEditor(() => import("./editor"));
 const Tree = later<{ expr: string; moment: Moment }>(() => import("./tree"));
 
+const AddToDashboard = later(() => import("./dashboards/add"));
+
 export function Panel(props: PanelProps) {
   const { panel, draft, moment } = props;
   const settings = useSettings();
+  const [adding, setAdding] = useState(false);
   const { data, error } = useLoaded((signal) => load(panel, moment, signal), [panel.expr, panel.view, panel.exemplars, moment]);
   const problem = useMemo(() => (error ? placeOf(error, panel.expr) : null), [error]);
   const series = useMemo(() => (data && isSeries(data.result) ? data.result.result : []), [data]);
@@ -102,6 +105,8 @@ export function Panel(props: PanelProps) {
               <button type="button" onClick={() => download(file("csv"), "text/csv", csvOf(data.result))}>CSV</button>
               <button type="button" onClick={() => download(file("json"), "application/json", JSON.stringify(data.result, null, 1))}>JSON</button>
             </span>}
+            {data && <button type="button" class="wide" onClick={() => setAdding(true)}>Add to dashboard</button>}
+            {adding && <AddToDashboard panel={panel} range={moment.range} onClose={() => setAdding(false)} />}
           </div>
           <Problem error={error instanceof ApiError ? error.message.replace(/^invalid parameter "query": /, "") : error} />
           {data?.notes.map((note) => <p class="note" key={note}>{note}</p>)}

@@ -136,9 +136,19 @@ export interface Column<T> {
   number?: boolean;
 }
 
-/** A table whose columns can be sorted. `sort` is the column that it is sorted by at first, from the largest value. */
-export function Table<T>({ columns, rows, sort, label, max = 200 }: { columns: Column<T>[]; rows: T[]; sort?: number; label: string; max?: number }) {
-  const [order, setOrder] = useState<{ column: number; down: boolean } | null>(sort === undefined ? null : { column: sort, down: true });
+interface TableProps<T> {
+  columns: Column<T>[];
+  rows: T[];
+  /** The column that it is sorted by at first, from the largest value unless `ascending` is set. */
+  sort?: number;
+  ascending?: boolean;
+  label: string;
+  max?: number;
+}
+
+/** A table whose columns can be sorted. */
+export function Table<T>({ columns, rows, sort, ascending, label, max = 200 }: TableProps<T>) {
+  const [order, setOrder] = useState<{ column: number; down: boolean } | null>(sort === undefined ? null : { column: sort, down: !ascending });
   const [shown, setShown] = useState(max);
   const by = order && columns[order.column]?.by;
   const sorted = by ? [...rows].sort((a, b) => compare(by(a), by(b)) * (order.down ? -1 : 1)) : rows;

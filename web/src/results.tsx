@@ -7,7 +7,7 @@ import { Heatmap } from "./heatmap";
 import { exemplarHref } from "./links";
 import { Empty, Table, type Column } from "./parts";
 import type { Style } from "./place";
-import { heatOf, linesOf, splitLabels, type Line } from "./series";
+import { heatOf, hiddenAfterClick, linesOf, splitLabels, type Line } from "./series";
 import { isDark, settings } from "./settings";
 
 const LINES_MAX = 1000; /* More lines than that are slow to draw, and nobody can tell them apart. */
@@ -79,20 +79,12 @@ interface LegendProps {
 function Legend({ label, lines, unit, hidden, onHide, onFocus }: LegendProps) {
   const { shared, names } = splitLabels(lines.map((line) => line.metric));
   const nameOf = (line: Line) => seriesText(line.metric);
-  const choose = (line: Line, more: boolean) => {
-    const name = nameOf(line);
-    const next = new Set(hidden);
-    if (more) next.has(name) ? next.delete(name) : next.add(name);
-    else if (!hidden.has(name) && hidden.size === lines.length - 1) next.clear();
-    else lines.forEach((other) => (other === line ? next.delete(name) : next.add(nameOf(other))));
-    onHide(next);
-  };
   const text = (line: Line) => names.map((name) => line.metric[name] ?? "–").join("  ") || "value";
   const number = (title: string, of: (line: Line) => number): Column<Line> => ({ title, number: true, by: of, cell: (line) => <span title={String(of(line))}>{Number.isNaN(of(line)) ? "–" : numberText(of(line), unit)}</span> });
   const columns: Column<Line>[] = [
     {
       title: names.map(titleOf).join("  ") || "series", by: text, cell: (line) => (
-        <button type="button" class="plain series" aria-pressed={!hidden.has(nameOf(line))} title={nameOf(line)} onClick={(event) => choose(line, event.ctrlKey || event.metaKey || event.shiftKey)}
+        <button type="button" class="plain series" aria-pressed={!hidden.has(nameOf(line))} title={nameOf(line)} onClick={(event) => onHide(hiddenAfterClick(lines.map(nameOf), hidden, nameOf(line), event))}
           onMouseEnter={() => onFocus(nameOf(line))} onMouseLeave={() => onFocus("")} onFocus={() => onFocus(nameOf(line))} onBlur={() => onFocus("")}>
           <i class="swatch" style={{ background: line.colour }} />{text(line)}
         </button>),

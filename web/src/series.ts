@@ -62,6 +62,16 @@ export function splitLabels(metrics: Labels[]): { shared: Labels; names: string[
   return { shared, names: [...names].filter((name) => !(name in shared)).sort() };
 }
 
+type Keys = { ctrlKey: boolean; metaKey: boolean; shiftKey: boolean };
+
+/** Returns the names of the lines that are hidden after a click on one in a legend. It shows this line alone, or again all. With a key, it hides
+ * or shows only this one. */
+export function hiddenAfterClick(names: string[], hidden: ReadonlySet<string>, name: string, keys: Keys): Set<string> {
+  const others = names.filter((other) => other !== name);
+  if (keys.ctrlKey || keys.metaKey || keys.shiftKey) return new Set(hidden.has(name) ? others.filter((other) => hidden.has(other)) : [...hidden, name]);
+  return new Set(!hidden.has(name) && others.every((other) => hidden.has(other)) ? [] : others);
+}
+
 /** Returns for each line the sum of itself and all before it. */
 export function stacked(lines: (number | null)[][]): (number | null)[][] {
   const sums: number[] = [];

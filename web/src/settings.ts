@@ -7,6 +7,10 @@ export interface Settings {
   tenant: string;
   /** The address of a trace, with {trace_id} or another label of the exemplar in braces. */
   traces: string;
+  /** The time between two samples of a series, such as "1m". Empty: 15 s. */
+  scrape: string;
+  /** The address at which the browser reaches Alertmanager. Empty: that to which Tidemark sends alerts. */
+  alertmanager: string;
 }
 
 export interface Remembered {
@@ -16,7 +20,7 @@ export interface Remembered {
 }
 
 const RECENT_MAX = 100;
-const DEFAULTS: Settings = { theme: "auto", utc: false, tenant: "", traces: "" };
+const DEFAULTS: Settings = { theme: "auto", utc: false, tenant: "", traces: "", scrape: "", alertmanager: "" };
 
 function load<T>(key: string, otherwise: T): T {
   try {

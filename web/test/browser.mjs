@@ -14,8 +14,9 @@ export const browser = await chromium.launch({ executablePath: process.env.CHROM
 const usual = await browser.newContext(DESK); /* Most tests share a context, and thus the compiled scripts. */
 after(() => browser.close());
 
-/** Opens a page. The test fails if the page reports an error, which a violation of the Content-Security-Policy does, too. */
-export async function open(t, address, options) {
+/** Opens a page. The test fails if the page reports an error, which a violation of the Content-Security-Policy does, too, unless
+ * the error matches `expected`. */
+export async function open(t, address, options, expected) {
   const context = options ? await browser.newContext({ ...DESK, ...options }) : usual;
   const page = await context.newPage();
   const errors = [];
@@ -36,7 +37,7 @@ export async function open(t, address, options) {
   });
   t.after(async () => {
     await (options ? context : page).close();
-    assert.deepEqual(errors, []);
+    assert.deepEqual(errors.filter((error) => !expected?.test(error)), []);
   });
   await page.goto(address);
   return page;

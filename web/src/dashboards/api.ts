@@ -1,0 +1,51 @@
+/* The dashboards of the server, and Tidemark's own, which are part of the application. */
+import { call, get } from "../api";
+import { ownMetrics } from "../own-metrics";
+import type { Dashboard } from "./model";
+
+export interface Summary {
+  uid: string;
+  title: string;
+  tags: string[];
+  source: "api" | "file" | "built-in";
+}
+
+export interface Stored {
+  uid: string;
+  source: Summary["source"];
+  version: number;
+  dashboard: Dashboard;
+  /** The tenant that its queries read, if it is not that of the settings. */
+  tenant?: string;
+}
+
+const builtIn = async () => (await import("./built-in")).BUILT_IN;
+const pathOf = (uid: string) => `dashboards/${encodeURIComponent(uid)}`;
+
+export async function listDashboards(signal: AbortSignal): Promise<{ summaries: Summary[]; warnings: string[] }> {
+  const [{ data, warnings }, own] = await Promise.all([get<Summary[]>("dashboards", {}, signal), builtIn()]);
+  const others = own.filter(({ uid }) => !data.some((one) => one.uid === uid))
+    .map(({ uid, title, tags }): Summary => ({ uid: uid!, title, tags: tags!, source: "built-in" }));
+  return { summaries: [...data, ...others].sort((a, b) => a.title.localeCompare(b.title, "en", { numeric: true })), warnings };
+}
+
+/** A dashboard of the server comes before a built-in one with the same uid. */
+export async function getDashboard(uid: string, signal?: AbortSignal): Promise<Stored> {
+  try {
+    return (await get<Stored>(pathOf(uid), {}, signal)).data;
+  } catch (error) {
+    const dashboard = (await builtIn()).find((one) => one.uid === uid);
+    if (!dashboard) throw error;
+    return { uid, source: "built-in", version: 0, dashboard, tenant: (await ownMetrics(3600, signal))?.tenant };
+  }
+}
+
+/** Stores a dashboard and returns its uid. With `version`, it fails with status 409 unless the stored one has it; 0 means that there is none. */
+export async function saveDashboard(json: string, version?: number): Promise<string> {
+  const response = await call("api/v1/dashboards", { version }, { method: "POST", body: json, headers: { "Content-Type": "application/json" } });
+  return (await response.json()).data.uid;
+}
+
+export async function deleteDashboard(uid: string): Promise<void> {
+  await call("api/v1/" + pathOf(uid), {}, { method: "DELETE" });
+}

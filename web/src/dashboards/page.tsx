@@ -1,0 +1,72 @@
+/* The page Dashboards: the list of all, or the one that the address names. */
+import { useLayoutEffect, useRef, useState } from "preact/hooks";
+import { ApiError } from "../api";
+import { Problem, useLoaded } from "../parts";
+import { go, useParam, type Place } from "../place";
+import { listDashboards, saveDashboard, type Summary } from "./api";
+import { dashboardHref } from "./links";
+import { DashboardView } from "./view";
+import "./dashboards.css";
+
+export function DashboardsPage({ place }: { place: Place }) {
+  const uid = place.params.get("uid");
+  return uid ? <DashboardView key={uid} uid={uid} place={place} /> : <List place={place} />;
+}
+
+/** Uploads a file, and asks before it replaces a dashboard. Returns the uid, or null if the user declines. */
+async function upload(file: File): Promise<string | null> {
+  const json = await file.text();
+  try {
+    return await saveDashboard(json, 0);
+  } catch (error) {
+    if (!(error instanceof ApiError && error.status === 409)) throw error;
+    return confirm(`The dashboard of ${file.name} exists. Replace it?`) ? saveDashboard(json) : null;
+  }
+}
+
+const Cards = ({ summaries }: { summaries: Summary[] }) => (
+  <ul class="dash-list">{summaries.map(({ uid, title, tags, source }) => (
+    <li key={uid}>
+      <a href={dashboardHref(uid)}>{title}</a>
+      {source !== "built-in" && <span class="quiet">{[...tags, source === "file" ? "from a file" : "uploaded"].join(" · ")}</span>}
+    </li>))}
+  </ul>);
+
+function List({ place }: { place: Place }) {
+  const { data, error, reload } = useLoaded(listDashboards, []);
+  const [search, setSearch] = useParam(place, "search");
+  const [failures, setFailures] = useState<[string, unknown][]>([]);
+  const chooser = useRef<HTMLInputElement>(null);
+  useLayoutEffect(() => void (document.title = "Dashboards – Tidemark"), []);
+
+  const uploadChosen = async () => {
+    const files = [...chooser.current!.files!];
+    const failed: [string, unknown][] = [];
+    let uid: string | null = null;
+    for (const file of files) uid = await upload(file).catch((reason) => (failed.push([file.name, reason]), null));
+    if (chooser.current) chooser.current.value = "";
+    setFailures(failed);
+    if (files.length === 1 && uid) go(dashboardHref(uid));
+    else reload();
+  };
+  const found = data?.summaries.filter(({ title, tags }) => `${title} ${tags.join(" ")}`.toLowerCase().includes(search.toLowerCase())) ?? [];
+  const [own, builtIn] = [found.filter((one) => one.source !== "built-in"), found.filter((one) => one.source === "built-in")];
+  return (
+    <div class="dash-index">
+      <div class="tools">
+        <input type="search" aria-label="Search dashboards" placeholder="Search titles and tags" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+        <button type="button" class="run" onClick={() => chooser.current!.click()}>Upload Grafana JSON</button>
+        <input ref={chooser} type="file" accept=".json,application/json" multiple hidden onChange={uploadChosen} />
+      </div>
+      <Problem what="Cannot get the dashboards." error={error} />
+      {failures.map(([name, reason]) => <Problem key={name} what={`Cannot upload ${name}.`} error={reason} />)}
+      {data?.warnings.map((warning) => <p class="note" key={warning}>{warning}</p>)}
+      {data && <h2>Your dashboards</h2>}
+      {own.length > 0 ? <Cards summaries={own} /> : data && (
+        <p class="quiet">{search ? "No dashboard matches." : (
+          <>There are none yet. Upload the JSON of a Grafana dashboard, put it into <code>dashboards.directory</code>, or add a query
+            from <a href="#query">the Query page</a>.</>)}</p>)}
+      {builtIn.length > 0 && <><h2>About Tidemark itself</h2><Cards summaries={builtIn} /></>}
+    </div>
+  );
+}

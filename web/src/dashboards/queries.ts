@@ -1,0 +1,69 @@
+/* What a panel asks the server: its queries with all variables replaced, their times and their steps. */
+import { parseDuration } from "../format";
+import type { Period } from "../range";
+import { chooseStep } from "../series";
+import { settings } from "../settings";
+import { relativeRange } from "./links";
+import { clamp, numberOf, type DataSource, type Panel, type Target } from "./model";
+import { extended, interpolate, timeValues, type Scope } from "./variables";
+
+const POINTS_PER_COLUMN = 60;
+const QUERIES_MAX = 50;
+
+export interface Query extends Period {
+  /** Its `expr` and `legendFormat` have no variables, and it has a `refId`. */
+  target: Target & { expr: string };
+  language: "promql" | "logql";
+  instant: boolean;
+  step: number;
+}
+
+/** Returns the seconds between two samples of a series. */
+export const scrapeInterval = (): number => parseDuration(settings().scrape) ?? 15;
+
+/** Returns the type of a data source, such as "loki". Old dashboards have only its name, and many have a variable whose value is the type. */
+export function sourceType(source: DataSource | undefined, scope: Scope): string | undefined {
+  const [type, name] = typeof source === "string" ? [undefined, source] : [source?.type, source?.uid];
+  if (type && type !== "datasource") return type;
+  return /loki/i.test(interpolate(name ?? "", scope, "raw")) ? "loki" : undefined;
+}
+
+/** Returns the time range of a panel, which may be its own. */
+export function periodOf({ timeFrom, timeShift }: Panel, { start, end }: Period, scope: Scope): Period {
+  const seconds = (text?: string) => relativeRange(interpolate(text ?? "", scope, "raw"));
+  const shift = seconds(timeShift) ?? 0;
+  return { start: end - (seconds(timeFrom) ?? end - start) - shift, end: end - shift };
+}
+
+/** `columns` is the width of the panel: the step does not depend on the screen, so a link shows everybody the same values. What cannot be
+ * asked is named in `unsupported`. */
+export function queriesOf(panel: Panel, columns: number, period: Period, scope: Scope, unsupported: string[]): Query[] {
+  const seconds = (text?: string) => parseDuration(interpolate(text ?? "", scope, "raw").replace(/^>/, ""));
+  const points = clamp(numberOf(panel.maxDataPoints) ?? columns * POINTS_PER_COLUMN, 100, 1000);
+  const targets = panel.targets ?? [];
+  const isGraph = ["timeseries", "heatmap"].includes(panel.type);
+  if (targets.length > QUERIES_MAX) unsupported.push(`more than ${QUERIES_MAX} queries`);
+  return targets.slice(0, QUERIES_MAX).flatMap((target, n): Query[] => {
+    const type = sourceType(target.datasource, scope) ?? sourceType(panel.datasource, scope) ?? (panel.type === "logs" ? "loki" : "prometheus");
+    if (target.hide) return [];
+    if (!/prometheus|victoriametrics-(metrics-)?datasource|^loki$/.test(type)) {
+      unsupported.push(type === "__expr__" ? "expressions" : `data source ${type}`);
+      return [];
+    }
+    if (!target.expr?.trim()) return [];
+    const own = seconds(target.interval);
+    const step = Math.max(chooseStep(period.end - period.start, points), Math.ceil(own ?? seconds(panel.interval) ?? scrapeInterval()));
+    const instant = target.queryType === "instant" || Boolean(target.instant && !target.range);
+    /* Graphs keep to multiples of the step: they do not flicker, and the server uses earlier results. Single values are as recent as possible. */
+    const end = isGraph && !instant ? Math.floor(period.end / step) * step : period.end;
+    const names = extended(scope, timeValues(period.start, period.end, step, own ?? scrapeInterval()));
+    return [{
+      target: {
+        ...target, refId: target.refId ?? String.fromCharCode(65 + n), expr: interpolate(target.expr, names, "query"),
+        legendFormat: interpolate(target.legendFormat ?? "", names, "text"),
+      },
+      language: type === "loki" ? "logql" : "promql", instant, step, end,
+      start: instant ? end : end - Math.max(1, Math.floor((end - period.start) / step)) * step,
+    }];
+  });
+}
