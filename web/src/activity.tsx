@@ -9,6 +9,7 @@ import { exprHref } from "./place";
 import { together } from "./together";
 
 const POLL_MS = 2000;
+const RATE_POLLS = 30; /* Senders write in bursts, often once a minute, so most single polls see no increase. */
 const POINTS = 90; /* Three minutes. */
 const HISTORY = [
   ["Samples stored per second", 'sum(rate(tide_distributor_samples_total{outcome="stored"}[5m]))'],
@@ -68,10 +69,10 @@ interface Scrape {
   values: Map<string, number>;
 }
 
-/** Returns the increase per second of a counter between each two scrapes. */
+/** Returns the increase per second of a counter at each scrape after the first, over the scrapes before it. */
 export function ratesOf(scrapes: Scrape[], key: string): number[] {
   return scrapes.slice(1).map((now, n) => {
-    const before = scrapes[n]!;
+    const before = scrapes[Math.max(0, n + 1 - RATE_POLLS)]!;
     return Math.max(0, ((now.values.get(key) ?? 0) - (before.values.get(key) ?? 0)) / (now.time - before.time));
   });
 }

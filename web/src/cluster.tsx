@@ -121,12 +121,20 @@ export function ClusterPage() {
   if (data === undefined) return <Problem error={error} what="Cannot get the state of the cluster." />;
   if (data === null) return <Empty title="This process is not part of a cluster."><p>It has all roles and all shards. <code>tidemark run --target …</code> starts a cluster, as the README describes.</p></Empty>;
   const nodes = data.nodes.filter((node) => node.state !== "removed");
+  const alarms = data.alarms.map((alarm) => `${alarm.count} ${alarm.description}`);
+  const problems = [
+    ...nodes.filter((node) => !node.alive).map((node) => `Ingester ${node.id} (${node.address}) is not responding`),
+    ...data.reason.split(", ").filter((reason) => reason && !alarms.some((alarm) => alarm.startsWith(reason))),
+    ...alarms,
+  ];
   const moves = data.shards.filter((shard) => shard.moving).map((shard) => `Shard ${shard.shard}: ${shard.replicas.map(moveOf).filter(Boolean).join(", ")}`);
   return (
     <>
       <Problem error={error} what="Cannot get the state of the cluster." />
-      <p class={data.stable ? "verdict good" : "verdict warn"} role="status">{data.stable ? "All replicas are running and up to date." : data.reason + "."}</p>
-      {data.alarms.map((alarm) => <p class="verdict warn" key={alarm.alarm}>{alarm.count} {alarm.description}.</p>)}
+      <div role="status">
+        {data.stable && <p class="verdict good">All replicas are running and up to date.</p>}
+        {problems.map((problem) => <p class="verdict warn" key={problem}>{problem}.</p>)}
+      </div>
       {data.storeMigration && <p class="note">Blocks are being copied from {data.storeMigration.from} to {data.storeMigration.to}: {plural(data.storeMigration.blocksLeft, "block")} left. {data.storeMigration.failure}</p>}
       <section class="card"><h2>Ingesters</h2><Table label="Ingesters" columns={NODE_COLUMNS} rows={nodes} /></section>
       {moves.length > 0 && <section class="card"><h2>Moves</h2><ul>{moves.map((move) => <li key={move}>{move}</li>)}</ul></section>}

@@ -25,6 +25,10 @@ interface Label {
   values: [value: string, series: number][];
 }
 
+type Counted = [value: string, count: number];
+const byCount = (a: Counted, b: Counted) => b[1] - a[1] || a[0].localeCompare(b[0], "en", { numeric: true });
+const byNumber = (a: Counted, b: Counted) => Number(a[0].replace("Inf", "Infinity")) - Number(b[0].replace("Inf", "Infinity")) || byCount(a, b);
+
 /** Counts the values of each label. Those that tell the most series apart come last. */
 export function labelsOf(series: Labels[]): Label[] {
   const labels = new Map<string, Map<string, number>>();
@@ -34,7 +38,7 @@ export function labelsOf(series: Labels[]): Label[] {
       const values = labels.get(name) ?? labels.set(name, new Map()).get(name)!;
       values.set(value, (values.get(value) ?? 0) + 1);
     }
-  return [...labels].map(([name, values]) => ({ name, values: [...values].sort((a, b) => b[1] - a[1] || a[0].localeCompare(b[0], "en", { numeric: true })) }))
+  return [...labels].map(([name, values]) => ({ name, values: [...values].sort(name === "le" || name === "quantile" ? byNumber : byCount) }))
     .sort((a, b) => a.values.length - b.values.length || a.name.localeCompare(b.name));
 }
 

@@ -1,76 +1,84 @@
-/* Service level objectives: how much of each error budget is left, and how fast it is spent. */
-import { useState } from "preact/hooks";
-import { get, type Labels } from "./api";
-import { seriesText } from "./format";
-import { Empty, Problem, Table, useLoaded, type Column } from "./parts";
+/* Service level objectives: how much of each error budget is left, and its burn rate. */
+import { plural, seriesText } from "./format";
+import { serviceHref, serviceOf } from "./links";
+import { Dialog, Empty, Problem, Table, useLoaded, type Column } from "./parts";
+import { change, useParam, type Place } from "./place";
 import { QuickGraph } from "./quick";
+import { loadSlos, verdictOf, type SloResult } from "./slo-results";
 
 const POLL_MS = 30000;
 const DAY = 86400;
+const ROWS = 25;
 
-/** A value is null if nothing was recorded, or if there were no events. */
-export interface Objective {
-  id: string;
-  service: string;
-  name: string;
-  labels: Labels;
-  objective: number;
-  days: number | null;
-  budgetRemaining: number | null;
-  currentBurnRate: number | null;
-  periodCovered: number | null;
-  alerts: { name: string; severity: string }[];
-  warning?: string;
+const percent = (value: number | null, digits = 1): string => (value === null ? "–" : `${Number((100 * value).toFixed(Math.abs(value) < 10 ? digits : 0))} %`);
+const keyOf = (one: SloResult) => one.id + seriesText(one.own);
+const titleOf = (one: SloResult) => `${one.service} ${one.name}`;
+
+function Subject({ one }: { one: SloResult }) {
+  const service = serviceOf(one.labels);
+  const others = Object.entries(one.own).filter(([, value]) => value !== service).map((pair) => pair.join("="));
+  const name = service ?? one.service;
+  return <><a href={serviceHref(name, { range: 3600, end: null })} title="Open this service"><b>{name}</b></a> {others.join(", ")}</>;
 }
 
-const percent = (value: number | null, digits = 1): string => (value === null ? "–" : `${Number((100 * value).toFixed(digits))} %`);
-
-/** Says how an objective does, and with which colour. At a burn rate of 1, the budget lasts exactly for its period. */
-export function verdictOf({ budgetRemaining, currentBurnRate, alerts }: Objective): [colour: string, text: string] {
-  if (budgetRemaining !== null && budgetRemaining < 0) return ["firing", "missed"];
-  if (alerts.length > 0) return ["firing", "alert firing"];
-  if (budgetRemaining === null) return ["pending", currentBurnRate === null ? "no events yet" : "being measured"];
-  return (currentBurnRate ?? 0) > 1 ? ["pending", "burning too fast"] : ["inactive", "on track"];
+function Verdict({ one }: { one: SloResult }) {
+  const [colour, text] = verdictOf(one);
+  return <span class={`state-${colour}`} title={one.alerts.map((alert) => `${alert.name} (${alert.severity})`).join(", ")}>{text}</span>;
 }
 
-export function SlosPage() {
-  const { data, error } = useLoaded(async (signal) => (await get<{ slos: Objective[] }>("slos", {}, signal)).data.slos, [], POLL_MS);
-  const [open, setOpen] = useState<string | null>(null);
+export function SlosPage({ place }: { place: Place }) {
+  const { data, error } = useLoaded(loadSlos, [], POLL_MS);
+  const [search, setSearch] = useParam(place, "search");
   if (!data) return <Problem error={error} what="Cannot get the SLOs." />;
-  if (data.length === 0)
-    return <Empty title="There are no SLOs."><p>A service level objective (SLO) says which share of requests must succeed. Name files under <code>ruler.slo_files</code> in the configuration; <code>docs/slos.md</code> has examples.</p></Empty>;
-  const columns: Column<Objective>[] = [
-    { title: "objective", by: (one) => `${one.service} ${one.name}`, cell: (one) => (
-      <button type="button" class="plain" aria-expanded={open === one.id} onClick={() => setOpen(open === one.id ? null : one.id)}><b>{one.service}</b> {one.name}</button>) },
-    { title: "state", cell: (one) => { const [colour, text] = verdictOf(one); return <span class={`state-${colour}`} title={one.alerts.map((alert) => `${alert.name} (${alert.severity})`).join(", ")}>{text}</span>; } },
+  if (data.length === 0) {
+    return (
+      <Empty title="There are no SLOs.">
+        <p>A service level objective (SLO) says which share of requests must succeed. Name files under <code>ruler.slo_files</code> in the
+          configuration; <code>docs/slos.md</code> has examples.</p>
+      </Empty>);
+  }
+  const columns: Column<SloResult>[] = [
+    { title: "service", by: (one) => serviceOf(one.labels) ?? one.service, cell: (one) => <Subject one={one} /> },
+    { title: "SLO", by: titleOf, cell: (one) => (
+      <button type="button" class="plain link" title="Show its graphs" onClick={() => change(place, { slo: keyOf(one) })}>{titleOf(one)}</button>) },
+    { title: "state", cell: (one) => <Verdict one={one} /> },
     { title: "objective", number: true, by: (one) => one.objective, cell: (one) => `${percent(one.objective, 4)} in ${one.days ?? "–"} days` },
-    { title: "error budget remaining", number: true, by: (one) => -(one.budgetRemaining ?? 0), cell: (one) => <><meter min={0} max={1} value={Math.max(0, one.budgetRemaining ?? 0)} aria-label="Error budget remaining" /> {percent(one.budgetRemaining)}</> },
-    { title: "burn rate", number: true, by: (one) => one.currentBurnRate ?? 0, cell: ({ currentBurnRate: burn }) => (burn === null ? "–" : `${Number(burn.toPrecision(3))}×`) },
+    { title: "error budget remaining", number: true, by: (one) => one.budgetRemaining ?? NaN, cell: ({ budgetRemaining: left }) => (
+      <>{percent(left)} <meter min={0} max={1} low={0.1} high={0.25} optimum={1} value={Math.max(0, left ?? 0)} aria-label="Error budget remaining" /></>) },
+    { title: "burn rate", number: true, by: (one) => one.currentBurnRate ?? NaN,
+      cell: ({ currentBurnRate: burn }) => (burn === null ? "–" : `${Number(burn.toPrecision(3))}×`) },
   ];
-  const shown = data.find((one) => one.id === open);
+  const count = (colour: string) => data.filter((one) => verdictOf(one)[0] === colour).length;
+  const found = data.filter((one) => `${titleOf(one)} ${Object.values(one.labels).join(" ")}`.toLowerCase().includes(search.toLowerCase()));
+  const warnings = new Set(data.flatMap((one) => (one.warning ? [`${titleOf(one)}: ${one.warning}`] : [])));
+  const shown = data.find((one) => keyOf(one) === place.params.get("slo"));
   return (
     <>
       <Problem error={error} what="Cannot get the SLOs." />
-      <section class="card"><h2>SLOs</h2><Table label="SLOs" columns={columns} rows={data} sort={3} /></section>
-      {data.map((one) => one.warning && <p key={one.id} class="note"><b>{one.service}</b> {one.name}: {one.warning}</p>)}
-      {shown && <Details one={shown} />}
+      <p class={`verdict ${count("firing") > 0 ? "bad" : count("pending") > 0 ? "warn" : "good"}`} role="status">
+        {count("inactive")} of {plural(data.length, "SLO")} on track.{count("firing") > 0 && ` ${count("firing")} missed or with an alert.`}</p>
+      {[...warnings].map((warning) => <p key={warning} class="note">{warning}</p>)}
+      <div class="tools">
+        <input type="search" aria-label="Search SLOs" placeholder="Search" value={search} onInput={(event) => setSearch(event.currentTarget.value)} />
+      </div>
+      <section class="card"><h2>SLOs, the worst first</h2><Table label="SLOs" columns={columns} rows={found} max={ROWS} /></section>
+      {shown && <Details one={shown} onClose={() => change(place, { slo: null })} />}
     </>
   );
 }
 
-function Details({ one }: { one: Objective }) {
+function Details({ one, onClose }: { one: SloResult; onClose(): void }) {
   const covered = one.periodCovered ?? 1;
   const range = Math.max(3600, Math.round((one.days ?? 30) * DAY * Math.min(1, covered)));
-  const graph = (name: string) => <QuickGraph expr={seriesText({ __name__: name, sloth_id: one.id })} range={range} />;
+  const selector = (name: string) => seriesText({ __name__: name, sloth_id: one.id, ...one.own });
   return (
-    <section class="card">
-      <h2>{one.service} {one.name}</h2>
+    <Dialog title={[titleOf(one), ...Object.values(one.own)].join(", ")} onClose={onClose}>
       {Object.keys(one.labels).length > 0 && <p><code>{seriesText(one.labels)}</code></p>}
       {covered < 1 && <p class="note">Events were counted for {percent(covered)} of the period so far. The figures are about this part.</p>}
-      <div class="columns">
-        <div><h3>Error budget remaining</h3>{graph("slo:period_error_budget_remaining:ratio")}</div>
-        <div><h3>Burn rate (1 uses up the budget in exactly one period)</h3>{graph("slo:current_burn_rate:ratio")}</div>
-      </div>
-    </section>
+      <h3>Error budget remaining, in percent</h3>
+      <QuickGraph expr={`100 * ${selector("slo:period_error_budget_remaining:ratio")}`} range={range} />
+      <h3>Burn rate (1 uses up the error budget in exactly one period)</h3>
+      <QuickGraph expr={selector("slo:current_burn_rate:ratio")} range={range} />
+    </Dialog>
   );
 }

@@ -202,7 +202,7 @@ test("alerts lead to the graph of their rule", async (t) => {
   await page.getByRole("button", { name: "Recording" }).click();
   await page.getByText("pages:one").click();
   await page.getByRole("img", { name: /^Graph of 1 series/ }).waitFor();
-  await page.getByRole("link", { name: "Always" }).click();
+  await page.getByRole("link", { name: "Graph" }).click();
   await page.getByRole("img", { name: /^Graph of 1 series/ }).waitFor();
   assert.match(page.url(), /vector%283%29/);
 });
