@@ -17,6 +17,8 @@
 /* Parts of the memory. The builder takes up to three times the size of a window. */
 #define WINDOW_PART 8u
 #define SORT_PART 16u
+/* The most bytes of resources and scopes in a window, whose size the plan does not know. */
+#define SHARED_BYTES_MAX ((size_t)4 << 20)
 /* A resharded block ends at this size. The store's compactor merges them later. */
 #define RESHARD_BLOCK_BYTES ((uint64_t)4 << 20)
 
@@ -26,8 +28,7 @@ struct item {
     int64_t start_ns; /* Of the fragment, and after the first sort of its trace. */
     uint32_t shard;
     uint32_t source, index; /* Its chunk, and its place there. */
-    uint32_t bytes, shared_bytes;
-    uint32_t unused; /* There is no padding, because items are written to a file. */
+    uint32_t bytes;
 };
 
 struct run {
@@ -41,9 +42,7 @@ struct run {
     struct item *items;
     size_t count, capacity, trace_first;
     size_t bytes, trace_bytes;
-    bool is_piece;     /* Its only trace began in an earlier window. */
-    uint32_t number;   /* From 1. */
-    uint32_t *windows; /* For each source, the last window that has counted its shared_bytes. */
+    bool is_piece; /* Its only trace began in an earlier window. */
 
     struct tide_traces_builder *builder;
     struct tide__traces_writer *writer; /* NULL until there is a span to write. */
@@ -113,8 +112,7 @@ static enum tide_err source_list(struct run *r, uint32_t source, struct tide_sor
                                   .shard = shard_of(r->job, f.id),
                                   .source = source,
                                   .index = index,
-                                  .bytes = f.bytes,
-                                  .shared_bytes = table.shared_bytes};
+                                  .bytes = f.bytes};
 
         r->is_changed |= tide__source_is_deleted(r->sources, f.min_ns, f.max_ns);
         if (tide__range_overlaps(r->range, f.min_ns, f.max_ns))
@@ -217,21 +215,60 @@ static enum tide_err fragment_copy(struct run *r, uint32_t index, uint64_t *span
     return err;
 }
 
-/* Writes at least one item, and reorders them. */
-static enum tide_err items_write(struct run *r, struct item *items, size_t count, bool is_piece)
+/* Reads items into the builder, and reorders them. Returns TIDE_END if there are several, and their
+ * resources and scopes are too large. */
+static enum tide_err items_read(struct run *r, struct item *items, size_t count,
+                                uint64_t *span_count)
 {
-    struct tide__trace_queue queue = {.is_piece = is_piece};
     struct tide_traces_table table;
-    uint64_t span_count = 0;
+    size_t bytes_max = SHARED_BYTES_MAX;
     enum tide_err err = TIDE_OK;
 
     qsort(items, count, sizeof(*items), by_source);
     tide_traces_builder_reset(r->builder);
-    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+    for (size_t i = 0; err == TIDE_OK && i < count; bytes_max += items[i++].bytes) {
+        if (tide_traces_builder_bytes(r->builder) > bytes_max)
+            return TIDE_END;
         if (i == 0 || items[i].source != items[i - 1].source)
             err = tide__source_load(r->sources, items[i].source, true, &table);
         if (err == TIDE_OK)
-            err = fragment_copy(r, items[i].index, &span_count);
+            err = fragment_copy(r, items[i].index, span_count);
+    }
+    return err;
+}
+
+/* Returns the start or the end of the trace in the middle; `count` if there is only one trace. */
+static size_t middle_find(const struct item *items, size_t count)
+{
+    const struct tide_trace_id id = items[count / 2].id;
+    size_t at = 0;
+
+    while (!tide_trace_id_eq(items[at].id, id))
+        at++;
+    if (at > 0)
+        return at;
+    while (at < count && tide_trace_id_eq(items[at].id, id))
+        at++;
+    return at;
+}
+
+/* Writes at least one item, and reorders them. If they do not fit, it divides them. Each second
+ * level of the recursion halves their number, or leaves a single trace. */
+static enum tide_err items_write(struct run *r, struct item *items, size_t count, bool is_piece)
+{
+    struct tide__trace_queue queue = {.is_piece = is_piece};
+    uint64_t span_count = 0;
+    enum tide_err err = items_read(r, items, count, &span_count);
+
+    if (err == TIDE_END) {
+        size_t middle;
+
+        qsort(items, count, sizeof(*items), by_start);
+        middle = middle_find(items, count);
+        is_piece = middle == count;
+        middle = is_piece ? count / 2 : middle;
+        err = items_write(r, items, middle, is_piece);
+        return err == TIDE_OK ? items_write(r, items + middle, count - middle, is_piece) : err;
     }
     if (err == TIDE_OK)
         err = tide_traces_builder_finish(r->builder, &queue.traces, &queue.count);
@@ -253,7 +290,6 @@ static enum tide_err window_write(struct run *r, bool continues)
         err = items_write(r, r->items + whole, r->count - whole, true);
     r->count = r->trace_first = r->bytes = r->trace_bytes = 0;
     r->is_piece = continues;
-    r->number++;
     return err;
 }
 
@@ -275,17 +311,14 @@ static enum tide_err window_prepare(struct run *r, const struct item *next)
 static enum tide_err window_add(struct run *r, const struct item *item)
 {
     enum tide_err err = r->count > 0 ? window_prepare(r, item) : TIDE_OK;
-    const size_t bytes =
-        item->bytes + (r->windows[item->source] == r->number ? 0 : item->shared_bytes);
 
     if (err == TIDE_OK)
         err = tide_mem_grow((void **)&r->items, &r->capacity, r->count + 1, sizeof(*item));
     if (err != TIDE_OK)
         return err;
     r->items[r->count++] = *item;
-    r->windows[item->source] = r->number;
-    r->bytes += bytes;
-    r->trace_bytes += bytes;
+    r->bytes += item->bytes;
+    r->trace_bytes += item->bytes;
     return TIDE_OK;
 }
 
@@ -295,8 +328,7 @@ static enum tide_err plan_write(struct run *r, struct tide_sorter *plan)
     enum tide_err err;
 
     r->builder = tide_traces_builder_new();
-    r->windows = tide_mem_array(r->sources->count, sizeof(*r->windows));
-    if (r->builder == NULL || r->windows == NULL)
+    if (r->builder == NULL)
         return TIDE_ERR_NO_MEMORY;
     while ((err = tide_sorter_next(plan, &item, r->sources->diag)) == TIDE_OK)
         if ((err = window_add(r, &item)) != TIDE_OK)
@@ -310,7 +342,7 @@ static enum tide_err plan_write(struct run *r, struct tide_sorter *plan)
 
 enum tide_err tide__rewrite_range(struct tide__rewrite *job, struct tide__time_range range)
 {
-    struct run r = {.job = job, .sources = job->sources, .range = range, .number = 1};
+    struct run r = {.job = job, .sources = job->sources, .range = range};
     struct tide_sorter *plan = NULL;
     enum tide_err err;
 
@@ -324,7 +356,6 @@ enum tide_err tide__rewrite_range(struct tide__rewrite *job, struct tide__time_r
     tide__traces_writer_free(r.writer);
     tide_traces_builder_free(r.builder);
     tide_mem_free(r.items);
-    tide_mem_free(r.windows);
     return err;
 }
 

@@ -169,6 +169,24 @@ static void test_merge__cuts_a_huge_trace_into_pieces_and_counts_duplicates(void
     free(name);
 }
 
+static void test_flush__divides_a_window_with_large_resources(void **state)
+{
+    const size_t url_bytes = (size_t)1 << 20;
+    uint8_t *url = calloc(url_bytes + 12, 1);
+    struct tide_span_resource resources[12];
+
+    (void)state;
+    for (unsigned i = 0; i < 12; i++) {
+        span_add(i < 3 || i > 9 ? 10 + i : 1, NOON + i, 5, 0);
+        resources[i] = *model.spans[i].span.resource;
+        resources[i].schema_url = (struct tide_slice){url, url_bytes + i};
+        model.spans[i].span.resource = &resources[i];
+    }
+    flush_from(0, 1);
+    assert_true(test_blocks_assert(&in, &model) >= 2);
+    free(url);
+}
+
 static void test_merge__names_a_corrupt_block(void **state)
 {
     const struct tide_block_entry *bad = NULL;
@@ -535,6 +553,7 @@ int main(void)
         TEST(test_flush__puts_sparse_days_together_and_loses_none),
         TEST(test_merge__joins_traces_in_order_of_their_start),
         TEST(test_merge__cuts_a_huge_trace_into_pieces_and_counts_duplicates),
+        TEST(test_flush__divides_a_window_with_large_resources),
         TEST(test_merge__names_a_corrupt_block),
         TEST(test_erase__applies_the_tombstones_of_a_block),
         TEST(test_reshard__sends_each_trace_to_its_shard),
