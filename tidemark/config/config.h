@@ -75,8 +75,8 @@ struct config {
     const char *http_listen, *http_cors_origins, *web_config_file;
     int http_admin; /* enum tide_http_admin */
     uint32_t http_threads, http_connections_max;
-    int64_t http_idle_timeout_ms, http_read_timeout_ms, http_drain_ms;
     bool http_tenant_required, http_status_flags;
+    int64_t http_idle_timeout_ms, http_read_timeout_ms, http_drain_ms;
 
     struct tide_logs_discovery logs_discovery;
     uint64_t write_body_bytes_max, write_decoded_bytes_max, write_in_flight_bytes_max;
