@@ -75,8 +75,8 @@ struct config {
     const char *http_listen, *http_cors_origins, *web_config_file;
     int http_admin; /* enum tide_http_admin */
     uint32_t http_threads, http_connections_max;
-    bool http_tenant_required, http_status_flags;
     int64_t http_idle_timeout_ms, http_read_timeout_ms, http_drain_ms;
+    bool http_tenant_required, http_status_flags;
 
     struct tide_logs_discovery logs_discovery;
     uint64_t write_body_bytes_max, write_decoded_bytes_max, write_in_flight_bytes_max;
@@ -94,13 +94,13 @@ struct config {
     uint64_t query_samples_max, query_series_max;
     bool query_use_start_timestamps;
 
+    bool tracing_store;
+    const char *tracing_endpoint;
+    double tracing_sampling_fraction;
+    int64_t metrics_interval_ms;
+
     uint32_t tenants_max, exemplars_per_tenant_max;
     int64_t ahead_max_ms;
-
-    int64_t metrics_interval_ms;
-    const char *tracing_endpoint;
-    bool tracing_store;
-    double tracing_sampling_fraction;
 
     uint64_t checkpoint_log_bytes, disk_free_bytes_min, memory_bytes_max, copy_bytes_per_s;
 
