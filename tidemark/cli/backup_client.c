@@ -207,11 +207,14 @@ void backup_count_items(const Backup__Backup *backup, uint64_t items[TIDE_SIGNAL
 const char *backup_items_text(const uint64_t items[TIDE_SIGNALS],
                               char text[BACKUP_ITEMS_TEXT_BYTES])
 {
-    const size_t len = (size_t)snprintf(text, BACKUP_ITEMS_TEXT_BYTES, "%" PRIu64 " samples",
-                                        items[TIDE_SIGNAL_METRICS]);
+    size_t len = (size_t)snprintf(text, BACKUP_ITEMS_TEXT_BYTES, "%" PRIu64 " samples",
+                                  items[TIDE_SIGNAL_METRICS]);
 
     if (items[TIDE_SIGNAL_LOGS] > 0)
-        snprintf(text + len, BACKUP_ITEMS_TEXT_BYTES - len, ", %" PRIu64 " log lines",
-                 items[TIDE_SIGNAL_LOGS]);
+        len += (size_t)snprintf(text + len, BACKUP_ITEMS_TEXT_BYTES - len,
+                                ", %" PRIu64 " log lines", items[TIDE_SIGNAL_LOGS]);
+    if (items[TIDE_SIGNAL_TRACES] > 0)
+        snprintf(text + len, BACKUP_ITEMS_TEXT_BYTES - len, ", %" PRIu64 " spans",
+                 items[TIDE_SIGNAL_TRACES]);
     return text;
 }

@@ -18,6 +18,7 @@
 struct sum {
     uint64_t blocks, bytes, samples;
     uint64_t log_bytes, log_lines; /* `bytes` includes the first. */
+    uint64_t trace_bytes, spans;   /* The same. */
     int64_t min_ms, max_ms;
 };
 
@@ -52,6 +53,9 @@ static void add(struct sum *sum, const struct tide_block_entry *block)
     if (block->signal == TIDE_SIGNAL_LOGS) {
         sum->log_bytes += block->bytes;
         sum->log_lines += block->samples;
+    } else if (block->signal == TIDE_SIGNAL_TRACES) {
+        sum->trace_bytes += block->bytes;
+        sum->spans += block->samples;
     } else if (tide_level_resolution_ms(block->level) == 0) {
         sum->samples += block->samples;
     }
@@ -133,6 +137,10 @@ static void json_sum(struct tide_json *json, const struct sum *sum)
     if (sum->log_lines > 0) {
         tide_json_field_u64(json, "logBytes", sum->log_bytes);
         tide_json_field_u64(json, "logLines", sum->log_lines);
+    }
+    if (sum->spans > 0) {
+        tide_json_field_u64(json, "traceBytes", sum->trace_bytes);
+        tide_json_field_u64(json, "spans", sum->spans);
     }
     if (sum->blocks > 0) {
         tide_json_field_i64(json, "minTimeMs", sum->min_ms);

@@ -1,6 +1,6 @@
-/* Turns a request of Loki's deletion API into a tombstone. Loki queues such requests for a day.
- * Here they take effect before the response, so none is ever pending. */
-#include "tide/admin/log_deletion.h"
+/* Turns a request to delete log lines or spans into a tombstone. Loki queues such requests for a
+ * day. Here they take effect before the response, so none is ever pending. */
+#include "tide/admin/deletion.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
@@ -100,15 +100,13 @@ static enum tide_err time_param(const struct tide_http_exchange *x, const char *
                          "invalid %s time: expected Unix seconds or RFC 3339", name);
 }
 
-static enum tide_err read_scope(const struct tide_http_exchange *x, struct tide_tombstone *out,
-                                struct tide_diag *diag)
+static enum tide_err read_scope(const struct tide_http_exchange *x, enum tide_signal_id signal,
+                                struct tide_tombstone *out, struct tide_diag *diag)
 {
     enum tide_err err;
 
-    *out = (struct tide_tombstone){.signal = TIDE_SIGNAL_LOGS,
-                                   .tenant = tide_http_tenant(x),
-                                   .min_ms = -1,
-                                   .max_ms = INT64_MAX};
+    *out = (struct tide_tombstone){
+        .signal = signal, .tenant = tide_http_tenant(x), .min_ms = -1, .max_ms = INT64_MAX};
     err = tide_tenant_check("X-Scope-OrgID", out->tenant, diag);
     if (err == TIDE_OK)
         err = tide_tenant_writable(out->tenant, diag);
@@ -150,7 +148,7 @@ static enum tide_err delete_lines(const struct tide_admin *admin,
     struct tide_tombstone tombstone;
     struct tide_logql query;
     struct tide_slice text;
-    enum tide_err err = read_scope(x, &tombstone, diag);
+    enum tide_err err = read_scope(x, TIDE_SIGNAL_LOGS, &tombstone, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -172,7 +170,17 @@ static enum tide_err delete_lines(const struct tide_admin *admin,
     return err;
 }
 
-static void handle(void *context, struct tide_http_exchange *x)
+static void respond(struct tide_http_exchange *x, enum tide_err err, const struct tide_diag *diag)
+{
+    struct tide_buf body = {0};
+
+    if (err != TIDE_OK)
+        tide_buf_printf(&body, "%s\n", diag->text[0] != '\0' ? diag->text : tide_err_text(err));
+    tide_http_respond(x, err == TIDE_OK ? 204 : tide_err_http_status(err),
+                      "text/plain; charset=utf-8", &body);
+}
+
+static void handle_logs(void *context, struct tide_http_exchange *x)
 {
     const struct tide_slice method = tide_http_method(x);
     struct tide_diag diag = {""};
@@ -190,10 +198,24 @@ static void handle(void *context, struct tide_http_exchange *x)
                           "there is no pending deletion to cancel: deletions take effect at once");
     else
         err = delete_lines(context, x, &diag);
-    if (err != TIDE_OK)
-        tide_buf_printf(&body, "%s\n", diag.text[0] != '\0' ? diag.text : tide_err_text(err));
-    tide_http_respond(x, err == TIDE_OK ? 204 : tide_err_http_status(err),
-                      "text/plain; charset=utf-8", &body);
+    respond(x, err, &diag);
+}
+
+static void handle_traces(void *context, struct tide_http_exchange *x)
+{
+    const struct tide_querier_admin *admin = tide_admin_api(context);
+    struct tide_diag diag = {""};
+    struct tide_tombstone tombstone;
+    enum tide_err err = read_scope(x, TIDE_SIGNAL_TRACES, &tombstone, &diag);
+
+    if (err == TIDE_OK)
+        err = admin->delete_series(admin->context, &tombstone, tide_clock_mono_ms() + DEADLINE_MS,
+                                   &diag);
+    if (err == TIDE_OK)
+        tide_log(TIDE_LOG_INFO, "tidemark", "deleted spans on request",
+                 "tenant=%.*s start_ms=%lld end_ms=%lld", TIDE_SLICE_ARGS(tombstone.tenant),
+                 (long long)tombstone.min_ms, (long long)tombstone.max_ms);
+    respond(x, err, &diag);
 }
 
 struct tide_http_route tide_log_deletion_route(struct tide_admin *admin)
@@ -203,6 +225,17 @@ struct tide_http_route tide_log_deletion_route(struct tide_admin *admin)
                                     TIDE_HTTP_ADMIN,
                                     TIDE_HTTP_POOL_QUERY,
                                     FORM_BYTES_MAX,
-                                    handle,
+                                    handle_logs,
+                                    admin};
+}
+
+struct tide_http_route tide_trace_deletion_route(struct tide_admin *admin)
+{
+    return (struct tide_http_route){"POST,PUT",
+                                    "/api/v1/admin/traces/delete",
+                                    TIDE_HTTP_ADMIN,
+                                    TIDE_HTTP_POOL_QUERY,
+                                    FORM_BYTES_MAX,
+                                    handle_traces,
                                     admin};
 }
