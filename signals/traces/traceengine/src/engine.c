@@ -86,7 +86,8 @@ enum tide_err tide__traces_parse(struct tide__traces_result *result, struct tide
     tide_traceql_release(&result->query);
     err =
         tide_traceql_parse(text, result->memory.limits, result->memory.arena, &result->query, diag);
-    return err == TIDE_OK ? tide_query_memory_charge(&result->memory, 0) : err;
+    /* An invalid text takes memory as well. */
+    return tide_query_memory_charge(&result->memory, 0) == TIDE_OK ? err : TIDE_ERR_LIMIT;
 }
 
 /* ---- Requests ---- */

@@ -18,7 +18,8 @@ struct tide__traces_cell {
 struct tide__traces_row {
     struct tide_map_node node; /* Its key is its labels. */
     struct tide__traces_cell *cells;
-    uint64_t count;       /* Of all cells. */
+    uint64_t count;                 /* Of all cells. */
+    struct tide__traces_row *total; /* For a value of compare(): the row of its attribute. */
     uint32_t value_count; /* For a total of compare(): the rows with values of its attribute. */
     size_t series;        /* On the querier: the index of the first series that is made from it. */
 };

@@ -150,38 +150,49 @@ static void observe(struct observer *observer, const struct tide_trace *trace, u
                                                   .value = value});
 }
 
-static void pack_compare_labels(struct observer *observer, const char *type,
+static void pack_compare_labels(struct observer *observer, bool is_total,
                                 const struct tide_traceql_field *field,
                                 struct tide_traceql_value value)
 {
+    const struct tide_slice types[2][2] = {
+        {TIDE_SLICE("baseline"), TIDE_SLICE("baseline_total")},
+        {TIDE_SLICE("selection"), TIDE_SLICE("selection_total")}};
     struct tide_buf *labels = &observer->worker->buffers[0];
 
     tide_buf_reset(labels);
     tide_buf_bytes(labels, TIDE_SLICE("__meta_type"));
-    tide_traceql_value_pack(labels, tide_traceql_string(tide_slice_str(type)));
+    tide_traceql_value_pack(labels, tide_traceql_string(types[observer->is_selected][is_total]));
     pack_label(labels, field, value);
 }
 
 static bool compare_field(void *context, const struct tide_traceql_field *field,
                           struct tide_traceql_value value)
 {
+    const struct tide__traces_cell one = {1, 0};
     struct observer *observer = context;
-    const struct tide_map *table = observer->rows.table;
-    struct tide__traces_row *total;
-    size_t before;
+    struct tide__traces_row *row, *total;
 
-    pack_compare_labels(observer, observer->is_selected ? "selection_total" : "baseline_total",
-                        field, (struct tide_traceql_value){0});
-    total = add(observer, 0);
-    if (total == NULL)
+    pack_compare_labels(observer, false, field, value);
+    if (observer->worker->buffers[0].failed) {
+        observer->err = TIDE_ERR_NO_MEMORY;
         return false;
-    pack_compare_labels(observer, observer->is_selected ? "selection" : "baseline", field, value);
-    before = table->count;
-    if (total->value_count < COMPARE_VALUES_MAX ||
-        tide_map_get(table, tide_buf_view(&observer->worker->buffers[0])) != NULL)
-        (void)add(observer, 0);
-    total->value_count += table->count > before;
-    return true;
+    }
+    row = tide_map_get(observer->rows.table, tide_buf_view(&observer->worker->buffers[0]));
+    if (row != NULL && row->total != NULL) {
+        merge(&observer->rows, row, observer->step, one);
+        merge(&observer->rows, row->total, observer->step, one);
+        return true;
+    }
+    pack_compare_labels(observer, true, field, (struct tide_traceql_value){0});
+    total = add(observer, 0);
+    if (total == NULL || total->value_count == COMPARE_VALUES_MAX)
+        return total != NULL;
+    total->value_count++;
+    pack_compare_labels(observer, false, field, value);
+    row = add(observer, 0);
+    if (row != NULL)
+        row->total = total;
+    return row != NULL;
 }
 
 static void compare(struct observer *observer, const struct tide_span *span, uint32_t index)
@@ -200,7 +211,7 @@ static void compare(struct observer *observer, const struct tide_span *span, uin
     for (size_t i = 0; i < sizeof(intrinsics) / sizeof(intrinsics[0]); i++)
         tide_traceql_field_values(evaluator, &(struct tide_traceql_field){.source = intrinsics[i]},
                                   index, compare_field, observer);
-    tide_traceql_attributes(span, ~0u, compare_field, observer);
+    tide_traceql_attributes(evaluator, ~0u, index, compare_field, observer);
 }
 
 static enum tide_err take_trace(void *context, struct tide__traces_worker *worker,

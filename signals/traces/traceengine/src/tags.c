@@ -125,8 +125,8 @@ static enum tide_err take_trace(void *context, struct tide__traces_worker *worke
         for (size_t i = 0; i < set->count; i++) {
             collector->stale_matches++;
             if (collector->job->request->kind == TIDE__TAG_NAMES)
-                tide_traceql_attributes(&trace->spans[set->spans[i]], collector->sources, add_name,
-                                        collector);
+                tide_traceql_attributes(worker->evaluator, collector->sources, set->spans[i],
+                                        add_name, collector);
             else
                 tide_traceql_field_values(worker->evaluator, &collector->field, set->spans[i],
                                           add_value, collector);

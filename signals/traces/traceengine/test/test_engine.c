@@ -618,6 +618,48 @@ static void test_read_ops__serve_a_request(void **state)
     }
 }
 
+static void test_request__keeps_all_its_members(void **state)
+{
+    const struct tide__traces_request sent = {TIDE__METRIC,
+                                              TIDE_SLICE("a"),
+                                              -1,
+                                              9,
+                                              3,
+                                              4,
+                                              5,
+                                              {6, 7},
+                                              8,
+                                              9,
+                                              true,
+                                              true,
+                                              TIDE_SLICE("b"),
+                                              TIDE_SLICE("c"),
+                                              10,
+                                              11,
+                                              TIDE_SLICE("\1d\0"),
+                                              12,
+                                              TIDE_SLICE("e"),
+                                              13,
+                                              2};
+    struct tide__traces_request got;
+    struct tide_buf message = {0};
+
+    (void)state;
+    assert_int_equal(tide__traces_request_write(&sent, &message), TIDE_OK);
+    assert_int_equal(tide__traces_request_read(tide_buf_view(&message), arena, &got), TIDE_OK);
+    shown[0] = '\0';
+    show("%d %d %d %u %d %d ", got.kind, (int)got.start_ns, (int)got.end_ns, got.threads_max,
+         (int)got.spans_per_trace_max, (int)got.bytes_per_trace_max);
+    show("%d %d %u %u %d %d ", (int)got.id.hi, (int)got.id.lo, got.limit, got.spans_per_set_max,
+         got.whole_traces, got.has_filter);
+    show("%d %d %u %u %d ", (int)got.duration_min_ns, (int)got.duration_max_ns, got.scopes,
+         got.metric_index, (int)got.step_ns);
+    show("%c%c%c%c%c", got.expr.ptr[0], got.service.ptr[0], got.name.ptr[0], got.tags.ptr[1],
+         got.tag.ptr[0]);
+    assert_string_equal(shown, "6 -1 9 3 4 5 6 7 8 9 1 1 10 11 12 13 2 abcde");
+    tide_buf_deinit(&message);
+}
+
 static const char *some_query(int choice)
 {
     switch (choice) {
@@ -685,6 +727,7 @@ int main(void)
         TEST(test_metrics__apply_operators_and_have_exemplars),
         TEST(test_query__keeps_to_its_limits),
         TEST(test_read_ops__serve_a_request),
+        TEST(test_request__keeps_all_its_members),
         TEST(test_query__survives_each_failed_allocation),
     };
 

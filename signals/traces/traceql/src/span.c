@@ -247,22 +247,25 @@ static bool visit(struct tide_slice attributes, enum tide_traceql_source source,
     return true;
 }
 
-void tide_traceql_attributes(const struct tide_span *span, unsigned sources,
-                             tide_traceql_visitor visitor, void *context)
+void tide_traceql_attributes(struct tide_traceql_evaluator *evaluator, unsigned sources,
+                             uint32_t span, tide_traceql_visitor visitor, void *context)
 {
-    struct tide_reader events = tide_reader(span->events), links = tide_reader(span->links);
+    const struct tide_span *stored = &evaluator->trace->spans[span];
+    const size_t bytes = stored->attributes.len + stored->events.len + stored->links.len +
+                         stored->resource->attributes.len + stored->scope->attributes.len;
+    struct tide_reader events = tide_reader(stored->events), links = tide_reader(stored->links);
     struct tide_span_event event;
     struct tide_span_link link;
-    bool more = true;
+    bool more = tide__traceql_work(evaluator, bytes / WORK_BYTES);
 
-    if (sources & 1u << TIDE_TRACEQL_SPAN)
-        more = visit(span->attributes, TIDE_TRACEQL_SPAN, visitor, context);
+    if (more && sources & 1u << TIDE_TRACEQL_SPAN)
+        more = visit(stored->attributes, TIDE_TRACEQL_SPAN, visitor, context);
     if (more && sources & 1u << TIDE_TRACEQL_RESOURCE)
-        more = visit(span->resource->attributes, TIDE_TRACEQL_RESOURCE, visitor, context);
+        more = visit(stored->resource->attributes, TIDE_TRACEQL_RESOURCE, visitor, context);
     if (more && sources & 1u << TIDE_TRACEQL_INSTRUMENTATION)
-        more = visit(span->scope->attributes, TIDE_TRACEQL_INSTRUMENTATION, visitor, context);
+        more = visit(stored->scope->attributes, TIDE_TRACEQL_INSTRUMENTATION, visitor, context);
     while (more && sources & 1u << TIDE_TRACEQL_EVENT &&
-           tide_span_event_next(&events, span->start_ns, &event))
+           tide_span_event_next(&events, stored->start_ns, &event))
         more = visit(event.attributes, TIDE_TRACEQL_EVENT, visitor, context);
     while (more && sources & 1u << TIDE_TRACEQL_LINK && tide_span_link_next(&links, &link))
         more = visit(link.attributes, TIDE_TRACEQL_LINK, visitor, context);
@@ -304,15 +307,11 @@ static bool find_tag(void *context, const struct tide_traceql_field *field,
 
 static bool has_tag(const struct cursor *at, const struct tide_traceql_node *tag)
 {
-    const struct tide_span *span = span_of(at);
+    const unsigned sources =
+        tag->field.source == TIDE_TRACEQL_RESOURCE ? 1u << TIDE_TRACEQL_RESOURCE : ~0u;
     struct tag_search search = {.tag = tag};
-    const size_t bytes = span->attributes.len + span->events.len + span->links.len +
-                         span->resource->attributes.len + span->scope->attributes.len;
 
-    if (tide__traceql_work(at->evaluator, bytes / WORK_BYTES))
-        tide_traceql_attributes(
-            span, tag->field.source == TIDE_TRACEQL_RESOURCE ? 1u << TIDE_TRACEQL_RESOURCE : ~0u,
-            find_tag, &search);
+    tide_traceql_attributes(at->evaluator, sources, at->index, find_tag, &search);
     return search.is_found;
 }
 

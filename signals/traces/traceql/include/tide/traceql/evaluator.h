@@ -62,8 +62,8 @@ void tide_traceql_field_values(struct tide_traceql_evaluator *evaluator,
                                const struct tide_traceql_field *field, uint32_t span,
                                tide_traceql_visitor visitor, void *context);
 /* Passes all attributes of a span that have one of the sources in a set of 1 << source. */
-void tide_traceql_attributes(const struct tide_span *span, unsigned sources,
-                             tide_traceql_visitor visitor, void *context);
+void tide_traceql_attributes(struct tide_traceql_evaluator *evaluator, unsigned sources,
+                             uint32_t span, tide_traceql_visitor visitor, void *context);
 
 /* ---- The structure of a trace ---- */
 
