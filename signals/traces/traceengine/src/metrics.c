@@ -107,7 +107,7 @@ static enum tide_err combine(struct tide__traces_result *result,
         node->left->op != TIDE_TRACEQL_LITERAL && (is_ungrouped(right) || !is_ungrouped(left));
     *out = is_left ? left : right;
     other = is_left ? right : left;
-    for (size_t i = 0; err == TIDE_OK && i < out->count; i++) {
+    for (size_t i = 0; err == TIDE_OK && other.items != NULL && i < out->count; i++) {
         struct tide__traces_series own = out->items[i];
         const struct tide__traces_series *pair =
             is_ungrouped(other)
