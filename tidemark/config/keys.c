@@ -468,7 +468,7 @@ static const struct config_key keys[] = {
      .help = "The time between two samples of span metrics and of the service graph, rounded up "
              "to whole seconds. 0 turns them off.",
      .tenant = "span_metrics_interval", .max = 60000, .also_known_as = "collection_interval"},
-    {"span_metrics.max_label_sets", CONFIG_INTEGER, LIMIT(span_metrics_label_sets_max), "3000",
+    {"span_metrics.max_label_sets", CONFIG_INTEGER, LIMIT(span_metrics_label_sets_max), "5000",
      SHARED,
      .help = "The maximum number of label sets in the span metrics and the service graph of a "
              "tenant. Each has 34 series. Further ones are counted in overflow series.",
