@@ -170,9 +170,10 @@ static void fold(struct counts *counts, struct label_set *set, int64_t fold_ms)
         cell_merge(&sums[set->cells[old].slot], &set->cells[old]);
     if (old == 0 || set->cells[old - 1].time_ms == 0)
         return;
-    for (uint8_t slot = 0; slot < TIDE__SLOTS; slot++)
+    for (size_t slot = 0; slot < TIDE__SLOTS; slot++)
         if (sums[slot].count > 0)
-            set->cells[kept++] = (struct cell){0, sums[slot].count, sums[slot].sum_us, slot};
+            set->cells[kept++] =
+                (struct cell){0, sums[slot].count, sums[slot].sum_us, (uint8_t)slot};
     memmove(&set->cells[kept], &set->cells[old], (set->count - old) * sizeof(*set->cells));
     set->count -= old - kept;
     counts->cell_count -= old - kept;

@@ -51,8 +51,8 @@ extern const int64_t tide__bounds_us[TIDE__BUCKETS - 1];
 uint8_t tide__bucket_of(int64_t duration_ns);
 
 /* The first slots are the buckets of an operation, or of the server of a call. */
-#define TIDE__SLOT_CLIENT TIDE__BUCKETS       /* The buckets of the client of a call follow. */
-#define TIDE__SLOT_FAILED (2 * TIDE__BUCKETS) /* Failed calls. */
+#define TIDE__SLOT_CLIENT TIDE__BUCKETS /* The buckets of the client of a call follow. */
+#define TIDE__SLOT_FAILED (TIDE__SLOT_CLIENT + TIDE__BUCKETS) /* Failed calls. */
 #define TIDE__SLOTS (TIDE__SLOT_FAILED + 1)
 
 /* What one slot has gained at one time. Both numbers saturate. */

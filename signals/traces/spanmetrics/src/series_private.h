@@ -9,7 +9,7 @@
 /* A label set has two counters and two histograms. The series of a histogram are its buckets, its
  * sum and its count. Series are numbered by histogram, each followed by one of the counters. */
 #define TIDE__HISTOGRAM_SERIES (TIDE__BUCKETS + 3)
-#define TIDE__SERIES (2 * TIDE__HISTOGRAM_SERIES)
+#define TIDE__SERIES ((size_t)2 * TIDE__HISTOGRAM_SERIES)
 #define TIDE__SERIES_LABELS_MAX 6u
 
 /* The sums of the cells of a label set up to some time. */

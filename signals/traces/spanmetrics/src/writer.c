@@ -124,7 +124,7 @@ static enum tide_err flush(struct writing *w)
     struct written *const *list = (struct written *const *)(const void *)w->label_sets.ptr;
     const enum tide_err err = w->label_sets.failed ? TIDE_ERR_NO_MEMORY : send_pushes(w);
 
-    for (size_t i = 0; i < w->label_sets.len / sizeof(struct written *); i++) {
+    for (size_t i = 0; list != NULL && i < w->label_sets.len / sizeof(struct written *); i++) {
         if (w->has_stale_refs)
             refs_forget(list[i]);
         if (err == TIDE_OK && !w->has_stale_refs)

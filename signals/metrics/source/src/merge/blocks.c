@@ -410,6 +410,8 @@ enum tide_err tide_block_merge_each_exemplar(const struct tide_block_merge_optio
     wider.select.mint_ms = min_ms < INT64_MIN + margin_ms ? INT64_MIN : min_ms - margin_ms;
     wider.select.maxt_ms = max_ms > INT64_MAX - margin_ms ? INT64_MAX : max_ms + margin_ms;
     err = tide_block_merge_new(&wider, &m, diag);
+    if (m == NULL)
+        return err;
     while (err == TIDE_OK && more &&
            (err = tide_block_merge_next(m, &labels, &key, diag)) == TIDE_OK) {
         const struct tide_exemplar *list;
