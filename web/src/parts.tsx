@@ -1,6 +1,6 @@
 /* Small components that several pages use. */
 import type { ComponentChildren, ComponentType } from "preact";
-import { useEffect, useMemo, useRef, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { ApiError } from "./api";
 
 export function Problem({ error, what }: { error: unknown; what?: string }) {
@@ -79,11 +79,20 @@ export interface Loaded<T> {
   reload(): void;
 }
 
+let loading = 0;
+
+/** Shows the bar at the top of the window until a promise is settled, and its result has been rendered, which may begin further loads. */
+export function showLoading(promise: Promise<unknown>): void {
+  const count = (more: number) => document.documentElement.toggleAttribute("data-loading", (loading += more) > 0);
+  count(1);
+  void promise.finally(() => setTimeout(count, 0, -1));
+}
+
 /** Calls `load` now, when `keys` change, and again `everyMs` after each answer. An error keeps the last data. */
 export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, keys: unknown[], everyMs = 0): Loaded<T> {
   const [state, set] = useState<{ data?: T; error?: unknown }>({});
   const [again, setAgain] = useState(0);
-  useEffect(() => {
+  useLayoutEffect(() => {
     const control = new AbortController();
     let timer: ReturnType<typeof setTimeout>;
     const run = async () => {
@@ -95,7 +104,7 @@ export function useLoaded<T>(load: (signal: AbortSignal) => Promise<T>, keys: un
       }
       if (everyMs > 0 && !control.signal.aborted) timer = setTimeout(run, everyMs);
     };
-    void run();
+    showLoading(run());
     return () => {
       control.abort();
       clearTimeout(timer);
@@ -110,8 +119,8 @@ export function later<T extends object>(load: () => Promise<{ default: Component
   return (props: T) => {
     const [Loaded, set] = useState(() => loaded);
     const [error, setError] = useState<unknown>(null);
-    useEffect(() => {
-      if (!Loaded) load().then((module) => set(() => (loaded = module.default)), setError);
+    useLayoutEffect(() => {
+      if (!Loaded) showLoading(load().then((module) => set(() => (loaded = module.default)), setError));
     }, []);
     if (error) return <Problem what="Cannot load this part of the application. Reload the page." error={error} />;
     return Loaded ? <Loaded {...props} /> : <Waiting {...props} />;

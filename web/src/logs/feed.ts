@@ -1,5 +1,6 @@
 /* The lines that a list shows: the pages of a query, or a live tail. */
-import { useEffect, useMemo, useState } from "preact/hooks";
+import { useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { showLoading } from "../parts";
 import { nextLines, tail, type Bounds } from "./api";
 import { sorted, type Direction, type Entry } from "./entry";
 
@@ -19,7 +20,7 @@ export interface Feed {
 function useFeed(start: (report: (feed: Feed) => void, signal: AbortSignal) => void, keys: unknown[], again: unknown): Feed {
   const mark = useMemo(() => ({}), keys);
   const [state, set] = useState<{ mark: object; feed: Feed }>();
-  useEffect(() => {
+  useLayoutEffect(() => {
     const control = new AbortController();
     start((feed) => control.signal.aborted || set({ mark, feed }), control.signal);
     return () => control.abort();
@@ -43,7 +44,7 @@ export function usePages(query: string, period: Bounds, direction: Direction, li
         report(before.length > 0 ? { entries: before, error, more: more(before) } : { error });
       }
     };
-    if (query) void load([]);
+    if (query) showLoading(load([]));
   }, [query, direction], period);
 }
 
