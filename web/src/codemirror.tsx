@@ -11,7 +11,7 @@ import type { EditorProps } from "./field";
 
 /* The colours are variables of the page, so the editor follows its theme. */
 const look = EditorView.theme({
-  "&": { color: "var(--text)", background: "var(--ground)", fontSize: "1rem" },
+  "&": { color: "var(--text)", fontSize: "1rem" },
   "&.cm-focused": { outline: "none" },
   ".cm-scroller": { fontFamily: "var(--mono)", lineHeight: "1.5", maxHeight: "16rem" },
   ".cm-content": { padding: ".45rem 0", caretColor: "var(--text)" },

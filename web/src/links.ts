@@ -11,7 +11,8 @@ export const serviceHref = (service: string, range?: TimeRange): string => pageH
 export const traceLogsHref = (trace: string[], range?: TimeRange, span?: string): string => pageHref("logs", { trace, span }, range);
 
 /** Returns the service that an alert, an SLO or a series is about. */
-export const serviceOf = (labels: Labels): string | undefined => labels.service ?? labels.service_name ?? labels.app ?? labels.job;
+export const serviceOf = (labels: Labels): string | undefined =>
+  labels.service ?? labels.service_name ?? labels.sloth_service ?? labels.app ?? labels.job;
 
 /** Returns a trace id as 32 lower-case digits, or null if the text is none. */
 export const parseTraceId = (text: string): string | null =>

@@ -1,7 +1,7 @@
 /* Tests the tree of a trace, and the TraceQL of the search form. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { findSpans, lengthOf, originOfFailure, ticksOf, traceOf, valueText, visibleSpans, type OtlpSpan, type Span } from "../src/traces/trace";
+import { findSpans, lengthOf, originOfFailure, ticksOf, tickText, traceOf, valueText, visibleSpans, type OtlpSpan, type Span } from "../src/traces/trace";
 import {
   attributeCondition, conditionsOf, contextOf, fieldValue, isMetricsQuery, otherConditions, queryFrom, typedCondition, withField,
 } from "../src/traces/traceql";
@@ -56,6 +56,7 @@ test("spans are found by attributes and events, and values of all types have a t
   const values = [{ stringValue: "a" }, { boolValue: false }, { kvlistValue: { values: [{ key: "k", value: { doubleValue: 0 } }] } }];
   assert.equal(valueText({ arrayValue: { values } }), '["a", false, {k: 0}]');
   assert.deepEqual(ticksOf([30, 100], 4), [40, 60, 80]);
+  assert.deepEqual([tickText(0.1 + 0.2, [0, 0.4]), tickText(8.00002, [8, 8.0001])], ["300 ms", "8.00002 s"]);
 });
 
 test("the form reads the query that it has written, and keeps what it has no field for", () => {

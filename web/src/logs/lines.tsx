@@ -1,4 +1,5 @@
 /* A list of log lines, each of which opens to show its fields. */
+import type { VNode } from "preact";
 import { useMemo, useState } from "preact/hooks";
 import { seriesText, timeText } from "../format";
 import { serviceHref, traceHref } from "../links";
@@ -100,7 +101,7 @@ export function Lines({ entries, ...rest }: LinesProps) {
   const { utc } = useSettings();
   const { searched, columns, onFilter, contextHref, marked } = rest;
   /* Preact skips an element that it has seen, so more entries cost only their own rows. */
-  const rows = useMemo(() => new WeakMap<Entry, preact.VNode>(), [searched, columns?.join(), onFilter, contextHref, marked, utc]);
+  const rows = useMemo(() => new WeakMap<Entry, VNode>(), [searched, columns?.join(), onFilter, contextHref, marked, utc]);
   const rowOf = (entry: Entry) => rows.get(entry) ?? rows.set(entry, <Line key={entry.key} entry={entry} {...rest} />).get(entry);
   return <ol class={rest.cut ? "log-lines cut" : "log-lines"} aria-label="Log lines">{entries.map(rowOf)}</ol>;
 }

@@ -43,7 +43,8 @@ function draw(u: uPlot, { times, step, levels }: Counts): void {
   u.ctx.save();
   times.forEach((time, n) => {
     const left = Math.round(u.valToPos(time - step, "x", true));
-    const width = Math.max(1, Math.round(u.valToPos(time, "x", true)) - left - 1);
+    const room = Math.round(u.valToPos(time, "x", true)) - left;
+    const width = room > 3 ? room - 1 : room;
     let bottom = u.valToPos(0, "y", true);
     for (const { colour, counts } of levels.filter((level) => level.counts[n] > 0)) {
       /* One error among thousands of lines stays visible. */

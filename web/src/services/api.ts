@@ -3,7 +3,8 @@ import { ApiError, call, get, post, type Series } from "../api";
 import { labelValues } from "../logs/api";
 import type { Period } from "../range";
 import { chooseStep, gridOf } from "../series";
-import { fleetOf, type Alert, type Fleet, type Slo } from "./fleet";
+import { loadSlos } from "../slo-results";
+import { fleetOf, type Alert, type Fleet } from "./fleet";
 import { callsQuery, latencyQuery, rateQuery } from "./promql";
 
 const WINDOW_MIN = 60; /* Four samples of span metrics. */
@@ -36,7 +37,7 @@ export async function loadFleet(period: Period, signal: AbortSignal): Promise<Fl
   const [rates, latencies, calls, failedCalls, alerts, slos, logged, traced] = await Promise.all([
     metrics(rateQuery(window)), metrics(latencyQuery(0.95, window)), metrics(callsQuery(false, window)), metrics(callsQuery(true, window)),
     optional("alerts", get<{ alerts: Alert[] }>("alerts", {}, signal).then(({ data }) => data.alerts)),
-    optional("SLOs", get<{ slos: Slo[] }>("slos", {}, signal).then(({ data }) => data.slos)),
+    optional("SLOs", loadSlos(signal)),
     optional("services with logs", labelValues("service_name", { ...period }, signal)),
     optional("services with spans", call("jaeger/api/services", {}, { signal }).then(async (response): Promise<string[]> => (await response.json()).data ?? [])),
   ]);

@@ -2,6 +2,7 @@
 import type { Labels, Series } from "../api";
 import { serviceOf } from "../links";
 import { linesOf } from "../series";
+import type { Objective } from "../slo-results";
 
 /* Shares of failed requests. */
 const ERRORS_BAD = 0.05;
@@ -14,13 +15,6 @@ export interface Alert {
   labels: Labels;
   annotations: Labels;
   state: string;
-}
-
-export interface Slo {
-  service: string;
-  name: string;
-  labels: Labels;
-  budgetRemaining: number | null;
 }
 
 /** Requests per second. */
@@ -61,7 +55,7 @@ export interface Sources {
   calls: Series[];
   failedCalls: Series[];
   alerts: Alert[];
-  slos: Slo[];
+  slos: Pick<Objective, "service" | "name" | "labels" | "budgetRemaining">[];
   /** Services that have logs or spans. */
   names: string[];
 }

@@ -201,3 +201,10 @@ export function ticksOf([from, to]: Interval, count: number): number[] {
   const first = Math.ceil(from / step);
   return Array.from({ length: Math.max(0, Math.ceil(to / step) - first) }, (_, n) => (first + n) * step);
 }
+
+/** Formats a time of the axis with as many digits as the view needs, which are many for a short span late in a trace. */
+export function tickText(time: number, [from, to]: Interval): string {
+  const [unit, size] = to >= 1 ? ["s", 1] : to >= 1e-3 ? ["ms", 1e-3] : ["µs", 1e-6];
+  const digits = Math.min(9, Math.max(0, 2 - Math.floor(Math.log10((to - from) / size))));
+  return time === 0 ? "0" : `${Number((time / size).toFixed(digits))} ${unit}`;
+}

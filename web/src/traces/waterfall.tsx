@@ -1,14 +1,15 @@
 /* The spans of a trace as bars on a time axis. Only the rows in view exist, so their number does not matter. */
 import { useLayoutEffect, useMemo, useRef, useState } from "preact/hooks";
 import { numberText, plural } from "../format";
-import { since, ticksOf, visibleSpans, type Interval, type Span, type Trace } from "./trace";
+import { since, ticksOf, tickText, visibleSpans, type Interval, type Span, type Trace } from "./trace";
 
 const ROW_REM = 1.75;
-const SPARE_ROWS = 8; /* Above and below the view, for fast scrolling. */
-const INDENT_REM = 0.8;
-const INDENTS_MAX = 14; /* Deeper trees get narrower indents. */
+const SPARE_ROWS = 5; /* Above and below the view, for fast scrolling. */
+const INDENT_PIXELS = 12;
+const INDENTS_SHARE = 0.19; /* Of the width. Deep trees get narrower indents. */
 const MARKS_MAX = 50; /* Of the events, and of the parts of the critical path, in one row. */
-const TICK_PIXELS = 110;
+const TICK_PIXELS = 100;
+const LABEL_PIXELS = 66; /* The room for a time. */
 
 export interface WaterfallProps {
   trace: Trace;
@@ -32,9 +33,10 @@ function longest(intervals: Interval[], [from, to]: Interval): Interval[] {
   return intervals.filter((one) => one[1] >= from && one[0] <= to).sort((a, b) => b[1] - b[0] - (a[1] - a[0])).slice(0, MARKS_MAX);
 }
 
-function Bar({ span, trace, view, critical }: WaterfallProps & { span: Span }) {
+/** `label` is the room that a time needs, in percent of the axis. */
+function Bar({ span, trace, view, critical, label }: WaterfallProps & { span: Span; label: number }) {
   const [left, right] = [percentOf(view, span.start), percentOf(view, span.end)];
-  const side = right < 85 ? { left: `${right}%` } : left > 15 ? { right: `${100 - left}%` } : null;
+  const side = right < 100 - label ? { left: `${right}%` } : left > label ? { right: `${100 - left}%` } : null;
   const events = (span.otlp.events ?? []).map((event): Interval => [since(trace.start, event.timeUnixNano), since(trace.start, event.timeUnixNano)]);
   return (
     <div class="span-track">
@@ -46,7 +48,7 @@ function Bar({ span, trace, view, critical }: WaterfallProps & { span: Span }) {
   );
 }
 
-function Row(props: WaterfallProps & { span: Span; row: number; indent: number }) {
+function Row(props: WaterfallProps & { span: Span; row: number; indent: number; label: number }) {
   const { span, row, indent, collapsed, matches } = props;
   const isClosed = collapsed.has(span);
   const toggle = (event: Event) => {
@@ -58,7 +60,7 @@ function Row(props: WaterfallProps & { span: Span; row: number; indent: number }
       aria-expanded={span.children.length > 0 ? !isClosed : undefined} onClick={() => props.onSelect(span)}
       class={`span-row${span.failed ? " failed" : ""}${matches ? (matches.has(span) ? " match" : " faded") : ""}`}
       style={{ top: `${row * ROW_REM}rem`, height: `${ROW_REM}rem`, "--colour": props.colours.get(span.service) }}>
-      <div class="span-name" style={{ paddingLeft: `${span.depth * indent}rem` }} title={`${span.service}: ${span.name}`}>
+      <div class="span-name" style={{ paddingLeft: `${span.depth * indent}px` }} title={`${span.service}: ${span.name}`}>
         <span class="span-toggle" aria-hidden="true" onClick={span.children.length > 0 ? toggle : undefined} />
         {span.failed && <span class="span-error" role="img" aria-label="Error">!</span>}
         {/* The service is named where it changes. */}
@@ -87,13 +89,14 @@ function handleKey(key: string, rows: Span[], page: number, { selected, collapse
 export function Waterfall(props: WaterfallProps) {
   const { trace, view, selected, collapsed } = props;
   const host = useRef<HTMLDivElement>(null);
-  const [box, setBox] = useState({ first: 0, count: 0, width: 0 });
+  const [box, setBox] = useState({ first: 0, count: 0, width: 0, axis: 1 });
   const rows = useMemo(() => visibleSpans(trace, collapsed), [trace, collapsed]);
-  const indent = useMemo(() => INDENT_REM * Math.min(1, INDENTS_MAX / trace.spans.reduce((max, span) => Math.max(max, span.depth), 1)), [trace]);
+  const depth = useMemo(() => trace.spans.reduce((max, span) => Math.max(max, span.depth), 1), [trace]);
   const rowPixels = () => ROW_REM * parseFloat(getComputedStyle(document.documentElement).fontSize);
   const measure = () => {
     const { scrollTop, clientHeight, clientWidth } = host.current!;
-    const next = { first: Math.floor(scrollTop / rowPixels()), count: Math.ceil(clientHeight / rowPixels()), width: clientWidth };
+    const axis = host.current!.querySelector(".span-track")!.clientWidth || 1;
+    const next = { first: Math.floor(scrollTop / rowPixels()), count: Math.ceil(clientHeight / rowPixels()), width: clientWidth, axis };
     setBox((before) => (JSON.stringify(before) === JSON.stringify(next) ? before : next));
   };
   useLayoutEffect(() => {
@@ -111,18 +114,22 @@ export function Waterfall(props: WaterfallProps) {
 
   const first = Math.max(0, Math.min(box.first, rows.length - box.count) - SPARE_ROWS);
   const shown = rows.slice(first, first + box.count + 2 * SPARE_ROWS);
-  const ticks = ticksOf(view, Math.max(2, (0.6 * box.width) / TICK_PIXELS)).map((time) => ({ time, left: `${percentOf(view, time)}%` }));
+  const indent = Math.min(INDENT_PIXELS, (INDENTS_SHARE * box.width) / depth);
+  const label = (100 * LABEL_PIXELS) / box.axis;
+  const ticks = ticksOf(view, Math.max(2, box.axis / TICK_PIXELS)).map((time) => ({ time, left: `${percentOf(view, time)}%` }));
+  const labelled = ticks.filter(({ time }) => percentOf(view, time) < 100 - 0.8 * label);
   return (
     <div class="waterfall" ref={host} role="tree" tabIndex={0} aria-label={plural(trace.spans.length, "span")} onScroll={measure}
       aria-activedescendant={selected && shown.includes(selected) ? `span-${selected.index}` : undefined}
       onKeyDown={(event) => !event.altKey && handleKey(event.key, rows, box.count - 2, props) && event.preventDefault()}>
       <div class="waterfall-axis" aria-hidden="true" style={{ height: `${ROW_REM}rem` }}>
         <span>Service and operation</span>
-        <div class="span-track">{ticks.map(({ time, left }) => <span key={time} style={{ left }}>{numberText(time, "seconds")}</span>)}</div>
+        <div class="span-track">{labelled.map(({ time, left }) => <span key={time} style={{ left }}>{tickText(time, view)}</span>)}</div>
       </div>
       <div class="waterfall-rows" style={{ height: `${rows.length * ROW_REM}rem` }}>
         <div class="waterfall-grid"><div class="span-track">{ticks.map(({ time, left }) => <i key={time} style={{ left }} />)}</div></div>
-        {shown.map((span, n) => <Row key={span.index} {...props} span={span} row={first + n} indent={indent} />)}
+        {/* A row that comes into view takes the elements of one that has left it. */}
+        {shown.map((span, n) => <Row key={(first + n) % shown.length} {...props} span={span} row={first + n} indent={indent} label={label} />)}
       </div>
     </div>
   );
