@@ -30,13 +30,10 @@ class Pages(unittest.TestCase):
             rules.write(RULES)
             rules.flush()
             with (Tidemark(config="limits: {max_global_series_per_user: 5000}") as alone, Tidemark(config="ruler: {rule_files: [%s]}" % rules.name, args=["--self-scrape.interval", "1s"]) as ruler,
-                  Cluster(ingesters=0, distributors=1, queriers=0, all_roles=1, replication=1) as cluster):
-                run_in_browser("pages.test.mjs", ALONE=alone, RULER=ruler, CLUSTER=cluster.nodes["a1"], DISTRIBUTOR=cluster.nodes["d1"])
-
-    @own_loopback()
-    def test_dashboards_in_a_browser(self):
-        with Tidemark() as tide:
-            run_in_browser("dashboards.test.mjs", SERVER=tide)
+                  Cluster(ingesters=0, distributors=1, queriers=0, all_roles=1, replication=1) as cluster, Tidemark() as signals,
+                  Tidemark() as dashboards):
+                run_in_browser("pages.test.mjs", "signals.test.mjs", "dashboards.test.mjs", ALONE=alone, RULER=ruler,
+                               CLUSTER=cluster.nodes["a1"], DISTRIBUTOR=cluster.nodes["d1"], SIGNALS=signals, SERVER=dashboards)
 
 
 if __name__ == "__main__":

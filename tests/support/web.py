@@ -13,7 +13,8 @@ def run_node(*command, **environment):
     assert done.returncode == 0, done.stdout + done.stderr
 
 
-def run_in_browser(file, **servers):
-    """Runs the tests of web/test/FILE. Each keyword becomes an environment variable with the address of a process."""
+def run_in_browser(*files, **servers):
+    """Runs the tests of some files in web/test, in one Chromium. Each keyword becomes an environment variable with the address of a process."""
     addresses = {name: "http://%s:%d" % (server.host, server.port) for name, server in servers.items()}
-    run_node("test/" + file, CHROMIUM=shutil.which("chromium"), **addresses)
+    imports = "".join('import "./test/%s";' % file for file in files)
+    run_node("--input-type=module", "--eval", imports, CHROMIUM=shutil.which("chromium"), **addresses)

@@ -1,6 +1,6 @@
 /* What the tests in Chromium share. Importing this file starts the browser, whose path is in CHROMIUM, and ends it after the last test. */
-import axe from "axe-core";
 import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
 import { after } from "node:test";
 import { chromium } from "playwright-core";
 
@@ -9,46 +9,71 @@ export const HOSTILE = '"><img src=x onerror=document.title="stolen"><script>doc
 export const DESK = { viewport: { width: 1280, height: 800 } };
 export const PHONE = { viewport: { width: 320, height: 640 } };
 export const TIMEOUT_MS = 120000;
+const AXE = readFileSync(new URL("../node_modules/axe-core/axe.min.js", import.meta.url), "utf8");
 
-export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, timeout: TIMEOUT_MS });
-const usual = await browser.newContext(DESK); /* Most tests share a context, and thus the compiled scripts. */
+/* The first four would load the pages of Chromium's own address bar for every window. The list replaces that of Playwright, which has the others. */
+const UNUSED = ["WebUIOmniboxPopup", "WebUIOmniboxAimPopup", "WebUIOmniboxFullPopup", "PreloadTopChromeWebUI", "AcceptCHFrame", "AutoDeElevate",
+  "AvoidUnnecessaryBeforeUnloadCheckSync", "DestroyProfileOnBrowserClose", "DialMediaRouteProvider", "GlobalMediaControls", "HttpsUpgrades",
+  "LensOverlay", "MediaRouter", "PaintHolding", "ThirdPartyStoragePartitioning", "Translate"];
+
+export const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, timeout: TIMEOUT_MS, args: [`--disable-features=${UNUSED}`] });
 after(() => browser.close());
 
-/** Opens a page. The test fails if the page reports an error, which a violation of the Content-Security-Policy does, too, unless
- * the error matches `expected`. */
-export async function open(t, address, options, expected) {
-  const context = options ? await browser.newContext({ ...DESK, ...options }) : usual;
-  const page = await context.newPage();
-  const errors = [];
-  page.setDefaultTimeout(TIMEOUT_MS);
-  page.on("pageerror", (error) => errors.push(error.message));
-  /* If a test fails, this tells whether the page had got its answers. The page itself aborts requests that it no longer needs. */
-  page.on("requestfailed", (request) => request.failure().errorText !== "net::ERR_ABORTED" && t.diagnostic(`${request.url()}: ${request.failure().errorText}`));
-  page.on("response", (response) => response.status() >= 429 && t.diagnostic(`${response.url()}: status ${response.status()}`));
-  /* The policy also stops Chromium from copying the colour of a text in the editor that is typed over. That is no error of the page. */
-  page.on("console", (message) => message.type() === "error" && !/Failed to load resource|Applying inline style/.test(message.text()) && errors.push(message.text()));
-  await page.addInitScript(() => document.addEventListener("securitypolicyviolation", (event) => {
+async function newContext(options) {
+  const context = await browser.newContext({ ...DESK, reducedMotion: "reduce", ...options }); /* Animations cost CPU time. */
+  context.setDefaultTimeout(TIMEOUT_MS);
+  await context.addInitScript(() => document.addEventListener("securitypolicyviolation", (event) => {
     if (!event.target.matches?.(".editor")) console.error(`forbidden by the policy: ${event.violatedDirective} ${event.blockedURI}`);
   }));
-  await page.addInitScript(() => { /* Each test begins without settings and recent queries. */
-    if (location.protocol === "about:" || sessionStorage.length > 0) return;
-    localStorage.clear();
-    sessionStorage.setItem("begun", "yes");
+  return context;
+}
+
+/* A new tab costs more than most tests, so they share a context, with its compiled scripts, and use its tabs again. */
+const usual = await newContext();
+const idle = [];
+
+/** Opens a page without settings and recent queries. The test fails if the page reports an error, which a violation of the
+ * Content-Security-Policy does, too, unless the error matches `expected`. A test that adds routes or scripts to the page opens about:blank,
+ * and gets a tab of its own. */
+export async function open(t, address, { viewport = DESK.viewport, colorScheme = "light", ...special } = {}, expected) {
+  const context = Object.keys(special).length > 0 ? await newContext(special) : usual;
+  const isShared = context === usual && address !== "about:blank";
+  const page = (isShared && idle.pop()) || await context.newPage();
+  const errors = [];
+  const listeners = Object.entries({
+    pageerror: (error) => errors.push(error.message),
+    /* If a test fails, this tells whether the page had got its answers. The page itself aborts requests that it no longer needs. */
+    requestfailed: (request) => request.failure().errorText !== "net::ERR_ABORTED" && t.diagnostic(`${request.url()}: ${request.failure().errorText}`),
+    response: (response) => response.status() >= 429 && t.diagnostic(`${response.url()}: status ${response.status()}`),
+    /* The policy also stops Chromium from copying the colour of a text in the editor that is typed over. That is no error of the page. */
+    console: (message) => message.type() === "error" && !/Failed to load resource|Applying inline style/.test(message.text()) && errors.push(message.text()),
   });
+  for (const [event, listener] of listeners) page.on(event, listener);
   t.after(async () => {
-    await (options ? context : page).close();
+    if (page.url() !== "about:blank") await page.evaluate(() => localStorage.clear());
+    for (const event of [...listeners.map(([name]) => name), "request", "dialog"]) page.removeAllListeners(event); /* Those of the test, too. */
+    if (isShared) await page.goto("about:blank").then(() => idle.push(page));
+    else await (context === usual ? page : context).close();
     assert.deepEqual(errors.filter((error) => !expected?.test(error)), []);
   });
+  await Promise.all([page.setViewportSize(viewport), page.emulateMedia({ colorScheme })]);
   await page.goto(address);
   return page;
 }
 
+/** Waits until the page shows all that it has begun to load. Call it when the page has reacted to the last click. */
+export const loaded = (page) => page.locator("html:not([data-loading]) main > h1").waitFor({ state: "attached" });
+
 /** Fails if axe-core finds a violation. */
 export async function checkAccess(page, where) {
-  await page.evaluate(axe.source);
+  await loaded(page);
+  if (!await page.evaluate(() => "axe" in window)) await page.evaluate(AXE);
   /* Links that begin with # lead to other pages here, and not to a place of this one. */
-  const { violations } = await page.evaluate(() => window.axe.run({ rules: { "skip-link": { enabled: false } } }));
-  assert.deepEqual(violations.map(({ id, nodes }) => `${where}: ${id}: ${nodes.map((node) => node.html.slice(0, 200)).join(" ")}`), []);
+  const violations = await page.evaluate(async () => {
+    const { violations } = await window.axe.run({ rules: { "skip-link": { enabled: false } }, resultTypes: ["violations"] });
+    return violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html.slice(0, 200)).join(" ")}`);
+  });
+  assert.deepEqual(violations, [], `${where}: ${violations.join("\n")}`);
 }
 
 export const write = async (base, text) => assert.equal((await fetch(base + "/api/v1/import/prometheus", { method: "POST", body: text })).status, 204);
@@ -67,4 +92,14 @@ export async function checkWidth(page, where) {
 export async function checkHarmless(page) {
   assert.equal(await page.locator('img[src="x"]').count(), 0);
   assert.doesNotMatch(await page.title(), /stolen/);
+}
+
+/** Accepts with Enter what the editor suggests first, once that is this word. */
+export async function complete(page, word) {
+  await page.locator(".cm-tooltip-autocomplete:not(.cm-tooltip-autocomplete-disabled) [aria-selected]", { hasText: word }).waitFor();
+  await page.evaluate(() => { /* CodeMirror ignores keys for a moment after a list appears. This lets the moment pass. */
+    const { now } = Date;
+    Date.now = () => now() + 100;
+  });
+  await page.keyboard.press("Enter");
 }

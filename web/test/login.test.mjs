@@ -1,18 +1,14 @@
 /* Logs in with a real browser. test_auth.py starts the server at ADDRESS and sets the path of a client CERTIFICATE without its extension. */
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
-import { chromium } from "playwright-core";
+import { test } from "node:test";
+import { browser, TIMEOUT_MS } from "./browser.mjs";
 
-const { ADDRESS, CERTIFICATE, CHROMIUM } = process.env;
-
-let browser;
-before(async () => { browser = await chromium.launch({ executablePath: CHROMIUM, timeout: 120000 }); });
-after(() => browser.close());
+const { ADDRESS, CERTIFICATE } = process.env;
 
 /** Opens a page as a person would who knows the password. Returns the page, and the paths for which the browser has asked for the password. */
 async function logIn(username) {
   const page = await browser.newPage({ ignoreHTTPSErrors: true });
-  page.setDefaultTimeout(120000);
+  page.setDefaultTimeout(TIMEOUT_MS);
   const session = await page.context().newCDPSession(page);
   const asked = [];
   session.on("Fetch.requestPaused", ({ requestId }) => session.send("Fetch.continueRequest", { requestId }).catch(() => {})); /* The page may have dropped it. */
@@ -50,7 +46,7 @@ test("a user who may not read is told so", async () => {
 test("a certificate is enough", async () => {
   const clientCertificates = [{ origin: ADDRESS, certPath: CERTIFICATE + ".pem", keyPath: CERTIFICATE + ".key" }];
   const page = await browser.newPage({ ignoreHTTPSErrors: true, clientCertificates });
-  page.setDefaultTimeout(120000);
+  page.setDefaultTimeout(TIMEOUT_MS);
   await page.goto(ADDRESS);
   await page.getByText("The store is empty").waitFor();
 });

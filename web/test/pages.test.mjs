@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
-import { checkAccess, checkHarmless, checkWidth, HOSTILE, open, PHONE, row, write } from "./browser.mjs";
+import { checkAccess, checkHarmless, checkWidth, complete, HOSTILE, open, PHONE, row, write } from "./browser.mjs";
 
 const { ALONE, CLUSTER, DISTRIBUTOR, RULER } = process.env;
 
@@ -34,9 +34,7 @@ async function firstMinutes(t, base) {
   await editor.press("Escape");
   await editor.press("Control+a");
   await editor.pressSequentially("my_fir");
-  await page.getByRole("option", { name: "my_first_metric" }).waitFor();
-  await page.waitForTimeout(100); /* CodeMirror ignores keys for a moment after a list appears. */
-  await editor.press("Enter");
+  await complete(page, "my_first_metric");
   await editor.pressSequentially(" * 2");
   await editor.press("Escape");
   await editor.press("Enter");
@@ -122,7 +120,7 @@ test("whatever is typed quickly stays as it is", async (t) => {
 });
 
 test("the editor takes over what was typed before it was loaded, and where", async (t) => {
-  const page = await open(t, "about:blank", {});
+  const page = await open(t, "about:blank");
   let deliver;
   const asked = new Promise((resolve) => (deliver = resolve));
   await page.route("**/editor-*.js", (route) => deliver(() => route.continue()));
@@ -137,9 +135,12 @@ test("the editor takes over what was typed before it was loaded, and where", asy
 });
 
 test("the parts of a query are listed with what they took", async (t) => {
+  let page;
   for (const [base, writer, places] of [[ALONE, ALONE, 0], [CLUSTER, DISTRIBUTOR, 4]]) {
     await write(writer, 'parts{part="a"} 1\nparts{part="b"} 2\n');
-    const page = await open(t, base + "/#query?g0.expr=sum(parts)+%2F+count(parts)&g0.tab=explain");
+    const address = base + "/#query?g0.expr=sum(parts)+%2F+count(parts)&g0.tab=explain";
+    if (page) await page.goto(address);
+    else page = await open(t, address);
     await page.getByText(/^The graph reads at most 4 samples \(64 B\) of 4 series, .* of memory\.$/).waitFor();
     await page.locator(".tree .cost").nth(4).waitFor();
     assert.deepEqual(await page.locator(".tree code").allInnerTexts(), ["… / …", "sum(…)", "parts", "count(…)", "parts"]);
@@ -254,12 +255,13 @@ test("own metrics have a history", async (t) => {
 
 test("labels, names and errors are shown as text", async (t) => {
   await write(ALONE, `hostile{a=${JSON.stringify(HOSTILE)}} 1\n`);
-  for (const tab of ["graph", "table"]) {
-    const page = await open(t, `${ALONE}/#query?g0.expr=hostile&g0.tab=${tab}`);
-    await row(page, HOSTILE);
-    await checkHarmless(page);
-  }
-  const page = await open(t, `${ALONE}/#query?g0.expr=${encodeURIComponent(`hostile{a="${HOSTILE}`)}`);
+  const page = await open(t, ALONE + "/#query?g0.expr=hostile&g0.tab=graph");
+  await row(page, HOSTILE);
+  await checkHarmless(page);
+  await page.goto(ALONE + "/#query?g0.expr=hostile&g0.tab=table");
+  await page.getByRole("region", { name: "Result" }).getByText(HOSTILE).waitFor();
+  await checkHarmless(page);
+  await page.goto(`${ALONE}/#query?g0.expr=${encodeURIComponent(`hostile{a="${HOSTILE}`)}`);
   await page.getByRole("alert").waitFor();
   await checkHarmless(page);
 });
@@ -272,8 +274,7 @@ test("each page fits a small screen, and is accessible in the dark", async (t) =
   for (const name of await page.getByRole("navigation").getByRole("link").allInnerTexts()) {
     if (await more.getAttribute("aria-expanded") === "false") await more.click();
     await page.getByRole("navigation").getByRole("link", { name, exact: true }).click();
-    await page.locator("main > :not(h1)").first().waitFor();
-    await page.waitForLoadState("networkidle");
+    await page.locator("main > h1", { hasText: name }).waitFor({ state: "attached" });
     await checkAccess(page, name);
     await checkWidth(page, name);
   }
