@@ -116,6 +116,16 @@ class Capacity(unittest.TestCase):
         in_s3 = ask(*words, *logs, "--store", "s3")
         self.assertEqual((in_s3["eachNode"]["blocksBytes"], round(in_s3["blocks"]["s3Bytes"])), (0, 100e9))
 
+    def test_traces_add_to_logs_or_stand_alone(self):
+        words = ("--replicas", "1", "--cost", "span_block_bytes=20")
+        spans = ("--spans", "10k", "--traces-retention", "9d")
+        alone, logs, both = ask(*words, *spans), ask(*words, "--logs", "100GB"), ask(*words, *spans, "--logs", "100GB")
+        self.assertAlmostEqual(alone["blocks"]["tracesBytes"], 10000 * 86400 * 10 * 20)
+        self.assertAlmostEqual(both["eachNode"]["blocksBytes"] - logs["eachNode"]["blocksBytes"], alone["blocks"]["tracesBytes"], delta=1)
+        for key in ("cores", "memoryBytes", "diskBytes", "receivedBytesPerSecond"):
+            self.assertGreater(both["eachNode"][key], max(alone["eachNode"][key], logs["eachNode"][key]), key)
+        self.assertEqual(ask(*words, *spans, "--store", "s3")["blocks"]["s3Bytes"], alone["blocks"]["tracesBytes"])
+
     def test_churn_costs_an_index_entry_for_each_new_series(self):
         args = ("--series", "10k", "--interval", "5m", "--retention", "28d", "--long-range", "28d", "--long-series", "100",
                 "--cost", "block_bytes=1", "--cost", "index_bytes=20", "--cost", "create_bytes=5")

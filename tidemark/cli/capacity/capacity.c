@@ -14,6 +14,7 @@
 static const char usage[] =
     "Usage: tidemark capacity --series N [options]\n"
     "       tidemark capacity --logs SIZE [options]\n"
+    "       tidemark capacity --spans N [options]\n"
     "       tidemark capacity --from URL [options]\n"
     "\n"
     "Estimates the machines that Tidemark needs for a workload, with their cores, memory, disk "
@@ -43,6 +44,10 @@ static const char usage[] =
     "  --logs SIZE            Uncompressed log lines per day, such as 200GB.\n"
     "  --logs-retention DURATION  Their retention (default: 30d).\n"
     "  --logs-scanned SIZE    Lines that queries read per day (default: 10 times --logs).\n"
+    "Traces:\n"
+    "  --spans N              Spans per second, such as 20k.\n"
+    "  --traces-retention DURATION  Their retention (default: 14d).\n"
+    "  --spans-scanned N      Spans that searches read per second (default: 10 times --spans).\n"
     "Blocks:\n"
     "  --store disk|s3        On the disks of the replicas, or once in S3 (default: disk).\n"
     "  --downsample           Add data downsampled to 5 minutes and 1 hour.\n"
@@ -60,11 +65,11 @@ static const char usage[] =
     "  --json                 Print JSON.\n";
 
 struct arguments {
-    uint32_t series, long_series, replicas, zones;
+    uint32_t series, long_series, replicas, zones, spans, spans_scanned;
     int64_t interval_ms, retention_ms, lifetime_ms, long_range_ms, watch_ms;
     int64_t row_retention_ms[CAPACITY_RESOLUTIONS];
     double churn, queries, samples_read, long_queries, cores; /* NAN: not given. */
-    int64_t logs_retention_ms;
+    int64_t logs_retention_ms, traces_retention_ms;
     uint64_t memory_bytes, disk_bytes, logs_bytes, logs_scanned_bytes;
     struct option_texts from, costs;
     struct http_client_options client;
@@ -89,13 +94,16 @@ static enum tide_err read_retention(const char *name, const char *text, int64_t 
 
 static enum tide_err check_arguments(const struct arguments *a, struct tide_diag *diag)
 {
-    if (a->series == 0 && a->from.count == 0 && a->logs_bytes == 0)
+    if (a->series == 0 && a->from.count == 0 && a->logs_bytes == 0 && a->spans == 0)
         return tide_diag_err(
             diag, TIDE_ERR_INVALID,
-            "say how large the load is: --series, --logs, or --from a running server");
+            "say how large the load is: --series, --logs, --spans, or --from a running server");
     if (a->logs_bytes == 0 && (a->logs_retention_ms > 0 || a->logs_scanned_bytes > 0))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--logs-retention and --logs-scanned need --logs");
+    if (a->spans == 0 && (a->traces_retention_ms > 0 || a->spans_scanned > 0))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--traces-retention and --spans-scanned need --spans");
     if (!isnan(a->churn) && a->lifetime_ms > 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "give either --churn or --lifetime");
     if (strcmp(a->store, "disk") != 0 && strcmp(a->store, "s3") != 0)
@@ -124,7 +132,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
                                     struct tide_diag *diag)
 {
     const char *retention = NULL, *retention_5m = NULL, *retention_1h = NULL,
-               *logs_retention = NULL;
+               *logs_retention = NULL, *traces_retention = NULL;
     const struct option_row rows[] = {
         {"--series", OPTION_COUNT, &a->series},
         {"--interval", OPTION_DURATION, &a->interval_ms},
@@ -143,6 +151,9 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         {"--logs", OPTION_BYTES, &a->logs_bytes},
         {"--logs-retention", OPTION_TEXT, &logs_retention},
         {"--logs-scanned", OPTION_BYTES, &a->logs_scanned_bytes},
+        {"--spans", OPTION_COUNT, &a->spans},
+        {"--traces-retention", OPTION_TEXT, &traces_retention},
+        {"--spans-scanned", OPTION_COUNT, &a->spans_scanned},
         {"--from", OPTION_TEXTS, &a->from},
         {"--watch", OPTION_DURATION, &a->watch_ms},
         {"--tenant", OPTION_TEXT, &a->client.tenant},
@@ -167,6 +178,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         err = read_retention("--retention-1h", retention_1h, &a->row_retention_ms[1], diag);
     if (err == TIDE_OK)
         err = read_retention("--logs-retention", logs_retention, &a->logs_retention_ms, diag);
+    if (err == TIDE_OK)
+        err = read_retention("--traces-retention", traces_retention, &a->traces_retention_ms, diag);
     return err == TIDE_OK ? check_arguments(a, diag) : err;
 }
 
@@ -224,12 +237,17 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
     load->queries_per_s =
         choose(a->queries, a->series > 0 || a->from.count > 0 ? 10 : 0, &asked->queries);
     load->samples_read = choose(a->samples_read, NAN, &asked->samples_read);
-    load->logs_bytes_per_day = (double)a->logs_bytes;
-    load->logs_retention_s =
+    load->logs.per_day = (double)a->logs_bytes;
+    load->logs.retention_s =
         choose(seconds_of(a->logs_retention_ms), 30 * 86400.0, &asked->logs_retention);
-    load->logs_scanned_bytes_per_day =
+    load->logs.scanned_per_day =
         choose(a->logs_scanned_bytes == 0 ? NAN : (double)a->logs_scanned_bytes,
-               10 * load->logs_bytes_per_day, &asked->logs_scanned);
+               10 * load->logs.per_day, &asked->logs_scanned);
+    load->traces.per_day = a->spans * 86400.0;
+    load->traces.retention_s =
+        choose(seconds_of(a->traces_retention_ms), 14 * 86400.0, &asked->traces_retention);
+    load->traces.scanned_per_day = choose(a->spans_scanned == 0 ? NAN : a->spans_scanned * 86400.0,
+                                          10 * load->traces.per_day, &asked->spans_scanned);
     load->replicas = a->replicas;
     load->zones = a->zones;
     if (a->from.count > 0)

@@ -15,7 +15,7 @@ struct asked {
     struct capacity_load load;
     enum origin series, interval, retention, churn, queries, samples_read;
     enum origin row_retention[CAPACITY_RESOLUTIONS], long_range, long_series, long_queries;
-    enum origin logs_retention, logs_scanned;
+    enum origin logs_retention, logs_scanned, traces_retention, spans_scanned;
 };
 
 /* ---- costs.c ---- */

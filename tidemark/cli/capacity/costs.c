@@ -153,7 +153,8 @@ void costs_fit_blocks(const json_t *blocks, const struct capacity_load *load,
     struct capacity_costs *both[] = {&model->alone, &model->cluster};
 
     for (size_t i = 0; i < 2 && samples >= load->series * SAMPLES_OF_SERIES; i++)
-        scale_blocks(both[i], (number_of(blocks, "bytes") - number_of(blocks, "logBytes")) /
+        scale_blocks(both[i], (number_of(blocks, "bytes") - number_of(blocks, "logBytes") -
+                               number_of(blocks, "traceBytes")) /
                                   (days * capacity_blocks(load, both[i]).samples_bytes_per_day));
 }
 

@@ -60,7 +60,14 @@
     X(line_block_bytes, 0.23, 0.23)                                                                \
     X(line_sent_bytes, 0.4, 0.4)                                                                   \
     X(line_copied_bytes, 0, 0.29)                                                                  \
-    X(lines_memory_bytes, 2.3e+08, 1.9e+08)
+    X(lines_memory_bytes, 2.3e+08, 1.9e+08)                                                        \
+    /* Traces: for each span, except for the last */                                               \
+    X(span_write_cpu, 9.8e-06, 2.4e-05)                                                            \
+    X(span_scan_cpu, 8.5e-07, 8.6e-07)                                                             \
+    X(span_block_bytes, 29, 29)                                                                    \
+    X(span_sent_bytes, 56, 56)                                                                     \
+    X(span_copied_bytes, 0, 70)                                                                    \
+    X(spans_memory_bytes, 4.4e+08, 4.4e+08)
 
 struct capacity_costs {
 #define CAPACITY_FIELD(name, alone, cluster) double name;

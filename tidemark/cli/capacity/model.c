@@ -96,6 +96,14 @@ static double stored_s(double retention_s)
     return retention_s + fmin(fmax(retention_s - BLOCK_RANGE_S / 4, DAY_S), BLOCK_RANGE_S);
 }
 
+/* Blocks of logs and traces cover a day, and are deleted as a whole. */
+static struct capacity_bulk_blocks bulk_blocks(const struct capacity_bulk *load, double bytes_each)
+{
+    const double per_day = load->per_day * bytes_each;
+
+    return (struct capacity_bulk_blocks){per_day * (load->retention_s / DAY_S + 1), per_day};
+}
+
 struct capacity_blocks capacity_blocks(const struct capacity_load *load,
                                        const struct capacity_costs *costs)
 {
@@ -112,9 +120,8 @@ struct capacity_blocks capacity_blocks(const struct capacity_load *load,
                                        created_per_s(load) * costs->create_cpu +
                                        entries_per_s(load, BLOCK_RANGE_S) * costs->index_cpu)};
 
-    /* Blocks of logs cover a day, and are deleted as a whole. */
-    blocks.logs_bytes_per_day = load->logs_bytes_per_day * costs->line_block_bytes;
-    blocks.logs_bytes = blocks.logs_bytes_per_day * (load->logs_retention_s / DAY_S + 1);
+    blocks.logs = bulk_blocks(&load->logs, costs->line_block_bytes);
+    blocks.traces = bulk_blocks(&load->traces, costs->span_block_bytes);
     for (int i = 0; load->downsample && i < CAPACITY_RESOLUTIONS; i++) {
         const double rows = row_bytes_per_s(load, costs, row_lengths_s[i]);
 
@@ -212,7 +219,7 @@ static struct capacity_s3 s3_of(const struct capacity_load *load,
     const double read = unmerged + rows * merged;
 
     return (struct capacity_s3){
-        .bytes = blocks.samples_bytes + blocks.rows_bytes + blocks.logs_bytes,
+        .bytes = blocks.samples_bytes + blocks.rows_bytes + blocks.logs.bytes + blocks.traces.bytes,
         .writes = CAPACITY_MONTH_S *
                   (objects + written / S3_PART_BYTES + shards_of(nodes) / S3_LIST_EACH_S),
         .reads = CAPACITY_MONTH_S *
@@ -244,22 +251,26 @@ static double query_cores(const struct capacity_load *load, const struct capacit
                                   load->samples_read * costs->read_cpu);
 }
 
-/* Adds what logs need on each node. */
-static void add_logs(const struct capacity_load *load, const struct capacity_costs *costs,
-                     uint32_t nodes, double copies, struct capacity_use *use)
-{
-    const struct capacity_blocks blocks = capacity_blocks(load, costs);
-    const double rate = load->logs_bytes_per_day / DAY_S;
-    const double crossing = rate * costs->line_copied_bytes * (copies - 1.0 / nodes);
-    const double share = load->s3 ? 0 : copies / nodes;
+/* The costs of a byte of a log line, or of a span; the last is for all of them. */
+struct bulk_costs {
+    double write_cpu, scan_cpu, block_bytes, sent_bytes, copied_bytes, memory_bytes;
+};
 
-    use->cores += (rate * costs->line_write_cpu +
-                   load->logs_scanned_bytes_per_day / DAY_S * costs->line_scan_cpu) /
-                  nodes;
-    use->memory_bytes += costs->lines_memory_bytes;
-    use->blocks_bytes += share * blocks.logs_bytes;
-    use->disk_bytes += share * blocks.logs_bytes + LOGS_OF_MEMORY * costs->lines_memory_bytes;
-    use->received_bytes += (rate * costs->line_sent_bytes + crossing) / nodes;
+/* Adds what logs or traces need on each node. stored_copies: of a block on the disks. */
+static void add_bulk(const struct capacity_bulk *load, struct bulk_costs costs, uint32_t nodes,
+                     double copies, double stored_copies, struct capacity_use *use)
+{
+    const double blocks_bytes = bulk_blocks(load, costs.block_bytes).bytes * stored_copies / nodes;
+    const double rate = load->per_day / DAY_S;
+    const double crossing = rate * costs.copied_bytes * (copies - 1.0 / nodes);
+
+    if (rate == 0)
+        return;
+    use->cores += (rate * costs.write_cpu + load->scanned_per_day / DAY_S * costs.scan_cpu) / nodes;
+    use->memory_bytes += costs.memory_bytes;
+    use->blocks_bytes += blocks_bytes;
+    use->disk_bytes += blocks_bytes + LOGS_OF_MEMORY * costs.memory_bytes;
+    use->received_bytes += (rate * costs.sent_bytes + crossing) / nodes;
     use->sent_bytes += crossing / nodes;
 }
 
@@ -295,8 +306,16 @@ static struct capacity_use use_of(const struct capacity_load *load,
     use.memory_bytes = costs->idle_bytes + use.series_bytes + use.chunks_bytes + use.queries_bytes;
     use.disk_bytes = use.blocks_bytes + use.compaction_bytes + use.chunks_bytes + costs->log_bytes +
                      LOGS_OF_MEMORY * (use.series_bytes + use.chunks_bytes);
-    if (load->logs_bytes_per_day > 0)
-        add_logs(load, costs, nodes, copies, &use);
+    add_bulk(&load->logs,
+             (struct bulk_costs){costs->line_write_cpu, costs->line_scan_cpu,
+                                 costs->line_block_bytes, costs->line_sent_bytes,
+                                 costs->line_copied_bytes, costs->lines_memory_bytes},
+             nodes, copies, load->s3 ? 0 : copies, &use);
+    add_bulk(&load->traces,
+             (struct bulk_costs){costs->span_write_cpu, costs->span_scan_cpu,
+                                 costs->span_block_bytes, costs->span_sent_bytes,
+                                 costs->span_copied_bytes, costs->spans_memory_bytes},
+             nodes, copies, load->s3 ? 0 : copies, &use);
     return use;
 }
 

@@ -22,6 +22,12 @@ struct capacity_machine {
 /* Downsampling has the resolutions 5 minutes and 1 hour. */
 #define CAPACITY_RESOLUTIONS 2
 
+/* A load of logs, in bytes of their lines, or of traces, in spans. */
+struct capacity_bulk {
+    double per_day, retention_s;
+    double scanned_per_day; /* What queries read. */
+};
+
 struct capacity_load {
     double series;     /* Number of series that get samples now. */
     double interval_s; /* Between two samples of a series. */
@@ -38,16 +44,18 @@ struct capacity_load {
     double long_range_s;
     double long_series; /* That it selects at one time; at most `series`. */
     double long_queries_per_hour;
-    /* Logs, in bytes of their lines. `series` may be 0 if there are any. */
-    double logs_bytes_per_day, logs_retention_s;
-    double logs_scanned_bytes_per_day; /* What queries read. */
+    struct capacity_bulk logs, traces; /* `series` may be 0 if there are any. */
+};
+
+struct capacity_bulk_blocks {
+    double bytes, bytes_per_day;
 };
 
 /* One copy of all blocks. */
 struct capacity_blocks {
     double samples_bytes, rows_bytes;                 /* When the retention is reached. */
     double samples_bytes_per_day, rows_bytes_per_day; /* After compaction. */
-    double logs_bytes, logs_bytes_per_day;
+    struct capacity_bulk_blocks logs, traces;
     double import_cpu_per_day; /* To write a day of old samples in bulk, and to compact them. */
 };
 

@@ -20,8 +20,8 @@ struct row {
     enum origin origin;
 };
 #define METRIC_ROWS 12
-#define LOG_ROWS 3
-#define ROWS_MAX (METRIC_ROWS + LOG_ROWS)
+#define BULK_ROWS 3
+#define ROWS_MAX (METRIC_ROWS + 2 * BULK_ROWS)
 
 static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
 {
@@ -46,19 +46,27 @@ static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
          asked->row_retention[0]},
         {"retention at 1h", "retention1hSeconds", load->row_retention_s[1], ROW_SECONDS,
          asked->row_retention[1]}};
-    const struct row logs[LOG_ROWS] = {
-        {"log lines a day", "logBytesPerDay", load->logs_bytes_per_day, ROW_BYTES, ORIGIN_GIVEN},
-        {"retention of logs", "logRetentionSeconds", load->logs_retention_s, ROW_SECONDS,
+    const struct row logs[BULK_ROWS] = {
+        {"log lines a day", "logBytesPerDay", load->logs.per_day, ROW_BYTES, ORIGIN_GIVEN},
+        {"retention of logs", "logRetentionSeconds", load->logs.retention_s, ROW_SECONDS,
          asked->logs_retention},
-        {"log lines scanned a day", "logBytesScannedPerDay", load->logs_scanned_bytes_per_day,
-         ROW_BYTES, asked->logs_scanned}};
-    const size_t count = load->series == 0  ? 0
-                         : load->downsample ? METRIC_ROWS
-                                            : METRIC_ROWS - CAPACITY_RESOLUTIONS;
+        {"log lines scanned a day", "logBytesScannedPerDay", load->logs.scanned_per_day, ROW_BYTES,
+         asked->logs_scanned}};
+    const struct row traces[BULK_ROWS] = {
+        {"spans a second", "spansPerSecond", load->traces.per_day / 86400, ROW_COUNT, ORIGIN_GIVEN},
+        {"retention of traces", "traceRetentionSeconds", load->traces.retention_s, ROW_SECONDS,
+         asked->traces_retention},
+        {"spans scanned a second", "spansScannedPerSecond", load->traces.scanned_per_day / 86400,
+         ROW_COUNT, asked->spans_scanned}};
+    size_t count = load->series == 0  ? 0
+                   : load->downsample ? METRIC_ROWS
+                                      : METRIC_ROWS - CAPACITY_RESOLUTIONS;
 
     memcpy(rows, all, sizeof(all));
     memcpy(&rows[count], logs, sizeof(logs));
-    return count + (load->logs_bytes_per_day > 0 ? LOG_ROWS : 0);
+    count += load->logs.per_day > 0 ? BULK_ROWS : 0;
+    memcpy(&rows[count], traces, sizeof(traces));
+    return count + (load->traces.per_day > 0 ? BULK_ROWS : 0);
 }
 
 static const char *origin_text(enum origin origin)
@@ -257,21 +265,40 @@ static void print_query(const struct answer *answer)
                "Raise that limit, or select fewer series.\n");
 }
 
-static void print_logs(const struct answer *answer)
+static void print_bulk_blocks(const char *name, const char *capitalized,
+                              struct capacity_bulk_blocks blocks, double memory_bytes)
 {
-    const struct capacity_plan *plan = answer->plan;
-    const struct capacity_costs *costs =
-        plan->nodes == 1 ? &answer->model->alone : &answer->model->cluster;
     char a[48], b[48], c[48];
 
-    printf("\nBlocks of logs, one copy: %s (%s a day). Logs take %s of each node's memory.\n",
-           bytes_text(plan->blocks.logs_bytes, a), bytes_text(plan->blocks.logs_bytes_per_day, b),
-           bytes_text(costs->lines_memory_bytes, c));
-    printf("That is with %.2f bytes for a byte of a line, which depends on your lines (--cost "
-           "line_block_bytes=…).\n",
-           costs->line_block_bytes);
-    printf("A search for a text in the lines of a day takes %s of CPU time.\n",
-           time_text(answer->asked->load.logs_bytes_per_day * costs->line_scan_cpu, a));
+    printf("\nBlocks of %s, one copy: %s (%s a day). %s take %s of each node's memory.\n", name,
+           bytes_text(blocks.bytes, a), bytes_text(blocks.bytes_per_day, b), capitalized,
+           bytes_text(memory_bytes, c));
+}
+
+static void print_logs_and_traces(const struct answer *answer)
+{
+    const struct capacity_plan *plan = answer->plan;
+    const struct capacity_load *load = &answer->asked->load;
+    const struct capacity_costs *costs =
+        plan->nodes == 1 ? &answer->model->alone : &answer->model->cluster;
+    char text[48];
+
+    if (load->logs.per_day > 0) {
+        print_bulk_blocks("logs", "Logs", plan->blocks.logs, costs->lines_memory_bytes);
+        printf("That is with %.2f bytes for a byte of a line, which depends on your lines (--cost "
+               "line_block_bytes=…).\n",
+               costs->line_block_bytes);
+        printf("A search for a text in the lines of a day takes %s of CPU time.\n",
+               time_text(load->logs.per_day * costs->line_scan_cpu, text));
+    }
+    if (load->traces.per_day > 0) {
+        print_bulk_blocks("traces", "Traces", plan->blocks.traces, costs->spans_memory_bytes);
+        printf("That is with %.0f bytes for a span, which depends on your spans (--cost "
+               "span_block_bytes=…).\n",
+               costs->span_block_bytes);
+        printf("A search that compares an attribute in all spans of a day takes %s of CPU time.\n",
+               time_text(load->traces.per_day * costs->span_scan_cpu, text));
+    }
 }
 
 static void print_running(const struct running *running)
@@ -302,8 +329,7 @@ void print_table(const struct answer *answer)
         print_parts(answer);
         print_query(answer);
     }
-    if (answer->asked->load.logs_bytes_per_day > 0)
-        print_logs(answer);
+    print_logs_and_traces(answer);
     printf("\nThe load:\n\n");
     for (size_t i = 0; i < count; i++)
         printf("%-24s %12s   %s\n", rows[i].text, row_text(&rows[i], text),
@@ -379,8 +405,10 @@ static void json_blocks(struct tide_json *json, const struct answer *answer)
     field_number(json, "samplesBytesPerDay", plan->blocks.samples_bytes_per_day);
     field_number(json, "rowsBytes", plan->blocks.rows_bytes);
     field_number(json, "rowsBytesPerDay", plan->blocks.rows_bytes_per_day);
-    field_number(json, "logsBytes", plan->blocks.logs_bytes);
-    field_number(json, "logsBytesPerDay", plan->blocks.logs_bytes_per_day);
+    field_number(json, "logsBytes", plan->blocks.logs.bytes);
+    field_number(json, "logsBytesPerDay", plan->blocks.logs.bytes_per_day);
+    field_number(json, "tracesBytes", plan->blocks.traces.bytes);
+    field_number(json, "tracesBytesPerDay", plan->blocks.traces.bytes_per_day);
     field_number(json, "importCpuSecondsPerDay", plan->blocks.import_cpu_per_day);
     field_number(json, "s3Bytes", plan->s3.bytes);
     field_number(json, "s3WritesPerMonth", plan->s3.writes);
