@@ -13,6 +13,7 @@ import time
 import unittest
 
 import logs
+import traces
 from tidemark import Tidemark, free_port
 from waiting import wait_until
 
@@ -75,6 +76,20 @@ class Senders(unittest.TestCase):
                 levels = [(re.search(r"line \d+", line)[0], labels["detected_level"]) for _, line, labels in self.all_entries(selector)]
                 self.assertCountEqual(levels, [(line, "warn" if i % 2 else "info") for i, line in enumerate(LINES)])
         self.wait_for(lambda: "acknowledged" in self.output())
+
+    def test_spans_of_the_sdk_for_javascript(self):
+        self.start("node", "traces.js", *map(str, (self.tide.port, *self.ports)), cwd=npm_senders())
+        ids = json.loads(self.wait_for(lambda: re.search(r"exported (.*)\n", self.output()))[1])
+        self.assertEqual(list(ids), ["json", "protobuf", "grpc", "jaeger"])
+        for service, trace_id in ids.items():
+            with self.subTest(service=service):
+                self.wait_for(lambda: len(traces.trace(self.tide, int(trace_id, 16))) == 2)
+                root, child = sorted(traces.trace(self.tide, int(trace_id, 16)), key=lambda span: span.name)
+                self.assertEqual((root.service, root.scope, root.name, root.kind, root.parent_id), (service, "shop", "GET /cart", traces.SERVER, 0))
+                self.assertLessEqual({"user": "ü", "items": 7, "amount": 99.5, "cached": False}.items(), root.attributes.items())
+                self.assertEqual((child.parent_id, child.kind, child.status, child.message), (root.span_id, traces.CLIENT, traces.ERROR, "timeout"))
+                self.assertEqual([event[1:] for event in child.events], [("retry", {"attempt": 2})])
+                self.assertEqual([link[:2] for link in child.links], [(root.trace_id, root.span_id)])
 
     def test_rsyslog_as_the_manual_configures_it(self):
         program = shutil.which("rsyslogd", path=os.environ["PATH"] + ":/usr/sbin")

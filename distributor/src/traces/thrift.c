@@ -89,7 +89,7 @@ static void read_struct(struct parser *p, struct tide__thrift_value *fields, siz
             value.integer = type == BOOL_TRUE;
         else
             read_value(p, type, &value);
-        if (id < count)
+        if (fields != NULL && id < count)
             fields[id] = value;
     }
 }

@@ -158,7 +158,7 @@ static enum tide_err measure_search(const struct history *h, const struct search
     /* The last traces end after the history. */
     tide_buf_printf(&path, "/tempo/api/search?limit=%u&start=%lld&end=%lld&q=", SEARCH_LIMIT,
                     (long long)(h->start_ns / 1000000000),
-                    (long long)(h->end_ns / 1000000000 + 60));
+                    (long long)(h->end_ns / 1000000000) + 60);
     api_escape(&path, search->query);
     for (int i = 0; i < 2 && err == TIDE_OK; i++)
         err = bulk_query(queries, &path, &seconds[i], diag);
