@@ -175,3 +175,36 @@ def trace(tide, trace_id, tenant=None):
     if reply.status not in (200, 404):
         raise RuntimeError("trace %032x: %r" % (trace_id, reply))
     return spans_of(reply.json()["result"]) if reply.status == 200 else []
+
+
+def search_params(start, end, limit=5000):
+    """Returns the parameters with which /jaeger/api/v3/traces finds the traces that have a span from `start` to `end`, both inclusive."""
+    return {"query.startTimeMin": "%011d" % start, "query.startTimeMax": "%011d" % end, "query.searchDepth": limit}
+
+
+def search(tide, start, end, tenant=None):
+    """Returns all spans of these traces, sorted by trace, start and id. Raises on an error."""
+    reply = tide.get("/jaeger/api/v3/traces", tenant=tenant, **search_params(start, end))
+    if reply.status not in (200, 404):
+        raise RuntimeError("search: %r" % reply)
+    return spans_of(reply.json()["result"]) if reply.status == 200 else []
+
+
+# The totals of span metrics, each with a label `total`. Counters only rise, so the maximum is the last value.
+TOTALS_QUERY = " or ".join('label_replace(sum by (%s) (max_over_time(%s[1d])), "total", "%s", "", "")' % (by, metric, name) for name, metric, by in [
+    ("calls", "traces_spanmetrics_calls_total", "service"), ("errors", 'traces_spanmetrics_calls_total{status_code="STATUS_CODE_ERROR"}', "service"),
+    ("fast", 'traces_spanmetrics_latency_bucket{le="0.01"}', "service"), ("requests", 'traces_service_graph_request_total{client!="user"}', "server")])
+
+
+def totals_of(result):
+    """Returns the result of TOTALS_QUERY as {(total, service): count}, without zeros."""
+    return +collections.Counter({(series["metric"]["total"], series["metric"].get("service") or series["metric"]["server"]): float(series["value"][1])
+                                 for series in result})
+
+
+def calculated_totals(spans):
+    """Returns what totals_of() must return in the end for these spans, which are all different."""
+    clients = {(span.trace_id, span.span_id) for span in spans if span.kind == CLIENT}
+    return collections.Counter((total, span.service) for span in spans for total, counts in [
+        ("calls", True), ("errors", span.status == ERROR), ("fast", span.duration <= 10 * MS),
+        ("requests", span.kind == SERVER and (span.trace_id, span.parent_id) in clients)] if counts)

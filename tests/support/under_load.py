@@ -1,5 +1,5 @@
-"""The base of tests that cause faults in a cluster while samples and log lines are written. Afterwards all that was acknowledged must be
-stored once, and all replicas must be equal, bit for bit.
+"""The base of tests that cause faults in a cluster while samples, log lines and spans are written. Afterwards all that was acknowledged
+must be stored once, and all replicas must be equal, bit for bit.
 
 CLUSTER_RATE sets the samples per second. Network faults and a full disk need root permissions; otherwise they are skipped with a message."""
 import os
@@ -13,6 +13,7 @@ from clocks import DAY
 from cluster import Cluster, mounts_allowed, namespaces_allowed
 from log_steps import LogWriter
 from seed import SEED
+from span_steps import SpanWriter
 from steps import START_MS, Load
 
 RATE = int(os.environ.get("CLUSTER_RATE", "10000"))
@@ -22,7 +23,8 @@ DISK_MIB = 512
 class UnderLoad(unittest.TestCase):
     """One cluster for all tests of a class."""
     # If a clock that is a year ahead were accepted, everything would be deleted and rejected.
-    options = {"clocks": True, "more": "logs: {head_memory_limit: 2MiB}\nretention: %dd" % ((time.time() - START_MS / 1000) // DAY + 180)}
+    options = {"clocks": True, "more": "logs: {head_memory_limit: 2MiB}\ntraces: {head_memory_limit: 2MiB}\nspan_metrics: {interval: 1s}\n"
+                                       "retention: %dd" % ((time.time() - START_MS / 1000) // DAY + 180)}
 
     @classmethod
     def setUpClass(cls):
@@ -62,11 +64,13 @@ class UnderLoad(unittest.TestCase):
                     node.launch()
             self.cluster.wait_ready()
             with Load(self.cluster, series=RATE // 50, samples_per_second=RATE, tenant=tenant, seed=SEED) as load, \
-                    LogWriter(lambda: self.cluster.distributors, tenant, SEED) as log_writer:
+                    LogWriter(lambda: self.cluster.distributors, tenant, SEED) as log_writer, \
+                    SpanWriter(lambda: self.cluster.distributors, tenant, SEED) as span_writer:
                 self.load = load
                 load.wait_for_progress()
                 began = time.monotonic()
                 happen()
+                span_writer.finish()
                 load.wait_for_progress()
             print("%s: %s" % (self._testMethodName, load.figures()))
             self.refused = {why: count for writer in load.writers for why, count in writer.refused.items()}
@@ -75,8 +79,10 @@ class UnderLoad(unittest.TestCase):
                 replicas = pool.submit(self.cluster.compare_digests)
                 count = load.check(*self.cluster.queriers)
                 lines = log_writer.check(*self.cluster.queriers)
+                spans = span_writer.check(*self.cluster.queriers)
             self.assertGreater(count, 0)
-            print("%s: %d samples and %d log lines are there, each once; %d replicas are the same" % (self._testMethodName, count, lines, replicas.result()))
+            print("%s: %d samples, %d log lines and %d spans are there, each once; %d replicas are the same" % (
+                self._testMethodName, count, lines, spans, replicas.result()))
             return load.longest_wait(began)
         except BaseException:
             print("seed %d" % SEED)

@@ -1,5 +1,9 @@
 """Compares what queries return with the model. Raises Mismatch."""
-from .state import DAY, GAUGE, HISTOGRAM, OLD_DAYS, RULE_INTERVAL, TODAY, Alert, Mismatch, Series, buckets_of, text_of
+import collections
+
+import traces
+
+from .state import DAY, GAUGE, HISTOGRAM, OLD_DAYS, RULE_INTERVAL, SPAN_TENANT, TODAY, TRACES, Alert, Mismatch, Series, buckets_of, text_of
 from .system import patiently
 
 TENANTS = ["one", "two", "limited", "rules"]
@@ -96,6 +100,37 @@ def compare_lines(system, model):
             raise Mismatch("acknowledged log lines are answered once and in order", "%s has %s instead of %s" % (tenant, found, required))
 
 
+def compare_spans(system, model):
+    """Searches for all traces, and looks up one of them."""
+    def get(path, **params):
+        reply = system.request("GET", "/jaeger/api/v3/" + path, SPAN_TENANT, **params)
+        if reply.status not in (200, 404):
+            raise Mismatch("a query for traces succeeds", reply)
+        return traces.spans_of(reply.json().get("result", {}))
+
+    if not model.sent_spans:
+        return
+    required = sorted(model.data.spans.values(), key=lambda span: (span.trace_id, span.start, span.span_id))
+    found = get("traces", **traces.search_params(0, LAST * 10 ** 6))
+    if found != required:
+        raise Mismatch("acknowledged spans are answered once", "%s instead of %s" % (found, required))
+    trace_id = 1 + (model.live_samples + model.sent_spans) % TRACES
+    found = get("traces/%x" % trace_id)
+    if found != [span for span in required if span.trace_id == trace_id]:
+        raise Mismatch("a trace has all its spans", "trace %x has %s" % (trace_id, found))
+    compare_span_metrics(system, model)
+
+
+def compare_span_metrics(system, model):
+    """They follow the spans after some seconds, but are never ahead of them. Returns the counts that are still missing."""
+    totals = traces.totals_of(system.get("query", SPAN_TENANT, query=traces.TOTALS_QUERY)["result"])
+    found = collections.Counter({key: count for key, count in totals.items() if key[1].endswith("-" + model.senders.id)})
+    required = traces.calculated_totals(model.senders.spans)
+    if found - required:
+        raise Mismatch("span metrics count a span once", "%s instead of %s" % (found, required))
+    return required - found
+
+
 def compare_results(system, model):
     """The ruler chooses the evaluation times. So the model takes over the results that are new, if they are possible."""
     found = results_of(system)
@@ -135,5 +170,6 @@ def compare(system, model):
     compare_aggregates(system, model.data)
     compare_exemplars_and_metadata(system, model.data)
     compare_lines(system, model)
+    compare_spans(system, model)
     compare_results(system, model)
     compare_alert(system, model)

@@ -6,11 +6,13 @@ import collections
 import time
 
 import logs
+import traces
 
 from . import protocols
-from .compare import compare, results_of
+from .compare import compare, compare_span_metrics, results_of
 from .state import (ALERT_INPUT, DAY, DEFAULT_SETTINGS, GAUGE, HISTOGRAM, HOUR, LIVE, MINUTE, OLD, OLD_DAYS, RECENT_DAYS, RETENTION, RULE_INTERVAL, SECOND,
-                    SELECTED_ID, SELECTED_OLD, SERIES_LIMIT, START, TODAY, Data, Expression, Line, Mismatch, Senders, Series, text_of, value_at)
+                    SELECTED_ID, SELECTED_OLD, SERIES_LIMIT, SPAN_TENANT, START, TODAY, TRACES, Data, Expression, Line, Mismatch, Senders, Series,
+                    text_of, value_at)
 from .system import patiently
 
 Operation = collections.namedtuple("Operation", "run weight choices")
@@ -212,6 +214,33 @@ def delete_lines(system, model, tenant, ids, days_ago, word):
     system.call("POST", "/loki/api/v1/delete", tenant, start=start // 1000, end=end // 1000, query='{id=~"%s"} |= "%s"' % (ids, word))
     model.data.lines -= {line for line in model.data.lines
                          if line.tenant == tenant and line.id in ids and start <= line.ms <= end and word in text_of(line)}
+
+
+# ---- Traces ----
+
+@operation(6, days_ago=DAYS_AGO + [0, 0], calls=[1, 2, 7], repeated=BOTH, protobuf=BOTH)
+def write_spans(system, model, days_ago, calls, repeated, protobuf):
+    """Sends calls between two services. The spans of the servers come first, in a request of their own."""
+    numbers = range(model.sent_spans + 1, model.sent_spans + 2 * calls, 2)
+    model.sent_spans += 2 * calls
+    clients = [traces.Span(1 + n // 2 % TRACES, n, (TODAY - days_ago * DAY + n * SECOND) * traces.MS, 20 * traces.MS, "client-" + model.senders.id,
+                           kind=traces.CLIENT, attributes={"number": n}) for n in numbers]
+    servers = [traces.Span(client.trace_id, n + 1, client.start + 1, n % 16 * traces.MS, "server-" + model.senders.id, parent_id=n, kind=traces.SERVER,
+                           status=traces.UNSET if n % 3 else traces.ERROR) for n, client in zip(numbers, clients)]
+    for spans in [servers, clients] * (1 + repeated):
+        system.call("POST", traces.PATH, SPAN_TENANT, body=traces.protobuf_body(spans) if protobuf else traces.json_body(spans),
+                    headers={"Content-Type": traces.PROTOBUF if protobuf else traces.JSON})
+    model.data.spans.update({(span.trace_id, span.span_id): span for span in clients + servers})
+    model.senders.spans += clients + servers
+
+
+@operation(0)
+def await_span_metrics(system, model):
+    def attempt():
+        missing = compare_span_metrics(system, model)
+        return not missing, "they lack %s" % missing
+
+    patiently("span metrics count all spans", attempt)
 
 
 # ---- Blocks and retention ----

@@ -42,6 +42,12 @@ def text_of(line):
     return "%s line %d" % ("odd" if line.number % 2 else "even", line.number)
 
 
+# Spans have a tenant of their own, which also gets their span metrics.
+SPAN_TENANT = "spans"
+# Their trace ids are from 1 to this number, so most traces get spans in several steps, and on several days.
+TRACES = 6
+
+
 class Mismatch(AssertionError):
     """The system differs from the model. Two mismatches with the same `promise` count as the same failure."""
 
@@ -59,6 +65,7 @@ class Data:
     metadata: dict = dataclasses.field(default_factory=dict)  # {metric: help}
     results: dict = dataclasses.field(default_factory=dict)  # {time: value} of the recording rule, as far as queries have shown them
     lines: set = dataclasses.field(default_factory=set)  # The retention of samples does not apply to them.
+    spans: dict = dataclasses.field(default_factory=dict)  # {(trace id, span id): traces.Span}
     alert: Alert = None  # As the API has shown it last.
 
     def add(self, series, samples):
@@ -87,6 +94,7 @@ class Data:
         self.downsampled |= other.downsampled
         self.exemplars |= other.exemplars
         self.lines |= other.lines
+        self.spans.update(other.spans)
         self.metadata.update(other.metadata)
         self.results.update(other.results)
 
@@ -99,6 +107,7 @@ class Senders:
     delta_points: int = 0  # The number of the next data point with delta temporality.
     delta_request: list = dataclasses.field(default_factory=list)  # The points of the last request.
     active: set = dataclasses.field(default_factory=set)  # The series that count for the limit.
+    spans: list = dataclasses.field(default_factory=list)  # Those that the span metrics count.
 
 
 @dataclasses.dataclass
@@ -122,6 +131,7 @@ class Model:
         self.live_samples = 0
         self.last_write = None
         self.sent_lines = 0
+        self.sent_spans = 0
         self.expressions = []
         self.renames = 0
         self.gap_since = float("inf")  # After a restore, evaluations from this time on may be due although later ones have results.

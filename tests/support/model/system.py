@@ -18,6 +18,7 @@ SENDERS_S = 5
 CONFIG = """
 ha: {replica_label: __replica__, cluster_label: id}
 otlp: {delta: cumulative}
+span_metrics: {interval: 1s}
 write_relabel_configs: [{regex: padding, action: labeldrop}]
 ruler: {rule_files: ["%s/*.yml"], tenant: rules, max_ingestion_wait: 0s}
 """
