@@ -12,7 +12,7 @@ import { styled, textOf } from "./fields";
 import type { Placed } from "./layout";
 import { upgraded } from "./legacy";
 import { linkAttributes, linkHref } from "./links";
-import { run } from "./load";
+import { run, type Reply } from "./load";
 import { lookUp } from "./model";
 import { HeatmapPanel } from "./panels/heatmap";
 import type { PanelProps } from "./panels/props";
@@ -87,6 +87,10 @@ export function PanelFrame(props: FrameProps) {
   );
 }
 
+const warningsOf = (replies: Reply[]) => [...new Set(replies.flatMap((reply) => reply.warnings))];
+/** These are for the author of a query. The others, such as that of a partial result, are for everybody who looks at the panel. */
+const isAboutQuery = (warning: string) => warning.startsWith("PromQL warning");
+
 /** `onClose` is there while the dialog about the panel is open. */
 function Body({ placed, period: outer, tenant, title, onZoom, onRemove, onClose }: FrameProps & { title: string; onClose?: () => void }) {
   const { scope, position } = placed;
@@ -113,7 +117,7 @@ function Body({ placed, period: outer, tenant, title, onZoom, onRemove, onClose 
       ...unsupported.length > 0 ? [`Not supported: ${[...new Set(unsupported)].join(", ")}.`] : [],
       ...type !== "heatmap" && replies.some(({ series, query }) => series.length > SERIES_MAX && query.target.format !== "table")
         ? [`Only the first ${SERIES_MAX} series of a query are shown.`] : [],
-      ...new Set(replies.flatMap((reply) => reply.warnings)),
+      ...warningsOf(replies).filter((warning) => !isAboutQuery(warning)),
     ];
     const missing = textOf(styled([[{ name: "Value", type: "number", values: [] }]], panel, scope, dark)[0]![0]!, null);
     return (
@@ -138,6 +142,7 @@ function Body({ placed, period: outer, tenant, title, onZoom, onRemove, onClose 
             return href && <p><a {...linkAttributes(href)}>{interpolate(link.title || href, scope, "text")}</a></p>;
           })}
           {asked.queries.map((query) => <QueryText query={query} period={asked.period} tenant={tenant} />)}
+          {warningsOf(data?.replies ?? []).filter(isAboutQuery).map((warning) => <p class="note" key={warning}>{warning}</p>)}
           <Exemplars exemplars={data?.replies.flatMap((reply) => reply.exemplars) ?? []} unit="" />
           {onRemove && <p><button type="button" onClick={() => (onClose(), onRemove())}>Remove this panel</button></p>}
         </Dialog>)}
