@@ -66,7 +66,9 @@ function Ideas({ statistics, metadata }: { statistics: Statistics; metadata: Met
 function Welcome({ onLook }: { onLook(): void }) {
   const { tenant } = useSettings();
   const header = tenant && `\n    headers: {X-Scope-OrgID: ${JSON.stringify(tenant)}}`;
-  const base = new URL(".", location.href).href.replace(/\/$/, "");
+  const routes = useLoaded((signal) => get<{ path: string }[]>("status/routes", {}, signal), []).data?.data;
+  const takesWrites = routes?.some((route) => route.path === "/api/v1/write") ?? true;
+  const base = takesWrites ? new URL(".", location.href).href.replace(/\/$/, "") : "http://DISTRIBUTOR:9009";
   useEffect(() => {
     const timer = setInterval(onLook, POLL_MS);
     return () => clearInterval(timer);
@@ -74,6 +76,7 @@ function Welcome({ onLook }: { onLook(): void }) {
   return (
     <div class="start welcome">
       <h2>The store is empty. Send it something:</h2>
+      {!takesWrites && <p class="note">This process takes no writes. Send them to a distributor; <a href="#cluster">the cluster page</a> lists them.</p>}
       <section>
         <h3>From Prometheus</h3>
         <p>Add this to <code>prometheus.yml</code>, and reload Prometheus.</p>
