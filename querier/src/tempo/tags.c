@@ -46,22 +46,30 @@ static enum tide_err respond_texts(struct call *call, const char *key,
 
 /* ---- Names ---- */
 
-/* Finds the names in the scope of the request, or else in `scopes`. */
-static enum tide_err find_names(struct call *call, unsigned scopes, struct tide_traces_result **out)
+/* Reads the scope. If the request has none, *scopes stays unchanged. */
+static enum tide_err read_scopes(struct call *call, unsigned *scopes)
 {
     const struct tide_slice name = tide__param_text(call, "scope");
-    struct traces_request request = {.kind = TIDE__TRACES_TAG_NAMES};
 
     if (name.len == 0 || tide_slice_eq(name, TIDE_SLICE("none")) ||
         tide_slice_eq(name, TIDE_SLICE("all")))
-        request.scopes = scopes;
-    for (enum tide_traces_tag_scope scope = 0; scope < TIDE_TRACES_TAG_SCOPES; scope++)
-        if (tide_slice_eq(name, tide_slice_str(tide_traces_tag_scope_name(scope))))
-            request.scopes = 1u << scope;
-    if (request.scopes == 0)
-        return tide__param_invalid(call, "scope",
-                                   "resource, span, event, link, instrumentation or intrinsic");
-    return run(call, &request, out);
+        return TIDE_OK;
+    for (enum tide_traces_tag_scope scope = 0; scope < TIDE_TRACES_TAG_SCOPES; scope++) {
+        if (tide_slice_eq(name, tide_slice_str(tide_traces_tag_scope_name(scope)))) {
+            *scopes = 1u << scope;
+            return TIDE_OK;
+        }
+    }
+    return tide__param_invalid(call, "scope",
+                               "resource, span, event, link, instrumentation or intrinsic");
+}
+
+static enum tide_err find_names(struct call *call, unsigned scopes, struct tide_traces_result **out)
+{
+    struct traces_request request = {.kind = TIDE__TRACES_TAG_NAMES, .scopes = scopes};
+    enum tide_err err = read_scopes(call, &request.scopes);
+
+    return err == TIDE_OK ? run(call, &request, out) : err;
 }
 
 enum tide_err tide__tempo_tags(struct call *call)
@@ -108,9 +116,10 @@ static enum tide_err find_values(struct call *call, struct tide_traces_result **
     struct traces_request request = {.kind = TIDE__TRACES_TAG_VALUES,
                                      .name = tide_http_path_arg(call->x)};
 
-    if (!tide_slice_ends(request.name, suffix))
-        return tide_diag_err(&call->diag, TIDE_ERR_NOT_FOUND,
-                             "not found: the path must end in tag/NAME/values");
+    if (!tide_slice_ends(request.name, suffix)) {
+        tide_diag_set(&call->diag, "not found: the path must end in tag/NAME/values");
+        return TIDE_ERR_NOT_FOUND;
+    }
     request.name.len -= suffix.len;
     return run(call, &request, out);
 }
