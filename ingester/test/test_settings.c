@@ -19,10 +19,10 @@
     }
 
 static const struct tide_tenant_retention tenants[TENANTS] = {
-    {.tenant = NAME("a"), .retention = {1000, 0, {0, 0}, {0, 0}}},
-    {.tenant = NAME("a!"), .retention = {0, 300, {0, 0}, {0, 0}}},
-    {.tenant = NAME("b"), .retention = {50, 7, {0, 0}, {0, 0}}}};
-static const struct shard_settings settings = {.retention = {70, 900, {0, 0}, {0, 0}},
+    {.tenant = NAME("a"), .retention = {1000, 0, {0, 0}, {0, 0}, {0, 0}}},
+    {.tenant = NAME("a!"), .retention = {0, 300, {0, 0}, {0, 0}, {0, 0}}},
+    {.tenant = NAME("b"), .retention = {50, 7, {0, 0}, {0, 0}, {0, 0}}}};
+static const struct shard_settings settings = {.retention = {70, 900, {0, 0}, {0, 0}, {0, 0}},
                                                .tenants_max = 5,
                                                .series_max = 6,
                                                .ahead_max_ms = 8,
@@ -81,7 +81,8 @@ static void test_settings__that_cannot_be_are_refused(void **state)
 {
     static const struct tide_tenant_retention twice[2] = {{.tenant = NAME("a")},
                                                           {.tenant = NAME("a")}};
-    static const struct tide_tenant_retention nameless = {.retention = {1, 1, {0, 0}, {0, 0}}};
+    static const struct tide_tenant_retention nameless = {
+        .retention = {1, 1, {0, 0}, {0, 0}, {0, 0}}};
     const struct shard_settings wrong[] = {{.tenants = twice, .tenant_count = 2},
                                            {.tenants = &nameless, .tenant_count = 1},
                                            {.ahead_max_ms = -1},
@@ -263,7 +264,7 @@ static void test_settings__know_when_they_keep_less(void **state)
 {
     struct shard_settings more = settings, less = settings;
     const struct tide_tenant_retention own = {.tenant = NAME("new"),
-                                              .retention = {69, 900, {0, 0}, {0, 0}}};
+                                              .retention = {69, 900, {0, 0}, {0, 0}, {0, 0}}};
 
     (void)state;
     assert_false(tide__shard_settings_keep_less(&settings, &settings));
@@ -289,9 +290,9 @@ static void test_settings__know_when_they_keep_less(void **state)
 static void test_settings__know_how_long_rows_are_kept(void **state)
 {
     const struct tide_tenant_retention own = {
-        .tenant = NAME("a"), .retention = {0, 5, {0, TIDE_RETENTION_FOREVER}, {0, 0}}};
+        .tenant = NAME("a"), .retention = {0, 5, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}};
     struct shard_settings with = {
-        .retention = {70, 900, {80, 0}, {0, 0}}, .tenants = &own, .tenant_count = 1};
+        .retention = {70, 900, {80, 0}, {0, 0}, {0, 0}}, .tenants = &own, .tenant_count = 1};
     struct tide_buf bytes = {0};
     struct shard_settings back;
 
@@ -330,17 +331,19 @@ static void test_settings__rows_may_outlive_samples(void **state)
         int64_t now_ms;
         const char *kept;
     } cases[] = {
-        {{50, 0, {0, 0}, {0, 0}}, 149, "012345"},
-        {{50, 0, {0, 0}, {0, 0}}, 150, "345"},
-        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}}, 150, "12345"},
-        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}}, 250, "245"},
-        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}}, 1000, "25"},
-        {{0, 0, {50, 0}, {0, 0}}, 150, "02345"},
-        {{0, 0, {50, 50}, {0, 0}}, 150, "02345"}, /* Else it is downsampled again and again. */
-        {{0, 239, {0, 0}, {0, 0}},
+        {{50, 0, {0, 0}, {0, 0}, {0, 0}}, 149, "012345"},
+        {{50, 0, {0, 0}, {0, 0}, {0, 0}}, 150, "345"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}, 150, "12345"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}, 250, "245"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}, 1000, "25"},
+        {{0, 0, {50, 0}, {0, 0}, {0, 0}}, 150, "02345"},
+        {{0, 0, {50, 50}, {0, 0}, {0, 0}},
+         150,
+         "02345"}, /* Else it is downsampled again and again. */
+        {{0, 239, {0, 0}, {0, 0}, {0, 0}},
          150,
          "12345"}, /* Raw blocks are deleted first when there is no room. */
-        {{0, 39, {0, 0}, {0, 0}}, 150, "345"},
+        {{0, 39, {0, 0}, {0, 0}, {0, 0}}, 150, "345"},
     };
 
     (void)state;
@@ -362,14 +365,16 @@ static void test_settings__samples_stay_until_they_are_downsampled(void **state)
         int64_t late_max_ms; /* Of block 6, which is raw and not downsampled. */
         const char *kept;
     } cases[] = {
-        {{50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}}, 300, "256"},
-        {{50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}},
+        {{50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}, 300, "256"},
+        {{50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
          150,
          "2356"}, /* It must be added to block 3 first. */
-        {{50, 0, {850, 0}, {0, 0}}, 300, "46"},
-        {{50, 0, {0, 600}, {0, 0}}, 300, ""}, /* Its downsampled blocks would be too old as well. */
-        {{50, 0, {0, 0}, {0, 0}}, 300, ""},
-        {{0, 100, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}},
+        {{50, 0, {850, 0}, {0, 0}, {0, 0}}, 300, "46"},
+        {{50, 0, {0, 600}, {0, 0}, {0, 0}},
+         300,
+         ""}, /* Its downsampled blocks would be too old as well. */
+        {{50, 0, {0, 0}, {0, 0}, {0, 0}}, 300, ""},
+        {{0, 100, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
          -100,
          "123456"}, /* Nor for lack of room. */
     };
@@ -393,17 +398,19 @@ static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(vo
         struct tide_retention previous, retention;
         const char *kept;
     } cases[] = {
-        {{0, 0, {0, 0}, {0, 0}}, {50, 0, {0, 0}, {0, 0}}, "012345"},
-        {{0, 0, {0, 0}, {0, 0}}, {0, 39, {0, 0}, {0, 0}}, "012345"},
-        {{0, 0, {0, 0}, {0, 0}}, {0, 0, {50, 0}, {0, 0}}, "012345"},
-        {{0, 0, {0, 0}, {0, 0}},
-         {50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}},
+        {{0, 0, {0, 0}, {0, 0}, {0, 0}}, {50, 0, {0, 0}, {0, 0}, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}, {0, 0}, {0, 0}}, {0, 39, {0, 0}, {0, 0}, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}, {0, 0}, {0, 0}}, {0, 0, {50, 0}, {0, 0}, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}, {0, 0}, {0, 0}},
+         {50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
          "1245"},
-        {{0, 0, {0, 0}, {0, 0}}, {50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}}, "25"},
-        {{850, 0, {0, 0}, {0, 0}}, {50, 0, {0, 0}, {0, 0}}, "345"},
+        {{0, 0, {0, 0}, {0, 0}, {0, 0}},
+         {50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
+         "25"},
+        {{850, 0, {0, 0}, {0, 0}, {0, 0}}, {50, 0, {0, 0}, {0, 0}, {0, 0}}, "345"},
         /* These downsampled blocks are the best that is left. */
-        {{50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}},
-         {50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}},
+        {{50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
+         {50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
          "1245"},
     };
 
