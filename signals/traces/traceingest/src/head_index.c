@@ -13,7 +13,8 @@
 struct entry {
     struct tide_trace_id id;
     uint32_t record;
-    uint32_t previous; /* The entry before it with the same id, or 0. */
+    uint32_t previous;           /* The entry before it with the same id, or 0. */
+    _Atomic uint32_t absent_tag; /* Set under the read lock. Relaxed: it orders nothing. */
 };
 
 struct head_index {
@@ -26,6 +27,10 @@ struct head_index {
     size_t count, capacity;
     uint32_t *slots;             /* The last entry of each id, or 0. Linear probing. */
     size_t slot_count, id_count; /* The first is a power of two, and at least twice the second. */
+    struct tide_traces_filter **filters; /* For each added record; NULL until a query builds it. */
+    size_t filter_capacity;
+    uint64_t tag_digest;
+    uint32_t tag;
 
     pthread_mutex_t operations_lock; /* A leaf. Guards the rest. */
     size_t operation_records;
@@ -39,6 +44,9 @@ void tide__head_index_unref(struct head_index *index)
     /* acq_rel: the thread that drops the last reference comes after all others. */
     if (index == NULL || atomic_fetch_sub_explicit(&index->refs, 1, memory_order_acq_rel) > 1)
         return;
+    for (size_t i = 0; i < index->id_records; i++)
+        tide_mem_free(index->filters[i]);
+    tide_mem_free(index->filters);
     tide_mem_free(index->entries);
     tide_mem_free(index->slots);
     tide_map_clear(&index->operations, tide_mem_free);
@@ -140,7 +148,7 @@ static enum tide_err add_ids(struct head_index *index, const struct tide_push_re
         uint32_t *slot = slot_of(index, fragment.id);
 
         index->entries[index->count++] =
-            (struct entry){fragment.id, (uint32_t)index->id_records, *slot};
+            (struct entry){fragment.id, (uint32_t)index->id_records, *slot, 0};
         index->id_count += *slot == 0;
         *slot = (uint32_t)index->count;
     }
@@ -154,9 +162,12 @@ enum tide_err tide__head_index_add_ids(struct head_index *index,
 
     pthread_rwlock_wrlock(&index->ids_lock);
     while (err == TIDE_OK && index->id_records < snapshot->count) {
-        if (snapshot->records[index->id_records]->kind == TIDE_RECORD_PUSH)
+        err = tide_mem_grow((void **)&index->filters, &index->filter_capacity, snapshot->count,
+                            sizeof(struct tide_traces_filter *));
+        if (err == TIDE_OK && snapshot->records[index->id_records]->kind == TIDE_RECORD_PUSH)
             err = add_ids(index, snapshot->records[index->id_records]);
-        index->id_records += err == TIDE_OK;
+        if (err == TIDE_OK)
+            index->filters[index->id_records++] = NULL;
     }
     pthread_rwlock_unlock(&index->ids_lock);
     return err;
@@ -178,6 +189,62 @@ enum tide_err tide__head_index_find(struct head_index *index,
             err = visit(context, index->entries[n - 1].record);
     pthread_rwlock_unlock(&index->ids_lock);
     return err;
+}
+
+/* ---- What scans have learned ---- */
+
+uint32_t tide__head_index_tag(struct head_index *index, uint64_t digest)
+{
+    uint32_t tag;
+
+    pthread_rwlock_wrlock(&index->ids_lock);
+    if (index->tag == 0 || index->tag_digest != digest) {
+        index->tag++;
+        index->tag_digest = digest;
+    }
+    tag = index->tag;
+    pthread_rwlock_unlock(&index->ids_lock);
+    return tag;
+}
+
+void tide__head_index_set_absent(struct head_index *index, struct tide_trace_id id, uint32_t tag)
+{
+    pthread_rwlock_rdlock(&index->ids_lock);
+    atomic_store_explicit(&index->entries[*slot_of(index, id) - 1].absent_tag, tag,
+                          memory_order_relaxed);
+    pthread_rwlock_unlock(&index->ids_lock);
+}
+
+bool tide__head_index_is_absent(struct head_index *index, struct tide_trace_id id, uint32_t tag)
+{
+    bool is_absent;
+
+    pthread_rwlock_rdlock(&index->ids_lock);
+    is_absent = atomic_load_explicit(&index->entries[*slot_of(index, id) - 1].absent_tag,
+                                     memory_order_relaxed) == tag;
+    pthread_rwlock_unlock(&index->ids_lock);
+    return is_absent;
+}
+
+const struct tide_traces_filter *tide__head_index_filter(struct head_index *index, uint32_t record)
+{
+    const struct tide_traces_filter *filter;
+
+    pthread_rwlock_rdlock(&index->ids_lock);
+    filter = index->filters[record];
+    pthread_rwlock_unlock(&index->ids_lock);
+    return filter;
+}
+
+void tide__head_index_set_filter(struct head_index *index, uint32_t record,
+                                 struct tide_traces_filter *filter)
+{
+    pthread_rwlock_wrlock(&index->ids_lock);
+    if (index->filters[record] == NULL)
+        index->filters[record] = filter;
+    else
+        tide_mem_free(filter);
+    pthread_rwlock_unlock(&index->ids_lock);
 }
 
 /* ---- Operations ---- */

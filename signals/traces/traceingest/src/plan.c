@@ -3,6 +3,9 @@
 
 #include "tide/base/mem.h"
 
+/* The limits of the query are checked each time that the plan has grown by this much. */
+#define CHECK_REFERENCES 1024u
+
 /* A trace that is being added. */
 struct adding {
     struct reader *reader;
@@ -81,7 +84,9 @@ static enum tide_err adding_end(const struct adding *adding, enum tide_err err)
         (struct planned_trace){.owner = adding->owner,
                                .place_count = (uint32_t)place_count,
                                .unmet = (uint32_t)((UINT64_C(1) << reader->condition_count) - 1)};
-    return place_count > 1 ? tide__reader_check(reader) : TIDE_OK;
+    return reader->reference_count / CHECK_REFERENCES > adding->first / CHECK_REFERENCES
+               ? tide__reader_check(reader)
+               : TIDE_OK;
 }
 
 /* ---- Scans ---- */
@@ -90,6 +95,22 @@ static bool overlaps(const struct reader *reader, const struct tide_trace_fragme
 {
     return fragment->max_ns >= reader->select->start_ns &&
            fragment->min_ns < reader->select->end_ns;
+}
+
+static enum tide_err add_chunks_of_head_trace(struct adding *adding)
+{
+    struct reader *reader = adding->reader;
+    const struct shard_view *shard = reader->shard;
+    const size_t before = reader->reference_count;
+    enum tide_err err;
+
+    if (shard->blocks_tag == 0 ||
+        tide__head_index_is_absent(shard->head_index, adding->id, shard->blocks_tag))
+        return TIDE_OK;
+    err = add_chunks(adding, reader->diag);
+    if (err == TIDE_OK && reader->reference_count == before)
+        tide__head_index_set_absent(shard->head_index, adding->id, shard->blocks_tag);
+    return err;
 }
 
 enum tide_err tide__plan_push(struct reader *reader, uint32_t record)
@@ -104,7 +125,7 @@ enum tide_err tide__plan_push(struct reader *reader, uint32_t record)
 
         err = add_pushes(&adding);
         if (err == TIDE_OK)
-            err = add_chunks(&adding, reader->diag);
+            err = add_chunks_of_head_trace(&adding);
         err = adding_end(&adding, err);
     }
     return err;

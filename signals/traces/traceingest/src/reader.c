@@ -5,6 +5,8 @@
 
 /* A builder takes one to three times the size of its spans. */
 #define BUILDER_FACTOR 2u
+/* For the values that most pushes have, however small they are. */
+#define FILTER_BYTES_MIN 256u
 
 void tide__reader_free(void *context)
 {
@@ -155,15 +157,40 @@ enum tide_err tide__cursor_decode(struct reader *reader)
     return err;
 }
 
+/* The first search for attributes builds the filter of a push, since it decodes them anyway. */
+static enum tide_err push_may_match(struct reader *reader,
+                                    const struct tide_span_condition *condition, bool *out)
+{
+    struct head_index *index = reader->shard->head_index;
+    const uint32_t record = reader->cursor.place.number;
+    const struct tide_traces_filter *filter = tide__head_index_filter(index, record);
+    const size_t bytes =
+        FILTER_BYTES_MIN + reader->shard->head.records[record]->len / HEAD_INDEX_FILTER_DIVISOR;
+    struct tide_traces_filter *built;
+    enum tide_err err;
+
+    *out = filter == NULL || tide_traces_filter_may_match(filter, condition);
+    if (filter != NULL || condition->attribute_count == 0)
+        return TIDE_OK;
+    err = tide__cursor_decode(reader);
+    if (err == TIDE_OK)
+        err =
+            tide_traces_filter_new(reader->decoder, (uint32_t)bytes, &built, &reader->cursor.cause);
+    if (err != TIDE_OK)
+        return err;
+    *out = tide_traces_filter_may_match(built, condition);
+    tide__head_index_set_filter(index, record, built);
+    return TIDE_OK;
+}
+
 enum tide_err tide__cursor_may_match(struct reader *reader, size_t condition, bool *out)
 {
     const struct cursor *cursor = &reader->cursor;
+    const struct tide_span_condition *wanted = &reader->select->hints.conditions[condition];
 
-    *out = true;
     return cursor->place.block == IN_HEAD
-               ? TIDE_OK
-               : tide_traces_chunk_may_match(&cursor->block, &cursor->info,
-                                             &reader->select->hints.conditions[condition], out);
+               ? push_may_match(reader, wanted, out)
+               : tide_traces_chunk_may_match(&cursor->block, &cursor->info, wanted, out);
 }
 
 enum tide_err tide__cursor_spans(struct reader *reader, uint32_t fragment, unsigned columns,

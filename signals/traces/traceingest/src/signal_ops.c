@@ -27,7 +27,8 @@ static bool read_header(struct tide_slice bytes, struct tide_push_header *out)
                                      .max_ns = push.table.max_ns,
                                      .raw_bytes = push.table.bytes,
                                      .index_bytes = (uint64_t)push.table.fragment_count *
-                                                    HEAD_INDEX_FRAGMENT_BYTES};
+                                                        HEAD_INDEX_FRAGMENT_BYTES +
+                                                    bytes.len / HEAD_INDEX_FILTER_DIVISOR};
     return true;
 }
 

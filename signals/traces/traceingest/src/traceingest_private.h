@@ -35,13 +35,15 @@ struct tide_traces_push tide__push_of(const struct tide_push_record *record);
 
 /* ---- head_index.c ---- */
 
-/* The trace ids and operations of the pushes of a head. Queries build it, so followers and tenants
- * that nobody reads spend nothing on it. It is reference-counted, and belongs to one generation of
- * the head. Threads: any. */
+/* The trace ids, Bloom filters and operations of the pushes of a head. Queries build it, so
+ * followers and tenants that nobody reads spend nothing on it. It is reference-counted, and belongs
+ * to one generation of the head. Threads: any. */
 struct head_index;
 
 /* About what it takes for each fragment. */
-#define HEAD_INDEX_FRAGMENT_BYTES 48u
+#define HEAD_INDEX_FRAGMENT_BYTES 56u
+/* The Bloom filter of a push takes this part of its size, and some of each record's overhead. */
+#define HEAD_INDEX_FILTER_DIVISOR 8u
 
 /* Returns a reference to the index for a complete snapshot of the head. NULL: no memory. */
 struct head_index *tide__head_index_get(struct trace_head *head,
@@ -58,6 +60,17 @@ TIDE_CHECK_RESULT enum tide_err
 tide__head_index_find(struct head_index *index, const struct tide_push_snapshot *snapshot,
                       struct tide_trace_id id,
                       enum tide_err (*visit)(void *context, uint32_t record), void *context);
+/* Returns a tag for a set of blocks, which is not 0, and is the same only for the same digest. */
+uint32_t tide__head_index_tag(struct head_index *index, uint64_t digest);
+/* Remember and return that no block of a set has a trace of the head. This saves later scans a read
+ * of the node's index for most traces. */
+void tide__head_index_set_absent(struct head_index *index, struct tide_trace_id id, uint32_t tag);
+bool tide__head_index_is_absent(struct head_index *index, struct tide_trace_id id, uint32_t tag);
+/* Returns the filter of a record whose ids were added, or NULL. It lives as long as the index. */
+const struct tide_traces_filter *tide__head_index_filter(struct head_index *index, uint32_t record);
+/* Takes over the filter for such a record, unless it has one by now. */
+void tide__head_index_set_filter(struct head_index *index, uint32_t record,
+                                 struct tide_traces_filter *filter);
 /* Passes the operations of the first records to sink, and sets *covered to their number. That is
  * less than the snapshot has if there are too many operations to remember. Errors: those of the
  * decoder and of sink. */

@@ -44,6 +44,16 @@ static enum tide_err take_head(struct shard_view *shard, bool needs_ids)
     return err;
 }
 
+static uint64_t digest_of(const struct tide_traces_index_view *catalog)
+{
+    uint64_t digest = 0;
+
+    for (size_t i = 0; i < catalog->block_count; i++)
+        digest +=
+            catalog->blocks[i].number == 0 ? 0 : tide_hash_keyed(catalog->blocks[i].entry.name);
+    return digest;
+}
+
 /* Reads the head before the catalog, so that a push that is flushed meanwhile is not missed. */
 static enum tide_err shard_open(struct shard_view *shard, enum tide_traces_index_use use,
                                 struct tide_diag *diag)
@@ -56,6 +66,9 @@ static enum tide_err shard_open(struct shard_view *shard, enum tide_traces_index
     if (err == TIDE_OK)
         err = tide_traces_index_view_open(view->traces->index, &catalog, view->select.tenant, use,
                                           &shard->catalog, diag);
+    if (use == TIDE_TRACES_INDEX_COMPLETE && shard->head_index != NULL &&
+        shard->catalog.block_count > 0)
+        shard->blocks_tag = tide__head_index_tag(shard->head_index, digest_of(&shard->catalog));
     for (size_t i = 0; err == TIDE_OK && i < shard->catalog.tombstone_count; i++) {
         const struct tide_tombstone *tombstone = &shard->catalog.tombstones[i];
 

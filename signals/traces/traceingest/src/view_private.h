@@ -31,7 +31,8 @@ struct shard_view {
     struct tide_traces_index_view catalog;
     struct deletion *deletions;
     size_t deletion_count, deletion_capacity;
-    bool skips_pushes; /* A scan leaves out some pushes, because of their times. */
+    uint32_t blocks_tag; /* For a scan: see tide__head_index_tag(). 0 without a head or blocks. */
+    bool skips_pushes;   /* A scan leaves out some pushes, because of their times. */
 };
 
 /* Immutable once it is open. */

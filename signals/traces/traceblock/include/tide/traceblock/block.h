@@ -52,6 +52,17 @@ tide_traces_chunk_may_match(const struct tide_block_index_reader *reader,
                             const struct tide_traces_chunk_info *chunk,
                             const struct tide_span_condition *condition, bool *out);
 
+/* A Bloom filter with the same values, in memory, for a chunk that is in no block. Immutable. */
+struct tide_traces_filter;
+/* Builds a filter of the open chunk with `bytes` of bits, at least 1. Free it with tide_mem_free().
+ * Errors: those of the decoder. */
+TIDE_CHECK_RESULT enum tide_err tide_traces_filter_new(struct tide_traces_decoder *decoder,
+                                                       uint32_t bytes,
+                                                       struct tide_traces_filter **out,
+                                                       struct tide_diag *diag);
+bool tide_traces_filter_may_match(const struct tide_traces_filter *filter,
+                                  const struct tide_span_condition *condition);
+
 /* ---- Chunks ---- */
 
 /* The loaded pages of a chunk. A zeroed one has none. */
