@@ -18,7 +18,7 @@ TIDE_COUNTER(added, "tide_traces_index_added_fragments_total", "",
 struct adding {
     struct tide_traces_index *index;
     const struct block_set *set;
-    uint64_t number, fragments;
+    uint64_t seed, number, fragments;
     struct lsm_batch *batch;
     struct tide_buf before, after; /* The value of a trace. */
     bool has_index_failed;
@@ -72,7 +72,7 @@ static enum tide_err add_trace(struct adding *adding, const struct tide_traces_c
                                struct tide_trace_id id)
 {
     struct tide_traces_index *index = adding->index;
-    const struct key key = tide__trace_key(index->seed, id);
+    const struct key key = tide__trace_key(adding->seed, id);
     struct location own = {adding->number, chunk->number, 1}, other = own;
     struct tide_diag cause;
     size_t live = 0;
@@ -205,7 +205,11 @@ static enum tide_err add(struct adding *adding, const struct tide_block_entry *e
 enum tide_err tide__index_add_block(struct tide_traces_index *index, struct block_set *set,
                                     const struct tide_block_entry *entry, struct tide_diag *diag)
 {
-    struct adding adding = {.index = index, .set = set, .fragments = entry->series, .diag = diag};
+    struct adding adding = {.index = index,
+                            .set = set,
+                            .seed = tide__tenant_seed(index, entry->tenant),
+                            .fragments = entry->series,
+                            .diag = diag};
     struct tide_diag cause = {{0}};
     struct named_block *named;
     bool is_of_block, is_news;

@@ -11,7 +11,7 @@
 
 #include <unistd.h>
 
-#define VERSION 1u
+#define VERSION 2u
 /* After an I/O error, the database is opened again no sooner than this. */
 #define REOPEN_MS 5000
 /* Changes are flushed this late. After a crash, the blocks of that time are read again. */

@@ -17,7 +17,7 @@ enum tide_err tide_traces_index_find(const struct tide_traces_index_view *view,
     if (view->index == NULL)
         return TIDE_OK;
     cause.text[0] = '\0';
-    key = tide__trace_key(view->index->seed, id);
+    key = tide__trace_key(view->seed, id);
     err = tide__lsm_get(view->index->lsm, tide__key_view(&key), scratch, &cause);
     if (err != TIDE_OK)
         return tide__index_check(view->index, err, &cause, diag);
@@ -68,7 +68,7 @@ bool tide_traces_index_is_split(const struct tide_traces_index_view *view,
 
     if (count == 0)
         return false;
-    key = tide__trace_key(view->index->seed, id);
+    key = tide__trace_key(view->seed, id);
     TIDE_SEARCH(at, high, mid, memcmp(set->ptr + mid * HASH_BYTES, key.bytes + 1, HASH_BYTES) < 0);
     return at < count && memcmp(set->ptr + at * HASH_BYTES, key.bytes + 1, HASH_BYTES) == 0;
 }

@@ -96,8 +96,15 @@ struct key tide__block_key(uint64_t number);
 struct key tide__split_key(uint64_t number, uint32_t chunk);
 /* Returns the number in the key of a block or of a split trace; 0 if it is too short. */
 uint64_t tide__key_number(struct tide_slice key);
+/* Each tenant has its own keys. Otherwise two threads that add blocks of different tenants with the
+ * same ids would overwrite each other's locations. */
+static inline uint64_t tide__tenant_seed(const struct tide_traces_index *index,
+                                         struct tide_slice tenant)
+{
+    return tide_hash64(tenant, index->seed);
+}
 /* Returns the key of a trace. Its last HASH_BYTES are the hash. */
-struct key tide__trace_key(uint64_t seed, struct tide_trace_id id);
+struct key tide__trace_key(uint64_t tenant_seed, struct tide_trace_id id);
 
 /* Consecutive chunks of a block with spans of a trace. The value of a trace is a list of these. */
 struct location {

@@ -41,13 +41,13 @@ uint64_t tide__key_number(struct tide_slice key)
     return number;
 }
 
-struct key tide__trace_key(uint64_t seed, struct tide_trace_id id)
+struct key tide__trace_key(uint64_t tenant_seed, struct tide_trace_id id)
 {
     struct key bytes = {.len = 0}, key = tide__key_new(KEY_TRACE);
 
     tide__key_add(&bytes, id.hi, sizeof(id.hi));
     tide__key_add(&bytes, id.lo, sizeof(id.lo));
-    tide__key_add(&key, tide_hash64(tide__key_view(&bytes), seed), HASH_BYTES);
+    tide__key_add(&key, tide_hash64(tide__key_view(&bytes), tenant_seed), HASH_BYTES);
     return key;
 }
 

@@ -212,6 +212,7 @@ enum tide_err tide_traces_index_view_open(struct tide_traces_index *index,
     err = tide__index_attach(index, view, completes ? diag : NULL);
     if (err != TIDE_OK)
         return err == TIDE_ERR_UNAVAILABLE && !completes ? TIDE_OK : err;
+    view->seed = tide__tenant_seed(index, tenant);
     pthread_mutex_lock(&index->lock);
     is_complete = resolve_locked(view, tide__set_locked(index, catalog->shard, tenant, false));
     pthread_mutex_unlock(&index->lock);

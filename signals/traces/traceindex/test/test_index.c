@@ -331,6 +331,29 @@ static void test_index__exists_only_with_blocks_and_expires_with_them(void **sta
     assert_int_equal(count, 0);
 }
 
+/* Different tenants are indexed at the same time, and may use the same ids. */
+static void test_index__has_separate_keys_for_each_tenant(void **state)
+{
+    const struct tide_slice tenants[] = {TENANT, TIDE_SLICE("other")};
+    size_t count = 0;
+
+    (void)state;
+    world.blocks[0].is_listed = true;
+    for (size_t i = 0; i < 2; i++) {
+        struct tide_traces_index_view view;
+
+        assert_int_equal(tide_traces_index_view_open(world.index, &catalog, tenants[i],
+                                                     TIDE_TRACES_INDEX_COMPLETE, &view, NULL),
+                         TIDE_OK);
+        expect_view(&view);
+        tide_traces_index_view_close(&view);
+    }
+    assert_int_equal(
+        tide__lsm_each(world.index->lsm, TIDE_SLICE("T"), TIDE_SLICE("U"), count_key, &count, NULL),
+        TIDE_OK);
+    assert_int_equal(count, 2 * world.blocks[0].entry.series);
+}
+
 static void remove_file(const char *path)
 {
     assert_int_equal(unlink(path), 0);
@@ -401,6 +424,7 @@ int main(void)
         TEST(agrees_with_the_catalog_and_keeps_what_a_view_reads),
         TEST(marks_no_trace_that_is_in_one_block),
         TEST(exists_only_with_blocks_and_expires_with_them),
+        TEST(has_separate_keys_for_each_tenant),
         TEST(is_rebuilt_if_it_is_damaged),
         TEST(names_a_block_that_it_cannot_read),
     };

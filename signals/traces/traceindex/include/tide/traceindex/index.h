@@ -53,6 +53,7 @@ struct tide_traces_index_view {
     struct tide_traces_index *index; /* NULL: the view does not use the database. */
     struct tide_list_node node;
     uint64_t ticket; /* When it got its numbers; 0: not yet. */
+    uint64_t seed;   /* For the hashes of the tenant's traces. */
     struct tide_arena *names;
     size_t block_capacity, tombstone_capacity;
     bool failed;
