@@ -289,7 +289,7 @@ enum tide_err tide_traces_index_update(struct tide_traces_index *index,
     if (tenants.failed)
         err = TIDE_ERR_NO_MEMORY;
     TIDE_MAP_EACH (struct tenant, tenant, &tenants.map)
-        if (err == TIDE_OK && tenant->difference != 0)
+        if (err == TIDE_OK && view.index != NULL && tenant->difference != 0)
             err = update(&view, catalog, tenant->node.key, diag);
     tide_traces_index_view_close(&view);
     tide_map_clear(&tenants.map, tide_mem_free);
