@@ -78,6 +78,7 @@ class Senders(unittest.TestCase):
         self.wait_for(lambda: "acknowledged" in self.output())
 
     def test_spans_of_the_sdk_for_javascript(self):
+        self.tide.wait_for("/-/ready")  # Nobody repeats a datagram.
         self.start("node", "traces.js", *map(str, (self.tide.port, *self.ports)), cwd=npm_senders())
         ids = json.loads(self.wait_for(lambda: re.search(r"exported (.*)\n", self.output()))[1])
         self.assertEqual(list(ids), ["json", "protobuf", "grpc", "jaeger"])

@@ -37,7 +37,7 @@ class SpanMetrics(unittest.TestCase):
             eventually(lambda: check({"traces_spanmetrics_calls_total": 2 * TRACES}))
             wait_until(lambda: querier.request("POST", "/api/v1/admin/compact?wait=true").status == 204)
             cluster.compare_digests()
-            cluster.by_number(cluster.leaders()[0]).kill()
+            cluster.by_number(wait_until(lambda: cluster.leaders().get(0))).kill()
             send(servers[::2] + roots + clients[1::2])
             send(clients + servers)
             send([Span(trace, 9, begin, service="last") for trace in range(1, TRACES + 1)])  # Each shard counts them after the others.

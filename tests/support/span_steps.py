@@ -2,6 +2,7 @@
 import time
 
 import traces
+from log_lifecycle import answered
 from log_steps import LogWriter
 from steps import time_ms
 from traces import CLIENT, ERROR, MS, SERVER, UNSET, Span
@@ -60,7 +61,9 @@ class SpanWriter(LogWriter):
         expected = traces.calculated_totals(sent)
 
         def totals():
-            return traces.totals_of(nodes[0].query(traces.TOTALS_QUERY, time.time(), self.tenant))
+            reply = answered(lambda: nodes[0].get("/api/v1/query", self.tenant, query=traces.TOTALS_QUERY, time=time.time()))
+            assert reply.status == 200, reply
+            return traces.totals_of(reply.json()["data"]["result"])
 
         wait_until(lambda: not expected - totals(), lambda: "the span metrics are %s instead of %s" % (totals(), expected))
         if totals() != expected:
