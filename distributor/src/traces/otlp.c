@@ -166,6 +166,10 @@ static int64_t time_of(struct tide__traces_batch *batch, uint64_t time_ns)
 
 /* ---- Spans ---- */
 
+/* What an event and a link of two bytes take when they are packed. */
+#define EMPTY_EVENT_BYTES 13u
+#define EMPTY_LINK_BYTES 28u
+
 static void pack_event(struct tide__traces_batch *batch, struct tide_slice bytes, int64_t start_ns)
 {
     struct tide__bulk_field fields[EVENT_FIELDS];
@@ -178,6 +182,7 @@ static void pack_event(struct tide__traces_batch *batch, struct tide_slice bytes
             .name = fields[EVENT_NAME].bytes,
             .attributes = tide__bulk_take(&batch->base, &batch->buffers[TIDE__ITEM_ATTRIBUTES]),
             .dropped_attributes = (uint32_t)fields[EVENT_DROPPED].integer});
+    (void)tide__bulk_charge(&batch->base, EMPTY_EVENT_BYTES);
 }
 
 static void pack_link(struct tide__traces_batch *batch, struct tide_slice bytes)
@@ -196,6 +201,7 @@ static void pack_link(struct tide__traces_batch *batch, struct tide_slice bytes)
     link.span_id = span_id_of(batch, fields[LINK_SPAN_ID].bytes,
                               "the span id of a link does not have 8 bytes");
     tide_span_link_pack(&batch->buffers[TIDE__SPAN_LINKS], &link);
+    (void)tide__bulk_charge(&batch->base, EMPTY_LINK_BYTES);
 }
 
 static void read_status(struct tide__traces_batch *batch, struct tide_slice bytes,
