@@ -93,6 +93,9 @@ static struct tide__traces_row *add(struct observer *observer, double value)
 
     if (observer->err == TIDE_OK)
         observer->err = tide_buf_ok(labels);
+    /* The evaluator checks the deadline by the number of spans, whatever their labels cost. */
+    if (observer->err == TIDE_OK && labels->len > 4096)
+        observer->err = tide_query_check(observer->worker->memory.limits);
     if (observer->err == TIDE_OK)
         row = row_of(&observer->rows, tide_buf_view(labels), &observer->err);
     if (row != NULL)

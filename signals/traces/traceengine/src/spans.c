@@ -23,7 +23,9 @@ enum tide_err tide__traces_spans_write(struct tide__traces_worker *worker,
             bytes += tide_span_bytes(span) + tide_span_resource_bytes(span->resource) +
                      tide_span_scope_bytes(span->scope);
         piece.span_count = (size_t)(span - piece.spans);
-        err = tide_traces_encode(worker->encoder, &piece, 1, TIDE_FRAME_FAST, &chunk);
+        err = tide_query_check(worker->memory.limits);
+        if (err == TIDE_OK)
+            err = tide_traces_encode(worker->encoder, &piece, 1, TIDE_FRAME_FAST, &chunk);
         if (err != TIDE_OK)
             return err;
         tide_buf_bytes(out, chunk.table);
