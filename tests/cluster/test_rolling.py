@@ -54,7 +54,7 @@ def written(node):
         except FileNotFoundError:  # A checkpoint has replaced it.
             continue
         tenant = bytes([len(TENANT)]) + TENANT.encode()
-        for place, version in enumerate((b"\x04", b"\x0a")):
+        for place, version in enumerate((b"\x04", b"\x0b")):
             counts[place] += len(re.findall(version + b"[\x01-\x3f]" + tenant, data))
         counts[2] += clock_entries(data)
     return counts
