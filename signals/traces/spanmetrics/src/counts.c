@@ -177,6 +177,16 @@ static void fold(struct counts *counts, struct label_set *set, int64_t fold_ms)
     memmove(&set->cells[kept], &set->cells[old], (set->count - old) * sizeof(*set->cells));
     set->count -= old - kept;
     counts->cell_count -= old - kept;
+    /* Only cells in use are limited, so a label set must not keep the memory of its peak. */
+    if (set->count > 0 && set->capacity / 4 > set->count) {
+        struct cell *cells = tide_mem_realloc(set->cells, 2 * set->count * sizeof(*cells));
+
+        if (cells != NULL) {
+            counts->bytes -= (set->capacity - 2 * set->count) * sizeof(*cells);
+            set->cells = cells;
+            set->capacity = 2 * set->count;
+        }
+    }
 }
 
 void tide__counts_compact(struct counts *counts, int64_t fold_ms, int64_t idle_ms)
