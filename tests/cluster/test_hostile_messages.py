@@ -151,7 +151,7 @@ class Messages(unittest.TestCase):
 
     @with_steady_leaders
     def test_newer_versions_are_refused_by_name(self):
-        for version in (0x40, 0x7E, 0x7F):  # Far above the newest one: it grows.
+        for version in (0x1F, 0x5F, 0x7E, 0x7F):  # The last versions of metrics and of traces, and an unknown signal.
             self.refuse(push(version=version), "version %d" % version, "NEWER")
         self.check_all_is_there()
 
