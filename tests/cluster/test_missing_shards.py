@@ -7,7 +7,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, eventually
 
 AT_MS = 1_700_000_000_000
 SERIES = 300
@@ -22,13 +22,11 @@ class MissingShards(unittest.TestCase):
         reply = querier.get("/api/v1/query", query="count(x)", time="%.3f" % (AT_MS / 1000 + step), timeout="3s", **params)
         return reply.status, reply.json()
 
-    def wait_not_ready(self, node, why):
-        deadline = time.monotonic() + TIMEOUT_S
-        reply = node.get("/-/ready")
-        while (reply.status, why in str(reply)) != (503, True) and time.monotonic() < deadline:
-            time.sleep(0.1)
+    def wait_readiness(self, node, status, why):
+        def check():
             reply = node.get("/-/ready")
-        self.assertEqual((reply.status, why in str(reply)), (503, True), reply)
+            self.assertEqual((reply.status, why in str(reply)), (status, True), reply)
+        eventually(check)
 
     def assert_fails_long_before_its_deadline(self, querier, lost):
         started = time.monotonic()
@@ -52,8 +50,8 @@ class MissingShards(unittest.TestCase):
             self.assertIn(len(lost), (2, 3))
             self.assertTrue(0 < there < SERIES, there)
             victim.kill()
-            for node in (distributor, querier):
-                self.wait_not_ready(node, "%d of 8 shards have no known leader" % len(lost))
+            for node, status in ((distributor, 503), (querier, 200)):  # Load balancers keep the querier, for partial responses.
+                self.wait_readiness(node, status, "%d of 8 shards have no known leader" % len(lost))
 
             started = time.monotonic()
             status, answer = self.query(querier, 1)
@@ -85,6 +83,10 @@ class MissingShards(unittest.TestCase):
                 self.assertEqual(status, 200, answer)
                 self.assertNotIn("warnings", answer)
                 self.assertEqual(answer["data"]["result"][0]["value"][1], str(SERIES))
+
+            for node in cluster.ingesters:
+                node.kill()
+            self.wait_readiness(querier, 503, "8 of 8 shards have no known leader")  # As if it were cut off from the network.
 
 
 if __name__ == "__main__":

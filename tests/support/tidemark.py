@@ -237,7 +237,7 @@ class Tidemark:
         return self.launch().wait_for("/-/healthy", timeout)
 
     def wait_for(self, path, timeout=TIMEOUT_S):
-        """Waits until a path returns 200."""
+        """Waits until a path returns 200. For /-/ready of a querier, also until it knows a leader of every shard."""
         deadline = time.monotonic() + timeout
         answer = "nothing"
         while time.monotonic() < deadline:
@@ -245,7 +245,7 @@ class Tidemark:
                 raise RuntimeError("tidemark ended with %s:\n%s" % (self.process.returncode, self.log()))
             try:
                 reply = self.request("GET", path, timeout=5)
-                if reply.status == 200:
+                if reply.status == 200 and not reply.body.startswith(b"Tidemark is ready, but"):
                     return self
                 answer = repr(reply)
             except OSError:

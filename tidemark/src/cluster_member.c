@@ -343,12 +343,14 @@ uint32_t member_shard_count(const struct member *member)
     return member->shard_count;
 }
 
-/* Writes and queries need every shard. */
+/* Writes and rules need every shard. A querier also serves partial responses, the status and the
+ * web UI. All queriers lack the same shards, so a load balancer would be left with none. */
 static enum tide_err leaders_ready(const struct member *member, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(member->view);
     const uint32_t shards = map->shard_count;
     uint32_t missing = 0, first = 0;
+    bool is_ready;
 
     for (uint32_t shard = shards; shard-- > 0;) {
         if (tide_cluster_view_leader(member->view, shard, NULL) != 0)
@@ -359,10 +361,11 @@ static enum tide_err leaders_ready(const struct member *member, struct tide_diag
     tide_cluster_view_release(member->view, map);
     if (missing == 0)
         return TIDE_OK;
-    return tide_diag_err(
-        diag, TIDE_ERR_UNAVAILABLE,
-        "is not ready: %u of %u shards have no known leader, the first is shard %u", missing,
-        shards, first);
+    is_ready = (member->config->roles & (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER)) == 0 &&
+               tide_cluster_view_connected(member->view);
+    tide_diag_set(diag, "%s %u of %u shards have no known leader, the first is shard %u",
+                  is_ready ? "is ready, but" : "is not ready:", missing, shards, first);
+    return is_ready ? TIDE_OK : TIDE_ERR_UNAVAILABLE;
 }
 
 enum tide_err member_ready(const struct member *member, struct tide_diag *diag)

@@ -46,7 +46,7 @@ struct tide_ingester *member_ingester(const struct member *member);
 struct tide_cluster_view *member_view(const struct member *member);
 uint64_t member_identity_seed(const struct member *member);
 uint32_t member_shard_count(const struct member *member);
-/* Returns TIDE_OK if every shard that this process needs can be reached. */
+/* Implements process_ready() for a member of a cluster. */
 enum tide_err member_ready(const struct member *member, struct tide_diag *diag);
 
 #endif

@@ -79,13 +79,11 @@ static void handle_ready(void *context, struct tide_http_exchange *x)
 {
     struct tide_diag diag = {{0}};
     struct tide_buf body = {0};
+    const bool is_ready = process_ready(context, &diag) == TIDE_OK;
 
-    if (process_ready(context, &diag) == TIDE_OK) {
-        respond_text(x, 200, "Tidemark is ready.\n");
-        return;
-    }
-    tide_buf_printf(&body, "Tidemark %s\n", diag.text);
-    tide_http_respond(x, 503, "text/plain; charset=utf-8", &body);
+    tide_buf_printf(&body, "Tidemark %s\n",
+                    is_ready && diag.text[0] == '\0' ? "is ready." : diag.text);
+    tide_http_respond(x, is_ready ? 200 : 503, "text/plain; charset=utf-8", &body);
 }
 
 static void handle_reload(void *context, struct tide_http_exchange *x)

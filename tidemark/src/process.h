@@ -85,7 +85,8 @@ void process_drop_results_cache(void *engine);
  * TIDE_ERR_CANCELED: the process has been requested to stop. */
 TIDE_CHECK_RESULT enum tide_err process_open_store(struct process *process, struct tide_diag *diag);
 TIDE_CHECK_RESULT enum tide_err process_make_roles(struct process *process, struct tide_diag *diag);
-/* Returns TIDE_OK if the process can do everything that its roles need. */
+/* Returns TIDE_OK if a load balancer should send requests to the process. diag says what is
+ * missing, if anything, also with TIDE_OK. Its text continues a sentence after "Tidemark". */
 enum tide_err process_ready(const struct process *process, struct tide_diag *diag);
 
 /* Reads the web configuration file, if there is one. */

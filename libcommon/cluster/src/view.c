@@ -385,6 +385,17 @@ bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shar
     return unreachable > 0 && 2 * unreachable >= voters;
 }
 
+bool tide_cluster_view_connected(struct tide_cluster_view *view)
+{
+    bool connected = false;
+
+    pthread_mutex_lock(&view->lock);
+    for (const struct watch *watch = view->watches; watch != NULL; watch = watch->next)
+        connected |= watch->node != 0 && !watch->unwanted && watch->told_ms != 0;
+    pthread_mutex_unlock(&view->lock);
+    return connected;
+}
+
 /* ---- Connections ---- */
 
 static struct tide_rpc_channel *channel_locked(struct tide_cluster_view *view, uint32_t node)

@@ -60,6 +60,8 @@ void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t s
 /* Returns whether the shard has no known leader and this process has not heard from most of its
  * voters for ten seconds. It cannot have a leader until one of them is back. */
 bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shard);
+/* Returns whether this process has heard from any ingester within the last few seconds. */
+bool tide_cluster_view_connected(struct tide_cluster_view *view);
 
 /* Gets the last time of about two seconds or more in which no ingester had a distributor, by
  * tide_clock_mono_ms(). While it lasts, its end advances once a second. Returns false if there was
