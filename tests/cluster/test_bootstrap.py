@@ -9,6 +9,7 @@ import unittest
 
 from cluster import Cluster
 from seed import SEED
+from tidemark import Tidemark
 from waiting import TIMEOUT_S
 
 ROUNDS = int(os.environ.get("BEGIN_ROUNDS", "6"))
@@ -49,6 +50,20 @@ class Begin(unittest.TestCase):
                 ids.add(settled["clusterId"])
                 print("seed %d: killed %s" % (seed, " ".join(killed)), flush=True)
         self.assertEqual(len(ids), ROUNDS)
+
+
+class UsedDirectory(unittest.TestCase):
+    def test_that_of_a_standalone_process_is_refused_before_joining(self):
+        """The Debian package starts such a process. An ingester that had joined would keep its address from the next attempt."""
+        with Cluster(ingesters=1, distributors=0, queriers=0, shards=1, replication=1) as cluster:
+            node = cluster.add("i2", "ingester")
+            with Tidemark(data_dir=node.data_dir) as standalone:
+                self.assertEqual(standalone.stop(), 0)
+            self.assertEqual(node.launch().process.wait(TIMEOUT_S), 1)
+            self.assertIn("belongs to a standalone process", node.log())
+            self.assertNotIn("cluster.identity", os.listdir(node.data_dir))
+            shutil.rmtree(node.data_dir)
+            node.launch().wait_for("/-/ready")
 
 
 class LostMap(unittest.TestCase):

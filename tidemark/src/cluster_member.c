@@ -3,6 +3,7 @@
 #include "ingester_node.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/ingester/data_dir.h"
 #include "tide/object/migration.h"
 #include "tide/peerstore/peerstore.h"
 #include "tide/readrpc/readrpc.h"
@@ -231,9 +232,14 @@ static enum tide_err open_remote(struct member *member)
 enum tide_err member_open(const struct config *config, struct cluster_settings *cluster_settings,
                           const _Atomic bool *stop, struct member **out, struct tide_diag *diag)
 {
-    struct member *member = tide_mem_new(sizeof(*member));
-    enum tide_err err;
+    const bool is_ingester = (config->roles & CONFIG_ROLE_INGESTER) != 0;
+    struct member *member;
+    enum tide_err err =
+        is_ingester ? tide_ingester_check_member_dir(config->data_dir, diag) : TIDE_OK;
 
+    if (err != TIDE_OK)
+        return err;
+    member = tide_mem_new(sizeof(*member));
     if (member == NULL)
         return TIDE_ERR_NO_MEMORY;
     member->config = config;
@@ -242,7 +248,7 @@ enum tide_err member_open(const struct config *config, struct cluster_settings *
     err = open_view(member, diag);
     if (err == TIDE_OK)
         err = open_blocks(member, diag);
-    if (err == TIDE_OK && (config->roles & CONFIG_ROLE_INGESTER) != 0)
+    if (err == TIDE_OK && is_ingester)
         err = open_node(member, stop, diag);
     if (err == TIDE_OK)
         err = await_map(member, stop, diag);

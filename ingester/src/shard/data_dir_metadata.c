@@ -1,4 +1,6 @@
 /* The small text files of the data directory: docs/format/store.md. */
+#include "tide/ingester/data_dir.h"
+
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
@@ -25,8 +27,8 @@ enum tide_err tide__text_write(const struct tide_ingester *ingester, const char 
     return err;
 }
 
-enum tide_err tide__text_read(const struct tide_ingester *ingester, const char *name,
-                              char lines[TIDE__TEXT_BYTES], struct tide_diag *diag)
+static enum tide_err text_read(const char *dir, const char *name, char lines[TIDE__TEXT_BYTES],
+                               struct tide_diag *diag)
 {
     struct tide_buf text = {0};
     struct tide_diag cause = {{0}};
@@ -35,7 +37,7 @@ enum tide_err tide__text_read(const struct tide_ingester *ingester, const char *
     enum tide_err err;
 
     lines[0] = '\0';
-    snprintf(path, sizeof(path), "%s/%s", ingester->data_dir, name);
+    snprintf(path, sizeof(path), "%s/%s", dir, name);
     err = tide_file_read_checksummed(path, TIDE__TEXT_BYTES - 1, &text, &cause);
     if (err == TIDE_ERR_NOT_FOUND)
         return TIDE_OK;
@@ -48,12 +50,18 @@ enum tide_err tide__text_read(const struct tide_ingester *ingester, const char *
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
+enum tide_err tide__text_read(const struct tide_ingester *ingester, const char *name,
+                              char lines[TIDE__TEXT_BYTES], struct tide_diag *diag)
+{
+    return text_read(ingester->data_dir, name, lines, diag);
+}
+
 /* Returns whether the directory has a log. */
-static bool has_log(const struct tide_ingester *ingester)
+static bool has_log(const char *dir)
 {
     char path[4096];
 
-    snprintf(path, sizeof(path), "%s/log", ingester->data_dir);
+    snprintf(path, sizeof(path), "%s/log", dir);
     return access(path, F_OK) == 0;
 }
 
@@ -78,55 +86,74 @@ static enum tide_err store_make(struct tide_ingester *ingester, struct tide_diag
     return tide__text_write(ingester, "store", lines, diag);
 }
 
-static enum tide_err store_check(struct tide_ingester *ingester, const char *lines,
-                                 struct tide_diag *diag)
-{
-    const struct tide_ingester_cluster *cluster = ingester->options.cluster;
-    const uint32_t expected = cluster == NULL ? ingester->options.shard_count : cluster->node;
-    const char *dir = ingester->data_dir;
+/* The content of the file `store`. */
+struct store_file {
+    bool exists;
+    unsigned number; /* The node of a member, or the shard count of a standalone process. */
     unsigned long long seed;
-    unsigned number;
-    char key[8];
+};
 
+/* Reads the file, and checks that it was made by the same kind of process. */
+static enum tide_err store_read(const char *dir, bool is_member, struct store_file *out,
+                                struct tide_diag *diag)
+{
+    char lines[TIDE__TEXT_BYTES], key[8];
+    enum tide_err err = text_read(dir, "store", lines, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    *out = (struct store_file){.exists = lines[0] != '\0'};
+    /* With another seed no series would be found again. The file is made before the log is. */
+    if (!out->exists && has_log(dir))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "%s/store is missing: restore it from a backup", dir);
+    if (!out->exists)
+        return TIDE_OK;
     /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
-    if (sscanf(lines, "%7s %10u\nidentity-seed %16llx\n", key, &number, &seed) != 3)
+    if (sscanf(lines, "%7s %10u\nidentity-seed %16llx\n", key, &out->number, &out->seed) != 3)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/store: the identity seed is missing", dir);
-    if (strcmp(key, cluster == NULL ? "shards" : "node") != 0)
+    if (strcmp(key, is_member ? "node" : "shards") != 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             cluster == NULL
-                                 ? "%s/store: the directory belongs to a member of a cluster, and "
-                                   "this process has no cluster"
-                                 : "%s/store: the directory belongs to a standalone process, and "
-                                   "this is a member of a cluster",
+                             is_member
+                                 ? "%s/store: the directory belongs to a standalone process, and "
+                                   "this is a member of a cluster: use an empty directory"
+                                 : "%s/store: the directory belongs to a member of a cluster, and "
+                                   "this process has no cluster",
                              dir);
-    if (cluster == NULL && number != expected)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "%s/store: the store was made with %u shards and cannot be opened "
-                             "with %u",
-                             dir, number, expected);
-    if (cluster != NULL && (number != expected || seed != cluster->identity_seed))
-        return tide_diag_err(
-            diag, TIDE_ERR_INVALID,
-            "%s/store: the directory belongs to node %u of a cluster, and this is node %u", dir,
-            number, expected);
-    ingester->identity_seed = seed;
     return TIDE_OK;
+}
+
+enum tide_err tide_ingester_check_member_dir(const char *dir, struct tide_diag *diag)
+{
+    struct store_file file;
+
+    return store_read(dir, true, &file, diag);
 }
 
 enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    char lines[TIDE__TEXT_BYTES];
-    enum tide_err err = tide__text_read(ingester, "store", lines, diag);
+    const struct tide_ingester_cluster *cluster = ingester->options.cluster;
+    const uint32_t expected = cluster == NULL ? ingester->options.shard_count : cluster->node;
+    const char *dir = ingester->data_dir;
+    struct store_file file = {0};
+    enum tide_err err = store_read(dir, cluster != NULL, &file, diag);
 
     if (err != TIDE_OK)
         return err;
-    if (lines[0] != '\0')
-        return store_check(ingester, lines, diag);
-    /* With another seed no series would be found again. The file is made before the log is. */
-    return has_log(ingester)
-               ? tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                               "%s/store is missing: restore it from a backup", ingester->data_dir)
-               : store_make(ingester, diag);
+    if (!file.exists)
+        return store_make(ingester, diag);
+    if (cluster == NULL && file.number != expected)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "%s/store: the store was made with %u shards and cannot be opened "
+                             "with %u",
+                             dir, file.number, expected);
+    if (cluster != NULL && (file.number != expected || file.seed != cluster->identity_seed))
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "%s/store: the directory belongs to node %u of a cluster, and this is node %u", dir,
+            file.number, expected);
+    ingester->identity_seed = file.seed;
+    return TIDE_OK;
 }
 
 /* ---- The ownership marker of the object store ---- */
@@ -170,7 +197,7 @@ enum tide_err tide__map_version_read(const struct tide_ingester *ingester, uint6
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/map-seen: the version is missing",
                             ingester->data_dir);
     /* Replicas that forgot what they voted for and what they acknowledged must not come back. */
-    if (err == TIDE_OK && lines[0] != '\0' && !has_log(ingester))
+    if (err == TIDE_OK && lines[0] != '\0' && !has_log(ingester->data_dir))
         err = tide_diag_err(diag, TIDE_ERR_CORRUPT,
                             "%s/log: this directory held replicas, and its log is gone: let the "
                             "node join as a new one, with an empty directory",
