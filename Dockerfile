@@ -6,7 +6,8 @@ RUN /src/scripts/package.sh
 
 FROM scratch
 COPY --from=build /src/build/packages/image /
-ENV PATH=/usr/bin
+# Only the volume can be written. Backups and restores need temporary files.
+ENV PATH=/usr/bin TMPDIR=/var/lib/tidemark
 # "nonroot" in many images. The Helm chart uses the same number.
 USER 65532:65532
 EXPOSE 9009/tcp

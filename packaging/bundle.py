@@ -97,15 +97,16 @@ def make_image_layout(layer, version, revision, layout):
     config = blob("config.v1+json", json.dumps({
         "created": date, "architecture": "amd64", "os": "linux",
         "config": {"User": SETTINGS["USER"], "Entrypoint": json.loads(SETTINGS["ENTRYPOINT"]), "Cmd": json.loads(SETTINGS["CMD"]),
-                   "Env": [SETTINGS["ENV"]], "ExposedPorts": {SETTINGS["EXPOSE"]: {}}, "Volumes": {"/" + DATA: {}},
+                   "Env": SETTINGS["ENV"].split(), "ExposedPorts": {SETTINGS["EXPOSE"]: {}}, "Volumes": {"/" + DATA: {}},
                    "Labels": {"org.opencontainers.image.title": "Tidemark", "org.opencontainers.image.version": version,
                               "org.opencontainers.image.revision": revision, "org.opencontainers.image.licenses": "Apache-2.0"}},
         "rootfs": {"type": "layers", "diff_ids": ["sha256:" + hashlib.sha256(layer).hexdigest()]}}).encode())
     manifest = blob("manifest.v1+json", json.dumps({
         "schemaVersion": 2, "mediaType": "application/vnd.oci.image.manifest.v1+json", "config": config, "layers": layers}).encode())
-    manifest["annotations"] = {"org.opencontainers.image.ref.name": version}
+    reference = "tidemark:" + version
+    manifest["annotations"] = {"org.opencontainers.image.ref.name": reference}  # Podman takes this as the whole name, not as the tag.
     index = {"schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": [manifest]}
-    docker = [{"Config": "blobs/sha256/" + config["digest"][7:], "RepoTags": ["tidemark:" + version],
+    docker = [{"Config": "blobs/sha256/" + config["digest"][7:], "RepoTags": [reference],
                "Layers": ["blobs/sha256/" + layers[0]["digest"][7:]]}]
     for name, content in (("oci-layout", {"imageLayoutVersion": "1.0.0"}), ("index.json", index), ("manifest.json", docker)):
         (layout / name).write_text(json.dumps(content), encoding="ascii")

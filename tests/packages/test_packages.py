@@ -5,6 +5,7 @@ import os
 import pathlib
 import re
 import shlex
+import shutil
 import socket
 import subprocess
 import tarfile
@@ -74,6 +75,8 @@ class Packages(unittest.TestCase):
 
         unit = dict(line.split("=", 1) for line in (self.system / "usr/lib/systemd/system/tidemark.service").read_text(encoding="ascii").splitlines()
                     if "=" in line and not line.startswith("#"))
+        run("chroot", self.system, "test", "-x", shlex.split(unit["ExecReload"])[0])
+        self.assertEqual(unit["StartLimitIntervalSec"], "0", "a limit also refuses starts by hand")
         config = self.system / "etc/tidemark/tidemark.yaml"
         self.assertEqual(config.stat().st_mode & 0o777, 0o640)
         # What systemd does for StateDirectory=.
@@ -103,7 +106,10 @@ class Packages(unittest.TestCase):
                 self.assertEqual((hashlib.sha256(data).hexdigest(), len(data)), (about["digest"][7:], about["size"]))
                 return data
 
-            manifest = json.loads(blob(json.load(layout.extractfile("index.json"))["manifests"][0]))
+            entry = json.load(layout.extractfile("index.json"))["manifests"][0]
+            # Podman reads the first name, and Docker the second.
+            self.assertEqual([entry["annotations"]["org.opencontainers.image.ref.name"]], json.load(layout.extractfile("manifest.json"))[0]["RepoTags"])
+            manifest = json.loads(blob(entry))
             config = json.loads(blob(manifest["config"]))["config"]
             root = self.folder / "container"
             layer = self.folder / "layer"
@@ -120,6 +126,9 @@ class Packages(unittest.TestCase):
         tide.start()
         self.write_and_read(tide)
         self.assertRegex(self.of_process(tide, "mountinfo"), r"(?m)^\S+ \S+ \S+ \S+ / ro,")
+        for words in (["backup", "--to"], ["restore", "--from"]):  # They need temporary files.
+            run("nsenter", "--target=%d" % tide.process.pid, "--mount", "env", "-i", *config["Env"], shutil.which("chroot"), "--userspec=" + config["User"], root,
+                *config["Entrypoint"], *words, "/var/lib/tidemark/backup", "--url", "http://127.0.0.1:%d" % tide.port)
         self.assertEqual(tide.stop(), 0)
 
     def test_archive_in_an_empty_root(self):
