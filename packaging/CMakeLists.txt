@@ -18,6 +18,11 @@ file(GLOB documents ${CMAKE_SOURCE_DIR}/docs/*.md ${CMAKE_SOURCE_DIR}/docs/*.yam
 install(FILES ${documents} ${CMAKE_SOURCE_DIR}/CHANGELOG.md DESTINATION share/doc/tidemark)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/dashboards DESTINATION share/doc/tidemark)
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION share/doc/tidemark RENAME copyright)
+target_link_options(tidemark PRIVATE LINKER:--dependency-file=${CMAKE_CURRENT_BINARY_DIR}/linked.d)
+add_custom_command(OUTPUT copyright.linked DEPENDS tidemark licenses.py
+    COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/licenses.py linked.d copyright.linked)
+add_custom_target(licenses DEPENDS copyright.linked)
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/copyright.linked DESTINATION share/doc/tidemark)
 if(TIDE_WEB)
     install(FILES ${CMAKE_SOURCE_DIR}/build/web/licences.txt DESTINATION share/doc/tidemark RENAME copyright.web)
 endif()

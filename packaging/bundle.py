@@ -19,6 +19,8 @@ import tarfile
 import tempfile
 import time
 
+import licenses
+
 SECONDS = int(os.environ.get("SOURCE_DATE_EPOCH", "0"))
 # Instructions of the last stage of the Dockerfile, which are the settings of the image.
 SETTINGS = dict(line.split(" ", 1) for line in pathlib.Path(__file__).parents[1].joinpath("Dockerfile").read_text(encoding="ascii").splitlines()
@@ -40,13 +42,13 @@ def shared_libraries(program):
     return sorted(set(re.findall(r"(?:=> |^\s+)(/\S+)", lines, re.M)))
 
 
-def copy_licences(libraries, target):
-    """Copies the licences of all libraries, also of those that are linked into the program."""
-    # Debian 12 lists some of them under /lib and some under /usr/lib.
-    lines = subprocess.run(["dpkg-query", "-S", *libraries, *["/usr" + library for library in libraries]], check=False, capture_output=True,
-                           text=True).stdout
-    for package in sorted({line.split(":")[0] for line in lines.splitlines()} | {"libraft-dev"}):
-        copy("/usr/share/doc/%s/copyright" % package, target / package)
+def copy_licences(package, files, target):
+    """Copies the licences of the program from its package, and adds those of the files that are bundled with it."""
+    target.mkdir(parents=True, exist_ok=True)
+    for licence in package.glob("usr/share/doc/tidemark/copyright*"):
+        shutil.copy(licence, target)
+    text = licenses.notice("This package contains files of these Debian source packages.", files)
+    (target / "copyright.bundled").write_text(text, encoding="utf-8")
 
 
 def copy(source, target):
@@ -75,7 +77,8 @@ def make_image_root(package, root):
     copy(program, root / "usr/bin/tidemark")
     for file in ["/etc/ssl/certs/ca-certificates.crt", *libraries]:
         copy(file, root / file[1:])
-    copy_licences(libraries, root / "usr/share/licenses")
+    # The file with the certificates is generated, and so of no package.
+    copy_licences(package, ["/usr/sbin/update-ca-certificates", *libraries], root / "usr/share/doc/tidemark")
     for name, text in IMAGE_FILES.items():
         (root / name).write_text(text, encoding="ascii")
     (root / DATA).mkdir(parents=True)
@@ -123,7 +126,7 @@ def make_archive_root(package, launcher, root):
             (root / "lib/tidemark/loader").mkdir()
             (root / "lib/tidemark/loader/tidemark").symlink_to("../" + os.path.basename(library))
     shutil.copytree(package / "usr/share", root / "share")
-    copy_licences(libraries, root / "share/licenses")
+    copy_licences(package, libraries, root / "share/doc/tidemark")
 
 
 def main():

@@ -19,10 +19,11 @@ const stylesInModules = {
   },
 };
 
-/* Returns the text of a package's licence, or its name if the package has no text. */
+/* Returns a package's name, version and licence, with the texts and notices that it has. */
 function licence(folder) {
-  const file = readdirSync(folder).find((name) => /^licen[cs]e/i.test(name));
-  return file ? readFileSync(`${folder}/${file}`, "utf8") : JSON.parse(readFileSync(folder + "/package.json", "utf8")).license;
+  const { name, version, license } = JSON.parse(readFileSync(folder + "/package.json", "utf8"));
+  const files = readdirSync(folder).filter((file) => /^(licen[cs]e|notice)/i.test(file)).sort();
+  return [`======== ${name} ${version}: ${license}\n`, ...files.map((file) => readFileSync(`${folder}/${file}`, "utf8"))].join("\n");
 }
 
 const out = process.argv[2];
@@ -72,8 +73,8 @@ writeFileSync(out + "/index.html", Object.entries(parts).reduce((page, [from, to
 copyFileSync("src/icon.svg", out + "/icon.svg");
 
 /* The licences ask for a copy beside the program. */
-const packages = [...new Set(Object.keys(metafile.inputs).flatMap((file) => file.match(/^node_modules\/((@[^/]+\/)?[^/]+)/)?.[1] ?? []))].sort();
-writeFileSync(out + "/../licences.txt", packages.map((name) => `${name}\n\n${licence("node_modules/" + name)}\n`).join("\n"));
+const packages = [...new Set(Object.keys(metafile.inputs).flatMap((file) => file.match(/^.*node_modules\/(@[^/]+\/)?[^/]+/)?.[0] ?? []))].sort();
+writeFileSync(out + "/../licences.txt", packages.map(licence).join("\n"));
 
 const compressed = (some) => some.reduce((sum, file) => sum + gzipSync(readFileSync(file)).length, 0);
 const first = compressed([out + "/index.html", ...needed("src/begin.ts", "src/style.css", "src/main.tsx", "src/query.tsx", "src/editor.ts")]);

@@ -67,11 +67,26 @@ class Packages(unittest.TestCase):
     def of_process(self, tide, name):
         return pathlib.Path("/proc/%d/%s" % (tide.process.pid, name)).read_text(encoding="ascii")
 
+    def check_licences(self, folder, bundled):
+        """One of each kind: Tidemark's own, a static library, inline code, an npm package and a shared library, with the full texts."""
+        expected = {"copyright": ["Apache License"], "copyright.web": ["======== preact "],
+                    "copyright.linked": ["======== raft ", "======== xxhash ", "GNU LESSER GENERAL PUBLIC LICENSE"]}
+        if bundled:
+            expected["copyright.bundled"] = ["======== gnutls28 ", "GNU LESSER GENERAL PUBLIC LICENSE"]
+        for name, parts in expected.items():
+            text = (folder / name).read_text(encoding="utf-8")
+            self.assertEqual([part for part in parts if part not in text], [], name)
+
+    def test_checksums(self):
+        checked = re.findall(r"(?m)^(.*): OK$", run("sha256sum", "--check", "SHA256SUMS", cwd=self.folder, env=dict(os.environ, LC_ALL="C")))
+        self.assertEqual(set(checked), {file.name for file in self.folder.glob("tidemark[-_]*")})
+
     def test_debian_package_on_a_bare_system(self):
         (self.system / "tidemark.deb").write_bytes(self.package("tidemark_*.deb").read_bytes())
         run("chroot", self.system, "apt-get", "install", "--yes", "--no-install-recommends", "-o", "DPkg::Options::=--force-unsafe-io",
             "/tidemark.deb", env=dict(os.environ, DEBIAN_FRONTEND="noninteractive"))
         self.assertEqual(run("chroot", self.system, "tidemark", "--version"), run(PROGRAM, "--version"))
+        self.check_licences(self.system / "usr/share/doc/tidemark", bundled=False)
 
         unit = dict(line.split("=", 1) for line in (self.system / "usr/lib/systemd/system/tidemark.service").read_text(encoding="ascii").splitlines()
                     if "=" in line and not line.startswith("#"))
@@ -116,6 +131,7 @@ class Packages(unittest.TestCase):
             layer.write_bytes(blob(manifest["layers"][0]))
         with tarfile.open(layer) as files:
             files.extractall(root)
+        self.check_licences(root / "usr/share/doc/tidemark", bundled=True)
         (root / "proc").mkdir()
         self.assertEqual((root / "var/lib/tidemark").stat().st_uid, int(config["User"].split(":")[0]))
         read_only = ('mount --bind "$0" "$0"; mount -t proc proc "$0/proc"; mount --bind "$0/var/lib/tidemark" "$0/var/lib/tidemark"; '
@@ -137,6 +153,7 @@ class Packages(unittest.TestCase):
         with tarfile.open(self.package("*-linux-amd64.tar.gz")) as files:
             files.extractall(root)
         program = next(root.glob("*/bin/tidemark")).relative_to(root)
+        self.check_licences(next(root.glob("*/share/doc/tidemark")), bundled=True)
         # With a limit on address space, the program starts itself again.
         tide = Confined(root, ["/%s" % program, "run", "--data-dir", "/data"], setup="ulimit -v 16000000;")
         self.addCleanup(tide.close)
