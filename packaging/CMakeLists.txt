@@ -15,7 +15,7 @@ add_custom_command(OUTPUT tidemark.1.gz DEPENDS tidemark.1 COMMAND gzip -9nc ${C
 add_custom_target(manual DEPENDS tidemark.1.gz)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/tidemark.1.gz DESTINATION share/man/man1)
 file(GLOB documents ${CMAKE_SOURCE_DIR}/docs/*.md ${CMAKE_SOURCE_DIR}/docs/*.yaml ${CMAKE_SOURCE_DIR}/docs/openapi.json)
-install(FILES ${documents} ${CMAKE_SOURCE_DIR}/CHANGELOG.md DESTINATION share/doc/tidemark)
+install(FILES ${documents} ${CMAKE_SOURCE_DIR}/CHANGELOG.md ${CMAKE_SOURCE_DIR}/SECURITY.md DESTINATION share/doc/tidemark)
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/dashboards DESTINATION share/doc/tidemark)
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION share/doc/tidemark RENAME copyright)
 target_link_options(tidemark PRIVATE LINKER:--dependency-file=${CMAKE_CURRENT_BINARY_DIR}/linked.d)
