@@ -185,7 +185,7 @@ static enum tide_err rename_own(struct import *import, struct tide_labels own,
 }
 
 /* Adds labels to those of a series. A label that Thanos keeps beside the block says where the
- * series is from. If the series has a label of the same name, that one is renamed, as in Thanos.
+ * series is from. It wins over a label of the same name, which Thanos drops and we rename.
  * Any other label is added only if the series has none of its name. */
 static enum tide_err add_labels(struct import *import, struct tide_labels *labels)
 {
