@@ -1,4 +1,4 @@
-/* The only file that calls RocksDB. Its allocations cannot fail: see tide_mem_nofail_cxx(). */
+/* Wraps RocksDB. Its allocations cannot fail: see tide_mem_nofail_cxx(). */
 #include "lsm_private.h"
 
 #include "tide/base/mem.h"
@@ -9,8 +9,6 @@
 #define OPEN_FILES_MAX 128
 #define FILE_BYTES ((uint64_t)32 << 20)
 #define BLOOM_BITS_PER_KEY 10
-#define INFO_LOG_BYTES_MAX ((size_t)1 << 20)
-#define INFO_LOG_LEVEL_WARN 2
 #define MANIFEST_BYTES_MAX ((size_t)4 << 20)
 
 struct lsm {
@@ -45,6 +43,10 @@ static enum tide_err check(char *message, struct tide_diag *diag)
 }
 
 /* ---- Opening ---- */
+
+/* RocksDB 7.8's own logger aborts the process when it cannot write its file, as on a full disk.
+ * Nothing is lost without it: errors are also returned by the calls that they affect. */
+void tide__lsm_set_null_logger(rocksdb_options_t *options);
 
 /* NOLINTBEGIN(readability-non-const-parameter): RocksDB defines the signature. */
 static unsigned char filter_entry(void *context, int level, const char *key, size_t key_len,
@@ -113,9 +115,7 @@ static rocksdb_options_t *options_new(const struct lsm *lsm, size_t buffer_bytes
     rocksdb_options_set_max_open_files(options, OPEN_FILES_MAX);
     rocksdb_options_set_table_cache_numshardbits(options, 0);
 
-    rocksdb_options_set_info_log_level(options, INFO_LOG_LEVEL_WARN);
-    rocksdb_options_set_max_log_file_size(options, INFO_LOG_BYTES_MAX);
-    rocksdb_options_set_keep_log_file_num(options, 1);
+    tide__lsm_set_null_logger(options);
     rocksdb_options_set_stats_dump_period_sec(options, 0);
     rocksdb_options_set_stats_persist_period_sec(options, 0);
     rocksdb_options_set_max_manifest_file_size(options, MANIFEST_BYTES_MAX);
@@ -169,6 +169,7 @@ enum tide_err tide__lsm_destroy(const char *dir, struct tide_diag *diag)
     rocksdb_options_t *options = rocksdb_options_create();
     char *message = NULL;
 
+    tide__lsm_set_null_logger(options);
     rocksdb_destroy_db(options, dir, &message);
     rocksdb_options_destroy(options);
     return check(message, diag);

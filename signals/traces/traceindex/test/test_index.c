@@ -16,8 +16,10 @@
 #include "tide/traceblock/block_ops.h"
 
 #include <dirent.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #define TRACES 64u
@@ -400,6 +402,32 @@ static void test_index__is_rebuilt_if_it_is_damaged(void **state)
     }
 }
 
+/* A limit on the size of files makes writes fail at each stage of opening, flushing and closing. */
+static void test_index__recovers_from_failed_writes(void **state)
+{
+    struct rlimit usual;
+
+    (void)state;
+    list_all(true);
+    signal(SIGXFSZ, SIG_IGN);
+    assert_int_equal(getrlimit(RLIMIT_FSIZE, &usual), 0);
+    for (rlim_t bytes = 0; bytes < 100000; bytes = 8 * bytes + 8) {
+        struct tide_traces_index_view view;
+        enum tide_err err;
+
+        assert_int_equal(setrlimit(RLIMIT_FSIZE, &(struct rlimit){bytes, usual.rlim_max}), 0);
+        err = tide_traces_index_view_open(world.index, &catalog, TENANT, TIDE_TRACES_INDEX_COMPLETE,
+                                          &view, NULL);
+        tide_traces_index_view_close(&view);
+        tide_traces_index_maintain(world.index, true);
+        reopen();
+        assert_int_equal(setrlimit(RLIMIT_FSIZE, &usual), 0);
+        assert_true(err == TIDE_ERR_UNAVAILABLE || (err == TIDE_OK && bytes > 0));
+        assert_int_equal(expect_catalog(TIDE_TRACES_INDEX_COMPLETE), BLOCKS);
+        reopen();
+    }
+}
+
 static void test_index__names_a_block_that_it_cannot_read(void **state)
 {
     struct tide_traces_index_view view;
@@ -426,6 +454,7 @@ int main(void)
         TEST(exists_only_with_blocks_and_expires_with_them),
         TEST(has_separate_keys_for_each_tenant),
         TEST(is_rebuilt_if_it_is_damaged),
+        TEST(recovers_from_failed_writes),
         TEST(names_a_block_that_it_cannot_read),
     };
 
