@@ -338,6 +338,40 @@ static void test_traces__a_small_body_cannot_stand_for_too_much(void **state)
     assert_int_equal(w.pushes, 0);
 }
 
+/* Appends a ResourceSpans with one span, which has this many empty messages in a field. */
+static void add_empty_items(struct tide_buf *out, uint32_t field, unsigned count)
+{
+    const size_t group = tide_protobuf_begin(out, 1), scope = tide_protobuf_begin(out, 2);
+    const size_t span = tide_protobuf_begin(out, 2);
+
+    tide_protobuf_bytes(out, 1, TIDE_SLICE("1234567890123456"));
+    tide_protobuf_bytes(out, 2, TIDE_SLICE("12345678"));
+    tide_protobuf_fixed64(out, 7, 5);
+    for (unsigned i = 0; i < count; i++)
+        tide_protobuf_end(out, tide_protobuf_begin(out, field));
+    tide_protobuf_end(out, span);
+    tide_protobuf_end(out, scope);
+    tide_protobuf_end(out, group);
+}
+
+/* Two bytes of the request become 13 or 28 bytes of the span. */
+static void test_traces__empty_events_and_links_count_towards_the_memory(void **state)
+{
+    static const uint32_t fields[] = {11, 13};
+
+    (void)state;
+    w.decoded_bytes_max = 100000;
+    for (size_t i = 0; i < 2; i++) {
+        struct tide_buf body = {0};
+
+        add_empty_items(&body, fields[i], 1000);
+        assert_int_equal(send_protobuf(&body), 200);
+        add_empty_items(&body, fields[i], 20000);
+        assert_int_equal(send_protobuf(&body), 413);
+        expect_in_response("the records of the request");
+    }
+}
+
 static void test_traces__wait_for_their_format_level(void **state)
 {
     (void)state;
@@ -424,6 +458,7 @@ int main(void)
         TEST(a_resource_that_is_too_deep_costs_its_spans),
         TEST(large_spans_need_several_pushes),
         TEST(a_small_body_cannot_stand_for_too_much),
+        TEST(empty_events_and_links_count_towards_the_memory),
         TEST(wait_for_their_format_level),
         TEST(survive_each_failed_allocation),
         TEST(thrift_skips_all_types_and_notices_a_cut),

@@ -527,6 +527,37 @@ static void test_spanmetrics__remember_the_latest_spans_in_bounded_memory(void *
     }
 }
 
+static uint64_t all_bytes(void)
+{
+    uint64_t bytes = 0;
+
+    for (uint32_t shard = 0; shard < SHARDS; shard++)
+        bytes += tide_span_metrics_bytes(world.states[shard]);
+    return bytes;
+}
+
+static void test_spanmetrics__give_back_the_memory_of_old_times(void **state)
+{
+    uint64_t peak;
+
+    (void)state;
+    world.settings.spans_remembered = 2; /* So nearly all of the memory is that of the counts. */
+    for (uint64_t i = 0; i < 200; i++) {
+        struct span span = internal(1 + i, "x", world.now_ms - (int64_t)(i / 10) * INTERVAL_MS);
+
+        span.duration_ms = INT64_C(3) << i % 10;
+        send(span);
+    }
+    run_for(MINUTE_MS);
+    peak = all_bytes();
+    for (uint32_t shard = 0; shard < SHARDS; shard++)
+        tide_span_metrics_expire(world.states[shard], world.now_ms + 11 * MINUTE_MS);
+    assert_in_range(all_bytes(), 1, peak / 2);
+    send(internal(999, "x", world.now_ms));
+    run_for(MINUTE_MS);
+    assert_int_equal(value_now(CALLS("x")), 201);
+}
+
 static void test_spanmetrics__keep_their_counts_through_a_long_outage(void **state)
 {
     (void)state;
@@ -548,6 +579,7 @@ int main(void)
         TEST(test_spanmetrics__name_users_and_messaging_systems),
         TEST(test_spanmetrics__overflow_beyond_the_limit_until_others_are_idle),
         TEST(test_spanmetrics__remember_the_latest_spans_in_bounded_memory),
+        TEST(test_spanmetrics__give_back_the_memory_of_old_times),
         TEST(test_spanmetrics__keep_their_counts_through_a_long_outage)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -579,6 +579,25 @@ static void test_query__keeps_to_its_limits(void **state)
     assert_string_equal(search("{}", 1), "canceled");
 }
 
+/* With its id, a query reads one trace and no parts, so only the work on its spans can notice. */
+static void test_query__is_canceled_within_a_trace_with_large_values(void **state)
+{
+    char text[5000] = "";
+    struct tide_span spans[2];
+    const struct tide_trace trace = {{0, 7}, spans, 2, false};
+
+    (void)state;
+    memset(text, 'x', sizeof(text) - 1);
+    spans[0] = span_of(1, 0, 1000, 1, text, "step");
+    spans[1] = span_of(2, 1, 1001, 1, "other", "step");
+    fake_init(&fake, &trace, 1, 1);
+    limits.canceled = true;
+    assert_string_equal(lookup(7), "canceled");
+    limits.series_max = 1; /* It must not get to the second span. */
+    assert_string_equal(metrics("{ trace:id = `7` } | rate() by (resource.service.name)", 0),
+                        "canceled");
+}
+
 static enum tide_err flush(void *context)
 {
     (*(int *)context)++;
@@ -726,6 +745,7 @@ int main(void)
         TEST(test_metrics__compute_each_function),
         TEST(test_metrics__apply_operators_and_have_exemplars),
         TEST(test_query__keeps_to_its_limits),
+        TEST(test_query__is_canceled_within_a_trace_with_large_values),
         TEST(test_read_ops__serve_a_request),
         TEST(test_request__keeps_all_its_members),
         TEST(test_query__survives_each_failed_allocation),

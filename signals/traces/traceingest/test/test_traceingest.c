@@ -12,7 +12,6 @@
 #include "support_spans.h"
 #include "traceingest_private.h"
 
-#include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/signal/push_group.h"
 
@@ -37,6 +36,13 @@ static struct store {
     uint64_t seed;
 } store;
 
+static _Atomic int64_t clock_ms; /* The wall clock of the store. */
+
+static int64_t read_clock(void)
+{
+    return clock_ms;
+}
+
 static void close_store(void)
 {
     tide_ingester_close(store.ingester);
@@ -57,6 +63,7 @@ static int setup(void **state)
     char objects[96];
 
     (void)state;
+    clock_ms = INT64_C(1800000000000);
     store = (struct store){.dir = "/tmp/tidemark-traces-XXXXXX",
                            .options = {.signals.of[TIDE_SIGNAL_TRACES] = &tide_traces_signal,
                                        .data_dir = store.dir,
@@ -65,7 +72,8 @@ static int setup(void **state)
                                        .checkpoint_log_bytes = 64u << 20,
                                        .disk_free_bytes_min = 1,
                                        .bulk[TIDE_SIGNAL_TRACES] = {0, 1, INT32_MAX, 8u << 20},
-                                       .tenants_max = 10},
+                                       .tenants_max = 10,
+                                       .clock_ms = read_clock},
                            .builder = tide_traces_builder_new(),
                            .encoder = tide_traces_encoder_new(),
                            .seed = 1};
@@ -116,7 +124,7 @@ static void push_as(struct tide_slice tenant, size_t first)
                                  TIDE_OK);
         if (tide_traces_builder_bytes(store.builder) == 0)
             continue;
-        assert_int_equal(tide_traces_push_encode(tenant, tide_clock_wall_ms(),
+        assert_int_equal(tide_traces_push_encode(tenant, clock_ms,
                                                  tide_ingester_identity_seed(store.ingester),
                                                  (struct tide_span_metrics_settings){0, 0, 0},
                                                  store.builder, store.encoder, &bytes),
@@ -442,6 +450,75 @@ static void test_traceingest__cuts_a_large_trace_in_bounded_memory(void **state)
     expect_scan(&select);
 }
 
+static enum tide_err count_spans(void *count, const struct tide_trace *trace)
+{
+    *(size_t *)count = trace->span_count;
+    return TIDE_OK;
+}
+
+static void test_traceingest__counts_a_large_resource_for_each_span(void **state)
+{
+    static const uint8_t text[64000];
+    const struct tide_traces_source *source = tide_traces_ingester_source(store.ingester);
+    struct tide_span_resource resource = *plain_span(1, 0, 0).resource;
+    struct tide_traces_select select = select_all();
+    size_t count = 0;
+
+    (void)state;
+    resource.schema_url = (struct tide_slice){text, sizeof(text)};
+    for (unsigned i = 0; i < 50; i++) {
+        struct tide_span span = plain_span(1 + i, START_NS + i, 1);
+
+        span.resource = &resource;
+        send_span(1, span);
+    }
+    push(0);
+    select.bytes_per_trace_max = 20000; /* The spans alone take less. */
+    assert_int_equal(source->lookup(source->context, &select, (struct tide_trace_id){1, 1},
+                                    count_spans, &count, NULL),
+                     TIDE_OK);
+    assert_in_range(count, 10, 21);
+}
+
+static size_t indexed_blocks(void)
+{
+    const struct traces *traces = tide_ingester_context(store.ingester, TIDE_SIGNAL_TRACES);
+    const struct tide_traces_select select = select_all();
+
+    expect_scan(&select); /* It brings the index up to date. */
+    return tide_traces_index_usage(traces->index).blocks;
+}
+
+static void test_traceingest__drops_an_expired_block_from_catalog_and_index(void **state)
+{
+    const struct tide_traces_select select = select_all();
+    struct tide_shard *shard =
+        store.ingester->shards[tide_key_shard(key_of((struct tide_trace_id){1, 1}), SHARDS)];
+    const int64_t hour_ms = tide_span_ms(HOUR_NS);
+
+    (void)state;
+    send_span(1, plain_span(1, tide_ms_first_ns(clock_ms), 1));
+    push(0);
+    flush();
+    assert_int_equal(indexed_blocks(), 1);
+
+    store.options.retention.traces.time_ms = hour_ms;
+    pthread_mutex_lock(&store.ingester->lock); /* The background thread proposes under it. */
+    assert_int_equal(tide_ingester_settings_set(store.ingester, &store.options), TIDE_OK);
+    tide__shard_settings_propose(shard);
+    for (int64_t passed_ms = 0; passed_ms < 3 * hour_ms; passed_ms += TIDE__TIME_STEP_MS_MAX) {
+        clock_ms += TIDE__TIME_STEP_MS_MAX;
+        tide__clock_propose(shard, TIDE__TIME_STEP_MS_MAX);
+    }
+    pthread_mutex_unlock(&store.ingester->lock);
+    store.stored.count = 0;
+    send_span(1, plain_span(2, tide_ms_first_ns(clock_ms), 1));
+    push(1); /* It is applied after the times. */
+    flush();
+    assert_int_equal(indexed_blocks(), 1);
+    expect_lookup(&select, 1);
+}
+
 static void test_traceingest__reads_the_newest_traces_first(void **state)
 {
     const struct tide_traces_select select = select_all();
@@ -497,6 +574,8 @@ int main(void)
         TEST(joins_fragments_that_meet_different_conditions),
         TEST(keeps_spans_that_differ_in_unread_columns),
         TEST(cuts_a_large_trace_in_bounded_memory),
+        TEST(counts_a_large_resource_for_each_span),
+        TEST(drops_an_expired_block_from_catalog_and_index),
         TEST(reads_the_newest_traces_first),
         TEST(is_split_at_a_key),
     };
