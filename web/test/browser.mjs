@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { after } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import { chromium } from "playwright-core";
 
 /** A text that changes the title of the page if it is taken for HTML. */
@@ -64,8 +65,22 @@ export async function open(t, address, { viewport = DESK.viewport, colorScheme =
 /** Waits until the page shows all that it has begun to load. Call it when the page has reacted to the last click. */
 export const loaded = (page) => page.locator("html:not([data-loading]) main > h1").waitFor({ state: "attached" });
 
+/** Repeats a check until its assertions hold. Playwright hears of a new address a moment late, and layouts take some frames to settle. */
+export async function eventually(check) {
+  for (const deadline = performance.now() + TIMEOUT_MS; ; await setTimeout(100)) {
+    try {
+      return await check();
+    } catch (error) {
+      if (!(error instanceof assert.AssertionError) || performance.now() > deadline) throw error;
+    }
+  }
+}
+
+/** Fails unless the address comes to match a pattern. */
+export const checkAddress = (page, pattern) => eventually(() => assert.match(page.url(), pattern));
+
 /** Fails if axe-core finds a violation. */
-export async function checkAccess(page, where) {
+export const checkAccess = (page, where) => eventually(async () => {
   await loaded(page);
   if (!await page.evaluate(() => "axe" in window)) await page.evaluate(AXE);
   /* Links that begin with # lead to other pages here, and not to a place of this one. */
@@ -74,7 +89,7 @@ export async function checkAccess(page, where) {
     return violations.map(({ id, nodes }) => `${id}: ${nodes.map((node) => node.html.slice(0, 200)).join(" ")}`);
   });
   assert.deepEqual(violations, [], `${where}: ${violations.join("\n")}`);
-}
+});
 
 export const write = async (base, text) => assert.equal((await fetch(base + "/api/v1/import/prometheus", { method: "POST", body: text })).status, 204);
 
@@ -82,11 +97,11 @@ export const write = async (base, text) => assert.equal((await fetch(base + "/ap
 export const row = (page, text) => page.locator("tbody tr", { hasText: text }).first().waitFor();
 
 /** Fails if the page, or a table in it, has to be scrolled sideways. */
-export async function checkWidth(page, where) {
+export const checkWidth = (page, where) => eventually(async () => {
   const wide = await page.evaluate(() => [document.scrollingElement, ...document.querySelectorAll(".scroll")]
     .filter((one) => one.scrollWidth > one.clientWidth).map((one) => one.ariaLabel ?? "the page"));
   assert.deepEqual(wide, [], `${where} is wider than the screen`);
-}
+});
 
 /** Fails if the page has taken HOSTILE for HTML. */
 export async function checkHarmless(page) {

@@ -1,7 +1,7 @@
 /* Dashboards in Chromium. tests/api/test_web.py starts the server, whose address is in SERVER. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { checkAccess, checkWidth, HOSTILE, open, PHONE, write } from "./browser.mjs";
+import { checkAccess, checkAddress, checkWidth, HOSTILE, open, PHONE, write } from "./browser.mjs";
 
 const { SERVER } = process.env;
 const END = 1767225600;
@@ -67,7 +67,7 @@ test("an uploaded dashboard shows all types of panels, follows its variables, an
   await page.getByLabel("Search site").fill("we");
   await page.getByLabel("Search site").press("Enter");
   await panel(page, "Stat of c").getByText("5", { exact: true }).waitFor();
-  assert.match(page.url(), /var-site=west/);
+  await checkAddress(page, /var-site=west/);
 
   assert.ok(!queries.some((query) => query.includes("vector%284711")), "a panel out of view has sent its query");
   await panel(page, "Far").scrollIntoViewIfNeeded();

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
-import { checkAccess, checkHarmless, checkWidth, complete, HOSTILE, open, PHONE, row, write } from "./browser.mjs";
+import { checkAccess, checkAddress, checkHarmless, checkWidth, complete, HOSTILE, open, PHONE, row, write } from "./browser.mjs";
 
 const { ALONE, CLUSTER, DISTRIBUTOR, RULER } = process.env;
 
@@ -23,7 +23,7 @@ async function firstMinutes(t, base) {
   execFileSync("sh", ["-c", await page.getByLabel("Command for a terminal", { exact: true }).innerText()], { stdio: "ignore" });
   await page.getByRole("link", { name: "my_first_metric" }).click();
   await row(page, "42");
-  assert.match(page.url(), /g0\.end_input=\d{4}-\d\d-\d\d\+/);
+  await checkAddress(page, /g0\.end_input=\d{4}-\d\d-\d\d\+/);
   if (base === ALONE) await checkAccess(page, "graph");
 
   /* Completion finds the metric and its label. Enter accepts, and runs the query the next time. */
@@ -161,7 +161,7 @@ test("from a metric to its graph, by its labels", async (t) => {
   await page.getByRole("button", { name: "b 1" }).click();
   await page.getByText("1 series in the last hour").waitFor();
   await page.getByRole("link", { name: 'sum(rate(explored_total{host="b"}[5m]))' }).click();
-  assert.match(page.url(), /#query/);
+  await checkAddress(page, /#query/);
 });
 
 test("the store's largest metrics can be dropped and deleted", async (t) => {
@@ -205,7 +205,7 @@ test("alerts lead to the graph of their rule", async (t) => {
   await page.getByRole("img", { name: /^Graph of 1 series/ }).waitFor();
   await page.getByRole("link", { name: "Graph" }).click();
   await page.getByRole("img", { name: /^Graph of 1 series/ }).waitFor();
-  assert.match(page.url(), /vector%283%29/);
+  await checkAddress(page, /vector%283%29/);
 });
 
 test("objectives show how much of their budget is left", async (t) => {

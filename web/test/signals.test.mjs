@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFile } from "node:fs/promises";
 import { test } from "node:test";
-import { checkAccess, checkHarmless, checkWidth, complete, HOSTILE, loaded, open, PHONE, row, write } from "./browser.mjs";
+import { checkAccess, checkHarmless, checkWidth, complete, eventually, HOSTILE, loaded, open, PHONE, row, write } from "./browser.mjs";
 
 const { SIGNALS } = process.env;
 
@@ -54,6 +54,7 @@ async function visit(t, address, options) {
 const link = (page, name) => page.getByRole("link", { name, exact: true });
 const button = (page, name) => page.getByRole("button", { name, exact: true });
 const parameter = (page, name) => new URLSearchParams(page.url().split("?")[1]).get(name);
+const checkParameter = (page, name, value) => eventually(() => assert.equal(parameter(page, name), value));
 
 /** Waits until the list has this many lines, and no more. */
 const lines = (page, count) => page.locator(`.log-results .log-lines > li:nth-child(${count}):last-child`).waitFor();
@@ -76,7 +77,7 @@ test("from the services to the line that names the cause, on a phone and in the 
   await link(page, "shop buy").click();
   await page.getByRole("region", { name: "Details" }).getByText(`${CAUSE} ${HOSTILE}`).waitFor();
   await check(page, "trace");
-  assert.equal(parameter(page, "range"), "10m");
+  await checkParameter(page, "range", "10m");
 
   await link(page, "Logs of this span").click();
   await lines(page, 1);
@@ -101,7 +102,7 @@ test("lines are completed, counted, scrolled, filtered, saved, and shown in thei
   await page.locator(".log-fields summary", { hasText: /^level/ }).click();
   await page.locator(".log-fields li", { hasText: "info220" }).getByTitle("Exclude").click();
   await lines(page, 10);
-  assert.equal(parameter(page, "query"), '{service_name="batch"} | logfmt | level!="info"');
+  await checkParameter(page, "query", '{service_name="batch"} | logfmt | level!="info"');
   const [file] = await Promise.all([page.waitForEvent("download"), button(page, "Download text").click()]);
   assert.match(await readFile(await file.path(), "utf8"), /^(\S+Z level=warn n=\d+ \S+\n){10}$/);
 
@@ -122,7 +123,7 @@ test("a search leads to the lines of its traces, and a trace of 10,000 spans has
   await row(page, "shop buy");
   await page.getByRole("combobox", { name: "Service" }).selectOption("batch");
   await page.getByText("1 trace", { exact: true }).waitFor();
-  assert.equal(parameter(page, "query"), '{ resource.service.name = "batch" }');
+  await checkParameter(page, "query", '{ resource.service.name = "batch" }');
   await link(page, "Logs of these traces").click();
   await page.getByText(`${LINES} lines`, { exact: true }).waitFor(); /* These have the id only in their text. */
 
