@@ -208,11 +208,16 @@ class LiveTail(Shared):
         self.assertEqual([line for line in lines if not line.startswith("old")], ["late"] + [line for _, line in burst] + ["last"])
 
     def test_late_lines_that_are_flushed_between_two_polls(self):
-        with Tail(self.tide, '{app="flushed"}', delay_for=1) as tail:
-            self.push("flushed", [(T0, "late")])
-            self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-            self.push("flushed", [(time.time_ns(), "last")])
-            self.assertEqual(tail.lines_until("last"), ["late", "last"])
+        for app in ("flushed-%d" % attempt for attempt in range(10)):
+            with Tail(self.tide, '{app="%s"}' % app, delay_for=1) as tail:
+                began = time.monotonic()
+                self.push(app, [(T0, "late")])
+                self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+                self.push(app, [(time.time_ns(), "last")])
+                lines = tail.lines_until("last")
+            if "late" in lines or time.monotonic() - began < 10:  # Flushed pushes are kept for so long. The machine may stall for longer.
+                break
+        self.assertEqual(lines, ["late", "last"])
 
     def test_the_range_is_limited_whatever_its_end(self):
         with Tail(self.tide, '{app="x"}', {"X-Scope-OrgID": "small"}, start=1, end=2) as tail:

@@ -19,7 +19,7 @@ def entries(days_ago, count):
 
 def answered(request):
     """Repeats a request after temporary errors."""
-    return wait_until(lambda: [reply for reply in [request()] if reply.status != 503])[0]
+    return wait_until(lambda: [reply for reply in [request()] if reply.status != 503], lambda: repr(request()))[0]
 
 
 def send(tide, streams, tenant=None):

@@ -2,7 +2,6 @@
 import time
 
 import traces
-from log_lifecycle import answered
 from log_steps import LogWriter
 from steps import time_ms
 from traces import CLIENT, ERROR, MS, SERVER, UNSET, Span
@@ -61,7 +60,7 @@ class SpanWriter(LogWriter):
         expected = traces.calculated_totals(sent)
 
         def totals():
-            reply = answered(lambda: nodes[0].get("/api/v1/query", self.tenant, query=traces.TOTALS_QUERY, time=time.time()))
+            reply = nodes[0].get("/api/v1/query", self.tenant, query=traces.TOTALS_QUERY, time=time.time())
             assert reply.status == 200, reply
             return traces.totals_of(reply.json()["data"]["result"])
 

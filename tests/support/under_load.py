@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 import faults
 from clocks import DAY
 from cluster import Cluster, mounts_allowed, namespaces_allowed
+from log_lifecycle import answered
 from log_steps import LogWriter
 from seed import SEED
 from span_steps import SpanWriter
@@ -18,6 +19,17 @@ from steps import START_MS, Load
 
 RATE = int(os.environ.get("CLUSTER_RATE", "10000"))
 DISK_MIB = 512
+
+
+class Retrying:
+    """A querier whose temporary errors are retried. A settled cluster has them too: after a stall of the machine, and for some seconds after
+    the index of trace ids has met a full disk."""
+
+    def __init__(self, node):
+        self.node = node
+
+    def get(self, *arguments, **params):
+        return answered(lambda: self.node.get(*arguments, **params))
 
 
 class UnderLoad(unittest.TestCase):
@@ -75,11 +87,12 @@ class UnderLoad(unittest.TestCase):
             print("%s: %s" % (self._testMethodName, load.figures()))
             self.refused = {why: count for writer in load.writers for why, count in writer.refused.items()}
             self.cluster.wait_settled()
+            queriers = [Retrying(node) for node in self.cluster.queriers]
             with ThreadPoolExecutor() as pool:
                 replicas = pool.submit(self.cluster.compare_digests)
-                count = load.check(*self.cluster.queriers)
-                lines = log_writer.check(*self.cluster.queriers)
-                spans = span_writer.check(*self.cluster.queriers)
+                count = load.check(*queriers)
+                lines = log_writer.check(*queriers)
+                spans = span_writer.check(*queriers)
             self.assertGreater(count, 0)
             print("%s: %d samples, %d log lines and %d spans are there, each once; %d replicas are the same" % (
                 self._testMethodName, count, lines, spans, replicas.result()))
