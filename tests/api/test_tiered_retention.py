@@ -23,8 +23,8 @@ def spans():
     all_spans = [Span(trace, 1, start) for trace in (PLAIN, FAILED, SLOW, OF_EXEMPLAR, FAILED_NEXT_DAY)]
     all_spans += [Span(FAILED, 2, start + 1, status=traces.ERROR), Span(SLOW, 2, start + 1, 3 * S), Span(RECENT, 1, (NOW - DAY) * S)]
     all_spans.append(Span(FAILED_NEXT_DAY, 2, (MIDNIGHT + 1) * S, status=traces.ERROR))
-    # With so many bytes in each shard, the day before midnight has blocks of its own.
-    return all_spans + [Span(100 + n, 1, start, attributes={"filler": "x" * 100000}) for n in range(20)]
+    # With 256 KiB in a shard, the day before midnight has blocks of its own. Traces go to random shards, so there are many more than that needs.
+    return all_spans + [Span(100 + n, 1, start, attributes={"filler": "x" * 40000}) for n in range(60)]
 
 
 def span_counts(tide, tenant):
