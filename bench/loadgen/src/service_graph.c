@@ -62,7 +62,7 @@ static struct tide_simulated_span *begin_span(struct simulation *s,
                                               const struct tide_service_operation *operation,
                                               enum tide_span_kind kind, int64_t start_ns)
 {
-    const bool is_served = kind == TIDE_SPAN_KIND_SERVER || kind == TIDE_SPAN_KIND_CONSUMER;
+    const bool is_served = tide_span_kind_is_inbound(kind);
 
     s->spans[s->count] = (struct tide_simulated_span){
         .trace_id = s->trace_id,

@@ -1,4 +1,5 @@
-/* Simulated spans in OTLP, with the attributes of OpenTelemetry's semantic conventions. */
+/* Simulated spans and their log lines in OTLP, with the attributes of OpenTelemetry's semantic
+ * conventions. */
 #include "tide/loadgen/service_graph.h"
 
 #include "tide/codec/protobuf_writer.h"
@@ -133,6 +134,38 @@ static void add_span(const struct tide_service_graph *graph, const struct tide_s
     tide_protobuf_end(out, message);
 }
 
+static void add_log_record(const struct tide_simulated_span *span, int64_t time_ns,
+                           const char *line, struct tide_buf *out)
+{
+    const size_t message = tide_protobuf_begin(out, 2);
+    size_t body;
+
+    tide_protobuf_fixed64(out, 1, (uint64_t)time_ns);
+    tide_protobuf_bytes(out, 3, tide_slice_str(span->error != NULL ? "ERROR" : "INFO"));
+    body = tide_protobuf_begin(out, 5);
+    tide_protobuf_bytes(out, 1, tide_slice_str(line));
+    tide_protobuf_end(out, body);
+    add_id(out, 9, (const uint64_t[]){span->trace_id.hi, span->trace_id.lo}, 2);
+    add_id(out, 10, &span->id, 1);
+    tide_protobuf_end(out, message);
+}
+
+static void add_logs(const struct tide_service_graph *graph, const struct tide_simulated_span *span,
+                     struct tide_buf *out)
+{
+    const int64_t end_ns = span->start_ns + span->duration_ns;
+    char line[TEXT_BYTES_MAX];
+
+    (void)graph;
+    if (span->is_cause && span->operation->error_log != NULL)
+        add_log_record(span, end_ns, span->operation->error_log, out);
+    if (!tide_span_kind_is_inbound(span->kind))
+        return;
+    (void)snprintf(line, sizeof(line), "msg=\"%s %s\" duration=%.1fms", span->operation->name,
+                   span->error != NULL ? "failed" : "done", (double)span->duration_ns / 1e6);
+    add_log_record(span, end_ns, line, out);
+}
+
 static void add_resource(const char *service, uint32_t instance, struct tide_buf *out)
 {
     const size_t message = tide_protobuf_begin(out, 1);
@@ -158,9 +191,13 @@ static int by_service(const void *a, const void *b)
     return (x->start_ns > y->start_ns) - (x->start_ns < y->start_ns);
 }
 
-void tide_service_graph_export(const struct tide_service_graph *graph,
-                               struct tide_simulated_span *spans, size_t count, uint32_t instance,
-                               struct tide_buf *out)
+/* Requests of traces and of logs have the same fields around their records. */
+static void export_by_service(const struct tide_service_graph *graph,
+                              struct tide_simulated_span *spans, size_t count, uint32_t instance,
+                              void (*add_records)(const struct tide_service_graph *,
+                                                  const struct tide_simulated_span *,
+                                                  struct tide_buf *),
+                              struct tide_buf *out)
 {
     if (count > 1)
         qsort(spans, count, sizeof(*spans), by_service);
@@ -175,8 +212,22 @@ void tide_service_graph_export(const struct tide_service_graph *graph,
         tide_protobuf_bytes(out, 1, TIDE_SLICE("tidemark/loadgen"));
         tide_protobuf_end(out, scope);
         while (i < count && spans[i].service == service)
-            add_span(graph, &spans[i++], out);
+            add_records(graph, &spans[i++], out);
         tide_protobuf_end(out, scope_spans);
         tide_protobuf_end(out, resource_spans);
     }
+}
+
+void tide_service_graph_export(const struct tide_service_graph *graph,
+                               struct tide_simulated_span *spans, size_t count, uint32_t instance,
+                               struct tide_buf *out)
+{
+    export_by_service(graph, spans, count, instance, add_span, out);
+}
+
+void tide_service_graph_export_logs(const struct tide_service_graph *graph,
+                                    struct tide_simulated_span *spans, size_t count,
+                                    uint32_t instance, struct tide_buf *out)
+{
+    export_by_service(graph, spans, count, instance, add_logs, out);
 }

@@ -30,11 +30,12 @@ struct tide_service_operation {
     uint32_t service; /* An index of the graph's services. */
     const char *name;
     enum tide_call_protocol protocol;
-    double latency_ms;  /* The median of its own work, which is log-normal. At most an hour. */
-    double error_ratio; /* Of its own work. It also fails if a call fails that it waits for. */
-    const char *error;  /* The message of its own errors. May be NULL if it has none. */
-    bool is_parallel;   /* It makes its calls at once. Otherwise they follow each other until one
-                           fails. */
+    double latency_ms;     /* The median of its own work, which is log-normal. At most an hour. */
+    double error_ratio;    /* Of its own work. It also fails if a call fails that it waits for. */
+    const char *error;     /* The message of its own errors. May be NULL if it has none. */
+    const char *error_log; /* What it logs about its own errors. NULL: nothing. */
+    bool is_parallel;      /* It makes its calls at once. Otherwise they follow each other until one
+                              fails. */
     struct tide_service_call calls[TIDE_SERVICE_CALLS_MAX];
 };
 
@@ -75,5 +76,16 @@ size_t tide_service_graph_trace(const struct tide_service_graph *graph, uint64_t
 void tide_service_graph_export(const struct tide_service_graph *graph,
                                struct tide_simulated_span *spans, size_t count, uint32_t instance,
                                struct tide_buf *out);
+/* Does the same with the lines that the spans log, as ExportLogsServiceRequest: one for each server
+ * or consumer span, and the error_log of those that cause an error. */
+void tide_service_graph_export_logs(const struct tide_service_graph *graph,
+                                    struct tide_simulated_span *spans, size_t count,
+                                    uint32_t instance, struct tide_buf *out);
+
+/* Returns whether a span is that of a request or a message in the service that handles it. */
+static inline bool tide_span_kind_is_inbound(enum tide_span_kind kind)
+{
+    return kind == TIDE_SPAN_KIND_SERVER || kind == TIDE_SPAN_KIND_CONSUMER;
+}
 
 #endif
