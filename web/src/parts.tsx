@@ -81,6 +81,9 @@ export interface Loaded<T> {
 
 let loading = 0;
 
+/** An automatic refresh waits for this to end. It would otherwise abort a slow query again and again. */
+export const isLoading = (): boolean => loading > 0;
+
 /** Shows the bar at the top of the window until a promise is settled, and its result has been rendered, which may begin further loads. */
 export function showLoading(promise: Promise<unknown>): void {
   const count = (more: number) => document.documentElement.toggleAttribute("data-loading", (loading += more) > 0);

@@ -1,7 +1,7 @@
 /* The query page: panels that share one time range. */
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
 import { Panel, type Moment } from "./panel";
-import { Dialog } from "./parts";
+import { Dialog, isLoading } from "./parts";
 import { go, NEW_PANEL, present, queryHref, queryOf, type Panel as PanelState, type Place, type Query } from "./place";
 import { keepRange } from "./range";
 import { chooseStep } from "./series";
@@ -35,7 +35,7 @@ export function QueryPage({ place }: { place: Place }) {
     /* The range moves by whole steps: the graph does not flicker, and the server uses its earlier results. */
     const timer = setInterval(() => {
       const steps = Math.floor((present() - query.end) / step);
-      if (steps > 0 && !document.hidden) change({ end: query.end + steps * step }, true);
+      if (steps > 0 && !document.hidden && !isLoading()) change({ end: query.end + steps * step }, true);
     }, refresh * 1000);
     return () => clearInterval(timer);
   }, [refresh, place, step]);

@@ -1,6 +1,7 @@
 /* The time range of a page, which is in the parameters `range`, `end` and `refresh` of its address. */
 import type { VNode } from "preact";
 import { useEffect, useLayoutEffect, useMemo, useState } from "preact/hooks";
+import { isLoading } from "./parts";
 import { go, type Place } from "./place";
 import { between, changedHref, keepRange, latestPeriod, latestRange, rangeIn, rangeParams, type Period, type TimeRange } from "./range";
 import { TimeBar } from "./timebar";
@@ -31,7 +32,7 @@ export function useTime(place: Place): PageTime {
   useLayoutEffect(() => void (named || go(hrefOf(chosen), false, true)), [place]);
   useEffect(() => {
     if (!refresh || chosen.end !== null) return;
-    const timer = setInterval(() => document.hidden || reload(), Math.max(1, refresh) * 1000);
+    const timer = setInterval(() => document.hidden || isLoading() || reload(), Math.max(1, refresh) * 1000);
     return () => clearInterval(timer);
   }, [refresh, chosen.end]);
 
