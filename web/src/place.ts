@@ -61,9 +61,23 @@ function begin(): void {
   }
 }
 
+let last: { href: string; depth: number } | undefined;
+
+/** Notes in each entry of the history how many of the application come before it. A plain link makes an entry without this number,
+ * or replaces the present one if it has the same address. */
+function count(): void {
+  if (history.state?.depth === undefined)
+    history.replaceState({ ...history.state, depth: last ? last.depth + Number(last.href !== location.href) : 0 }, "");
+  last = { href: location.href, depth: history.state.depth };
+}
+
 const listeners = new Set<() => void>();
-const tell = () => listeners.forEach((listener) => listener());
+function tell(): void {
+  count();
+  listeners.forEach((listener) => listener());
+}
 begin();
+count();
 addEventListener("popstate", tell);
 
 /** Returns the present address, and renders the component again when it changes. */
