@@ -77,11 +77,14 @@ function Summary({ service, fleet }: { service: Service; fleet: Fleet }) {
   const origins = originsBehind(fleet, service.name);
   return (
     <>
-      {service.alerts.map(({ labels, annotations }, n) => (
-        <p key={n} class="verdict bad"><a href={pageHref("alerts", { search: labels.alertname })}><b>{labels.alertname}</b></a> {annotations.summary}</p>))}
       {origins.length > 0 && (
         <p class="verdict warn">
           Calls of this service fail. The errors begin in {origins.map(({ name }, n) => <>{n > 0 && ", "}<a href={serviceHref(name)}><b>{name}</b></a></>)}.
+        </p>)}
+      {service.alerts.length > 0 && (
+        <p class="verdict bad service-alerts">
+          {service.alerts.map(({ labels, annotations }, n) => (
+            <span key={n}><a href={pageHref("alerts", { search: labels.alertname })}><b>{labels.alertname}</b></a> {annotations.summary}</span>))}
         </p>)}
     </>
   );
