@@ -3,7 +3,7 @@ _tidemark() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} command=${COMP_WORDS[1]} words
     COMPREPLY=()
     if [ "$COMP_CWORD" -eq 1 ]; then
-        words="run cluster backup restore import export block capacity check-config config-reference test-rules backfill-rules slo bench help --help --version"
+        words="run demo cluster backup restore import export block capacity check-config config-reference test-rules backfill-rules slo bench help --help --version"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = cluster ]; then
         words="status set drain activate decommission recover move transfer-leader digest --help"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = block ]; then
@@ -24,6 +24,7 @@ _tidemark() {
             [ "$command" = run ] || words+=" --relabel --tenant --store" ;;
         cluster)
             words="--address --config.file --config.expand-env --tls-ca --tls-cert --tls-key --tls-server-name --wait --timeout --json --force" ;;
+        demo) words="--web.listen-address --alertmanager --rule-file" ;;
         backup) words="--to --url --tenant --keep --path-style --http-config-file --timeout" ;;
         restore) words="--from --url --at --tenant --as --list --check --path-style --http-config-file --timeout" ;;
         import) words="--url --tenant --label --http-config-file --timeout" ;;

@@ -38,5 +38,5 @@ system_test(helm/chart ${CMAKE_SOURCE_DIR}/helm/test.sh)
 # The longest tests begin first, so that none of them runs alone at the end.
 set_tests_properties(cluster/test_faults cluster/test_network_faults cluster/test_random_faults cluster/test_catching_up
     cluster/test_rolling cluster/test_blocks_crash cluster/test_model cluster/test_examples cluster/test_ruler_faults
-    conformance/test_differential packages/test_packages api/test_web api/test_auth
+    conformance/test_differential packages/test_packages api/test_web api/test_auth api/test_demo
     scripts/quickstart scripts/cluster PROPERTIES COST 1000)

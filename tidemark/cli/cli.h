@@ -6,6 +6,8 @@
 #include "tide/relabel/tenant_relabel.h"
 #include "tide/ruler/ruler.h"
 
+/* tidemark demo: runs a single process with a simulated shop. */
+int demo_cli(int argc, char **argv);
 /* tidemark check-config: validates a configuration file. */
 int check_config_cli(int argc, char **argv);
 /* tidemark config-reference: prints all configuration keys. */

@@ -34,7 +34,7 @@ static int run_cli(int argc, char **argv)
         return options_failure(argv[0], diag.text);
     err = config_load(&flags, &config, &diag);
     if (err == TIDE_OK) {
-        err = run(&flags, &config, &diag);
+        err = run(&flags, &config, NULL, &diag);
         config_deinit(&config);
     }
     if (err != TIDE_OK)
@@ -48,6 +48,7 @@ static const struct command {
     const char *summary;
 } commands[] = {
     {"run", run_cli, "Run all roles in one process, or some roles of a cluster."},
+    {"demo", demo_cli, "Run Tidemark with a simulated shop in which a service fails."},
     {"check-config", check_config_cli, "Validate a configuration file and its rule files."},
     {"config-reference", config_reference_cli, "Print all configuration keys."},
     {"cluster", cluster_cli, "Inspect and administer a cluster."},
@@ -143,7 +144,7 @@ int main(int argc, char **argv)
         return 2;
     if (wants_help)
         return command->run(2, (char *[]){argv[2], help_option, NULL});
-    if (command->run == run_cli)
+    if (command->run == run_cli || command->run == demo_cli)
         memory_prepare(argv);
     return command->run(argc - 1, argv + 1);
 }

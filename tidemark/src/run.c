@@ -233,7 +233,7 @@ static void stop_all(struct process *process)
 }
 
 enum tide_err run(const struct config_flags *flags, const struct config *config,
-                  struct tide_diag *diag)
+                  const struct run_companion *companion, struct tide_diag *diag)
 {
     struct process process = {.config = config,
                               .flags = flags,
@@ -273,7 +273,11 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
                  TIDE_VERSION, config->data_dir, config->http_listen,
                  tide_http_server_port(process.server));
         systemd_notify("READY=1");
+        if (companion != NULL)
+            companion->start(companion->context, tide_http_server_port(process.server));
         serve_signals(&process);
+        if (companion != NULL)
+            companion->stop(companion->context);
         systemd_notify("STOPPING=1");
         tide_self_scrape_end(process.own_metrics); /* Others of a cluster may soon stop, too. */
         wait_shutdown_delay(config->http_drain_ms);

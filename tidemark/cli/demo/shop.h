@@ -1,0 +1,25 @@
+/* The services of the demo's shop, and its incident. Threads: one at a time. */
+#ifndef TIDEMARK_DEMO_SHOP_H
+#define TIDEMARK_DEMO_SHOP_H
+
+#include "tide/loadgen/service_graph.h"
+
+/* Room for the table in shop.c. */
+#define SHOP_SERVICES_MAX 160u
+#define SHOP_OPERATIONS_MAX 320u
+
+/* Must not be moved, because the graph points into it. */
+struct shop {
+    struct tide_service_graph graph;
+    uint32_t service_count, operation_count;
+    const char *services[SHOP_SERVICES_MAX];
+    struct tide_service_operation operations[SHOP_OPERATIONS_MAX];
+    struct tide_service_operation *failing; /* NULL before the incident. */
+};
+
+/* Makes a healthy shop, with its names in the arena. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err shop_init(struct shop *shop, struct tide_arena *arena);
+/* From now on, the database calls of the payment service are slow, and many of them fail. */
+void shop_begin_incident(struct shop *shop);
+
+#endif

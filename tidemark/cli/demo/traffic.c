@@ -1,0 +1,184 @@
+#include "traffic.h"
+
+#include "registry.h"
+#include "shop.h"
+#include "tide/base/mem.h"
+
+#include <math.h>
+
+/* On average. The load rises and falls by a fifth. */
+#define TRACES_PER_SECOND 3.0
+#define LOAD_PERIOD_MS 2400000.0
+#define MEMORY_LIMIT_BYTES (512.0 * 1024 * 1024)
+
+static const struct family requests = {.name = "http_requests_total",
+                                       .labels = {"service", "status"}},
+                           durations = {"http_request_duration_seconds",
+                                        {"service"},
+                                        {0.005, 0.01, 0.025, 0.05, 0.1, 0.2, 0.5, 1, 2.5, 5}},
+                           connections = {.name = "active_connections", .labels = {"service"}},
+                           memory = {.name = "container_memory_usage_bytes", .labels = {"service"}},
+                           memory_limit = {.name = "container_spec_memory_limit_bytes",
+                                           .labels = {"service"}},
+                           restarts = {.name = "kube_pod_container_status_restarts_total",
+                                       .labels = {"service"}};
+
+/* As in docs/traces/span-metrics.md, so that Tidemark continues these series. */
+static const struct family span_calls = {.name = "traces_spanmetrics_calls_total",
+                                         .labels = {"service", "span_name", "span_kind",
+                                                    "status_code"}},
+                           span_latency = {"traces_spanmetrics_latency",
+                                           {"service", "span_name", "span_kind", "status_code"},
+                                           {0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5,
+                                            1, 2.5, 5, 10}},
+                           graph_calls = {.name = "traces_service_graph_request_total",
+                                          .labels = {"client", "server", "connection_type"}},
+                           graph_failures = {.name = "traces_service_graph_request_failed_total",
+                                             .labels = {"client", "server", "connection_type"}};
+
+struct traffic {
+    struct tide_arena *arena;
+    struct shop shop;
+    int64_t start_ms, incident_ms, history_end_ms;
+    int64_t now_ms;
+    uint64_t trace_count;
+    struct registry metrics, span_metrics;
+    struct tide_simulated_span *spans; /* Those that have not been exported. */
+    size_t span_count, span_capacity;
+};
+
+enum tide_err traffic_new(int64_t start_ms, int64_t incident_ms, int64_t history_end_ms,
+                          struct traffic **out)
+{
+    struct traffic *t = tide_mem_new(sizeof(*t));
+
+    if (t == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    t->start_ms = t->now_ms = t->metrics.scraped_ms = t->span_metrics.scraped_ms = start_ms;
+    t->incident_ms = incident_ms;
+    t->history_end_ms = history_end_ms;
+    t->arena = tide_arena_new(0);
+    if (t->arena == NULL || shop_init(&t->shop, t->arena) != TIDE_OK) {
+        traffic_free(t);
+        return TIDE_ERR_NO_MEMORY;
+    }
+    *out = t;
+    return TIDE_OK;
+}
+
+void traffic_free(struct traffic *t)
+{
+    if (t == NULL)
+        return;
+    registry_deinit(&t->metrics);
+    registry_deinit(&t->span_metrics);
+    tide_mem_free(t->spans);
+    tide_arena_free(t->arena);
+    tide_mem_free(t);
+}
+
+static void count_request(struct traffic *t, const struct tide_simulated_span *span)
+{
+    const char *service = t->shop.services[span->service];
+
+    registry_add(&t->metrics, &requests,
+                 (struct label_values){{service, span->error != NULL ? "500" : "200"}}, 1);
+    registry_observe(&t->metrics, &durations, (struct label_values){{service}}, span);
+}
+
+static void count_span(struct traffic *t, const struct tide_simulated_span *span)
+{
+    static const char *const kinds[] = {[TIDE_SPAN_KIND_INTERNAL] = "SPAN_KIND_INTERNAL",
+                                        [TIDE_SPAN_KIND_SERVER] = "SPAN_KIND_SERVER",
+                                        [TIDE_SPAN_KIND_CLIENT] = "SPAN_KIND_CLIENT",
+                                        [TIDE_SPAN_KIND_PRODUCER] = "SPAN_KIND_PRODUCER",
+                                        [TIDE_SPAN_KIND_CONSUMER] = "SPAN_KIND_CONSUMER"};
+    const char *service = t->shop.services[span->service];
+    const bool failed = span->error != NULL;
+    const struct label_values labels = {{service, span->operation->name, kinds[span->kind],
+                                         failed ? "STATUS_CODE_ERROR" : "STATUS_CODE_UNSET"}};
+    struct label_values call = {{"user", service, "virtual_node"}};
+
+    registry_add(&t->span_metrics, &span_calls, labels, 1);
+    registry_observe(&t->span_metrics, &span_latency, labels, span);
+    if (!tide_span_kind_is_inbound(span->kind))
+        return;
+    if (span->parent_id != 0) { /* The span of the caller is the one before. */
+        call.items[0] = t->shop.services[span[-1].service];
+        call.items[2] = span->kind == TIDE_SPAN_KIND_CONSUMER ? "messaging_system" : NULL;
+    }
+    registry_add(&t->span_metrics, &graph_calls, call, 1);
+    registry_add(&t->span_metrics, &graph_failures, call, failed);
+}
+
+/* Returns the load as a multiple of the average. */
+static double load_of(const struct traffic *t)
+{
+    return 1 + 0.2 * sin(6.283 * (double)(t->now_ms - t->start_ms) / LOAD_PERIOD_MS);
+}
+
+static void scrape(struct traffic *t)
+{
+    for (uint32_t i = 0; i < t->shop.service_count; i++) {
+        const struct label_values service = {{t->shop.services[i]}};
+        const double size = (double)(tide_hash64(tide_slice_str(service.items[0]), 0) % 100) / 100;
+        /* Requests pile up in the failing service. This goes from 0 towards 1 within minutes. */
+        const double backlog = t->shop.failing != NULL && t->shop.failing->service == i
+                                   ? 1 - exp((double)(t->incident_ms - t->now_ms) / 180000)
+                                   : 0;
+        const double usual = (0.2 + 0.3 * size) * load_of(t);
+
+        registry_set(&t->metrics, &connections, service, round(30 * usual + 200 * backlog));
+        registry_set(&t->metrics, &memory, service,
+                     round(MEMORY_LIMIT_BYTES * (usual + (0.95 - usual) * backlog)));
+        registry_set(&t->metrics, &memory_limit, service, MEMORY_LIMIT_BYTES);
+        registry_set(&t->metrics, &restarts, service, 0);
+    }
+    registry_scrape(&t->metrics, t->now_ms);
+    if (t->now_ms <= t->history_end_ms)
+        registry_scrape(&t->span_metrics, t->now_ms);
+}
+
+static enum tide_err step(struct traffic *t)
+{
+    const int64_t count = llround(TRACES_PER_SECOND * load_of(t) * TRAFFIC_STEP_MS / 1000);
+
+    if (t->now_ms == t->incident_ms)
+        shop_begin_incident(&t->shop);
+    for (int64_t i = 0; i < count; i++) {
+        const int64_t start_ns = t->now_ms * 1000000 + i * TRAFFIC_STEP_MS * 1000000 / count;
+        size_t end;
+
+        if (tide_mem_grow((void **)&t->spans, &t->span_capacity,
+                          t->span_count + TIDE_SIMULATED_SPANS_MAX, sizeof(*t->spans)) != TIDE_OK)
+            return TIDE_ERR_NO_MEMORY;
+        end = t->span_count + tide_service_graph_trace(&t->shop.graph, t->trace_count++, start_ns,
+                                                       &t->spans[t->span_count]);
+        for (; t->span_count < end; t->span_count++) {
+            if (t->spans[t->span_count].kind == TIDE_SPAN_KIND_SERVER)
+                count_request(t, &t->spans[t->span_count]);
+            if (t->now_ms < t->history_end_ms)
+                count_span(t, &t->spans[t->span_count]);
+        }
+    }
+    t->now_ms += TRAFFIC_STEP_MS;
+    if (t->now_ms % TRAFFIC_SCRAPE_MS == 0)
+        scrape(t);
+    return TIDE_OK;
+}
+
+enum tide_err traffic_advance(struct traffic *t, int64_t end_ms, struct traffic_bodies *out)
+{
+    enum tide_err err = TIDE_OK;
+
+    while (err == TIDE_OK && t->now_ms < end_ms)
+        err = step(t);
+    tide_service_graph_export(&t->shop.graph, t->spans, t->span_count, 0, &out->traces);
+    tide_service_graph_export_logs(&t->shop.graph, t->spans, t->span_count, 0, &out->logs);
+    t->span_count = 0;
+    if (err == TIDE_OK)
+        err = registry_export(&t->metrics, &out->metrics);
+    if (err == TIDE_OK)
+        err = registry_export(&t->span_metrics, &out->metrics);
+    return out->traces.failed || out->logs.failed ? TIDE_ERR_NO_MEMORY : err;
+}

@@ -1,0 +1,32 @@
+/* The requests to the shop over time, and the metrics, logs and traces that they leave. All three
+ * come from the same spans. Apart from the times, each run gives the same data.
+ * Threads: one at a time. */
+#ifndef TIDEMARK_DEMO_TRAFFIC_H
+#define TIDEMARK_DEMO_TRAFFIC_H
+
+#include "tide/base/slice.h"
+
+#define TRAFFIC_STEP_MS INT64_C(5000)
+/* The scrape interval, which is also the default of span_metrics.interval. */
+#define TRAFFIC_SCRAPE_MS INT64_C(15000)
+
+struct traffic;
+
+/* Times are multiples of TRAFFIC_SCRAPE_MS. Tidemark would count old spans at their arrival, so up
+ * to history_end_ms the metrics include the span metrics that the page Services reads.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err traffic_new(int64_t start_ms, int64_t incident_ms,
+                                            int64_t history_end_ms, struct traffic **out);
+void traffic_free(struct traffic *traffic); /* NULL is allowed. */
+
+/* Uncompressed bodies of remote write 1.0 and of OTLP. Some may be empty. */
+struct traffic_bodies {
+    struct tide_buf metrics, logs, traces;
+};
+
+/* Simulates the requests that begin before end_ms, a multiple of TRAFFIC_STEP_MS, and appends their
+ * data. It takes about 1 MB for each minute. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err traffic_advance(struct traffic *traffic, int64_t end_ms,
+                                                struct traffic_bodies *out);
+
+#endif
