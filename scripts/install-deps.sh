@@ -8,6 +8,7 @@
 #   format       clang-format
 #   unit         what unit tests need
 #   system       what system tests need, such as a browser and an S3 server
+#   bootstrap    what makes and boots a bare Debian
 #   clang        clang-tidy, and clang with libFuzzer
 #
 # libraft-dev must be version 0.22.x, which Debian 12 has in its backports suite. The script adds that suite with the mirror in this
@@ -28,6 +29,7 @@ for group in "$@"; do
     format) more="clang-format" ;;
     unit) more="libcmocka-dev lld openssl" ;;
     system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch" ;;
+    bootstrap) more="iproute2 mmdebstrap" ;;
     clang) more="clang clang-tidy libclang-rt-14-dev" ;;
     *) echo "install-deps: unknown group \"$group\"" >&2; exit 2 ;;
     esac

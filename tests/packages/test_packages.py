@@ -12,6 +12,7 @@ import tarfile
 import tempfile
 import unittest
 
+import debian
 from cluster import mounts_allowed
 from tidemark import PROGRAM, Tidemark, free_port, v1_series
 
@@ -48,9 +49,7 @@ class Packages(unittest.TestCase):
         cls.folder = pathlib.Path(folder.name)
         cls.folder.chmod(0o755)
         cls.system = cls.folder / "debian"
-        mirror = run(ROOT / "scripts/debian-mirror.sh").strip()
-        with subprocess.Popen(["mmdebstrap", "--quiet", "--variant=apt", "--skip=cleanup/apt/lists", "--format=directory", "bookworm", cls.system,
-                               "deb %s bookworm main" % mirror]) as bootstrap:
+        with subprocess.Popen(debian.bootstrap(cls.system)) as bootstrap:
             run(ROOT / "scripts/package.sh", cls.folder)
         if bootstrap.returncode != 0:
             raise RuntimeError("mmdebstrap exits with %d" % bootstrap.returncode)

@@ -1,0 +1,186 @@
+"""Installs the Debian package under a real systemd, and runs the image in Docker and Podman, with the commands of README.md. Each class
+has its own bare Debian 12, which boots in a sandbox. `scripts/test.sh systemd containers` runs this. Exits with 77 if it is skipped.
+
+PACKAGES names a folder with the output of scripts/package.sh. Without it, the packages are built."""
+import json
+import os
+import pathlib
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import unittest
+
+import debian
+import sandbox
+from debian import ROOT
+from waiting import eventually
+
+sys.path.append(str(ROOT / "tests/cluster"))
+from test_examples import examples_of  # noqa: E402
+
+CURL = "curl --silent --show-error --fail-with-body "
+URL = "http://localhost:9009"
+CONFIG = "/etc/tidemark/tidemark.yaml"
+SLOW_S = 900  # For installing packages on a busy machine.
+
+
+def setUpModule():
+    global base
+    folder = pathlib.Path(unittest.enterModuleContext(tempfile.TemporaryDirectory(prefix="tidemark-deploy-")))
+    base, packages = folder / "base", pathlib.Path(os.environ.get("PACKAGES") or folder / "packages")
+    if not os.environ.get("PACKAGES"):
+        subprocess.run([ROOT / "scripts/package.sh", packages], check=True)
+    subprocess.run(debian.bootstrap(base, "systemd-sysv", "dbus", "curl"), check=True)
+    (base / "etc/apt/apt.conf.d/90tests").write_text('APT::Get::Assume-Yes "true";\nDPkg::Options:: "--force-unsafe-io";\n', encoding="ascii")
+    for file in packages.glob("tidemark[-_]*"):
+        shutil.copy(file, base / "root")
+
+
+def readme(pattern):
+    """Returns the first command of README.md that begins with the pattern."""
+    return next(example.text for example in examples_of(ROOT / "README.md") if re.match(pattern, example.text))
+
+
+class OnMachine(unittest.TestCase):
+    """The tests of a class share the machine. Each leaves Tidemark running, with the configuration that it found."""
+
+    @classmethod
+    def install(cls, command):
+        """Boots a new machine, and runs an `apt install` there."""
+        root = base.with_name(cls.__name__)
+        subprocess.run(["cp", "-a", base, root], check=True)
+        cls.machine = debian.Machine(root)
+        cls.addClassCleanup(cls.machine.power_off)
+        cls.machine.download(*command.split()[2:])
+        cls.machine.boot()
+        cls.machine.run(command, timeout=SLOW_S)
+
+    def sh(self, script):
+        return self.machine.run(script).strip()
+
+    def write(self, name):
+        eventually(lambda: self.sh(CURL + URL + "/-/ready"))
+        self.sh("echo '%s 42 1700000000000' | %s --data-binary @- %s/api/v1/import/prometheus" % (name, CURL, URL))
+
+    def assert_stored(self, name, tenant=None):
+        eventually(lambda: self.sh(CURL + URL + "/-/ready"))
+        header = " -H X-Scope-OrgID:" + tenant if tenant else ""
+        answer = json.loads(self.sh(CURL + "'%s/api/v1/query?query=%s&time=1700000000'" % (URL, name) + header))
+        self.assertEqual([series["value"][1] for series in answer["data"]["result"]], ["42"])
+
+
+class Systemd(OnMachine):
+    @classmethod
+    def setUpClass(cls):
+        cls.install(readme("apt install "))
+
+    def setUp(self):
+        self.sh("cp -p %s packaged.yaml" % CONFIG)
+        self.addCleanup(self.sh, "cp -p packaged.yaml %s; systemctl reset-failed; systemctl restart tidemark" % CONFIG)
+
+    def show(self, name):
+        return self.sh("systemctl show tidemark --value --property " + name)
+
+    def test_0_it_serves_after_the_installation_and_not_as_root(self):
+        self.assertEqual((self.show("SubState"), self.show("UnitFileState")), ("running", "enabled"))
+        self.sh(CURL + URL + "/-/healthy")  # Type=notify has waited for this.
+        self.assertEqual(self.sh("stat --format %%U /proc/%s/" % self.show("MainPID")), "tidemark")
+
+    def test_a_reload_needs_no_other_package_and_refuses_a_wrong_configuration(self):
+        pid = self.show("MainPID")
+        self.sh("test ! -e /bin/kill; systemctl reload tidemark")
+        eventually(lambda: self.assertIn("reloaded the configuration", self.sh("journalctl --unit tidemark")))
+        self.sh("echo 'no_such_key: 1' >>%s; if systemctl reload tidemark; then exit 1; fi" % CONFIG)
+        self.assertEqual((self.show("SubState"), self.show("MainPID")), ("running", pid))
+
+    def test_it_can_be_restarted_by_hand_any_number_of_times(self):
+        for _ in range(8):
+            self.sh("systemctl restart tidemark")
+
+    def test_it_starts_once_the_configuration_is_corrected(self):
+        self.sh("echo 'no_such_key: 1' >>" + CONFIG)
+        for _ in range(8):
+            self.sh("if systemctl restart tidemark; then exit 1; fi")
+        eventually(lambda: self.assertIn("no_such_key", self.sh("journalctl --unit tidemark")))
+        self.sh("cp -p packaged.yaml %s; systemctl start tidemark" % CONFIG)
+
+    def test_it_comes_back_after_a_kill_and_when_the_machine_boots(self):
+        self.write("killed")
+        pid = self.show("MainPID")
+        self.sh("kill -KILL " + pid)
+        eventually(lambda: self.assertNotIn(self.show("MainPID"), ("0", pid)))
+        self.assert_stored("killed")
+        self.write("booted")
+        self.machine.power_off()
+        self.machine.boot()
+        self.assert_stored("booted")
+
+    def test_another_directory_needs_the_setting_that_the_documents_name(self):
+        setting, folder = re.search(r"`(ReadWritePaths=(/[^`]+))`", (ROOT / "docs/getting-started.md").read_text(encoding="utf-8")).groups()
+        self.sh("install -d -o tidemark %s; sed -i 's|^data_dir: .*|data_dir: %s|' %s" % (folder, folder, CONFIG))
+        self.sh("if systemctl restart tidemark; then exit 1; fi")
+        eventually(lambda: self.assertRegex(self.sh("journalctl --unit tidemark"), folder + ".*Read-only file system"))
+        self.sh("cd /etc/systemd/system; mkdir tidemark.service.d; printf '[Service]\\n%s\\n' >tidemark.service.d/override.conf" % setting)
+        self.sh("systemctl daemon-reload; systemctl restart tidemark")
+        self.write("elsewhere")
+        self.assert_stored("elsewhere")
+
+    def test_the_data_outlive_an_upgrade_and_a_purge(self):
+        self.write("kept")
+        pid = self.show("MainPID")
+        self.machine.run("dpkg --install tidemark_*.deb", timeout=SLOW_S)
+        self.assertNotIn(self.show("MainPID"), ("0", pid))
+        self.assert_stored("kept")
+        self.machine.run("apt-get purge tidemark", timeout=SLOW_S)
+        self.assertEqual((self.show("MainPID"), self.show("LoadState")), ("0", "not-found"))
+        self.machine.run(readme("apt install "), timeout=SLOW_S)
+        self.assert_stored("kept")
+
+
+class Container:
+    """What holds for each runtime."""
+
+    def setUp(self):
+        self.machine.run(readme("docker load "), timeout=SLOW_S)
+        self.container = self.sh(readme("docker run "))
+        self.addCleanup(lambda: self.sh("docker rm --force " + self.container))
+
+    def test_it_stops_in_order_and_the_volume_keeps_the_data(self):
+        self.write("kept")
+        self.sh("docker stop --time 100 " + self.container)
+        self.assertEqual(self.sh("docker inspect --format {{.State.ExitCode}} " + self.container), "0")
+        self.sh("docker rm " + self.container)
+        self.container = self.sh(readme("docker run "))
+        self.assert_stored("kept")
+
+    def test_backup_and_restore_with_a_read_only_root(self):
+        self.assertEqual(self.sh("docker inspect --format {{.HostConfig.ReadonlyRootfs}} " + self.container), "true")
+        self.write("saved")
+        tidemark = "docker exec %s tidemark " % self.container
+        self.sh(tidemark + "backup --to /var/lib/tidemark/backup")
+        self.sh(tidemark + "restore --from /var/lib/tidemark/backup --tenant anonymous --as restored")
+        self.assert_stored("saved", "restored")
+
+
+class Docker(Container, OnMachine):
+    @classmethod
+    def setUpClass(cls):
+        cls.install("apt install --no-install-recommends docker.io")
+
+
+class Podman(Container, OnMachine):
+    @classmethod
+    def setUpClass(cls):
+        cls.install("apt install --no-install-recommends podman podman-docker runc iptables")  # With a command `docker`.
+        # Podman would raise these limits, which needs a permission that root lacks on some build machines.
+        (cls.machine.root / "etc/containers/containers.conf").write_text(
+            '[containers]\ndefault_ulimits = ["nofile=4096:4096", "nproc=4096:4096"]\n', encoding="ascii")
+
+
+if __name__ == "__main__":
+    if why := sandbox.unavailable():
+        print("SKIPPED, the packages were not tested: " + why)
+        sys.exit(77)
+    unittest.main(verbosity=2)
