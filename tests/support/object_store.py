@@ -1,8 +1,11 @@
-"""Object stores for tests: a program that calls libcommon/object, a real S3 server, and a proxy that causes errors. Uses only the
-standard library."""
+"""Object stores for tests: a program that calls libcommon/object, a real S3 server, and a proxy that causes errors. The server is
+OpenStack Swift, or SeaweedFS with S3_SERVER=seaweedfs. Uses only the standard library."""
 import collections
+import contextlib
 import http.client
+import json
 import os
+import pathlib
 import shutil
 import socket
 import subprocess
@@ -10,6 +13,10 @@ import sys
 import tempfile
 import threading
 import unittest
+
+import conda
+from tidemark import free_port
+from waiting import TIMEOUT_S, wait_until
 
 TOOL = os.environ.get("OBJECT_TOOL", "build/release/bin/object_tool")
 SERVER = os.path.join(os.path.dirname(os.path.abspath(__file__)), "s3_server.py")
@@ -64,8 +71,9 @@ class Store:
         return code
 
 
-class Server:
+class Swift:
     """Runs tests/support/s3_server.py with its own directory. `arguments` are its address and buckets."""
+    PART_BYTES = 100_000  # It accepts parts of this size.
 
     def __init__(self, *arguments):
         python = next((path for path in (sys.executable, "/usr/bin/python3")
@@ -84,6 +92,61 @@ class Server:
         self.process.wait(30)
         self.process.stdout.close()
         shutil.rmtree(self.folder)
+
+
+class SeaweedFS:
+    """Does the same with SeaweedFS, an independent implementation of S3."""
+    PART_BYTES = 5 << 20  # The least that S3 accepts.
+
+    @staticmethod
+    def program():
+        return conda.install("seaweedfs", "seaweedfs") / "weed"
+
+    def __init__(self, host="127.0.0.1", *buckets):
+        weed = self.program()
+        self.folder = tempfile.mkdtemp(prefix="tidemark-s3-")
+        keys = {"accessKey": KEYS["AWS_ACCESS_KEY_ID"], "secretKey": KEYS["AWS_SECRET_ACCESS_KEY"]}
+        with open(self.folder + "/s3.json", "w", encoding="ascii") as file:
+            json.dump({"identities": [{"name": "tester", "credentials": [keys], "actions": ["Admin"]}]}, file)
+        servers = ("master", "volume", "filer", "s3")
+        options = {"%s.%s" % (server, port): free_port() for server in servers for port in ("port", "port.grpc")}
+        options.update({"dir": ".", "ip": "127.0.0.1", "ip.bind": "127.0.0.1", "master.telemetry": "false", "master.volumeSizeLimitMB": 64,
+                        "volume.max": 100, "filer.localSocket": "filer.sock", "s3": "true", "s3.ip.bind": host, "s3.config": "s3.json",
+                        "s3.domainName": "localhost", "s3.localSocket": "s3.sock", "s3.port.iceberg": 0})
+        self.port = options["s3.port"]
+        # No option moves these.
+        self.sockets = [pathlib.Path("/tmp/seaweedfs-%s-grpc-%d.sock" % (server, options[server + ".port.grpc"])) for server in servers]
+        with open(self.folder + "/log", "wb") as log:
+            self.process = subprocess.Popen(["setpriv", "--pdeathsig=KILL", weed, "server", *("-%s=%s" % pair for pair in options.items())],
+                                            cwd=self.folder, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        try:
+            for bucket in buckets or ["blocks"]:  # A bucket is a folder of the filer.
+                wait_until(lambda: status_of("127.0.0.1", options["filer.port"], "POST", "/buckets/%s/" % bucket) == 201, self.log)
+            wait_until(lambda: status_of(host, self.port, "GET", "/") == 403, self.log)
+        except BaseException:
+            self.close()
+            raise
+
+    def log(self):
+        with open(self.folder + "/log", encoding="utf-8", errors="replace") as file:
+            return file.read()[-3000:]
+
+    def close(self):
+        self.process.kill()
+        self.process.wait()
+        shutil.rmtree(self.folder)
+        for path in self.sockets:
+            path.unlink(missing_ok=True)
+
+
+def status_of(host, port, method, path):
+    """Returns the status of the response, or None if there is none."""
+    with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection(host, port, timeout=TIMEOUT_S)) as connection:
+        connection.request(method, path)
+        return connection.getresponse().status
+
+
+Server = {"swift": Swift, "seaweedfs": SeaweedFS}[os.environ.get("S3_SERVER", "swift")]
 
 
 # ---- Faults: each is called with the client's connection, the request, and what asks the server ----
