@@ -12,6 +12,10 @@
 #   tsan     unit tests with the thread sanitizer
 #   fuzz     each fuzzer for a few seconds
 #   tidy     clang-tidy on all sources of the program
+# The steps that run only when they are named. They say so if this machine cannot run them, and are skipped:
+#   systemd     the Debian package under a real systemd
+#   containers  the image in Docker and Podman
+#   seaweedfs   the tests of S3 with SeaweedFS
 #
 # --changed runs only the tests that the differences from COMMIT can affect. The default is HEAD: what is not committed yet.
 # TEST_SEED sets the seed of the random system tests. docs/testing.md lists the long modes.
@@ -20,7 +24,7 @@ cd "$(dirname "$0")/.."
 
 since=""
 case ${1:-} in
--h | --help) sed -n '2,17s/^# \{0,1\}//p' "$0"; exit 0 ;;
+-h | --help) sed -n '2,/^set /s/^# \{0,1\}//p' "$0"; exit 0 ;;
 --changed) since=HEAD; shift ;;
 --changed=*) since=$(git rev-parse --verify "${1#*=}^{commit}"); shift ;;
 esac
@@ -30,6 +34,7 @@ started=$(date +%s)
 mkdir -p build
 results=$(mktemp -d "$PWD/build/results.XXXXXX")
 tidy_pid=""
+skipped=""
 
 finish() {
     status=$?
@@ -37,7 +42,7 @@ finish() {
     scripts/test_report.py "$results"
     [ ! -f "$results/steps" ] || { printf '\n== Minutes of the steps\n'; cat "$results/steps"; }
     rm -rf "$results"
-    [ "$status" -ne 0 ] || say "All tests passed"
+    [ "$status" -ne 0 ] || say "${skipped:+SKIPPED:$skipped. }All${skipped:+ other} tests passed"
 }
 trap finish EXIT
 trap 'exit 130' INT TERM
@@ -67,6 +72,14 @@ run_tests() {
         set -- "$@" --no-tests=error
     fi
     ctest --preset "$preset" -j "$parallel" --output-junit "$results/$step.$preset.xml" "$@"
+}
+
+# run_or_skip PROGRAM ARGUMENT...: runs a Python program that exits with 77 if this machine lacks what it needs.
+run_or_skip() {
+    code=0
+    PYTHONPATH=$PWD/tests/support python3 "$@" || code=$?
+    [ "$code" -eq 77 ] || return "$code"
+    skipped="$skipped $step"
 }
 
 step_install() {
@@ -115,6 +128,23 @@ step_fuzz() {
     run_tests fuzz "$cores" -L fuzz
 }
 
+step_systemd() {
+    say "The Debian package under a real systemd"
+    run_or_skip tests/deploy/packages.py Systemd
+}
+
+step_containers() {
+    say "The image in Docker and Podman"
+    run_or_skip tests/deploy/packages.py Docker Podman
+}
+
+step_seaweedfs() {
+    say "S3 with SeaweedFS"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    [ -n "${OBJECT_TOOL:-}" ] || build release object_tool
+    run_or_skip tests/deploy/seaweedfs.py
+}
+
 # Starts clang-tidy, which uses only the time that the other steps leave.
 tidy_start() {
     build release proto_generated
@@ -149,6 +179,8 @@ for step in $steps; do
     format) packages="$packages format" ;;
     unit | asan | tsan) packages="$packages unit" ;;
     system) packages="$packages unit system quickstart package" ;;
+    systemd | containers) packages="$packages package bootstrap" ;;
+    seaweedfs) packages="$packages unit" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *) echo "test: unknown step \"$step\"; see --help" >&2; exit 2 ;;
     esac
