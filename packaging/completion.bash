@@ -3,7 +3,7 @@ _tidemark() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} command=${COMP_WORDS[1]} words
     COMPREPLY=()
     if [ "$COMP_CWORD" -eq 1 ]; then
-        words="run demo cluster backup restore import export block capacity check-config config-reference test-rules backfill-rules slo bench help --help --version"
+        words="run demo cluster smoke-test backup restore import export block capacity check-config config-reference test-rules backfill-rules slo bench help --help --version"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = cluster ]; then
         words="status set drain activate decommission recover move transfer-leader digest --help"
     elif [ "$COMP_CWORD" -eq 2 ] && [ "$command" = block ]; then
@@ -23,8 +23,9 @@ _tidemark() {
             words="--config.file --config.expand-env --set --query.timeout --query.lookback-delta --query.max-concurrency --query.max-samples --data-dir --web.listen-address --web.config.file --retention --log.level --log.format --self-scrape.interval --target --seeds --rpc-listen --advertise --zone"
             [ "$command" = run ] || words+=" --relabel --tenant --store" ;;
         cluster)
-            words="--address --config.file --config.expand-env --tls-ca --tls-cert --tls-key --tls-server-name --wait --timeout --json --force" ;;
+            words="--address --config.file --config.expand-env --tls-ca --tls-cert --tls-key --tls-server-name --except --wait --timeout --json --force" ;;
         demo) words="--web.listen-address --alertmanager --rule-file" ;;
+        smoke-test) words="--url --query-url --tenant --http-config-file --timeout" ;;
         backup) words="--to --url --tenant --keep --path-style --http-config-file --timeout" ;;
         restore) words="--from --url --at --tenant --as --list --check --path-style --http-config-file --timeout" ;;
         import) words="--url --tenant --label --http-config-file --timeout" ;;

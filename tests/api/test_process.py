@@ -50,6 +50,15 @@ class CommandLine(unittest.TestCase):
                 self.assertEqual(result.returncode, 2)
                 self.assertIn(word, result.stderr)
 
+    def test_smoke_test_writes_and_reads(self):
+        with Tidemark() as tide, Tidemark() as other:
+            url, other_url = ("http://127.0.0.1:%d" % process.port for process in (tide, other))
+            for args, code, text in (([], 0, "read it back"), (["--query-url", other_url], 1, "cannot read the sample"),
+                                     (["--tenant", "_tidemark"], 1, "cannot write the sample: status 403")):
+                result = run("smoke-test", "--url", url, *args)
+                self.assertEqual(result.returncode, code, result.stderr)
+                self.assertIn(text, result.stdout + result.stderr)
+
     def check(self, text):
         with tempfile.NamedTemporaryFile("w", suffix=".yaml") as f:
             f.write(text)

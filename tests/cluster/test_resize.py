@@ -71,6 +71,12 @@ class Resize(unittest.TestCase):
                 load.wait_for_progress()
 
                 started = time.monotonic()
+                # Nodes outside of the pattern stay, too.
+                staying = ",".join(cluster.nodes[name].rpc for name in ("i2", "i3", "i5"))
+                self.assertNotIn("draining", cluster.cli("drain", "elsewhere-*", "--except", staying, "--wait")[1])
+                cluster.cli("drain", "*", "--except", staying, "--wait", "--timeout", "%ds" % TIMEOUT_S)
+                eventually(lambda: self.assertEqual({node["address"] for node in cluster.status()["nodes"] if node["state"] != "drained"},
+                                                    set(staying.split(","))))
                 for name in ("i1", "i4"):
                     number = cluster.number_of(cluster.nodes[name])
                     node = cluster.nodes[name]

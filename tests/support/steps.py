@@ -77,7 +77,7 @@ class Writer(threading.Thread):
         node = self.connected
         if node is None:
             node = self.connected = self.rng.choice(self.nodes())
-            self.connection = http.client.HTTPConnection(node.host, node.port, timeout=15)
+            self.connection = node.connect(timeout=15)
         try:
             headers = dict(self.headers, **({"X-Scope-OrgID": self.tenant} if self.tenant else {}))
             self.connection.request("POST", self.path, body=body, headers=headers)
@@ -220,16 +220,18 @@ class Watcher(threading.Thread):
     """Counts a writer's samples continuously. The number must be at least that of the samples acknowledged before the query, and at most
     that of the samples sent before the response."""
 
-    def __init__(self, nodes, writers, at, span="30d", seed=1):
+    def __init__(self, nodes, writers, at, span="30d", seed=1, pause_s=0):
         """`nodes` is a function that returns the processes to query. The range of `span` before `at` must include all samples."""
         super().__init__(daemon=True)
         self.nodes, self.writers, self.at, self.span, self.rng = nodes, writers, at, span, random.Random(seed)
+        self.pause_s = pause_s
         self.asked, self.unanswered, self.longest = 0, {}, 0.0
         self.wrong = []  # Messages about wrong results.
         self.stopping = False
 
     def run(self):
         while not self.stopping:
+            time.sleep(self.pause_s)
             writer, started = self.rng.choice(self.writers), time.monotonic()
             least = writer.acknowledged * writer.series
             try:

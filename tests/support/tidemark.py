@@ -190,7 +190,46 @@ class Reply:
         return "<%d %r>" % (self.status, self.body[:300])
 
 
-class Tidemark:
+class Client:
+    """Sends requests to an address."""
+
+    def __init__(self, host, port):
+        self.host, self.port = host, port
+
+    def connect(self, timeout):
+        return http.client.HTTPConnection(self.host, self.port, timeout=timeout)
+
+    def request(self, method, path, body=None, headers=None, timeout=180):
+        connection = self.connect(timeout)
+        try:
+            connection.request(method, path, body=body, headers=headers or {})
+            reply = connection.getresponse()
+            return Reply(reply.status, reply.headers, reply.read())
+        finally:
+            connection.close()
+
+    def get(self, path, tenant=None, **params):
+        pairs = [(k.replace("match", "match[]"), v) for k, vs in params.items()
+                 for v in (vs if isinstance(vs, list) else [vs])]
+        query = "?" + urllib.parse.urlencode(pairs) if pairs else ""
+        return self.request("GET", path + query, headers={"X-Scope-OrgID": tenant} if tenant else None)
+
+    def write(self, body, content_type=V1, encoding="snappy", tenant=None, compress=True, path="/api/v1/write"):
+        headers = {"Content-Type": content_type, "Content-Encoding": encoding}
+        if tenant:
+            headers["X-Scope-OrgID"] = tenant
+        headers = {k: v for k, v in headers.items() if v is not None}
+        return self.request("POST", path, body=snappy(body) if compress else body, headers=headers)
+
+    def query(self, query, at, tenant=None, **params):
+        """Returns the result of an instant query. Raises on an error."""
+        reply = self.get("/api/v1/query", tenant=tenant, query=query, time=at, **params)
+        if reply.status != 200:
+            raise RuntimeError("%s: %r" % (query, reply))
+        return reply.json()["data"]["result"]
+
+
+class Tidemark(Client):
     """A process with its data directory. After kill(), start() continues with the same data."""
 
     def __init__(self, data_dir=None, config=None, args=(), host="127.0.0.1", port=None, prefix=(), env=None, log_file=None):
@@ -200,7 +239,7 @@ class Tidemark:
         if data_dir is None:
             self.own_dir = data_dir = tempfile.mkdtemp(prefix="tidemark-test-")
         self.data_dir = data_dir
-        self.host, self.port = host, port or free_port()
+        super().__init__(host, port or free_port())
         self.args, self.prefix = list(args), list(prefix)
         self.env = dict(os.environ, **(env or {}))
         self.process = None
@@ -297,37 +336,6 @@ class Tidemark:
         for folder in (self.side, self.own_dir):
             if folder:
                 shutil.rmtree(folder, ignore_errors=True)
-
-    # ---- Requests ----
-
-    def request(self, method, path, body=None, headers=None, timeout=180):
-        connection = http.client.HTTPConnection(self.host, self.port, timeout=timeout)
-        try:
-            connection.request(method, path, body=body, headers=headers or {})
-            reply = connection.getresponse()
-            return Reply(reply.status, reply.headers, reply.read())
-        finally:
-            connection.close()
-
-    def get(self, path, tenant=None, **params):
-        pairs = [(k.replace("match", "match[]"), v) for k, vs in params.items()
-                 for v in (vs if isinstance(vs, list) else [vs])]
-        query = "?" + urllib.parse.urlencode(pairs) if pairs else ""
-        return self.request("GET", path + query, headers={"X-Scope-OrgID": tenant} if tenant else None)
-
-    def write(self, body, content_type=V1, encoding="snappy", tenant=None, compress=True, path="/api/v1/write"):
-        headers = {"Content-Type": content_type, "Content-Encoding": encoding}
-        if tenant:
-            headers["X-Scope-OrgID"] = tenant
-        headers = {k: v for k, v in headers.items() if v is not None}
-        return self.request("POST", path, body=snappy(body) if compress else body, headers=headers)
-
-    def query(self, query, at, tenant=None, **params):
-        """Returns the result of an instant query. Raises on an error."""
-        reply = self.get("/api/v1/query", tenant=tenant, query=query, time=at, **params)
-        if reply.status != 200:
-            raise RuntimeError("%s: %r" % (query, reply))
-        return reply.json()["data"]["result"]
 
     def block_files(self):
         """Returns the paths of the blocks in the catalog, after a compaction. Waits for the removal of those that it has replaced."""

@@ -29,6 +29,8 @@ int export_cli(int argc, char **argv);
 int import_cli(int argc, char **argv);
 /* tidemark logs: prints and follows the result of a LogQL query. */
 int logs_cli(int argc, char **argv);
+/* tidemark smoke-test: writes a sample and reads it back. */
+int smoke_test_cli(int argc, char **argv);
 /* tidemark backup: copies the data of a Tidemark into a repository. Returns 3 if blocks are
  * damaged, and left out. */
 int backup_cli(int argc, char **argv);

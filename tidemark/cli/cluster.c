@@ -10,6 +10,7 @@
 #include "tide/base/number.h"
 #include "tide/shardrpc/client.h"
 
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <stdio.h>
 
@@ -26,6 +27,9 @@ static const char usage_text[] =
     "  status [--json]          Show nodes, shards and alarms. Exits with 3 if not stable.\n"
     "  set [KEY=VALUE…]         Change cluster settings, such as retention=90d, or list them.\n"
     "  drain NODE               Move all replicas off a node, so that it can be stopped.\n"
+    "  drain PATTERN --except HOST:PORT[,…]\n"
+    "                           Drain all other nodes whose address matches a pattern such\n"
+    "                           as 'ingester-*', if there are any.\n"
     "  activate NODE            Let a draining or drained node receive replicas again.\n"
     "  decommission NODE        Permanently remove a drained node, or a dead one with --force.\n"
     "  recover NODE…            Recover shards that lost their quorum with these nodes.\n"
@@ -54,6 +58,7 @@ struct cli {
     struct tide_rpc_env *env;
     struct tide_cluster_view *view;
     int64_t timeout_ms;
+    const char *except; /* Addresses, separated by commas. NULL without --except. */
     bool json, wait, force;
     char **args; /* After the command. */
     int arg_count;
@@ -174,10 +179,9 @@ static bool is_command_done(const struct tide_cluster_command *order,
     return false;
 }
 
-static int wait_for_command(struct cli *cli, const struct tide_cluster_command *order)
+static int wait_for_command(struct cli *cli, const struct tide_cluster_command *order,
+                            int64_t deadline_ms)
 {
-    const int64_t deadline_ms = tide_clock_mono_ms() + cli->timeout_ms;
-
     while (true) {
         struct tide_cluster_status status = {0};
         bool done = false;
@@ -198,14 +202,23 @@ static int wait_for_command(struct cli *cli, const struct tide_cluster_command *
     }
 }
 
-static int run_command(struct cli *cli, const struct tide_cluster_command *order)
+/* Sends all commands before it waits for the first. Otherwise a drain could move replicas to the
+ * node that is drained next. */
+static int run_commands(struct cli *cli, const struct tide_cluster_command *orders, size_t count)
 {
-    struct tide_diag diag = {{0}};
-    const enum tide_err err = tide_cluster_command(cli->view, order, ASK_MS, &diag);
+    const int64_t deadline_ms = tide_clock_mono_ms() + cli->timeout_ms;
+    int status = EXIT_DONE;
 
-    if (err != TIDE_OK)
-        return failure(err, &diag);
-    return cli->wait ? wait_for_command(cli, order) : EXIT_DONE;
+    for (size_t i = 0; i < count; i++) {
+        struct tide_diag diag = {{0}};
+        const enum tide_err err = tide_cluster_command(cli->view, &orders[i], ASK_MS, &diag);
+
+        if (err != TIDE_OK)
+            return failure(err, &diag);
+    }
+    for (size_t i = 0; i < count && cli->wait && status == EXIT_DONE; i++)
+        status = wait_for_command(cli, &orders[i], deadline_ms);
+    return status;
 }
 
 static int run_node_command(struct cli *cli, enum tide_cluster_command_type what)
@@ -214,12 +227,51 @@ static int run_node_command(struct cli *cli, enum tide_cluster_command_type what
 
     if (cli->arg_count != 1 || !node_arg(cli, 0, &order.node))
         return options_failure("cluster", "expected one node, as a number or an address");
-    return run_command(cli, &order);
+    return run_commands(cli, &order, 1);
+}
+
+static bool is_listed(const char *list, const char *address)
+{
+    const size_t len = strlen(address);
+
+    for (const char *at = list;; at++) {
+        const size_t item_len = strcspn(at, ",");
+
+        if (item_len == len && memcmp(at, address, len) == 0)
+            return true;
+        at += item_len;
+        if (*at == '\0')
+            return false;
+    }
+}
+
+static int drain_others(struct cli *cli)
+{
+    struct tide_cluster_command orders[TIDE_CLUSTER_NODES_MAX];
+    const struct tide_cluster_map *map;
+    size_t count = 0;
+
+    if (cli->arg_count != 1)
+        return options_failure("cluster", "expected: drain PATTERN --except HOST:PORT[,…]");
+    map = tide_cluster_view_map(cli->view);
+    for (uint32_t n = 0; n < map->node_count; n++) {
+        const struct tide_cluster_node *node = &map->nodes[n];
+
+        if (node->state == TIDE_NODE_REMOVED || node->state == TIDE_NODE_DRAINED ||
+            fnmatch(cli->args[0], node->address, 0) != 0 || is_listed(cli->except, node->address))
+            continue;
+        printf("draining node %u at %s\n", node->id, node->address);
+        orders[count++] =
+            (struct tide_cluster_command){.what = TIDE_CLUSTER_DRAIN, .node = node->id};
+    }
+    tide_cluster_view_release(cli->view, map);
+    (void)fflush(stdout); /* The wait may take hours. */
+    return run_commands(cli, orders, count);
 }
 
 static int run_drain(struct cli *cli)
 {
-    return run_node_command(cli, TIDE_CLUSTER_DRAIN);
+    return cli->except != NULL ? drain_others(cli) : run_node_command(cli, TIDE_CLUSTER_DRAIN);
 }
 
 static int run_activate(struct cli *cli)
@@ -254,7 +306,7 @@ static int run_move(struct cli *cli)
     if (cli->arg_count != 3 || !number_arg(cli, 0, &order.shard) ||
         !node_arg(cli, 1, &order.node) || !node_arg(cli, 2, &order.to_node))
         return options_failure("cluster", "expected: move SHARD FROM TO");
-    return run_command(cli, &order);
+    return run_commands(cli, &order, 1);
 }
 
 static int run_lead(struct cli *cli)
@@ -263,7 +315,7 @@ static int run_lead(struct cli *cli)
 
     if (cli->arg_count != 2 || !number_arg(cli, 0, &order.shard) || !node_arg(cli, 1, &order.node))
         return options_failure("cluster", "expected: transfer-leader SHARD NODE");
-    return run_command(cli, &order);
+    return run_commands(cli, &order, 1);
 }
 
 static int run_set(struct cli *cli)
@@ -354,6 +406,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
         {"--tls-cert", OPTION_TEXT, &tls->cert},
         {"--tls-key", OPTION_TEXT, &tls->key},
         {"--tls-server-name", OPTION_TEXT, &tls->server_name},
+        {"--except", OPTION_TEXT, &cli->except},
         {"--timeout", OPTION_TIME, &cli->timeout_ms},
         {"--json", OPTION_FLAG, &cli->json},
         {"--wait", OPTION_FLAG, &cli->wait},
@@ -369,6 +422,8 @@ static enum tide_err read_arguments(int argc, char **argv, struct cli *cli,
     if ((tls->ca == NULL) != (tls->cert == NULL) || (tls->ca == NULL) != (tls->key == NULL))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--tls-ca, --tls-cert and --tls-key must be used together");
+    if (cli->except != NULL && strcmp(argv[0], "drain") != 0)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--except is only for drain");
     cli->args = argv + 1;
     return TIDE_OK;
 }

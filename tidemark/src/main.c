@@ -53,6 +53,7 @@ static const struct command {
     {"config-reference", config_reference_cli, "Print all configuration keys."},
     {"cluster", cluster_cli, "Inspect and administer a cluster."},
     {"logs", logs_cli, "Print and follow the lines that a LogQL query finds."},
+    {"smoke-test", smoke_test_cli, "Write a sample to a running Tidemark and read it back."},
     {"backup", backup_cli, "Back up a running Tidemark to a directory or to S3."},
     {"restore", restore_cli, "Restore a backup into a running Tidemark."},
     {"import", import_cli, "Import Prometheus TSDB blocks."},
