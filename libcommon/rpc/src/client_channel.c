@@ -2,6 +2,7 @@
 #include "rpc_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
 #include <arpa/inet.h>
@@ -15,6 +16,11 @@
 /* When a connection breaks, its name is resolved again, so that a peer that comes back elsewhere is
  * found. This is the shortest interval. */
 #define RESOLVE_INTERVAL_MS 1000
+/* While a name does not exist, as that of a pod that waits for a machine, gRPC asks for it less and
+ * less often, in the end every two minutes. No option changes that. So a failing connection to a
+ * name is replaced at this age. */
+#define FAILING_AGE_MAX_MS 5000
+#define DNS_SCHEME "dns:///"
 
 struct tide_rpc_channel {
     struct tide_rpc_env *env;
@@ -24,6 +30,7 @@ struct tide_rpc_channel {
     pthread_mutex_t lock; /* Guards the fields below. */
     pthread_cond_t idle;  /* Signalled when outgoing becomes empty. */
     struct tide__rpc_connection *connection;
+    int64_t connection_made_ms; /* By tide_clock_mono_ms(). */
     struct tide__rpc_outgoing *outgoing;
 };
 
@@ -78,21 +85,34 @@ static void connection_unref(struct tide__rpc_connection *connection)
     }
 }
 
+static bool needs_new_connection_locked(const struct tide_rpc_channel *channel)
+{
+    struct tide__rpc_tls *tls = channel->env->tls;
+    const struct tide__rpc_connection *connection = channel->connection;
+
+    if (connection == NULL ||
+        (tls != NULL && connection->generation != tide__rpc_tls_generation(tls)))
+        return true;
+    return strncmp(channel->target, DNS_SCHEME, strlen(DNS_SCHEME)) == 0 &&
+           grpc_channel_check_connectivity_state(connection->channel, 0) ==
+               GRPC_CHANNEL_TRANSIENT_FAILURE &&
+           tide_clock_mono_ms() - channel->connection_made_ms >= FAILING_AGE_MAX_MS;
+}
+
 /* Returns the connection for a new call, with a reference. The caller releases *stale without the
  * lock. */
 static struct tide__rpc_connection *connection_locked(struct tide_rpc_channel *channel,
                                                       struct tide__rpc_connection **stale)
 {
-    struct tide__rpc_tls *tls = channel->env->tls;
     struct tide__rpc_connection *connection = channel->connection;
 
-    if (connection == NULL ||
-        (tls != NULL && connection->generation != tide__rpc_tls_generation(tls))) {
+    if (needs_new_connection_locked(channel)) {
         connection = connection_new(channel);
         if (connection == NULL)
             return NULL;
         *stale = channel->connection;
         channel->connection = connection;
+        channel->connection_made_ms = tide_clock_mono_ms();
     }
     atomic_fetch_add_explicit(&connection->refs, 1, memory_order_relaxed);
     return connection;
@@ -104,10 +124,10 @@ static struct tide__rpc_connection *connection_locked(struct tide_rpc_channel *c
  * queried. */
 static char *target_new(const char *address)
 {
-    const size_t bytes = strlen(address) + sizeof("dns:///");
+    const size_t bytes = strlen(address) + sizeof(DNS_SCHEME);
     char *target = tide_mem_alloc(bytes);
     const char *colon = strrchr(address, ':');
-    const char *scheme = "dns:///";
+    const char *scheme = DNS_SCHEME;
     char host[INET_ADDRSTRLEN] = "";
     struct in_addr parsed;
 
