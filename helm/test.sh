@@ -1,6 +1,6 @@
 #!/bin/sh
 # Checks the Helm chart: renders it with many values, checks the objects with the schemas of Kubernetes and the configurations with
-# `tidemark check-config`, and runs the commands of the pods as processes. The last part needs root permissions, for namespaces.
+# `tidemark check-config`. `scripts/test.sh kubernetes` installs it on a real Kubernetes.
 # TIDEMARK is the program, by default that of the release build. Needs npm, and the network when package-lock.json has changed.
 set -eu
 cd "$(dirname "$0")/test"
@@ -20,13 +20,4 @@ export TIDEMARK HELM
     fi
 ) 9>.lock.tmp
 
-if unshare --mount --net sh -c 'ip link set lo up && mount --bind /etc/hosts /etc/hosts' 2>/dev/null; then
-    unshare --mount --net node --test processes.mjs &
-else
-    echo "chart: does not run the pods as processes, because that needs root permissions" >&2
-    true &
-fi
-result=0
-node --test test.mjs || result=1
-wait $! || result=1
-exit $result
+node --test test.mjs

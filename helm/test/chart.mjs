@@ -41,10 +41,9 @@ export async function render(values, options) {
     }).filter(Boolean);
 }
 
-/** Returns the objects of an upgrade while this number of ingesters is running. */
-export async function renderUpgrade(values, ingesters) {
-    const running = {apiVersion: "apps/v1", kind: "StatefulSet", metadata: {name: "metrics-tidemark-ingester"}, spec: {replicas: ingesters}};
-    const {address, stop} = await startKubernetes([running]);
+/** Returns the objects of an upgrade to these values, while the objects `running` exist. */
+export async function renderUpgrade(values, running) {
+    const {address, stop} = await startKubernetes(running);
     try {
         return await render(values, ["--is-upgrade", "--dry-run=server", "--disable-openapi-validation", "--kube-apiserver", address]);
     } finally {
@@ -62,9 +61,9 @@ export function writeFiles(objects) {
     }
 }
 
-/** Writes the files of the Secrets `tls`, `join` and `web`. */
+/** Writes the files of the Secrets `tls`, `join` and `web`, and an empty folder of dashboards. */
 export function writeSecrets() {
-    for (const name of ["tls", "join", "web"]) mkdirSync(join(dir, name));
+    for (const name of ["tls", "join", "web", "dashboards"]) mkdirSync(join(dir, name));
     const tls = (name) => join(dir, "tls", name);
     execFileSync("openssl", ["req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-days", "2", "-subj", "/CN=tidemark",
         "-addext", "subjectAltName=DNS:tidemark", "-keyout", tls("tls.key"), "-out", tls("tls.crt")], {stdio: "pipe"});

@@ -20,7 +20,11 @@ export async function startKubernetes(objects) {
         const resources = names.map((kind) => ({name: plural(kind), singularName: kind.toLowerCase(), namespaced: true, kind, verbs: ["get"]}));
         answers[path(groupVersion)] = {kind: "APIResourceList", groupVersion, resources};
     }
-    for (const object of objects) answers[`${path(object.apiVersion)}/namespaces/default/${plural(object.kind)}/${object.metadata.name}`] = object;
+    for (const object of objects) {
+        const list = `${path(object.apiVersion)}/namespaces/default/${plural(object.kind)}`;
+        answers[`${list}/${object.metadata.name}`] = object;
+        (answers[list] ??= {apiVersion: object.apiVersion, kind: `${object.kind}List`, items: []}).items.push(object);
+    }
 
     const server = createServer((request, response) => {
         const answer = answers[request.url.split("?")[0]];

@@ -61,7 +61,7 @@ export function securityErrors(object) {
     return errors;
 }
 
-/** Checks that what objects name exists: volumes, ports, services, configurations, targets. Secrets come from elsewhere. */
+/** Checks that what objects name exists: volumes, ports, services, configurations, targets. Secrets and dashboards come from elsewhere. */
 export function referenceErrors(objects) {
     const errors = [];
     const named = (kind, name) => objects.find((o) => o.kind === kind && o.metadata.name === name);
@@ -77,7 +77,7 @@ export function referenceErrors(objects) {
         if (pod) {
             const volumes = [...(pod.volumes ?? []), ...(spec.volumeClaimTemplates ?? []).map((claim) => claim.metadata)];
             check(new Set(volumes.map((v) => v.name)).size === volumes.length, "two volumes have the same name");
-            for (const volume of volumes) check(!volume.configMap || named("ConfigMap", volume.configMap.name), `no ConfigMap for the volume ${volume.name}`);
+            for (const volume of volumes) check(!volume.configMap || volume.name === "dashboards" || named("ConfigMap", volume.configMap.name), `no ConfigMap for the volume ${volume.name}`);
             for (const container of [...(pod.initContainers ?? []), ...pod.containers]) {
                 const ports = (container.ports ?? []).map((port) => port.name);
                 for (const mount of container.volumeMounts) check(volumes.some((v) => v.name === mount.name), `no volume ${mount.name}`);

@@ -21,7 +21,7 @@ async function configErrors(objects) {
         assert.deepEqual([program, command], ["/usr/bin/tidemark", "run"]);
         const file = config.replace("--config.file=/etc/tidemark", dir);
         const keys = container.envFrom ? {AWS_ACCESS_KEY_ID: "key", AWS_SECRET_ACCESS_KEY: "secret"} : {};
-        const {status, stderr} = await run(process.env.TIDEMARK, ["check-config", file, ...options], keys);
+        const {status, stderr} = await run(process.env.TIDEMARK, ["check-config", file, ...options.map((option) => option.replace("/etc/tidemark", dir))], keys);
         if (status !== 0) errors.push(`${object.metadata.name}: ${stderr}`);
         const advertised = options.find((option) => option.startsWith("--advertise="));
         if (advertised) errors.push(...addressErrors(advertised.slice("--advertise=".length), objects));
@@ -63,7 +63,7 @@ const sets = {
     "secrets": secrets,
     "access from outside": outside,
     "access to everybody": {networkPolicy: {enabled: true}, config: {otlp: {grpc_listen: "0.0.0.0:4317"}, jaeger: {thrift_compact_listen: ":6831"}}},
-    "rules": {rules, config: {ruler: {alertmanagers: ["http://alertmanager:9093"]}}},
+    "rules and dashboards": {rules, dashboards: {configMap: "dashboards"}, config: {ruler: {alertmanagers: ["http://alertmanager:9093"]}}},
     "autoscaling": {s3, distributor: scaled, querier: scaled, compactor: scaled, ruler: scaled},
     "one ingester": {ingester: {replicas: 1}, config: {cluster: {replication_factor: 1}}},
     "nine ingesters and five replicas": {ingester: {replicas: 9, ...placed}, config: {cluster: {replication_factor: 5}}},
@@ -114,21 +114,46 @@ test("compactors exist only with a store that needs them", async () => {
     assert.deepEqual(counts, [0, 1, 1, 0]);
 });
 
-test("an upgrade drains the ingesters that it removes", async () => {
-    const jobs = async (replicas) => {
-        const objects = await renderUpgrade({...secrets, ingester: {replicas}}, 5);
-        assert.deepEqual(await allErrors(objects), []);
-        return objects.filter((o) => o.kind === "Job");
-    };
-    assert.deepEqual(await jobs(5), []);
-    assert.deepEqual(await jobs(6), []);
-    const [drain, ...others] = await jobs(3);
-    assert.deepEqual(others, []);
-    assert.equal(drain.metadata.annotations["helm.sh/hook"], "pre-upgrade");
-    const {initContainers, containers} = podOf(drain).spec;
-    const nodes = [3, 4].map((n) => `metrics-tidemark-ingester-${n}.metrics-tidemark-ingester:9095`);
-    for (const list of [initContainers, containers]) assert.deepEqual(list.map(({command}) => command[3]), nodes);
-    for (const {command} of containers) assert.ok(command.includes("--wait"));
+/** Returns the StatefulSet of a release with these values, of which so many pods are ready. */
+async function running(values, readyReplicas = values.ingester?.replicas ?? 3) {
+    return {...(await render(values)).find((o) => o.kind === "StatefulSet"), status: {readyReplicas}};
+}
+
+/** Returns the hooks of an upgrade as {command of `tidemark cluster`: events}. */
+async function hooksOf(values, objects) {
+    const jobs = (await renderUpgrade(values, objects)).filter((o) => o.kind === "Job");
+    assert.deepEqual([...jobs.flatMap(schemaErrors), ...jobs.flatMap(securityErrors)], []);
+    return Object.fromEntries(jobs.map((job) => [podOf(job).spec.containers[0].command[2], job.metadata.annotations["helm.sh/hook"]]));
+}
+
+test("a rollback, and an upgrade that removes ingesters, drain all that do not stay", async () => {
+    const five = await running({...secrets, ingester: {replicas: 5}});
+    const hooks = (replicas) => hooksOf({...secrets, ingester: {replicas}}, [five]);
+    assert.deepEqual(await hooks(5), {drain: "pre-rollback"});
+    assert.deepEqual(await hooks(6), {drain: "pre-rollback"});
+    assert.deepEqual(await hooks(3), {drain: "pre-rollback,pre-upgrade"});
+    const {command} = podOf((await render({ingester: {replicas: 4}})).find((o) => o.kind === "Job")).spec.containers[0];
+    const address = (n) => `metrics-tidemark-ingester-${n}.metrics-tidemark-ingester:9095`;
+    assert.deepEqual(command.slice(3, 6), [address("*"), `--except=${[0, 1, 2, 3].map(address)}`, "--wait"]);
+});
+
+test("an upgrade that restarts ingesters waits while one is down, unless that is the last one", async () => {
+    const two = await running({}, 2);
+    const last = (ready) => ({apiVersion: "v1", kind: "Pod", metadata: {name: "metrics-tidemark-ingester-2"}, status: {containerStatuses: [{ready}]}});
+    const restart = {config: {retention: "90d"}};
+    assert.equal((await hooksOf(restart, [two, last(true)])).status, "pre-upgrade");
+    assert.equal((await hooksOf(restart, [two, last(false)])).status, undefined);
+    assert.equal((await hooksOf({querier: {replicas: 3}}, [two, last(true)])).status, undefined);
+});
+
+test("an upgrade is refused if the running pods cannot follow it", async () => {
+    const [started, stopped] = [await running({}), await running({ingester: {replicas: 4, stopped: true}}, 0)];
+    await assert.rejects(renderUpgrade({tls: secrets.tls}, [started]), /Stop them first/);
+    await assert.rejects(renderUpgrade({joinToken: secrets.joinToken}, [started]), /Stop them first/);
+    await assert.rejects(renderUpgrade({ingester: {persistence: {size: "1Ti"}}}, [started]), /Larger volumes/);
+    await assert.rejects(renderUpgrade({mode: "single"}, [started]), /has the data/);
+    await assert.rejects(renderUpgrade({}, [stopped]), /cannot be drained/);
+    await renderUpgrade({...secrets, ingester: {replicas: 4}}, [stopped]);
 });
 
 test("new rules restart only the pods that evaluate them", async () => {

@@ -18,6 +18,10 @@ config: {}
 # Files with recording and alerting rules, by name: {node.yml: {groups: […]}}
 rules: {}
 
+# The name of a ConfigMap with dashboards in Grafana's JSON, one in each key that ends in .json. The web application shows them to the
+# tenant config.dashboards.tenant. Changes of the ConfigMap need no restart.
+dashboards: {configMap: ""}
+
 # Old samples are kept on the disks of the ingesters. With a bucket, they are kept there.
 s3:
   bucket: ""
@@ -41,7 +45,8 @@ web: {secret: "", https: false}
 # Each ingester has a part of the data on its own volume. If you lower `replicas`, the data is moved first (helm/README.md).
 ingester:
   replicas: 3                # at least config.cluster.replication_factor, which is 3 by default
-  persistence:
+  stopped: false             # true stops all ingesters, and keeps their volumes. Needed to add or remove tls or joinToken.
+  persistence:               # To change it later, see helm/README.md.
     size: 50Gi
     storageClass: ""         # default: that of the Kubernetes cluster
     annotations: {}
@@ -118,6 +123,6 @@ volumes: []                  # such as [{name: passwords, secret: {secretName: p
 volumeMounts: []             # such as [{name: passwords, mountPath: /etc/passwords, readOnly: true}]
 podLabels: {}
 
-# `helm test` checks the cluster, and reads from the HTTP API. If web.yaml has users, it needs the name of a Secret with http.yaml,
-# a file as for `tidemark export --http-config-file`. Without it, the API is not read then.
-test: {secret: "", tenant: _tidemark}
+# `helm test` checks the cluster, writes one sample to `tenant`, and reads it back. If web.yaml has users, it needs the name of a
+# Secret with http.yaml, a file as for `tidemark smoke-test --http-config-file`. Without that, it only checks the cluster then.
+test: {secret: "", tenant: helm-test}

@@ -26,7 +26,7 @@ NOT_RUN = {
     r"scripts/(test|build)\.sh|.*\bctest |TIDEMARK=|python3 tests/": "builds or runs the tests, of which this is one",
     r"(python3 )?bench/|tidemark bench (load|.* --(overload|history)) ": "is a benchmark that needs a quiet machine for minutes",
     r"tidemark capacity .* --profile ": "needs a profile that was measured on a quiet machine; tests/api/test_capacity.py has one",
-    r"helm |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; helm/test.sh tests the chart",
+    r"helm |kubectl |tidemark\(\) \{ kubectl |tidemark cluster (set retention=90d$|status$|drain metrics-)|s3: ": "needs Kubernetes; tests/kubernetes tests the chart",
     r"mimirtool |lokitool |apiVersion: 1|exporters:|influxdb:|\[\[outputs\.influxdb": "belongs to a program that Debian 12 does not have",
     r"loki\.write |pipeline:|sinks:|output\.elasticsearch:": "belongs to a sender of logs that Debian 12 does not have",
     r"module\(load=": "is rsyslog's, which tests/api/test_bulk_senders.py runs with it",

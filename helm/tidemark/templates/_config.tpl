@@ -2,7 +2,9 @@
 {{- define "tidemark.config" -}}
 {{- $config := dict -}}
 {{- if eq .Values.mode "cluster" -}}
-  {{- $cluster := dict "seeds" (include "tidemark.seeds" . | splitList ",") "tcp_port" 9096 -}}
+  {{- /* The first ingesters, as many as there are replicas of a shard: any of them knows all others. */ -}}
+  {{- $seeds := include "tidemark.addresses" (list . (include "tidemark.replication" .)) -}}
+  {{- $cluster := dict "seeds" (splitList "," $seeds) "tcp_port" 9096 -}}
   {{- if .Values.tls.secret -}}
     {{- $tls := dict "ca_file" "/etc/tidemark/tls/ca.crt" "cert_file" "/etc/tidemark/tls/tls.crt" "key_file" "/etc/tidemark/tls/tls.key" -}}
     {{- $_ := set $cluster "tls" (set $tls "server_name" .Values.tls.serverName) -}}
@@ -27,12 +29,6 @@
 
 {{- define "tidemark.replication" -}}
 {{ dig "cluster" "replication_factor" 3 .Values.config }}
-{{- end }}
-
-{{- /* The first ingesters, as many as there are replicas of a shard: any of them knows all others. */ -}}
-{{- define "tidemark.seeds" -}}
-{{- $name := printf "%s-ingester" (include "tidemark.fullname" .) -}}
-{{- range $n := until (include "tidemark.replication" . | int) }}{{ if $n }},{{ end }}{{ $name }}-{{ $n }}.{{ $name }}:9095{{ end -}}
 {{- end }}
 
 {{- /* "true" if the blocks are where compactors must merge them. */ -}}

@@ -25,15 +25,12 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version | replace "+" "_" }}
 {{- end }}
 
-{{- /* The ingesters that an upgrade removes, as a JSON array of their addresses. Helm knows them only if it talks to Kubernetes. */ -}}
-{{- define "tidemark.removed" -}}
-{{- $name := printf "%s-ingester" (include "tidemark.fullname" .) -}}
-{{- $addresses := list -}}
-{{- if and .Release.IsUpgrade (eq .Values.mode "cluster") -}}
-  {{- $running := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int -}}
-  {{- range $n := untilStep (int .Values.ingester.replicas) $running 1 -}}
-    {{- $addresses = append $addresses (printf "%s-%d.%s:9095" $name $n $name) -}}
-  {{- end -}}
-{{- end -}}
-{{- toJson $addresses -}}
+{{- define "tidemark.statefulSet" -}}
+{{ include "tidemark.fullname" . }}{{ if eq .Values.mode "cluster" }}-ingester{{ end }}
+{{- end }}
+
+{{- /* The addresses of the first ingesters, separated by commas. Takes a list of the root and their number. */ -}}
+{{- define "tidemark.addresses" -}}
+{{- $name := include "tidemark.statefulSet" (first .) -}}
+{{- range $n := until (last . | int) }}{{ if $n }},{{ end }}{{ $name }}-{{ $n }}.{{ $name }}:9095{{ end -}}
 {{- end }}

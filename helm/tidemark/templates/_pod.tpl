@@ -41,6 +41,8 @@ join: {secret: {secretName: {{ . }}}}
 {{- /* Other roles do without the rules, so that they are not restarted for new ones. */ -}}
 {{- $hasRules := and .root.Values.rules (has .role (list "ruler" "single")) -}}
 {{- if $hasRules }}{{ $_ := set $files "rules" (dict "configMap" (dict "name" (printf "%s-rules" $name))) }}{{ end -}}
+{{- $hasDashboards := and .root.Values.dashboards.configMap (has .role (list "querier" "single")) -}}
+{{- if $hasDashboards }}{{ $_ := set $files "dashboards" (dict "configMap" (dict "name" .root.Values.dashboards.configMap)) }}{{ end -}}
 metadata:
   labels: {{- include "tidemark.release" $root | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
@@ -90,6 +92,9 @@ spec:
         - --advertise=$(POD_NAME).{{ $name }}-ingester:9095
         - --zone=$(ZONE)
         {{- end }}
+        {{- if $hasDashboards }}
+        - --set=dashboards.directory=/etc/tidemark/dashboards
+        {{- end }}
       {{- if or $root.Values.env (eq $role "ingester") }}
       env:
         {{- if eq $role "ingester" }}
@@ -137,14 +142,4 @@ spec:
     {{- end }}
     {{- include "tidemark.volumes" $files | trim | nindent 4 }}
     {{- with $root.Values.volumes }}{{ toYaml . | nindent 4 }}{{ end }}
-{{- end }}
-
-{{- /* A container that runs `tidemark cluster`. Takes {root, name, args}. */ -}}
-{{- define "tidemark.clusterCommand" -}}
-name: {{ .name }}
-image: {{ include "tidemark.image" .root }}
-imagePullPolicy: {{ .root.Values.image.pullPolicy }}
-command: {{ concat (list "/usr/bin/tidemark" "cluster") .args (list "--config.file=/etc/tidemark/config/tidemark.yaml") | toJson }}
-securityContext: {{ include "tidemark.containerSecurity" .root }}
-volumeMounts: {{- include "tidemark.mounts" (include "tidemark.clusterFiles" .root | fromYaml) | trim | nindent 2 }}
 {{- end }}

@@ -1,6 +1,7 @@
 {{- $role := ternary "single" "ingester" (eq .Values.mode "single") }}
 {{- $settings := index .Values $role }}
-{{- $name := ternary (include "tidemark.fullname" .) (printf "%s-ingester" (include "tidemark.fullname" .)) (eq $role "single") }}
+{{- $name := include "tidemark.statefulSet" . }}
+{{- include "tidemark.checkUpgrade" . }}
 {{- if eq $role "ingester" }}
 {{- if lt (int .Values.ingester.replicas) (include "tidemark.replication" . | int) }}
 {{- fail (printf "ingester.replicas must be at least config.cluster.replication_factor, which is %s" (include "tidemark.replication" .)) }}
@@ -36,9 +37,10 @@ metadata:
   name: {{ $name }}
   labels: {{- include "tidemark.labels" . | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
+  annotations: {{- include "tidemark.annotations" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}
-  replicas: {{ ternary 1 $settings.replicas (eq $role "single") }}
+  replicas: {{ if eq $role "single" }}1{{ else if $settings.stopped }}0{{ else }}{{ $settings.replicas }}{{ end }}
   # All start at once, because the first ones wait for each other. A new version still replaces one after the other.
   podManagementPolicy: Parallel
   selector:

@@ -1,58 +1,35 @@
+{{- /* A pod for each command, because `helm test --logs` reads only pods with one container. They stay, so that their logs can be read. */ -}}
 {{- $name := include "tidemark.fullname" . }}
 {{- $cluster := eq .Values.mode "cluster" }}
-{{- $query := or .Values.test.secret (not .Values.web.secret) }}
-{{- if or $cluster $query }}
+{{- $pods := dict }}
+{{- if $cluster }}
+{{- $_ := set $pods "cluster" (include "tidemark.clusterCommand" (dict "root" . "args" (list "status" "--wait" "--timeout=3m"))) }}
+{{- end }}
+{{- if or .Values.test.secret (not .Values.web.secret) }}
+{{- $url := printf "%s://%s%%s:9009" (ternary "https" "http" .Values.web.https) $name }}
+{{- $args := list "smoke-test" (printf "--tenant=%s" .Values.test.tenant) "--timeout=30s" }}
+{{- $args = append $args (print "--url=" (printf $url (ternary "-distributor" "" $cluster))) }}
+{{- $args = append $args (print "--query-url=" (printf $url (ternary "-querier" "" $cluster))) }}
+{{- $files := dict }}
+{{- with .Values.test.secret }}
+{{- $args = append $args "--http-config-file=/etc/tidemark/test/http.yaml" }}
+{{- $_ := set $files "test" (dict "secret" (dict "secretName" .)) }}
+{{- end }}
+{{- $_ := set $pods "write-and-read" (include "tidemark.command" (dict "root" . "args" $args "files" $files)) }}
+{{- end }}
+{{- range $test, $spec := $pods }}
+---
 apiVersion: v1
 kind: Pod
 metadata:
-  name: {{ $name }}-test
+  name: {{ $name }}-test-{{ $test }}
   labels:
     # Those of the release, so that a network policy lets the pod reach the ingesters.
-    {{- include "tidemark.labels" . | nindent 4 }}
+    {{- include "tidemark.labels" $ | nindent 4 }}
     app.kubernetes.io/component: test
   annotations:
     helm.sh/hook: test
-    helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
-spec:
-  restartPolicy: Never
-  serviceAccountName: {{ include "tidemark.serviceAccount" . }}
-  automountServiceAccountToken: false
-  {{- with .Values.imagePullSecrets }}
-  imagePullSecrets: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  securityContext: {{ include "tidemark.podSecurity" . }}
-  containers:
-    {{- if $cluster }}
-    - {{- include "tidemark.clusterCommand" (dict "root" . "name" "cluster" "args" (list "status" "--wait" "--timeout=4m")) | nindent 6 }}
-    {{- end }}
-    {{- if $query }}
-    # Reads a metric of the last hour through the Service.
-    - name: query
-      image: {{ include "tidemark.image" . }}
-      imagePullPolicy: {{ .Values.image.pullPolicy }}
-      command:
-        - /usr/bin/tidemark
-        - export
-        - --url={{ ternary "https" "http" .Values.web.https }}://{{ $name }}{{ if $cluster }}-querier{{ end }}:9009
-        - --from={{ sub (now | unixEpoch) 3600 }}
-        - --match=up
-        - --tenant={{ .Values.test.tenant }}
-        - --timeout=4m
-        {{- if .Values.test.secret }}
-        - --http-config-file=/etc/tidemark/test/http.yaml
-        {{- end }}
-        - /tmp/blocks
-      securityContext: {{ include "tidemark.containerSecurity" . }}
-      volumeMounts:
-        - {name: blocks, mountPath: /tmp}
-        {{- if .Values.test.secret }}
-        - {name: test, mountPath: /etc/tidemark/test, readOnly: true}
-        {{- end }}
-    {{- end }}
-  volumes:
-    - {name: blocks, emptyDir: {}}
-    {{- if .Values.test.secret }}
-    - {name: test, secret: {secretName: {{ .Values.test.secret }}}}
-    {{- end }}
-    {{- include "tidemark.volumes" (include "tidemark.clusterFiles" . | fromYaml) | trim | nindent 4 }}
+    helm.sh/hook-delete-policy: before-hook-creation
+    {{- if eq $test "cluster" }}{{ include "tidemark.clusterAnnotation" $ | nindent 4 }}{{ end }}
+spec: {{- $spec | nindent 2 }}
 {{- end }}
