@@ -9,6 +9,7 @@
 #   unit         what unit tests need
 #   system       what system tests need, such as a browser and an S3 server
 #   bootstrap    what makes and boots a bare Debian
+#   kubernetes   a container runtime and the network tools of Kubernetes
 #   clang        clang-tidy, and clang with libFuzzer
 #
 # libraft-dev must be version 0.22.x, which Debian 12 has in its backports suite. The script adds that suite with the mirror in this
@@ -30,6 +31,7 @@ for group in "$@"; do
     unit) more="libcmocka-dev lld openssl" ;;
     system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch" ;;
     bootstrap) more="iproute2 mmdebstrap" ;;
+    kubernetes) more="conntrack containerd containernetworking-plugins iproute2 iptables openssl python3-swift runc" ;;
     clang) more="clang clang-tidy libclang-rt-14-dev" ;;
     *) echo "install-deps: unknown group \"$group\"" >&2; exit 2 ;;
     esac
@@ -59,7 +61,7 @@ if [ -z "$missing" ] && raft_installed; then
 fi
 
 export DEBIAN_FRONTEND=noninteractive
-# Do not start Prometheus, its exporter and Alertmanager as services. The scripts start them when needed.
+# Do not start services, such as Prometheus or containerd. The scripts start them when needed.
 policy=/usr/sbin/policy-rc.d
 if [ ! -e "$policy" ]; then
     printf '#!/bin/sh\nexit 101\n' | as_root tee "$policy" >/dev/null

@@ -15,6 +15,7 @@
 # The steps that run only when they are named. They say so if this machine cannot run them, and are skipped:
 #   systemd     the Debian package under a real systemd
 #   containers  the image in Docker and Podman
+#   kubernetes  the Helm chart on a real Kubernetes
 #   seaweedfs   the tests of S3 with SeaweedFS
 #
 # --changed runs only the tests that the differences from COMMIT can affect. The default is HEAD: what is not committed yet.
@@ -138,6 +139,11 @@ step_containers() {
     run_or_skip tests/deploy/packages.py Docker Podman
 }
 
+step_kubernetes() {
+    say "The Helm chart on a real Kubernetes"
+    run_or_skip tests/kubernetes/chart.py
+}
+
 step_seaweedfs() {
     say "S3 with SeaweedFS"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
@@ -180,6 +186,7 @@ for step in $steps; do
     unit | asan | tsan) packages="$packages unit" ;;
     system) packages="$packages unit system quickstart package" ;;
     systemd | containers) packages="$packages package bootstrap" ;;
+    kubernetes) packages="$packages kubernetes" ;;
     seaweedfs) packages="$packages unit" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *) echo "test: unknown step \"$step\"; see --help" >&2; exit 2 ;;

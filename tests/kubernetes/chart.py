@@ -1,0 +1,380 @@
+"""Tests the Helm chart on a real Kubernetes with four nodes: `scripts/test.sh kubernetes`. Exits with 77 if this machine cannot run one.
+
+    PYTHONPATH=tests/support python3 tests/kubernetes/chart.py [CLASS[.TEST]...]
+
+TIDEMARK_IMAGE is the tar file of the image. By default scripts/package.sh makes it. SOAK_SECONDS runs the soak instead of the other tests."""
+import hashlib
+import json
+import os
+import pathlib
+import random
+import shutil
+import ssl
+import subprocess
+import sys
+import time
+import unittest
+
+import certificates
+import conda
+import object_store
+import sandbox
+from alertmanager import Alertmanager
+from kubernetes import PACKAGES, ROUTER, Kubernetes
+from release import INGESTERS, NAME, ROOT, WAIT, Release, Service, address_of, is_ready
+from seed import SEED
+from waiting import wait_until
+
+SOAK_SECONDS = int(os.environ.get("SOAK_SECONDS", "0"))
+# With these requests, five ingesters fit on four nodes with two cores, and all pods fit while a node is drained.
+SMALL = {role: {"resources": {"requests": {"cpu": "100m", "memory": "256Mi"}}} for role in ("ingester", "distributor", "querier", "ruler", "compactor")}
+RULES = {"test.yml": {"groups": [{"name": "test", "interval": "5s", "rules": [{"record": "recorded", "expr": "vector(time())"},
+                                                                              {"alert": "Always", "expr": "vector(1)"}]}]}}
+kubernetes = None
+
+
+def setUpModule():
+    global kubernetes
+    kubernetes = Kubernetes(os.environ["KUBERNETES_FOLDER"], os.environ["TIDEMARK_IMAGE"], nodes=4)
+    unittest.addModuleCleanup(kubernetes.close)
+    kubernetes.start()
+
+
+class Installed(unittest.TestCase):
+    """One release for all tests of a class. Each test leaves it in a sound state."""
+
+    @classmethod
+    def values(cls):
+        """Creates what the release needs, and returns its values."""
+        return {}
+
+    @classmethod
+    def setUpClass(cls):
+        cls.release = release = Release(cls.__name__.lower())
+        values = cls.values()
+        cls.addClassCleanup(release.uninstall)
+        try:
+            release.install(values)
+        except AssertionError:
+            print(release.describe())
+            raise
+
+    def run(self, result=None):
+        before, started = len(result.failures + result.errors), time.monotonic()
+        super().run(result)
+        print("%.0f s" % (time.monotonic() - started))
+        if len(result.failures + result.errors) > before:
+            print(self.release.describe())
+
+    def assert_passes_helm_test(self):
+        self.assertIn("read it back", self.release.helm("test", "--logs"))
+
+    def assert_refused(self, values, message):
+        before = self.release.revision()
+        done = self.release.upgrade(values, check=False)
+        self.assertNotEqual(done.returncode, 0)
+        self.assertIn(message, done.stderr)
+        self.assertEqual(self.release.revision(), before)
+
+
+@unittest.skipIf(SOAK_SECONDS, "the soak runs")
+class Defaults(Installed):
+    def test_helm_test_writes_and_reads(self):
+        release = self.release
+        self.assertEqual(len({node["zone"] for node in release.settle()} - {""}), 3)
+        self.assert_passes_helm_test()
+        self.assertEqual(len(release.querier.query("tidemark_smoke_test", time.time(), "helm-test")), 1)
+        release.upgrade({"distributor": {"replicas": 0}})
+        wait_until(lambda: not release.pods("distributor"))
+        self.assertIn("test-write-and-read", release.helm("test", check=False).stderr)
+        release.helm("rollback", *WAIT)
+
+    def test_rolling_upgrade_scaling_and_rollbacks(self):
+        release = self.release
+        first, pods = release.revision(), release.uids()
+        with release.under_load():
+            release.upgrade({**SMALL, "config": {"query": {"timeout": "1m"}}})
+            release.settle()
+            self.assertFalse(pods & release.uids())
+
+            release.upgrade({"ingester": {"replicas": 5}})
+            release.settle(5)
+            release.helm("rollback", *WAIT)
+            release.settle(3)
+
+            # They return with their volumes, on which they are drained.
+            release.upgrade({"ingester": {"replicas": 5}})
+            for ordinal in (3, 4):
+                release.cluster("activate", address_of(ordinal))
+            release.settle(5)
+            notes = release.upgrade({"ingester": {"replicas": 3}})
+            release.settle(3)
+            commands = [line.split()[3:] for line in notes.splitlines() if " decommission " in line or " delete pvc " in line]
+            self.assertEqual(len(commands), 4, notes)
+            for words in commands:
+                release.kubectl(*words)
+
+            pods = release.uids()
+            release.helm("rollback", first, *WAIT)
+            release.settle()
+            self.assertFalse(pods & release.uids())
+        release.cluster("digest")
+
+    def test_another_mode_or_name_is_refused(self):
+        self.assert_refused({"mode": "single"}, "has the data")
+        self.assert_refused({"fullnameOverride": "other"}, "has the data")
+
+
+@unittest.skipIf(SOAK_SECONDS, "the soak runs")
+class Incidents(Installed):
+    @classmethod
+    def values(cls):
+        return SMALL
+
+    def test_drained_node(self):
+        release = self.release
+        node = release.pods("ingester")[INGESTERS + "-1"]["spec"]["nodeName"]
+        self.addCleanup(release.kubectl, "uncordon", node)
+        with release.under_load():
+            release.kubectl("drain", node, "--delete-emptydir-data", WAIT[1])
+            release.settle()
+        self.assertNotIn(node, [pod["spec"]["nodeName"] for pod in release.pods().values()])
+
+    def test_lost_volume(self):
+        release = self.release
+        before = {node["address"]: node["id"] for node in release.settle()}
+        with release.under_load():
+            release.kubectl("delete", "pvc/data-%s-2" % INGESTERS, "pod/%s-2" % INGESTERS)
+            wait_until(lambda: release.cluster("decommission", address_of(2), "--force", check=False).returncode == 0)
+            after = {node["address"]: node["id"] for node in release.settle()}
+        self.assertEqual([address for address in before if before[address] != after[address]], [address_of(2)])
+        release.cluster("digest")
+
+    def test_larger_volumes(self):
+        release, larger = self.release, {"ingester": {"persistence": {"size": "100Gi"}}}
+        pods = release.uids("ingester")
+        self.assert_refused(larger, "Larger volumes")
+        for ordinal in range(3):
+            release.kubectl("patch", "pvc", "data-%s-%d" % (INGESTERS, ordinal), "--patch", '{"spec": {"resources": {"requests": {"storage": "100Gi"}}}}')
+        release.kubectl("delete", "statefulset", INGESTERS, "--cascade=orphan")
+        release.upgrade(larger)
+        release.settle()
+        self.assertEqual(release.uids("ingester"), pods)
+        self.assertEqual(release.kubectl("get", "statefulset", INGESTERS, "--output=jsonpath={..volumeClaimTemplates..storage}"), "100Gi")
+
+    def test_rollback_of_an_invalid_configuration(self):
+        release = self.release
+        last = INGESTERS + "-2"
+        with release.under_load():
+            release.upgrade({"config": {"retention": "13m"}}, options=[])
+            wait_until(lambda: release.kubectl("get", "pod", last, "--ignore-not-found", "--output=jsonpath={..lastState..exitCode}") == "1")
+            release.helm("rollback", *WAIT)
+            release.settle()
+
+    def test_upgrade_waits_for_an_ingester_that_is_down(self):
+        release = self.release
+        for node in kubernetes.nodes:
+            release.kubectl("cordon", node)
+        release.kubectl("delete", "pod", INGESTERS + "-0")
+        release.kubectl("wait", "statefulset", INGESTERS, "--for=jsonpath={.status.readyReplicas}=2", WAIT[1])
+        # Only the first ingester cannot start now.
+        release.kubectl("patch", "pod", INGESTERS + "-0", "--patch", '{"spec": {"containers": [{"name": "tidemark", "image": "missing"}]}}')
+        release.kubectl("uncordon", *kubernetes.nodes)
+        pods = release.uids("ingester")
+        done = release.upgrade({"ingester": {"podAnnotations": {"a": "b"}}}, options=["--timeout=15s"], check=False)
+        self.assertIn("pre-upgrade", done.stderr)
+        self.assertEqual(release.uids("ingester"), pods)
+        release.kubectl("delete", "pod", INGESTERS + "-0")
+        release.settle()
+
+
+def cluster_secrets(release, names=()):
+    """Creates the Secrets for TLS between the pods and for the join token. Returns their values, and the files of the first one."""
+    path = str(kubernetes.folder / release.namespace)
+    certificates.authority(path + "-ca", "authority")
+    certificates.certificate(path, path + "-ca", 1, alternatives=",".join("DNS:" + name for name in ["tidemark", *names]))
+    files = {"ca.crt": path + "-ca.pem", "tls.crt": path + ".pem", "tls.key": path + ".key"}
+    release.create("Secret", "tls", contents(files))
+    release.create("Secret", "join", {"token": "0123456789abcdef"})
+    return {"tls": {"secret": "tls"}, "joinToken": {"secret": "join"}}, files
+
+
+def contents(files):
+    return {name: pathlib.Path(path).read_text(encoding="ascii") for name, path in files.items()}
+
+
+@unittest.skipIf(SOAK_SECONDS, "the soak runs")
+class SecuredLater(Installed):
+    def test_tls_and_join_token_need_a_stop(self):
+        release = self.release
+        secrets, _ = cluster_secrets(release)
+        for key, value in secrets.items():
+            self.assert_refused({key: value}, "ingester.stopped")
+        with release.under_load():
+            release.upgrade({"ingester": {"stopped": True}}, options=[])
+            release.kubectl("wait", "pod", "--selector=app.kubernetes.io/component=ingester", "--for=delete", WAIT[1])
+            release.upgrade({"ingester": {"stopped": False}, **secrets})
+            release.settle()
+        pods = release.uids()
+        self.assertIn("pre-rollback", release.helm("rollback", "1", *WAIT, check=False).stderr)
+        self.assertEqual(release.uids(), pods)
+        self.assert_passes_helm_test()
+
+
+@unittest.skipIf(SOAK_SECONDS, "the soak runs")
+class Single(Installed):
+    @classmethod
+    def values(cls):
+        cls.release.distributor = cls.release.querier = cls.release.service("")
+        return {"mode": "single"}
+
+    def test_upgrade(self):
+        pods = self.release.uids()
+        with self.release.under_load():
+            self.release.upgrade({"config": {"query": {"timeout": "1m"}}})
+            self.release.kubectl("rollout", "status", "statefulset", WAIT[1])
+        self.assertFalse(pods & self.release.uids())
+        self.assert_passes_helm_test()
+
+
+class WithEverything(Installed):
+    """Mutual TLS, a join token, HTTPS with users, OTLP/gRPC, S3, rules and dashboards."""
+    rules, tenant = RULES, "anonymous"
+
+    @classmethod
+    def values(cls):
+        release = cls.release
+        services = [release.distributor, release.querier]
+        values, files = cluster_secrets(release, [name for service in services for name in (service.host, service.host.split(".")[0])])
+        users = [{"username": "load", "certificate": "tidemark", "tenants": ["*"], "rights": ["read", "write", "admin"]},
+                 {"username": "test", "bearer_token": hashlib.sha256(b"secret").hexdigest(), "tenants": ["helm-test"], "rights": ["read", "write"]}]
+        https = {"cert_file": "tls.crt", "key_file": "tls.key", "client_ca_file": "ca.crt", "client_auth_type": "VerifyClientCertIfGiven"}
+        release.create("Secret", "web", {"web.yaml": json.dumps({"tls_server_config": https, "users": users}), **contents(files)})
+        login = {"authorization": {"credentials": "secret"}, "tls_config": {"ca_file": "ca.crt"}}
+        release.create("Secret", "test", {"http.yaml": json.dumps(login), "ca.crt": contents(files)["ca.crt"]})
+        cls.stranger = Service(release.querier.host, ssl.create_default_context(cafile=files["ca.crt"]))
+        for service in services:
+            service.tls = ssl.create_default_context(cafile=files["ca.crt"])
+            service.tls.load_cert_chain(files["tls.crt"], files["tls.key"])
+
+        cls.s3, cls.alertmanager = object_store.Server(ROUTER, "blocks"), Alertmanager(ROUTER)
+        cls.addClassCleanup(cls.s3.close)
+        cls.addClassCleanup(cls.alertmanager.close)
+        release.create("Secret", "s3", object_store.KEYS)
+        release.create("ConfigMap", "dashboards", {"mine.json": json.dumps({"uid": "mine", "title": "Mine", "panels": []})})
+        return {**values, **SMALL, "web": {"secret": "web", "https": True}, "test": {"secret": "test"}, "rules": cls.rules,
+                "s3": {"bucket": "blocks", "endpoint": "http://%s:%d" % (ROUTER, cls.s3.port), "pathStyle": True, "secret": "s3"},
+                "dashboards": {"configMap": "dashboards"}, "networkPolicy": {"enabled": True},
+                "config": {"otlp": {"grpc_listen": ":4317"}, "ruler": {"alertmanagers": [cls.alertmanager.url], "tenant": cls.tenant}}}
+
+    def assert_rules_are_evaluated(self):
+        since = time.time()
+        wait_until(lambda: self.release.querier.query("recorded > %f" % since, time.time(), self.tenant) or time.sleep(1), "no rule is recorded")
+        wait_until(lambda: self.alertmanager.told("Always"))
+
+
+@unittest.skipIf(SOAK_SECONDS, "the soak runs")
+class Secured(WithEverything):
+    def test_users_and_dashboards(self):
+        self.assert_passes_helm_test()
+        self.assertEqual(self.stranger.get("/api/v1/dashboards/mine").status, 401)
+        self.assertEqual(self.release.querier.get("/api/v1/dashboards/mine").status, 200)
+
+    def test_rules_outlast_a_restart_of_the_queriers(self):
+        self.assert_rules_are_evaluated()
+        self.release.kubectl("rollout", "restart", "deployment", NAME + "-querier")
+        self.release.settle()
+        self.assert_rules_are_evaluated()
+
+    def test_rolling_upgrade_and_scaling_with_blocks_in_s3(self):
+        release = self.release
+        with release.under_load() as load:
+            load.wait_for_progress()
+            reply = release.querier.request("POST", "/api/v1/admin/compact?wait=true")
+            self.assertLess(reply.status, 300, reply)
+            self.assertGreater(release.querier.get("/api/v1/admin/blocks").json()["data"]["blocks"], 0)
+            release.upgrade({"ingester": {"replicas": 4}, "config": {"query": {"timeout": "1m"}}})
+            release.settle(4)
+            release.upgrade({"ingester": {"replicas": 3}})
+            release.settle(3)
+        release.cluster("digest")
+
+
+@unittest.skipUnless(SOAK_SECONDS, "needs SOAK_SECONDS")
+class Soak(WithEverything):
+    """Kills a pod every five minutes, and upgrades after a third of the time. The alerts of docs/alerts.yaml watch the cluster."""
+    tenant = "_tidemark"
+    KILL_EVERY_S = 300
+    # The load adds a few MiB of samples, lines and spans in an hour, and each restarted process adds its own series.
+    GROWTH_MIB_MAX = 32
+
+    @classmethod
+    def values(cls):
+        values = super().values()
+        cls.release.create("ConfigMap", "alerts", {"alerts.yaml": (ROOT / "docs/alerts.yaml").read_text(encoding="utf-8")})
+        values["config"]["ruler"]["rule_files"] = ["/etc/tidemark/rules/*", "/etc/alerts/*.yaml"]
+        return {**values, "volumes": [{"name": "alerts", "configMap": {"name": "alerts"}}], "volumeMounts": [{"name": "alerts", "mountPath": "/etc/alerts"}]}
+
+    def test_soak(self):
+        release, started = self.release, time.time()
+        victims = []
+        events = sorted([(at, "kill") for at in range(self.KILL_EVERY_S // 2, SOAK_SECONDS, self.KILL_EVERY_S)] + [(SOAK_SECONDS // 3, "upgrade"), (SOAK_SECONDS, "end")])
+        with release.under_load():
+            for at, event in events:
+                time.sleep(max(0, started + at - time.time()))
+                if event == "kill":
+                    # Each pod in turn, or TidemarkRestartingFrequently would be right.
+                    victims = victims or random.Random(SEED + at).sample(range(len(release.pods())), len(release.pods()))
+                    name, pod = sorted(release.pods().items())[victims.pop()]
+                    kubernetes.kill(pod)
+                    wait_until(lambda: is_restarted(pod, release.pods()[name]) or time.sleep(1))
+                    event += " " + name
+                elif event == "upgrade":
+                    release.upgrade({"config": {"query": {"timeout": "1m"}}})
+                release.settle()
+                print("%4d s: %s; settled after %.0f s" % (at, event, time.time() - started - at))
+        release.cluster("digest")
+        self.assert_rules_are_evaluated()
+        growth = self.memory_growth(started)
+        self.assertEqual({alert["labels"]["alertname"] for _, alert in self.alertmanager.alerts}, {"Always"})
+        self.assertEqual({role: mib for role, mib in growth.items() if mib > self.GROWTH_MIB_MAX}, {})
+
+    def memory_growth(self, started):
+        """Prints the memory of the largest process of each role in six periods. Returns {role: MiB} by which the last exceeds the first half."""
+        growth = {}
+        for role in SMALL:
+            query = 'max(avg_over_time(process_resident_memory_anon_bytes{instance=~".*-%s-.*"}[%ds])) / 2^20' % (role, SOAK_SECONDS // 6)
+            mib = [float(self.release.querier.query(query, started + SOAK_SECONDS * part / 6, self.tenant)[0]["value"][1]) for part in range(1, 7)]
+            print("MiB of a %-11s %s" % (role, " ".join("%5.0f" % value for value in mib)))
+            growth[role] = mib[-1] - max(mib[:3])
+        return growth
+
+
+def is_restarted(before, after):
+    counts = [pod["status"]["containerStatuses"][0]["restartCount"] for pod in (before, after)]
+    return counts[1] > counts[0] and is_ready(after)
+
+
+def prepare():
+    """Gets what needs the network or this machine's packages. Raises unittest.SkipTest."""
+    if sandbox.unavailable():
+        raise unittest.SkipTest(sandbox.unavailable())
+    os.environ["PATH"] = "%s:%s" % (conda.install("kubernetes", *PACKAGES), os.environ["PATH"])
+    if "TIDEMARK_IMAGE" not in os.environ:
+        subprocess.run([ROOT / "scripts/package.sh"], check=True)
+        os.environ["TIDEMARK_IMAGE"] = str(max(ROOT.glob("build/packages/tidemark-*-image.tar"), key=os.path.getmtime))
+    folder = ROOT / "build/kubernetes"
+    shutil.rmtree(folder, ignore_errors=True)
+    os.environ["KUBERNETES_FOLDER"] = str(folder)
+
+
+if __name__ == "__main__":
+    if "KUBERNETES_FOLDER" not in os.environ:
+        try:
+            prepare()
+        except unittest.SkipTest as reason:
+            print("kubernetes: SKIPPED, the chart was not tested: %s" % reason)
+            sys.exit(77)
+    sandbox.continue_inside("kubernetes", cpu_weight=8)
+    sys.stdout.reconfigure(line_buffering=True)
+    unittest.main(verbosity=2)

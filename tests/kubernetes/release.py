@@ -1,0 +1,124 @@
+"""A release of the Helm chart, what an operator does with it, and a load of all three signals through its Services."""
+import contextlib
+import http.client
+import json
+import pathlib
+import time
+
+from kubernetes import run
+from log_steps import LogWriter
+from seed import SEED
+from span_steps import SpanWriter
+from steps import Load, Watcher, time_ms
+from tidemark import Client
+from under_load import Retrying
+from waiting import TIMEOUT_S, wait_until
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+NAME = "metrics-tidemark"
+INGESTERS = NAME + "-ingester"
+WAIT = ["--wait", "--timeout=%ds" % TIMEOUT_S]
+
+
+def address_of(ordinal):
+    return "%s-%d.%s:9095" % (INGESTERS, ordinal, INGESTERS)
+
+
+def is_ready(pod):
+    return "deletionTimestamp" not in pod["metadata"] and any(container["ready"] for container in pod["status"].get("containerStatuses", []))
+
+
+class Service(Client):
+    """Uses HTTPS if `tls` is an ssl.SSLContext."""
+
+    def __init__(self, host, tls=None):
+        super().__init__(host, 9009)
+        self.tls = tls
+
+    def connect(self, timeout):
+        return http.client.HTTPSConnection(self.host, self.port, timeout=timeout, context=self.tls) if self.tls else super().connect(timeout)
+
+
+class Release:
+    """The release `metrics` in a new namespace, which enforces the restricted Pod Security Standard."""
+
+    def __init__(self, namespace):
+        self.namespace, self.tenants = namespace, 0
+        self.distributor, self.querier = self.service("-distributor"), self.service("-querier")
+        self.kubectl("create", "namespace", namespace)
+        self.kubectl("label", "namespace", namespace, "pod-security.kubernetes.io/enforce=restricted")
+
+    def service(self, suffix):
+        return Service("%s%s.%s" % (NAME, suffix, self.namespace))
+
+    def kubectl(self, *words, **options):
+        return run("kubectl", "--namespace", self.namespace, *words, **options)
+
+    def helm(self, command, *words, **options):
+        return run("helm", "--namespace", self.namespace, command, "metrics", *words, **options)
+
+    def create(self, kind, name, files):
+        """Creates a Secret or a ConfigMap."""
+        self.kubectl("create", "--filename=-", text=json.dumps(
+            {"apiVersion": "v1", "kind": kind, "metadata": {"name": name}, "stringData" if kind == "Secret" else "data": files}))
+
+    def install(self, values):
+        self.helm("install", ROOT / "helm/tidemark", "--values=-", *WAIT, text=json.dumps(values))
+
+    def upgrade(self, values, options=WAIT, check=True):
+        return self.helm("upgrade", ROOT / "helm/tidemark", "--reuse-values", "--values=-", *options, text=json.dumps(values), check=check)
+
+    def revision(self):
+        return json.loads(self.helm("status", "--output=json"))["version"]
+
+    def pods(self, *roles):
+        """Returns {name: object}, by default for all pods that run a role."""
+        selector = "app.kubernetes.io/component in (%s)" % ",".join(roles or ["ingester", "distributor", "querier", "ruler", "compactor", "single"])
+        return {pod["metadata"]["name"]: pod for pod in json.loads(self.kubectl("get", "pods", "--selector", selector, "--output=json"))["items"]}
+
+    def uids(self, *roles):
+        return {pod["metadata"]["uid"] for pod in self.pods(*roles).values()}
+
+    def cluster(self, *words, **options):
+        """Runs `tidemark cluster` as helm/README.md does."""
+        return self.kubectl("exec", INGESTERS + "-0", "--", "tidemark", "cluster", *words, "--config.file", "/etc/tidemark/config/tidemark.yaml", **options)
+
+    def settle(self, ingesters=3):
+        """Waits until just so many ingesters are active, all of them have replicas, and no pod is starting or stopping. Returns their status."""
+        def active():
+            done = self.cluster("status", "--json", "--wait", "--timeout=20s", check=False)
+            nodes = [node for node in json.loads(done.stdout)["nodes"] if node["state"] == "active"] if done.returncode == 0 else []
+            return len(nodes) == ingesters and all(node["replicas"] for node in nodes) and nodes
+
+        self.kubectl("rollout", "status", "statefulset,deployment", WAIT[1])
+        wait_until(lambda: all(map(is_ready, self.pods().values())) or time.sleep(1), self.describe)
+        return wait_until(active, lambda: self.cluster("status", check=False))
+
+    def describe(self):
+        logs = self.kubectl("logs", "--selector=app.kubernetes.io/instance=metrics", "--prefix", "--tail=5", "--ignore-errors", check=False)
+        return self.kubectl("get", "pods,jobs,pvc", "--output=wide") + self.kubectl("events", "--types=Warning")[-3000:] + logs.stdout
+
+    def uninstall(self):
+        self.helm("uninstall", check=False)
+        self.kubectl("delete", "pods,jobs", "--all", "--grace-period=1")
+
+    @contextlib.contextmanager
+    def under_load(self):
+        """Writes samples, log lines and spans to a new tenant during the block, and counts the samples all the time. Afterwards all that was
+        acknowledged must be stored once. Yields the Load."""
+        self.tenants += 1
+        tenant, distributors = "load%d" % self.tenants, lambda: [self.distributor]
+        with Load(None, writers=2, series=50, samples_per_second=500, tenant=tenant, seed=SEED, nodes=distributors) as load, \
+                LogWriter(distributors, tenant, SEED, steps_per_second=5) as lines, SpanWriter(distributors, tenant, SEED) as spans:
+            watcher = Watcher(lambda: [self.querier], load.writers, time_ms(10 ** 7) / 1000, seed=SEED, pause_s=1)
+            watcher.start()
+            try:
+                yield load
+                load.wait_for_progress()
+                lines.wait_for_progress()
+                spans.finish()
+            finally:
+                watcher.stop()
+        print("\n%s; %d counts were right, %d failed, the longest took %.1f s" % (
+            load.figures(), watcher.asked, sum(watcher.unanswered.values()), watcher.longest))
+        print("stored once: %d samples, %d log lines, %d spans" % tuple(writer.check(Retrying(self.querier)) for writer in (load, lines, spans)))
