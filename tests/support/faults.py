@@ -4,11 +4,16 @@ import time
 
 from clocks import DAY, HOUR, MINUTE, YEAR
 from hostile import hostile_tenant, stall_readers
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, wait_until
 
 
 def wait_ready(cluster, node, timeout=TIMEOUT_S):
     node.wait_for("/-/ready", timeout)
+
+
+def some_leader(cluster, rng):
+    """Returns an ingester that leads a shard. During elections and transfers there may be none for a moment."""
+    return cluster.by_number(rng.choice(wait_until(lambda: sorted(set(cluster.leaders().values()) - {0}))))
 
 
 def kill_ingester(cluster, rng, seconds=2.0):
@@ -21,8 +26,7 @@ def kill_ingester(cluster, rng, seconds=2.0):
 
 def kill_leader(cluster, rng, seconds=2.0):
     """Does the same with an ingester that leads a shard."""
-    leaders = sorted(set(cluster.leaders().values()) - {0})
-    node = cluster.by_number(rng.choice(leaders)) if leaders else rng.choice(cluster.ingesters)
+    node = some_leader(cluster, rng)
     node.kill()
     time.sleep(seconds)
     wait_ready(cluster, node.launch())
@@ -109,8 +113,7 @@ def kill_leader_in_fetch(cluster, rng):
     number = rng.choice([node["id"] for node in status["nodes"] if node["replicas"] > 0])
     cluster.cli("drain", str(number))
     time.sleep(rng.uniform(0.05, 0.5))
-    leaders = sorted(set(cluster.leaders().values()) - {0})
-    node = cluster.by_number(rng.choice(leaders))
+    node = some_leader(cluster, rng)
     node.kill()
     time.sleep(1)
     wait_ready(cluster, node.launch())
