@@ -86,7 +86,7 @@ class Alertmanagers(unittest.TestCase):
         os.replace(os.path.join(self.dir, name + ".new"), os.path.join(self.dir, name))
 
     def until(self, what):
-        wait_until(what, self.tide.log)
+        return wait_until(what, self.tide.log)
 
     def start(self, managers, **options):
         self.tide = Tidemark(config=RULER % self.dir + managers, **options).start()
@@ -132,8 +132,8 @@ class Alertmanagers(unittest.TestCase):
                                   capture_output=True, text=True)
             return json.loads(done.stdout or "[]")
 
-        self.until(alerts)
-        self.assertEqual([(a["labels"], a["annotations"]) for a in alerts()],
+        # The alert expires if it is not sent again for some seconds, so a second request might miss it.
+        self.assertEqual([(a["labels"], a["annotations"]) for a in self.until(alerts)],
                          [({"alertname": "Down", "severity": "page", "team": "a"}, {"summary": "value 1"})])
         # A reload does not begin without the Alertmanagers that were looked up.
         self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)

@@ -99,10 +99,14 @@ class Docs(unittest.TestCase):
         wait_until(lambda: self.node.query("count_over_time(tide_querier_active_queries[1m]) > 2", time.time(), tenant="_tidemark"))
         queries = list(dashboard_queries())
         self.assertGreater(len(queries), 60)
-        for dashboard, query in queries:
-            with self.subTest(dashboard=dashboard, query=query):
-                query = query.replace("$__rate_interval", "1m").replace("$instance", ".*")
-                self.assertTrue(self.node.query(query, time.time(), tenant="_tidemark"))
+
+        def all_have_returned_data():
+            """A metric that begins with its first event needs two further scrapes for a rate."""
+            queries[:] = [(dashboard, query) for dashboard, query in queries if not self.node.query(
+                query.replace("$__rate_interval", "1m").replace("$instance", ".*"), time.time(), tenant="_tidemark")]
+            return not queries
+
+        wait_until(all_have_returned_data, lambda: queries)
 
     def test_dashboards_are_what_the_script_writes(self):
         script = runpy.run_path(str(ROOT / "scripts/dashboards.py"))

@@ -10,6 +10,7 @@ import unittest
 from backups import run
 from clocks import PASSED_TIME, Clock
 from cluster import Cluster
+from log_lifecycle import answered
 from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_series
 from waiting import wait_until
 
@@ -47,10 +48,10 @@ def write_all(tide, start, end, tenant=None):
         for day in range(start, end, 2 * DAY):
             body = b"".join(v1_series({"__name__": name, "i": str(i)}, [s for s in all_ if day <= s[0] < day + 2 * DAY])
                             for name, all_ in (("c", counts), ("g", gauges)))
-            reply = tide.write(body, tenant=tenant)
+            reply = answered(lambda: tide.write(body, tenant=tenant))
             assert reply.status == 204, reply
     records = [histogram(ms, n + 1, 2.5 * n, positive=[(0, (n + 1,))]) for n, ms in enumerate(range(start + 7, end, 5 * STEP))]
-    assert tide.write(v1_series({"__name__": "h"}, [], (), records), tenant=tenant).status == 204
+    assert answered(lambda: tide.write(v1_series({"__name__": "h"}, [], (), records), tenant=tenant)).status == 204
 
 
 class Downsample(unittest.TestCase):
@@ -65,13 +66,13 @@ class Downsample(unittest.TestCase):
         return tide.start()
 
     def compact(self, tide):
-        reply = tide.request("POST", "/api/v1/admin/compact?wait=true")
+        reply = answered(lambda: tide.request("POST", "/api/v1/admin/compact?wait=true"))
         self.assertEqual(reply.status, 204, reply)
 
     def range(self, tide, query, step=3600, shift=0, start=None, end=None, **params):
         """Returns the points by labels and time, with histograms as text."""
-        reply = tide.get("/api/v1/query_range", query=query, start=(start or self.first) / 1000 + shift,
-                         end=(end or self.end + DAY) / 1000 + shift, step=step, stats="all", **params)
+        reply = answered(lambda: tide.get("/api/v1/query_range", query=query, start=(start or self.first) / 1000 + shift,
+                                          end=(end or self.end + DAY) / 1000 + shift, step=step, stats="all", **params))
         self.assertEqual(reply.status, 200, (query, reply))
         data = reply.json()["data"]
         points = {(str(s["metric"]), at): value for s in data["result"] for at, value in s.get("values", []) + s.get("histograms", [])}

@@ -9,6 +9,7 @@ import unittest
 import urllib.parse
 
 from cluster import Cluster
+from log_lifecycle import answered
 from tidemark import Tidemark, v1_series
 
 HOUR_MS = 3600 * 1000
@@ -71,7 +72,7 @@ class Request(http.server.BaseHTTPRequestHandler):
 
 
 def flush(test, tide):
-    test.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+    test.assertEqual(answered(lambda: tide.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
 
 
 class Away(unittest.TestCase):
@@ -85,9 +86,9 @@ class Away(unittest.TestCase):
         """Queries end at their deadline, make way for others while they wait, and succeed when the store is back."""
         now = int(time.time() * 1000)
         at = (now - age_ms) / 1000 + 1
-        self.assertEqual(writer.write(v1_series({"__name__": "old"}, [(now - age_ms, 1.0)])).status, 204)
+        self.assertEqual(answered(lambda: writer.write(v1_series({"__name__": "old"}, [(now - age_ms, 1.0)]))).status, 204)
         flush(self, reader)  # No query has opened this block yet.
-        self.assertEqual(writer.write(v1_series({"__name__": "recent"}, [(now, 2.0)])).status, 204)
+        self.assertEqual(answered(lambda: writer.write(v1_series({"__name__": "recent"}, [(now, 2.0)]))).status, 204)
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             self.bucket.fault = fault
             try:
