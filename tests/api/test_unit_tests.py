@@ -79,8 +79,7 @@ class UnitTests(unittest.TestCase):
         before = self.stores()
         done = subprocess.run([PROGRAM, "test-rules", str(self.folder / "tests.yml")], capture_output=True, text=True, timeout=60,
                               env={**os.environ, "TMPDIR": str(self.folder)})
-        wait_until(lambda: self.stores() <= before)  # Other tests may have stores of their own for a moment.
-        self.assertLessEqual(self.stores(), before)
+        wait_until(lambda: self.stores() <= before, self.stores)  # Other tests may have stores of their own for a moment.
         return done.returncode, done.stdout, done.stderr
 
     def test_what_is_right_passes(self):
