@@ -427,7 +427,8 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         .origins = c->http_cors_origins,
         .not_found = others == NULL ? NULL : not_found.text,
         .error_body = tide_http_api_error_body,
-        .plain_errors_prefix = "/loki/"};
+        .plain_errors_prefix = "/loki/",
+        .starts_paused = true};
 
     if (others != NULL)
         tide_diag_set(&not_found, "not found: this process only has the role %s. Send %s",

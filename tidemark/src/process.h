@@ -140,7 +140,7 @@ void process_status_fanout_stop(struct process *process);
 
 /* ---- http_routes.c ---- */
 
-/* Starts the HTTP server with the routes of the process' roles. */
+/* Starts the HTTP server with the routes of the process' roles. It is paused. */
 TIDE_CHECK_RESULT enum tide_err process_start_server(struct process *process,
                                                      struct tide_diag *diag);
 

@@ -266,9 +266,11 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
     }
     if (err == TIDE_OK)
         err = process_span_metrics_start(&process);
+    process_reload_metrics_register();
+    if (err == TIDE_OK) /* Last, so that no request meets a process that is partly started. */
+        err = tide_http_server_serve(process.server, diag);
     atomic_store(&signals.started, true);
     if (err == TIDE_OK) {
-        process_reload_metrics_register();
         tide_log(TIDE_LOG_INFO, "tidemark", "ready", "version=%s data_dir=%s listen=%s port=%u",
                  TIDE_VERSION, config->data_dir, config->http_listen,
                  tide_http_server_port(process.server));

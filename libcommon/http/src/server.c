@@ -26,7 +26,7 @@ static void raise_descriptor_limit(void)
     (void)setrlimit(RLIMIT_NOFILE, &limit);
 }
 
-static enum tide_err start_loops(struct tide_http_server *server, struct tide_diag *diag)
+enum tide_err tide_http_server_serve(struct tide_http_server *server, struct tide_diag *diag)
 {
     const uint32_t count = server->options.loop_threads > 0 ? server->options.loop_threads : 1;
 
@@ -150,8 +150,8 @@ enum tide_err tide_http_server_start(const struct tide_http_options *options,
     for (int i = 0; i < TIDE__HTTP_LISTENERS && err == TIDE_OK; i++)
         if (addresses[i] != NULL)
             err = tide_listen(addresses[i], &server->listeners[i], &server->ports[i], diag);
-    if (err == TIDE_OK)
-        err = start_loops(server, diag);
+    if (err == TIDE_OK && !options->starts_paused)
+        err = tide_http_server_serve(server, diag);
     if (err != TIDE_OK) {
         destroy(server);
         return err;

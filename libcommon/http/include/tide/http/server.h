@@ -122,12 +122,19 @@ struct tide_http_options {
                        const char **content_type);
     /* Errors for paths that begin with this are plain text all the same. Static; NULL for none. */
     const char *plain_errors_prefix;
+    /* The ports are bound, but clients wait in the kernel's backlog until tide_http_server_serve().
+     */
+    bool starts_paused;
 };
 
 /* Starts a server. Errors, with the reason in diag: TIDE_ERR_INVALID, the listen address is wrong;
  * TIDE_ERR_BUSY, the address is in use; TIDE_ERR_IO; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_http_server_start(const struct tide_http_options *options,
                                                        struct tide_http_server **out,
+                                                       struct tide_diag *diag);
+/* Begins to accept connections. Call it once, and only with starts_paused. Errors:
+ * TIDE_ERR_NO_MEMORY; the server must be stopped all the same. */
+TIDE_CHECK_RESULT enum tide_err tide_http_server_serve(struct tide_http_server *server,
                                                        struct tide_diag *diag);
 uint16_t tide_http_server_port(const struct tide_http_server *server);
 uint16_t tide_http_server_grpc_port(const struct tide_http_server *server); /* 0: none. */
