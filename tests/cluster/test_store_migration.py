@@ -10,7 +10,7 @@ import unittest
 from cluster import Cluster
 from moving import AT, TIMES, compacting, hours_pass
 from steps import Load, Watcher
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, wait_until
 
 
 def age(path):
@@ -61,8 +61,7 @@ class StoreChange(unittest.TestCase):
                 load.wait_for_progress()
                 watcher.start()
                 compacts.start()
-                while len(glob.glob(first + "/*/*/*.block")) < 20:
-                    time.sleep(0.01)
+                wait_until(lambda: compacts.done >= 3, lambda: compacts.wrong)
                 # Another Tidemark's store is refused before anything changes.
                 os.makedirs(self.folder("foreign/store"))
                 open(self.folder("foreign/store/identity-00000000000000ab-00000000000000cd"), "w").close()
@@ -81,7 +80,7 @@ class StoreChange(unittest.TestCase):
                 self.change(cluster, "blocks.store=" + first)
                 load.wait_for_progress()
                 self.change(cluster, "blocks.store=cluster")
-                leader = cluster.by_number(max(cluster.leaders().values()))
+                leader = cluster.by_number(wait_until(lambda: max(cluster.leaders().values())))
                 leader.kill()
                 leader.launch()
                 self.until_copied(cluster)
