@@ -23,7 +23,7 @@ cd "$(dirname "$0")/.."
 build
 
 # shellcheck disable=SC2046 # Twelve words.
-set -- $(free_ports 12)
+set -- $(free_ports 12 15500)
 prom=127.0.0.1:$1 node=127.0.0.1:$2
 d1=127.0.0.1:$3 d2=127.0.0.1:$4 q1=127.0.0.1:$5 q2=127.0.0.1:$6
 seeds=127.0.0.1:$7,127.0.0.1:$8,127.0.0.1:$9

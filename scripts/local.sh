@@ -19,18 +19,18 @@ build() {
     { scripts/install-deps.sh quickstart && scripts/build.sh; } >"$dir/build.log" 2>&1 || { cat "$dir/build.log" >&2; exit 1; }
 }
 
-# free_ports N: prints N different free ports. They are below the range that the system uses for outgoing connections, and apart from
-# those of tests/support/tidemark.py, because tests run at the same time.
+# free_ports N FIRST: prints N different free ports of the 500 from FIRST on. Nothing reserves them, and tests run at the same time. So each
+# script has its own range, below those of tests/support/tidemark.py and of outgoing connections.
 free_ports() {
     python3 -c '
 import random, socket, sys
 sockets = []
 while len(sockets) < int(sys.argv[1]):
     s = socket.socket()
-    try: s.bind(("127.0.0.1", random.randrange(15000, 16000)))
+    try: s.bind(("127.0.0.1", int(sys.argv[2]) + random.randrange(500)))
     except OSError: continue
     sockets.append(s)
-print(*[s.getsockname()[1] for s in sockets])' "$1"
+print(*[s.getsockname()[1] for s in sockets])' "$1" "$2"
 }
 
 # start NAME COMMAND...: runs a command in the background and sets `started` to its process id.

@@ -23,7 +23,7 @@ cd "$(dirname "$0")/.."
 build
 
 # shellcheck disable=SC2046 # Four words.
-set -- $(free_ports 4)
+set -- $(free_ports 4 15000)
 tide=127.0.0.1:$1 prom=127.0.0.1:$2 node=127.0.0.1:$3 manager=127.0.0.1:$4
 prometheus_config "$prom" "$node" "$tide" "$tide" >"$dir/prometheus.yml"
 cat >"$dir/rules.yml" <<'YAML'
