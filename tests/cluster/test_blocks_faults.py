@@ -13,6 +13,7 @@ from faults import wait_ready
 from moving import AT, TIMES, Refusing, compacting, deleting, hours_pass, tidy
 from seed import SEED
 from steps import Load, Watcher
+from waiting import TIMEOUT_S
 
 SECONDS = float(os.environ.get("BLOCKS_SECONDS", "30"))
 
@@ -56,7 +57,7 @@ class Faults(unittest.TestCase):
 
     def move(self):
         number = str(self.cluster.number_of(self.rng.choice(self.cluster.ingesters)))
-        self.cluster.cli("drain", number, "--wait", "--timeout", "110s")
+        self.cluster.cli("drain", number, "--wait", "--timeout", "%ds" % TIMEOUT_S)
         self.cluster.cli("activate", number)
 
     def faults(self):

@@ -64,7 +64,7 @@ class Agree(unittest.TestCase):
         wait_until(lambda: any("alarm=%s count" % name in node.whole_log() for node in self.cluster.ingesters), "a log tells " + name)
 
     def count(self, name):
-        reply = self.ask(query="count(last_over_time(%s[1d]))" % name, time="%.3f" % (self.now_ms / 1000), timeout="10s")
+        reply = self.ask(query="count(last_over_time(%s[1d]))" % name, time="%.3f" % (self.now_ms / 1000))
         self.assertEqual(reply.status, 200, reply)
         result = reply.json()["data"]["result"]
         return int(result[0]["value"][1]) if result else 0

@@ -3,6 +3,7 @@ was refused, and what was acknowledged is there, alike on all replicas."""
 import functools
 import random
 import struct
+import time
 import unittest
 
 import copies
@@ -11,6 +12,7 @@ from proto import Fixed32, Fixed64, fields, message, signed as zigzag, uvarint
 from rpc import Pushes, Stream, call
 from seed import SEED
 from tidemark import crc32c, v1_series
+from waiting import wait_until
 
 AT_MS = 1_700_000_000_000
 SERIES = 200
@@ -98,6 +100,7 @@ def with_steady_leaders(test):
             try:
                 return test(self)
             except Exception:
+                self.wait_for_reports()
                 if self.find_leader() == terms:
                     raise
         self.find_leader()
@@ -112,6 +115,16 @@ class Messages(unittest.TestCase):
         cls.addClassCleanup(cls.cluster.close)
         cls.cluster.wait_settled()
         cls.acknowledged = 0
+
+    def wait_for_reports(self):
+        """Waits until all ingesters have reported again. Before that, the status may not show an election that has begun."""
+        since = time.monotonic()
+
+        def have_reported():
+            waited_ms = (time.monotonic() - since) * 1000
+            return all(node.get("reportedMsAgo", waited_ms) < waited_ms for node in self.cluster.status()["nodes"])
+
+        wait_until(lambda: not all(node.alive() for node in self.cluster.ingesters) or have_reported())
 
     def find_leader(self):
         """Chooses the shard that is asked, and its leader. Returns the terms of all leaders."""
@@ -203,7 +216,7 @@ class Messages(unittest.TestCase):
     @with_steady_leaders
     def test_control_messages_out_of_bounds_change_nothing(self):
         before = self.nodes()
-        status = fields(call(self.leader.rpc, "/tide.Cluster/Status", message({})))
+        status = fields(wait_until(lambda: call(self.leader.rpc, "/tide.Cluster/Status", message({}))))
         self.assertEqual(len(status[3]), len(before))
         for method, broken in broken_control_messages(status[2][0]).items():
             for node in self.cluster.ingesters:
@@ -218,12 +231,16 @@ class Messages(unittest.TestCase):
         self.assertEqual(self.cluster.nodes["q1"].request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         copies.wait_complete(self.cluster, only_missing=True)
         for node in self.cluster.ingesters:
-            before = copies.digests(node)
-            name, size = min(copies.files(node).items())
+            there = copies.files(node)
+            # Blocks that the compaction has replaced may be removed at any time.
+            listed = {name: size for name, size in there.items() if copies.is_listed(self.cluster, name)}
+            before = copies.digests(node, listed)
+            name, size = min(listed.items())
             for method, broken in broken_block_messages(name.encode(), size).items():
                 for item in broken:
                     self.assertIsNone(call(node.rpc, "/tide.Blocks/" + method, item), "%s %s" % (method, item[:100].hex()))
-            self.assertEqual(copies.digests(node), before)
+            self.assertEqual(copies.digests(node, listed), before)
+            self.assertLessEqual(copies.files(node).items(), there.items())
             self.assertGreater(len(call(node.rpc, "/tide.Blocks/Read", message({1: name, 3: min(size, 1000)}))), min(size, 1000))
         self.check_all_is_there()
 

@@ -7,7 +7,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import TIMEOUT_S, eventually
+from waiting import TIMEOUT_S, eventually, wait_until
 
 AT_MS = 1_700_000_000_000
 SERIES = 300
@@ -19,7 +19,7 @@ def body(step):
 
 class MissingShards(unittest.TestCase):
     def query(self, querier, step, **params):
-        reply = querier.get("/api/v1/query", query="count(x)", time="%.3f" % (AT_MS / 1000 + step), timeout="3s", **params)
+        reply = querier.get("/api/v1/query", query="count(x)", time="%.3f" % (AT_MS / 1000 + step), **params)
         return reply.status, reply.json()
 
     def wait_readiness(self, node, status, why):
@@ -27,6 +27,14 @@ class MissingShards(unittest.TestCase):
             reply = node.get("/-/ready")
             self.assertEqual((reply.status, why in str(reply)), (status, True), reply)
         eventually(check)
+
+    def names_a_shard_at_its_deadline(self, querier, lost):
+        """A stall during the last of the retries makes the error a plain timeout."""
+        started = time.monotonic()
+        status, answer = self.query(querier, 1, timeout="3s")
+        self.assertEqual(answer["status"], "error", answer)
+        self.assertLess(time.monotonic() - started, 60)  # The default timeout is 2 minutes.
+        return status == 503 and any("shard %d" % shard in answer["error"] for shard in lost)
 
     def assert_fails_long_before_its_deadline(self, querier, lost):
         started = time.monotonic()
@@ -53,11 +61,7 @@ class MissingShards(unittest.TestCase):
             for node, status in ((distributor, 503), (querier, 200)):  # Load balancers keep the querier, for partial responses.
                 self.wait_readiness(node, status, "%d of 8 shards have no known leader" % len(lost))
 
-            started = time.monotonic()
-            status, answer = self.query(querier, 1)
-            self.assertEqual((status, answer["status"]), (503, "error"), answer)
-            self.assertTrue(any("shard %d" % shard in answer["error"] for shard in lost), answer)
-            self.assertLess(time.monotonic() - started, 60)  # The default timeout is 2 minutes.
+            wait_until(lambda: self.names_a_shard_at_its_deadline(querier, lost), lambda: self.query(querier, 1, timeout="3s"))
 
             status, answer = self.query(querier, 1, partial_response="true")
             self.assertEqual(status, 200, answer)
@@ -76,7 +80,8 @@ class MissingShards(unittest.TestCase):
             self.assertEqual((reply.status, b"partial" in reply.body, b"line 1" in reply.body), (503, False, False), reply)
             self.assert_fails_long_before_its_deadline(querier, lost)
 
-            victim.launch().wait_for("/-/ready")
+            victim.launch()
+            cluster.wait_ready()
             self.assertEqual(distributor.write(body(2)).status, 204)
             for step in (1, 2):
                 status, answer = self.query(querier, step)

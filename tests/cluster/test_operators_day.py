@@ -86,6 +86,7 @@ class Day(unittest.TestCase):
             senders_use[:] = cluster.distributors
             self.next(load, "moving the data into the cluster")
             alone.stop()  # Whoever still wrote to it goes on with the cluster.
+            load.wait_for_progress()
             alone.start()
             run("backup", alone, place)
             run("restore", querier, place)

@@ -9,6 +9,7 @@ import time
 import unittest
 
 from cluster import Cluster
+from log_lifecycle import answered
 from tidemark import v1_series
 from waiting import TIMEOUT_S, wait_until
 
@@ -41,19 +42,19 @@ class OwnDisks(unittest.TestCase):
     def write(self, hours_ago):
         """Writes a sample of each series."""
         body = b"".join(v1_series({"__name__": "x", "s": str(s)}, [(self.now_ms - hours_ago * HOUR_MS, float(s))]) for s in range(SERIES))
-        self.assertEqual(self.distributor.write(body).status, 204)
+        self.assertEqual(answered(lambda: self.distributor.write(body)).status, 204)
         type(self).written += SERIES
 
     def compact(self):
         """Moves all samples from memory to blocks, and merges the blocks."""
         self.listed(flush="true")
-        reply = self.querier.request("POST", "/api/v1/admin/compact?wait=true")
+        reply = answered(lambda: self.querier.request("POST", "/api/v1/admin/compact?wait=true"))
         self.assertEqual(reply.status, 204, reply)
 
     def listed(self, flush="false"):
         """Returns the names of the blocks in the catalogs. The disks may have others for an hour: those that a node has uploaded
         just before it was killed or lost the leadership."""
-        reply = self.querier.request("POST", "/api/v1/admin/backup?flush=" + flush)
+        reply = answered(lambda: self.querier.request("POST", "/api/v1/admin/backup?flush=" + flush))
         self.assertEqual(reply.status, 200, reply)
         names = {name.decode() for name in re.findall(rb"anonymous/\d+/[-\w]+\.block", reply.body)}
         self.assertGreaterEqual(len(names), SHARDS - 2)  # So few series may miss a shard.
@@ -131,7 +132,7 @@ class OwnDisks(unittest.TestCase):
         self.assertGreater(sum(node.metrics()["tide_peerstore_corrupted_reads_total"] for node in readers), 0)
 
         def found(node):
-            return set(re.findall(r"is corrupted; copying it from another node.* block=(\S+)", node.log()))
+            return set(re.findall(r"is corrupted; copying it from another node.* block=(\S+)", node.whole_log()))
 
         wait_until(lambda: any(map(found, damaged)) and not any(found(node).intersection(self.differing(node, good)) for node in damaged),
                    "damage that was found is repaired")
@@ -148,7 +149,7 @@ class OwnDisks(unittest.TestCase):
         old = self.cluster.ingesters[0]
         before = self.listed()
         new = self.cluster.add("i4", "ingester").launch()
-        new.wait_for("/-/healthy", 60)
+        new.wait_for("/-/healthy")
         self.cluster.cli("drain", str(self.cluster.number_of(old)), "--wait", "--timeout", "%ds" % TIMEOUT_S)
         self.assertEqual(self.blocks(old) & before, set())
         old.kill()

@@ -64,7 +64,7 @@ class Faults(unittest.TestCase):
     def move(self):
         """All replicas of an ingester move to the others, and it is drained when nobody needs its blocks."""
         number = str(self.cluster.number_of(self.rng.choice(self.cluster.ingesters)))
-        self.cluster.cli("drain", number, "--wait", "--timeout", "110s")
+        self.cluster.cli("drain", number, "--wait", "--timeout", "%ds" % TIMEOUT_S)
         self.cluster.cli("activate", number)
 
     def shortly(self, fault):
@@ -139,7 +139,7 @@ class Faults(unittest.TestCase):
         checked = load.check(querier)
         replicas = cluster.compare_digests()
         leaving = self.rng.choice(cluster.ingesters)
-        cluster.cli("drain", leaving.rpc, "--wait", "--timeout", "110s")
+        cluster.cli("drain", leaving.rpc, "--wait", "--timeout", "%ds" % TIMEOUT_S)
         cluster.cli("decommission", leaving.rpc, "--wait", "--timeout", "%ds" % TIMEOUT_S)
         self.assertEqual(leaving.stop(), 0, leaving.log())
         cluster.nodes.pop(leaving.name).close()

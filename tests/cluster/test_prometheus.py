@@ -33,8 +33,8 @@ def ask(port, query, at):
 
 
 def samples(port, start, end):
-    """Returns {labels: {time: value as text}} for [start, end]."""
-    window = int((end - start) * 1000)
+    """Returns {labels: {time: value as text}} for [start, end]. The window begins earlier, because only Prometheus 2 includes its left border."""
+    window = int((end - start + 1) * 1000)
     return {json.dumps(series["metric"], sort_keys=True): {t: v for t, v in series["values"] if start <= t <= end}
             for series in ask(port, '{__name__!=""}[%dms]' % window, end)}
 

@@ -6,6 +6,7 @@ import time
 import unittest
 
 from cluster import Cluster, Node
+from log_lifecycle import answered
 from tidemark import Tidemark, v1_series
 from waiting import TIMEOUT_S
 
@@ -211,7 +212,7 @@ class Parts(unittest.TestCase):
         """One ingester hangs, and later another one crashes, while queries run. Each query returns the right result or an error in time."""
         end = START_MS // 1000 + SCRAPES * INTERVAL_MS // 1000
         times = {"query": PARTS[0], "start": end - 2400, "end": end, "step": 40, "timeout": "4s"}
-        want = self.alone.get("/api/v1/query_range", **times).body
+        want = answered(lambda: self.alone.get("/api/v1/query_range", **times)).body
         right = 0
         for ingester, stop in ((self.cluster.ingesters[0], Node.suspend), (self.cluster.ingesters[1], Node.kill)):
             stop(ingester)

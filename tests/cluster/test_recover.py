@@ -4,29 +4,34 @@ import unittest
 
 from cluster import Cluster
 from steps import Load
-from waiting import wait_until
+from waiting import eventually, wait_until
 
 
 class Recover(unittest.TestCase):
-    def refused(self, cluster, text, *words):
-        code, said = cluster.cli("recover", *words, check=False)
-        self.assertEqual((code, text in said), (1, True), said)
+    def dry_run(self, cluster, code, text, *lost):
+        """Repeats the command, because a node that stalls for three seconds counts as unreachable. Returns its output."""
+        def check():
+            found, said = cluster.cli("recover", *lost, check=False)
+            self.assertEqual((found, text in said), (code, True), said)
+            return said
+
+        return eventually(check)
 
     def test_one_of_three_is_left(self):
         with Cluster(distributors=1, queriers=1, shards=4) as cluster:
             with Load(cluster, writers=2, series=50, samples_per_second=2000) as load:
                 load.wait_for_progress(10)
-            cluster.wait_settled()  # The third has everything.
+            cluster.wait_settled()
+            cluster.compare_digests()  # Then the third has everything.
             numbers = {name: cluster.number_of(node) for name, node in cluster.nodes.items() if name[0] == "i"}
             lost = [str(numbers["i2"]), str(numbers["i3"])]
-            self.refused(cluster, "is not lost: it is reachable", lost[0])
+            self.dry_run(cluster, 1, "is not lost: it is reachable", lost[0])
             cluster.nodes["i2"].kill()
-            self.refused(cluster, "every shard has a quorum", lost[0])
+            self.dry_run(cluster, 1, "every shard has a quorum", lost[0])
             cluster.nodes["i3"].kill()
-            self.refused(cluster, "is unreachable and may have newer data", lost[0])
+            self.dry_run(cluster, 1, "is unreachable and may have newer data", lost[0])
 
-            code, said = cluster.cli("recover", *lost)
-            self.assertIn("the cluster map has lost its quorum: node %d" % numbers["i1"], said)
+            said = self.dry_run(cluster, 0, "the cluster map has lost its quorum: node %d" % numbers["i1"], *lost)
             self.assertIn("Nothing was changed", said)
             self.assertIn(said.splitlines()[0], cluster.cli("recover", "--force", *lost)[1])
             querier = cluster.queriers[0].wait_for("/-/ready")

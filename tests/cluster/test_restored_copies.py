@@ -43,9 +43,9 @@ class RestoredCopies(unittest.TestCase):
                 node.launch()
             self.write(cluster, range(100, 130))
             ingesters[2].start()  # It has the newest copy, and the others have continued without it.
+            ingesters[2].wait_for_log("conflicts with its leader's")
             cluster.wait_settled()
             self.assertEqual(cluster.compare_digests(), 12)
-            ingesters[2].wait_for_log("conflicts with its leader's")
             self.assertTrue([name for name in os.listdir(ingesters[2].data_dir + "/aside") if name.startswith("shard-")])
             ingesters[0].kill()
             self.write(cluster, range(200, 202))
@@ -74,7 +74,8 @@ class RestoredCopies(unittest.TestCase):
             os.rename(node.data_dir + "-copy", node.data_dir)
             node.start()
             wait_until(lambda: not (lost & self.replicas(cluster, number)), "nobody replaces %s" % lost)
-            cluster.wait_settled()
+            # The cluster is also settled between two moves.
+            wait_until(lambda: [known["replicas"] for known in cluster.wait_settled()["nodes"]] == [3] * 4, cluster.status)
             self.assertEqual(cluster.compare_digests(), 12)
             result = cluster.nodes["q1"].query("count_over_time(x[40s])", AT_MS / 1000 + 39)
             self.assertEqual([series["value"][1] for series in result], ["40"] * SERIES)

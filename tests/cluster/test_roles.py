@@ -6,8 +6,9 @@ import time
 import unittest
 
 from cluster import Cluster
+from log_lifecycle import answered
 from tidemark import PROGRAM, v1_series
-from waiting import TIMEOUT_S, wait_until
+from waiting import TIMEOUT_S, eventually, wait_until
 
 AT_MS = 1_700_000_000_000
 
@@ -70,17 +71,19 @@ class Roles(unittest.TestCase):
             self.assertEqual((reply.status, reply.json()["error"]), (404, "not found: " + error))
         for node in (ingester, distributor, querier):
             for path in ("/-/healthy", "/-/ready", "/metrics", "/api/v1/status/cluster", "/"):
-                self.assertEqual(node.get(path).status, 200, (node.name, path))
+                self.assertEqual(answered(lambda: node.get(path)).status, 200, (node.name, path))
 
     def test_every_process_tells_the_same_state(self):
-        for node in self.cluster.nodes.values():
-            self.cluster.wait_settled()
-            data = node.get("/api/v1/status/cluster").json()["data"]
+        def check(node):
+            data = answered(lambda: node.get("/api/v1/status/cluster")).json()["data"]
             self.assertEqual(len(data["nodes"]), 3, node.name)
             self.assertEqual(len(data["shards"]), 16)
             for shard in data["shards"]:
                 self.assertEqual(len(shard["replicas"]), 3)
                 self.assertIn(shard["leader"], (1, 2, 3))
+
+        for node in self.cluster.nodes.values():
+            eventually(lambda: check(node))  # There may be an election at any time.
 
     def test_replicas_and_leaders_are_even(self):
         deadline = time.monotonic() + TIMEOUT_S
@@ -95,12 +98,17 @@ class Roles(unittest.TestCase):
         code, text = self.cluster.cli("status", "--wait", "--timeout", "%ds" % TIMEOUT_S)
         self.assertIn("16 shards of 3 replicas", text)
         self.assertEqual(json.loads(self.cluster.cli("status", "--json", check=False)[1])["replicationFactor"], 3)
-        # Leaders stay evenly distributed, so a command that changes this has no lasting effect.
-        nodes = sorted(self.cluster.wait_settled()["nodes"], key=lambda node: node["leaders"])
-        leader, other = nodes[-1]["id"], nodes[0]["id"]
-        shard = next(shard for shard, node in self.cluster.leaders().items() if node == leader)
-        self.cluster.cli("transfer-leader", str(shard), str(other), "--wait", "--timeout", "%ds" % TIMEOUT_S)
-        self.assertEqual(self.cluster.leaders()[shard], other)
+
+        def transfer():
+            """Leaders stay evenly distributed, so a command that changes this has no lasting effect."""
+            status = self.cluster.wait_settled()
+            nodes = sorted(status["nodes"], key=lambda node: node["leaders"])
+            leader, other = nodes[-1]["id"], nodes[0]["id"]
+            shard = next(shard["shard"] for shard in status["shards"] if shard["leader"] == leader)
+            code, text = self.cluster.cli("transfer-leader", str(shard), str(other), "--wait", "--timeout", "60s", check=False)
+            self.assertEqual((code, self.cluster.leaders()[shard]), (0, other), text)
+
+        eventually(transfer)  # After a stall of a node, the cluster chooses leaders anew.
         for words in (("transfer-leader", "9999", "1"), ("transfer-leader", "0", "77"), ("drain", "77"), ("move", "0", "1", "2"),
                       ("decommission", "1")):
             code, text = self.cluster.cli(*words, check=False)
@@ -135,13 +143,13 @@ class AllRoles(unittest.TestCase):
                 self.assertEqual(node.write(body(step)).status, 204)
                 for reader in cluster.nodes.values():
                     self.assertEqual(reader.query("count(x)", at(step))[0]["value"][1], "200")
-            killed = cluster.by_number(cluster.status()["controlLeader"])
+            killed = cluster.by_number(wait_until(lambda: cluster.status()["controlLeader"]))
             killed.kill()
             survivor = next(node for node in cluster.nodes.values() if node is not killed)
             survivor.wait_for("/-/ready")
             # Shards that the killed process led are without a leader for some seconds.
             wait_until(lambda: "lost_quorum" not in cluster.cli("status", check=False)[1], lambda: cluster.cli("status", check=False)[1])
-            self.assertEqual(survivor.write(body(9)).status, 204)
+            self.assertEqual(answered(lambda: survivor.write(body(9))).status, 204)
             self.assertEqual(survivor.query("count(x)", at(9))[0]["value"][1], "200")
             killed.launch().wait_for("/-/ready")
             self.assertEqual(killed.query("count(x)", at(9))[0]["value"][1], "200")

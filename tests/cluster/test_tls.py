@@ -65,8 +65,9 @@ class Tls(unittest.TestCase):
             def run(name, command, *words, **options):
                 tls = ["--tls-ca", self.own + ".pem", "--tls-cert", self.dir + "/%s.pem" % name, "--tls-key", self.dir + "/%s.key" % name]
                 return self.cli(cluster, *words, *tls, "--tls-server-name", "tidemark", command=command, **options).returncode
-            cluster.wait_settled()  # Otherwise the exit code is 3.
-            self.assertEqual([run("admin", "status", timeout="60s"), run("reader", "status", timeout="60s"), run("printer", "status")], [0, 0, 1])
+            # Without --wait, the exit code is 3 after a stall.
+            self.assertEqual([run(name, "status", "--wait", timeout="100s") for name in ("admin", "reader")], [0, 0])
+            self.assertEqual(run("printer", "status"), 1)
             self.assertEqual([run("reader", "set", "retention=90d"), run("admin", "set", "retention=90d", timeout="60s")], [1, 0])
             for name, answers in (("node", True), ("reader", False), ("admin", False)):
                 context = ssl.create_default_context(cafile=self.own + ".pem")
@@ -84,8 +85,7 @@ class Tls(unittest.TestCase):
             self.assertEqual(cluster.nodes["d1"].write(body(1)).status, 204)
             self.assertEqual(cluster.nodes["q1"].query("count(x)", "%.3f" % (AT_MS / 1000 + 1))[0]["value"][1], "50")
             self.assertEqual(self.cli(cluster).returncode, 1)
-            cluster.wait_settled()  # Otherwise the exit code is 3.
-            self.assertEqual(self.cli(cluster, timeout="60s", TIDEMARK_JOIN_TOKEN=old).returncode, 0)
+            self.assertEqual(self.cli(cluster, "--wait", timeout="100s", TIDEMARK_JOIN_TOKEN=old).returncode, 0)
             address = cluster.nodes["i1"].rpc
             for shown, answers in ((None, False), ("", False), (token[:-1], False), (token + "x", False), (token, True), (old, True)):
                 headers = [] if shown is None else [(b"tide-token", shown.encode())]

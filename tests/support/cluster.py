@@ -113,7 +113,9 @@ class Network:
         run("ip", "-n", self.namespace(sender), "neigh", "del", self.addresses[receiver], "dev", "eth0", check=False)
 
     def close(self):
-        for name in self.addresses:
+        for number, name in enumerate(self.addresses, 1):
+            # The kernel removes the links of a namespace only later, and the next network of this process needs their names.
+            run("ip", "link", "del", "%so%d" % (self.tag, number), check=False)
             run("ip", "netns", "del", self.namespace(name), check=False)
         run("ip", "link", "del", self.tag, check=False)
 

@@ -77,9 +77,9 @@ def wait_complete(cluster, only_missing=False, timeout=TIMEOUT_S):
     raise AssertionError("after %d s, %d differences are left: %s" % (timeout, len(found), "; ".join(found[:5])))
 
 
-def digests(node):
-    """Checks every block on a node. Returns the SHA-256 of each file by name."""
-    names = sorted(files(node))
+def digests(node, names=None):
+    """Checks these blocks on a node, or all. Returns the SHA-256 of each file by name."""
+    names = sorted(names or files(node))
     paths = [os.path.join(folder(node), name) for name in names]
     done = subprocess.run([PROGRAM, "block", "verify", *paths], capture_output=True, text=True, timeout=300) if paths else None
     if done and done.returncode != 0:

@@ -38,7 +38,8 @@ class Server:
         while self.process.poll() is None and time.monotonic() < deadline:
             with contextlib.suppress(OSError), contextlib.closing(http.client.HTTPConnection(self.machine.address, port, timeout=10)) as connection:
                 connection.request("GET", "/-/ready")
-                if connection.getresponse().status == 200:
+                reply = connection.getresponse()
+                if reply.status == 200 and not reply.read().startswith(b"Tidemark is ready, but"):  # A querier that lacks leaders.
                     return self
             time.sleep(0.05)
         raise AssertionError("not ready: " + self.describe())

@@ -1,13 +1,15 @@
 """Background activity while samples move from heads to blocks: writes of any age, compactions, and deletions that are checked
 immediately."""
+import contextlib
 import glob
 import http.client
 import os
+import shutil
 import threading
 import time
 
 from tidemark import v1_series
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, wait_until
 
 HOUR_MS = 3600 * 1000
 NOW_MS = int(time.time() * 1000)
@@ -40,16 +42,19 @@ class Refusing:
     subdirectory."""
 
     def __init__(self, store):
-        self.place, self.aside = store + "/in progress", store + "/aside"
+        self.place = store + "/in progress"
 
     def __enter__(self):
-        os.makedirs(self.place, exist_ok=True)
-        os.rename(self.place, self.aside)
-        open(self.place, "w").close()
+        def replace():
+            shutil.rmtree(self.place, ignore_errors=True)
+            with contextlib.suppress(FileExistsError), open(self.place, "x"):  # Every upload creates the subdirectory again.
+                return True
+
+        os.makedirs(os.path.dirname(self.place), exist_ok=True)
+        wait_until(replace)
 
     def __exit__(self, *_):
         os.unlink(self.place)
-        os.rename(self.aside, self.place)
 
 
 def until_answered(ask):
