@@ -2,12 +2,14 @@
 
     PYTHONPATH=tests/support python3 tests/kubernetes/chart.py [CLASS[.TEST]...]
 
-TIDEMARK_IMAGE is the tar file of the image. By default scripts/package.sh makes it. SOAK_SECONDS runs the soak instead of the other tests."""
+PACKAGES names a folder with the output of scripts/package.sh. Without it, the packages are built.
+SOAK_SECONDS runs the soak instead of the other tests."""
 import hashlib
 import json
 import os
 import pathlib
 import random
+import re
 import shutil
 import ssl
 import subprocess
@@ -20,7 +22,7 @@ import conda
 import object_store
 import sandbox
 from alertmanager import Alertmanager
-from kubernetes import PACKAGES, ROUTER, Kubernetes
+from kubernetes import CONDA_PACKAGES, ROUTER, Kubernetes
 from release import INGESTERS, NAME, ROOT, WAIT, Release, Service, address_of, is_ready
 from seed import SEED
 from waiting import wait_until
@@ -35,7 +37,8 @@ kubernetes = None
 
 def setUpModule():
     global kubernetes
-    kubernetes = Kubernetes(os.environ["KUBERNETES_FOLDER"], os.environ["TIDEMARK_IMAGE"], nodes=4)
+    version = re.search(r"(?m)^appVersion: (.*)", (ROOT / "helm/tidemark/Chart.yaml").read_text(encoding="utf-8"))[1]
+    kubernetes = Kubernetes(os.environ["KUBERNETES_FOLDER"], "%s/tidemark-%s-image.tar" % (os.environ["PACKAGES"], version), nodes=4)
     unittest.addModuleCleanup(kubernetes.close)
     kubernetes.start()
 
@@ -216,7 +219,7 @@ class SecuredLater(Installed):
             release.upgrade({"ingester": {"stopped": False}, **secrets})
             release.settle()
         pods = release.uids()
-        self.assertIn("pre-rollback", release.helm("rollback", "1", *WAIT, check=False).stderr)
+        self.assertIn(NAME + "-drain", release.helm("rollback", "1", *WAIT, check=False).stderr)
         self.assertEqual(release.uids(), pods)
         self.assert_passes_helm_test()
 
@@ -359,12 +362,12 @@ def prepare():
     """Gets what needs the network or this machine's packages. Raises unittest.SkipTest."""
     if sandbox.unavailable():
         raise unittest.SkipTest(sandbox.unavailable())
-    os.environ["PATH"] = "%s:%s" % (conda.install("kubernetes", *PACKAGES), os.environ["PATH"])
-    if "TIDEMARK_IMAGE" not in os.environ:
-        subprocess.run([ROOT / "scripts/package.sh"], check=True)
-        os.environ["TIDEMARK_IMAGE"] = str(max(ROOT.glob("build/packages/tidemark-*-image.tar"), key=os.path.getmtime))
+    os.environ["PATH"] = "%s:%s" % (conda.install("kubernetes", *CONDA_PACKAGES), os.environ["PATH"])
     folder = ROOT / "build/kubernetes"
     shutil.rmtree(folder, ignore_errors=True)
+    if not os.environ.get("PACKAGES"):
+        os.environ["PACKAGES"] = str(folder / "packages")
+        subprocess.run([ROOT / "scripts/package.sh", os.environ["PACKAGES"]], check=True)
     os.environ["KUBERNETES_FOLDER"] = str(folder)
 
 

@@ -17,7 +17,7 @@ import certificates
 from sandbox import Sandbox
 from waiting import TIMEOUT_S, wait_until
 
-PACKAGES = ["kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", "kubernetes-helm", "etcd"]
+CONDA_PACKAGES = ["kubernetes-server=1.34", "kubernetes-node=1.34", "kubernetes-client=1.34", "kubernetes-helm", "etcd"]
 ROUTER, API_PORT, SERVICES = "10.200.0.1", 6443, "10.201.0.0/16"
 # The kubelet changes these settings of the whole machine unless they have these values. It gets ordinary files in their place.
 KERNEL_SETTINGS = {"vm/overcommit_memory": 1, "vm/panic_on_oom": 0, "kernel/panic": 10, "kernel/panic_on_oops": 1,
