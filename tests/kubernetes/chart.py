@@ -218,8 +218,9 @@ class SecuredLater(Installed):
             release.kubectl("wait", "pod", "--selector=app.kubernetes.io/component=ingester", "--for=delete", WAIT[1])
             release.upgrade({"ingester": {"stopped": False}, **secrets})
             release.settle()
-        pods = release.uids()
+        pods, running = release.uids(), release.revision()
         self.assertIn(NAME + "-drain", release.helm("rollback", "1", *WAIT, check=False).stderr)
+        release.helm("rollback", running, *WAIT)  # Ends the state pending-rollback.
         self.assertEqual(release.uids(), pods)
         self.assert_passes_helm_test()
 
