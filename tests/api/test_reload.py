@@ -78,6 +78,11 @@ class Reload(unittest.TestCase):
         self.assertRegex(self.tide.wait_for_log("cannot change the block store"), unwritable + ".*: No such file or directory")
 
     def test_blocks_move_to_s3_and_back(self):
+        def reload_changes_the_store():
+            """The process keeps its store if the new one does not answer within two seconds."""
+            self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
+            return "s3://" in read(self.tide.data_dir + "/blocks-store")
+
         def until_copied():
             wait_until(lambda: "former." not in read(self.tide.data_dir + "/blocks-store"), self.tide.log)
 
@@ -96,7 +101,7 @@ class Reload(unittest.TestCase):
         self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
         self.configure(GOOD % (4096, 100) + "blocks: {store: s3://blocks/a, s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n"
                        % server.port)
-        self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
+        wait_until(reload_changes_the_store, self.tide.log)
         self.assertEqual(self.tide.metrics()["tide_config_keys_pending_restart"], 0)
         self.assertEqual(total(), "50")
         until_copied()
