@@ -42,7 +42,7 @@ const colours = HighlightStyle.define([
   { tag: tags.invalid, color: "var(--bad)" },
 ]);
 
-const PARSE_MS = 200;
+const PARSE_MS = 1000;
 
 /* The server has answered, perhaps with an error. */
 const answered = StateEffect.define<null>();
@@ -70,7 +70,11 @@ function extensions(props: () => EditorProps, language: Extension) {
         update.transactions.some((one) => one.effects.some((effect) => effect.is(answered))) }),
     look, syntaxHighlighting(colours), placeholder(props().hint), EditorView.lineWrapping,
     EditorView.contentAttributes.of({ "aria-label": props().label }),
-    EditorView.updateListener.of((update) => { if (update.docChanged) props().onChange(update.state.doc.toString()); }),
+    EditorView.updateListener.of(({ docChanged, state, view }) => {
+      if (!docChanged) return;
+      props().onChange(state.doc.toString());
+      forceParsing(view, state.doc.length, PARSE_MS); /* Completion asks only once, and finds nothing in a text that is partly parsed. */
+    }),
   ];
 }
 

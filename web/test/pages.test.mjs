@@ -53,7 +53,7 @@ test("the links of all pages are there before the application is", async (t) => 
   await page.getByRole("navigation").getByRole("link", { name: "Cluster" }).waitFor();
 });
 
-test("a slow browser marks no mistake in a good query", async (t) => {
+test("a slow browser marks no mistake in a good query, and completes it", async (t) => {
   const page = await open(t, "about:blank");
   /* Each look at the clock takes some milliseconds, so the editor parses the text in pieces. */
   await page.addInitScript(() => {
@@ -64,6 +64,16 @@ test("a slow browser marks no mistake in a good query", async (t) => {
   await page.goto(`${ALONE}/#query?g0.expr=${encodeURIComponent("sum by (le) (rate(http_request_duration_seconds_bucket[5m]))")}`);
   await page.locator(".cm-line span", { hasText: /^5m$/ }).waitFor(); /* The last piece has its colours. */
   await page.locator(".cm-lintRange-error").first().waitFor({ state: "detached" });
+
+  await page.evaluate(() => { /* Now a key leaves no time to parse even one piece. */
+    const { now } = Date;
+    let late = 0;
+    Date.now = () => now() + (late += 20);
+  });
+  const editor = await loadedEditor(page);
+  await editor.press("Control+a");
+  await editor.pressSequentially("sum by (fr");
+  await page.getByRole("option", { name: "from" }).waitFor();
 });
 
 test("a tenant sees only its own samples", async (t) => {
