@@ -108,7 +108,11 @@ static void test_view__keeps_the_newest_map_for_the_next_start(void **state)
     assert_non_null(mkdtemp(lone.dir));
     lone_open(&lone, nowhere, 1);
     assert_null(tide_cluster_view_map(lone.view));
-    assert_int_equal(tide_cluster_view_wait(lone.view, 1500, &diag), TIDE_ERR_TIMEOUT);
+    /* The error names the seed once the first call to it has failed. */
+    for (int i = 0; i < LONG_MS / 100 && strstr(diag.text, "127.0.0.1:1") == NULL; i++) {
+        diag.text[0] = '\0';
+        assert_int_equal(tide_cluster_view_wait(lone.view, 100, &diag), TIDE_ERR_TIMEOUT);
+    }
     assert_non_null(strstr(diag.text, "127.0.0.1:1"));
     map->version = 10;
     tide_cluster_view_offer(lone.view, map);
