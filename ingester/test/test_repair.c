@@ -223,11 +223,19 @@ static bool is_free(struct cluster *c, void *context)
     return !is_needed(c, goal->node, &moved);
 }
 
+static bool keeps_as_many(struct cluster *c, void *context)
+{
+    const struct goal *goal = context;
+    uint64_t moved;
+
+    return is_needed(c, goal->node, &moved) && moved == goal->blocks;
+}
+
 static void test_repair__a_block_stays_until_its_new_replicas_have_it(void **state)
 {
     struct cluster *c = *state;
     struct seat from = {.node = 1}, to = {.node = 4};
-    struct goal goal = {.node = 4}, none = {.node = 1, .blocks = 0};
+    struct goal goal = {.node = 4}, none = {.node = 1, .blocks = 0}, kept = {.node = 1};
     uint64_t moved;
 
     /* Only the node that is to be drained has the blocks, and the new one finds no room for them.
@@ -242,6 +250,8 @@ static void test_repair__a_block_stays_until_its_new_replicas_have_it(void **sta
     cluster_map_forget(c, 1);
     cluster_wait(c, cluster_has_nothing, &from, "the old replicas are gone");
     cluster_wait(c, lacks_as_many, &goal, "the new node reports what it lacks");
+    kept.blocks = goal.blocks;
+    cluster_wait(c, keeps_as_many, &kept, "the old node reports what it keeps");
     cluster_pause();
     cluster_pause();
     cluster_pause();

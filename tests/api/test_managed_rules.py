@@ -5,6 +5,7 @@ import json
 import time
 import unittest
 
+from log_lifecycle import answered
 from tidemark import Tidemark, v1_series
 from waiting import wait_until
 
@@ -30,7 +31,7 @@ class Client(unittest.TestCase):
 
     def rules(self, **params):
         """Returns the rules of tenant a by name."""
-        groups = self.tide.get("/api/v1/rules", tenant="a", **params).json()["data"]["groups"]
+        groups = answered(lambda: self.tide.get("/api/v1/rules", tenant="a", **params)).json()["data"]["groups"]
         return {rule["name"]: rule for group in groups for rule in group["rules"]}
 
     def evaluate(self, rules):

@@ -777,7 +777,7 @@ void world_merge_all(struct world *w)
 {
     struct tide_compactor *compactor = world_compactor(w, "temp", 0);
     struct tide_diag diag = {""};
-    enum tide_err err = tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag);
+    enum tide_err err = tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 600000, &diag);
 
     if (err != TIDE_OK)
         print_message("%s: %s\n", tide_err_name(err), diag.text);

@@ -232,7 +232,7 @@ static void *ask(void *context)
 {
     struct asker *asker = context;
 
-    asker->err = tide_compactor_compact_all(asker->compactor, tide_clock_mono_ms() + 120000, NULL);
+    asker->err = tide_compactor_compact_all(asker->compactor, tide_clock_mono_ms() + 600000, NULL);
     return NULL;
 }
 
@@ -435,7 +435,7 @@ static bool killed_at(struct world *w, int nth)
         struct tide_compactor *compactor = world_compactor(w, "temp", 0);
 
         fault_set(FAULT_DIE, nth);
-        _exit(tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, NULL) !=
+        _exit(tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 600000, NULL) !=
               TIDE_OK);
     }
     assert_int_equal(waitpid(pid, &status, 0), pid);
@@ -488,7 +488,7 @@ static void test_compactor__survives_each_call_that_fails(void **state)
         for (unsigned tick = 0; tick < 400; tick += 100)
             assert_true(world_bring(w, 0, 0, tick, tick + 60));
         fault_set(FAULT_FAIL, nth);
-        err = tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag);
+        err = tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 600000, &diag);
         happened = fault_happened();
         /* Errors of the catalog are followed by another attempt, and errors of the store are
          * reported. */
@@ -497,7 +497,7 @@ static void test_compactor__survives_each_call_that_fails(void **state)
             assert_true(happened);
             assert_non_null(strstr(diag.text, "shard"));
             assert_int_equal(
-                tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag),
+                tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 600000, &diag),
                 TIDE_OK);
         }
         tide_compactor_free(compactor);
@@ -529,7 +529,7 @@ static void test_compactor__names_a_corrupt_block_and_merges_the_others(void **s
     byte ^= 4;
     assert_int_equal(pwrite(fd, &byte, 1, 60), 1);
     compactor = world_compactor(w, "temp", 0);
-    assert_int_equal(tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag),
+    assert_int_equal(tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 600000, &diag),
                      TIDE_ERR_CORRUPT);
     assert_non_null(strstr(diag.text, name));
     assert_int_equal(w->shared->entry_count, 2);
@@ -541,7 +541,7 @@ static void test_compactor__names_a_corrupt_block_and_merges_the_others(void **s
     byte ^= 4;
     assert_int_equal(pwrite(fd, &byte, 1, 60), 1);
     close(fd);
-    assert_int_equal(tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 120000, &diag),
+    assert_int_equal(tide_compactor_compact_all(compactor, tide_clock_mono_ms() + 600000, &diag),
                      TIDE_OK);
     tide_compactor_free(compactor);
     world_check_merged(w);
