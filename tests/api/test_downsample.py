@@ -10,9 +10,8 @@ import unittest
 from backups import run
 from clocks import PASSED_TIME, Clock
 from cluster import Cluster
-from log_lifecycle import answered
 from tidemark import PROGRAM, STALE_BITS, Tidemark, histogram, v1_series
-from waiting import wait_until
+from waiting import answered, wait_until
 
 DAY = 86400000
 BLOCK_RANGE = 14 * DAY

@@ -5,9 +5,8 @@ import json
 import time
 import unittest
 
-from log_lifecycle import answered
 from tidemark import Tidemark, v1_series
-from waiting import wait_until
+from waiting import answered, wait_until
 
 GROUP = """name: %s
 interval: 1s

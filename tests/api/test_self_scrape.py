@@ -5,9 +5,8 @@ import time
 import unittest
 
 from cluster import Cluster
-from log_lifecycle import answered
 from tidemark import Tidemark, v1_series
-from waiting import wait_until
+from waiting import answered, wait_until
 
 OWN = "_tidemark"
 OFTEN = ["--self-scrape.interval", "1s"]

@@ -9,8 +9,8 @@ import unittest
 import urllib.parse
 
 from cluster import Cluster
-from log_lifecycle import answered
 from tidemark import Tidemark, v1_series
+from waiting import answered
 
 HOUR_MS = 3600 * 1000
 

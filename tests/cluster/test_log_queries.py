@@ -6,9 +6,10 @@ import unittest
 
 import logs
 from cluster import Cluster
-from log_lifecycle import answered, block_status
+from log_lifecycle import block_status
 from logs import S
 from tidemark import Tidemark, v1_series
+from waiting import answered
 
 START = (int(time.time()) // 3600 - 3) * 3600
 END = START + 1200

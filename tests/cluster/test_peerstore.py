@@ -9,9 +9,8 @@ import time
 import unittest
 
 from cluster import Cluster
-from log_lifecycle import answered
 from tidemark import v1_series
-from waiting import TIMEOUT_S, wait_until
+from waiting import TIMEOUT_S, answered, wait_until
 
 HOUR_MS = 3600 * 1000
 SERIES = 100

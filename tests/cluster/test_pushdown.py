@@ -6,9 +6,8 @@ import time
 import unittest
 
 from cluster import Cluster, Node
-from log_lifecycle import answered
 from tidemark import Tidemark, v1_series
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, answered
 
 START_MS = 1_700_000_000_000
 SCRAPES = 240

@@ -6,9 +6,8 @@ import time
 import unittest
 
 from cluster import Cluster
-from log_lifecycle import answered
 from tidemark import PROGRAM, v1_series
-from waiting import TIMEOUT_S, eventually, wait_until
+from waiting import TIMEOUT_S, answered, eventually, wait_until
 
 AT_MS = 1_700_000_000_000
 

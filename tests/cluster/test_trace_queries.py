@@ -4,9 +4,9 @@ import unittest
 
 import traces
 from cluster import Cluster
-from log_lifecycle import answered
 from tidemark import Tidemark
 from traces import CLIENT, ERROR, MS, S, SERVER, Span
+from waiting import answered
 
 START = 1_699_999_200  # 2023-11-14T22:00:00Z
 END = START + 600

@@ -12,10 +12,10 @@ import object_store
 import traces
 from clocks import DAY, PASSED_TIME, Clock
 from cluster import Cluster
-from log_lifecycle import NOW, admin, answered, block_status, entries
+from log_lifecycle import NOW, admin, block_status, entries
 from tidemark import Tidemark
 from traces import S, Span
-from waiting import wait_until
+from waiting import answered, wait_until
 
 IDS = range(1, 9)
 

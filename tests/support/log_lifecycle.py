@@ -7,7 +7,7 @@ import backups
 import logs
 from clocks import DAY
 from tidemark import v1_series
-from waiting import wait_until
+from waiting import answered, wait_until
 
 NOW = int(time.time())
 
@@ -15,11 +15,6 @@ NOW = int(time.time())
 def entries(days_ago, count):
     """Three lines at a time have the same timestamp, and are not in alphabetical order."""
     return [((NOW - days_ago * DAY - 100 + n // 3) * logs.S, "%s %d" % (("zero", "one", "two")[n % 3], n)) for n in range(count)]
-
-
-def answered(request):
-    """Repeats a request after temporary errors."""
-    return wait_until(lambda: [reply for reply in [request()] if reply.status != 503], lambda: repr(request()))[0]
 
 
 def send(tide, streams, tenant=None):

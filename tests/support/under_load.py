@@ -11,11 +11,11 @@ from concurrent.futures import ThreadPoolExecutor
 import faults
 from clocks import DAY
 from cluster import Cluster, mounts_allowed, namespaces_allowed
-from log_lifecycle import answered
 from log_steps import LogWriter
 from seed import SEED
 from span_steps import SpanWriter
 from steps import START_MS, Load
+from waiting import answered
 
 RATE = int(os.environ.get("CLUSTER_RATE", "10000"))
 DISK_MIB = 512

@@ -26,3 +26,8 @@ def eventually(check):
             if time.monotonic() >= deadline:
                 raise
         time.sleep(0.1)
+
+
+def answered(request):
+    """Repeats a request while it gets 503, and returns the reply."""
+    return wait_until(lambda: [reply for reply in [request()] if reply.status != 503], lambda: repr(request()))[0]
