@@ -93,7 +93,8 @@ class Away(unittest.TestCase):
             self.bucket.fault = fault
             try:
                 # The store itself would wait for longer than this client does.
-                reply = reader.request("GET", "/api/v1/query?query=old&timeout=500ms&time=%f" % at, timeout=45)
+                while b"waited for a thread" in (reply := reader.request("GET", "/api/v1/query?query=old&timeout=500ms&time=%f" % at, timeout=45)).body:
+                    pass  # It has expired in the queue.
                 self.assertEqual((reply.status, reply.json()["errorType"]), (503, "timeout"), reply)
                 waiting = [pool.submit(reader.query, "sum(old) + %d" % i, at) for i in range(8)]
                 deadline = time.monotonic() + 45
