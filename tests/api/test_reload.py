@@ -118,6 +118,25 @@ class Reload(unittest.TestCase):
         self.tide.start()
         self.assertEqual(total(), "50")
 
+    def test_open_blocks_follow_to_the_new_store(self):
+        server = Server()
+        self.addCleanup(server.close)
+        self.configure(GOOD % (4096, 100) + "blocks: {store: s3://blocks/a, s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n"
+                       % server.port)
+        self.tide.kill()
+        self.tide.env.update(KEYS, no_proxy="*")
+        self.tide.start()
+        start = self.at - 5 * 3600 * 1000
+        body = b"".join(v1_series({"__name__": "old", "s": str(s)}, [(start + i, (i + s) ** 0.5) for i in range(2000)]) for s in range(20))
+        self.assertEqual(self.tide.write(body).status, 204)
+        self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+        self.assertEqual(len(self.tide.get("/api/v1/label/s/values").json()["data"]), 20)  # Opens the blocks, and reads no samples.
+        self.configure(GOOD % (4096, 100))
+        self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
+        self.tide.wait_for_log("block store migration is complete")
+        server.process.kill()
+        self.assertEqual(sum(len(series["values"]) for series in self.tide.query("old[1d]", self.at / 1000)), 40000)
+
     def test_a_bad_file_changes_nothing(self):
         self.configure(GOOD % (8, 100) + "query: {timeout: soon}\n")
         reply = self.tide.request("POST", "/-/reload")

@@ -8,6 +8,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/waiter.h"
+#include "tide/object/migration.h"
 
 #include <pthread.h>
 
@@ -31,6 +32,7 @@ struct item {
     struct tide_map_node node;
     struct tide_blockfile *block; /* NULL: it is being opened. */
     int64_t begun_ms;             /* When opening began, by tide_clock_mono_ms(). */
+    uint64_t generation;          /* Of the object store, when opening began. */
     uint64_t bytes;
     struct item *next_closed;
 };
@@ -45,6 +47,7 @@ struct tide_open_blocks {
     pthread_cond_t opened; /* Or failed. */
     uint64_t bytes;
     struct tide_map items; /* By name, least recently used first. */
+    struct item *stale;    /* Removed from items; the next trim frees them. */
     int64_t deleted_ms;    /* The next check for deleted files. */
 };
 
@@ -89,6 +92,29 @@ static void item_free(void *entry)
     tide_mem_free(item);
 }
 
+static void items_free(struct item *first)
+{
+    for (struct item *next; first != NULL; first = next) {
+        next = first->next_closed;
+        item_free(first);
+    }
+}
+
+/* Looks an item up. One that was opened before the object store changed is removed, because the
+ * store that it reads may be gone. */
+static struct item *item_get_locked(struct tide_open_blocks *blocks, struct tide_slice name)
+{
+    struct item *item = tide_map_get(&blocks->items, name);
+
+    if (item == NULL || item->block == NULL ||
+        item->generation == tide_objects_generation(blocks->objects))
+        return item;
+    item_unlink_locked(blocks, item);
+    item->next_closed = blocks->stale;
+    blocks->stale = item;
+    return NULL;
+}
+
 void tide_open_blocks_free(struct tide_open_blocks *blocks)
 {
     if (blocks == NULL)
@@ -97,6 +123,7 @@ void tide_open_blocks_free(struct tide_open_blocks *blocks)
         item_unlink_locked(blocks, item);
         item_free(item);
     }
+    items_free(blocks->stale);
     tide_block_cache_free(blocks->cache);
     pthread_cond_destroy(&blocks->opened);
     pthread_mutex_destroy(&blocks->lock);
@@ -124,10 +151,12 @@ static bool is_deleted(const struct tide_blockfile *block)
 void tide_open_blocks_trim(struct tide_open_blocks *blocks)
 {
     const int64_t now_ms = tide_clock_mono_ms();
-    struct item *closed = NULL;
+    struct item *closed;
     bool checks_deleted;
 
     pthread_mutex_lock(&blocks->lock);
+    closed = blocks->stale;
+    blocks->stale = NULL;
     checks_deleted = now_ms >= blocks->deleted_ms;
     if (checks_deleted)
         blocks->deleted_ms = now_ms + DELETED_MS;
@@ -142,10 +171,7 @@ void tide_open_blocks_trim(struct tide_open_blocks *blocks)
         closed = item;
     }
     pthread_mutex_unlock(&blocks->lock);
-    for (struct item *next; closed != NULL; closed = next) {
-        next = closed->next_closed;
-        item_free(closed);
-    }
+    items_free(closed);
 }
 
 static enum tide_err open_one(struct tide_open_blocks *blocks, const struct tide_block_entry *entry,
@@ -174,7 +200,7 @@ struct tide_blockfile *tide_open_blocks_find(struct tide_open_blocks *blocks,
     struct item *item;
 
     pthread_mutex_lock(&blocks->lock);
-    item = tide_map_get(&blocks->items, name);
+    item = item_get_locked(blocks, name);
     if (item != NULL && item->block != NULL)
         found = item_use_locked(blocks, item);
     pthread_mutex_unlock(&blocks->lock);
@@ -215,7 +241,7 @@ enum tide_err tide_open_blocks_get(struct tide_open_blocks *blocks,
 
     pthread_mutex_lock(&blocks->lock);
     /* Another thread is opening it. */
-    while ((item = tide_map_get(&blocks->items, name)) != NULL && item->block == NULL) {
+    while ((item = item_get_locked(blocks, name)) != NULL && item->block == NULL) {
         const bool stalled = tide_clock_mono_ms() - item->begun_ms >= TIDE_WAITER_STALL_MS;
         enum tide_err err;
 
@@ -237,6 +263,7 @@ enum tide_err tide_open_blocks_get(struct tide_open_blocks *blocks,
     item = tide_map_add(&blocks->items, name, sizeof(*item));
     if (item != NULL) {
         item->begun_ms = tide_clock_mono_ms();
+        item->generation = tide_objects_generation(blocks->objects);
         tide_metric_add(&open_count, 1);
     }
     pthread_mutex_unlock(&blocks->lock);

@@ -194,3 +194,8 @@ struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_
     *mark = atomic_load(&migration_of(objects)->mark);
     return *mark != 0 ? migration_of(objects)->previous : NULL;
 }
+
+uint64_t tide_objects_generation(struct tide_objects *objects)
+{
+    return objects->kind == &migration_kind ? atomic_load(&migration_of(objects)->sets) : 0;
+}

@@ -32,5 +32,9 @@ struct tide_objects *tide_objects_current(struct tide_objects *objects);
 /* Returns the previous store of a migrating store and sets *mark; NULL if there is none, and for
  * any other store. It lives as long as objects. */
 struct tide_objects *tide_objects_previous(struct tide_objects *objects, uint64_t *mark);
+/* Returns a number that changes whenever the stores are set; 0 for any other store. A blob stays
+ * bound to the store in which it was found, so whoever keeps one must open it again after a change.
+ */
+uint64_t tide_objects_generation(struct tide_objects *objects);
 
 #endif
