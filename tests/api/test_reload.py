@@ -121,11 +121,10 @@ class Reload(unittest.TestCase):
     def test_open_blocks_follow_to_the_new_store(self):
         server = Server()
         self.addCleanup(server.close)
-        self.configure(GOOD % (4096, 100) + "blocks: {store: s3://blocks/a, s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n"
-                       % server.port)
-        self.tide.kill()
-        self.tide.env.update(KEYS, no_proxy="*")
-        self.tide.start()
+        self.tide.close()
+        self.tide = Tidemark(config=GOOD % (4096, 100) + "blocks: {store: s3://blocks/a, s3: {endpoint: 'http://127.0.0.1:%d', path_style: true}}\n"
+                             % server.port, env=dict(KEYS, no_proxy="*")).start()
+        self.addCleanup(self.tide.close)
         start = self.at - 5 * 3600 * 1000
         body = b"".join(v1_series({"__name__": "old", "s": str(s)}, [(start + i, (i + s) ** 0.5) for i in range(2000)]) for s in range(20))
         self.assertEqual(self.tide.write(body).status, 204)
