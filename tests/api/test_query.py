@@ -13,7 +13,7 @@ from waiting import eventually
 class Query(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
-        cls.tide = Tidemark(config="query: {max_samples: 2000000, timeout: 20s}\n").start()
+        cls.tide = Tidemark(config="query: {max_samples: 2000000}\n").start()
         body = b""
         for i in range(3):
             body += v1_series({"__name__": "x", "i": str(i)}, [(t * 1000, float(t * i)) for t in range(0, 600, 10)])
