@@ -10,7 +10,7 @@ import urllib.parse
 
 from cluster import Cluster
 from tidemark import Tidemark, v1_series
-from waiting import answered
+from waiting import answered, wait_until
 
 HOUR_MS = 3600 * 1000
 
@@ -89,12 +89,16 @@ class Away(unittest.TestCase):
         self.assertEqual(answered(lambda: writer.write(v1_series({"__name__": "old"}, [(now - age_ms, 1.0)]))).status, 204)
         flush(self, reader)  # No query has opened this block yet.
         self.assertEqual(answered(lambda: writer.write(v1_series({"__name__": "recent"}, [(now, 2.0)]))).status, 204)
+
+        def ask_past_the_queue():
+            """Returns None if the query has expired in the queue. The store itself would wait for longer than this client does."""
+            reply = reader.request("GET", "/api/v1/query?query=old&timeout=500ms&time=%f" % at, timeout=45)
+            return None if b"waited for a thread" in reply.body else reply
+
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             self.bucket.fault = fault
             try:
-                # The store itself would wait for longer than this client does.
-                while b"waited for a thread" in (reply := reader.request("GET", "/api/v1/query?query=old&timeout=500ms&time=%f" % at, timeout=45)).body:
-                    pass  # It has expired in the queue.
+                reply = wait_until(ask_past_the_queue)
                 self.assertEqual((reply.status, reply.json()["errorType"]), (503, "timeout"), reply)
                 waiting = [pool.submit(reader.query, "sum(old) + %d" % i, at) for i in range(8)]
                 deadline = time.monotonic() + 45
