@@ -5,7 +5,9 @@
 #include "tide/blockfile/file.h"
 #include "tide/object/object.h"
 
-/* Open blocks by the names of their objects. Any number may be in use; the others are bounded. */
+/* Open blocks by the names of their objects. Any number may be in use; the others are bounded.
+ * After a change of the object store (tide_objects_generation()), no block counts as open, but
+ * references stay valid. */
 struct tide_open_blocks;
 /* The blocks share a page cache of cache_bytes_max. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_open_blocks_new(const struct tide_block_format *format,
@@ -23,7 +25,8 @@ TIDE_CHECK_RESULT enum tide_err tide_open_blocks_get(struct tide_open_blocks *bl
                                                      const struct tide_block_entry *entry,
                                                      struct tide_blockfile **out,
                                                      struct tide_diag *diag);
-/* Closes unused blocks if there are too many, or if their files were deleted. Threads: any. */
+/* Closes unused blocks if there are too many, or if their files were deleted, and those that a
+ * lookup has found to be from before a change of the store. Threads: any. */
 void tide_open_blocks_trim(struct tide_open_blocks *blocks);
 
 /* Returns the error of a query that failed to read a block with `err`, and names the block in diag.
