@@ -247,6 +247,7 @@ static enum tide_err open_alone(struct tide_ingester *ingester, struct tide_diag
 {
     enum tide_err err;
 
+    ingester->initial_count = ingester->options.shard_count;
     atomic_store(&ingester->shard_count, ingester->options.shard_count);
     err = tide__shards_open(ingester, diag);
     for (uint32_t i = 0; err == TIDE_OK && i < ingester->options.shard_count; i++) {
@@ -331,7 +332,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     ingester->options = *options;
     ingester->data_dir = tide_mem_alloc(strlen(options->data_dir) + 1);
     ingester->shards =
-        tide_mem_array(options->cluster != NULL ? TIDE_CLUSTER_SHARDS_MAX : options->shard_count,
+        tide_mem_array(options->cluster != NULL ? TIDE_SHARDS_MAX : options->shard_count,
                        sizeof(struct tide_shard *));
     if (ingester->data_dir == NULL || ingester->shards == NULL ||
         tide__desired_settings_set(ingester, options) != TIDE_OK) {

@@ -1,1 +1,1 @@
-tide_library(cluster DEPS base proto rpc raft)
+tide_library(cluster DEPS base proto rpc raft signal)

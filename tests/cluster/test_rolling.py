@@ -112,7 +112,7 @@ class Rolling(unittest.TestCase):
             switch(node, False)
             node.launch()
             self.assertEqual(node.process.wait(120), 1, node.log())
-            self.assertIn("format level 5", node.log())
+            self.assertIn("format level 6", node.log())
             switch(node, True)
             node.launch().wait_for("/-/ready", 120)
         self.cluster.wait_settled()
@@ -126,7 +126,7 @@ class Rolling(unittest.TestCase):
         self.await_level(5)
         node.resume()
         self.assertEqual(node.process.wait(120), 1, node.log())
-        self.assertIn("format level 5", node.log())
+        self.assertIn("format level 6", node.log())
         self.restart([node], True, kill=True)
 
     def at_random(self):
@@ -141,7 +141,7 @@ class Rolling(unittest.TestCase):
         self.roll(True)
         if not OTHER:
             self.await_known(5)
-            self.assertEqual(self.cluster.status()["format"]["level"], 4)
+            self.assertEqual(self.cluster.status()["format"]["level"], 5)
         self.roll(False)
         self.at_random()
         if not OTHER:

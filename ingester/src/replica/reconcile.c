@@ -99,6 +99,7 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
     TIDE_ASSERT(first != NULL || map->shard_count == atomic_load(&ingester->shard_count));
     if (first != NULL) {
         replicas->slots = first;
+        ingester->initial_count = tide_cluster_map_routing(map, ingester->splits).initial_count;
         ingester->sink.shard_count = map->shard_count;
         atomic_store(&ingester->shard_count, map->shard_count);
     }
@@ -116,7 +117,7 @@ static bool map_fits(const struct tide_ingester *ingester, const struct tide_clu
 {
     const uint32_t shard_count = atomic_load(&ingester->shard_count);
 
-    return map->shard_count > 0 && map->shard_count <= TIDE_CLUSTER_SHARDS_MAX &&
+    return map->shard_count > 0 && map->shard_count <= TIDE_SHARDS_MAX &&
            map->identity_seed == ingester->identity_seed &&
            (shard_count == 0 || map->shard_count == shard_count);
 }

@@ -39,7 +39,7 @@ void tide_ingester_readiness_init(struct tide_ingester_readiness *readiness,
     atomic_init(&readiness->ingester, NULL);
     readiness->admit = admit;
     readiness->sink = (struct tide_push_sink){
-        .context = readiness, .shard_count = TIDE_CLUSTER_SHARDS_MAX, .push = push, .flush = flush};
+        .context = readiness, .shard_count = TIDE_SHARDS_MAX, .push = push, .flush = flush};
 }
 
 void tide_ingester_readiness_set(struct tide_ingester_readiness *readiness,

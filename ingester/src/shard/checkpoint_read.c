@@ -30,6 +30,23 @@ static enum tide_err restore_head(struct shard_state *state, uint32_t version,
     return tide__state_head_restore(state, signal, tenant, ref_base, r, diag);
 }
 
+static bool restore_range(struct shard_state *state, const Store__State *message)
+{
+    const Store__Range *range = message->range;
+
+    if (range == NULL && message->shard >= state->ingester->initial_count)
+        return false;
+    if (range == NULL) {
+        state->range = tide_shard_range_initial(message->shard, state->ingester->initial_count);
+        return true;
+    }
+    state->range =
+        (struct tide_shard_range){range->first, range->last, {range->first_key, range->last_key}};
+    state->routing_epoch = range->epoch;
+    state->split_blocks_last = range->blocks_last;
+    return range->first <= range->last && range->first_key <= range->last_key;
+}
+
 /* Fills a state from a checkpoint, without its tenants. */
 static enum tide_err restore_state(struct shard_state *state, const Store__State *message,
                                    const Store__Catalog *catalog)
@@ -38,7 +55,8 @@ static enum tide_err restore_state(struct shard_state *state, const Store__State
 
     if (message->settings == NULL || message->n_ref_bases != TIDE__HEAD_BUCKETS ||
         (message->seal == 0) != (message->seal_blocks == 0) ||
-        message->seal_signal >= TIDE_SIGNALS || message->blocks_last % 2 != 0)
+        message->seal_signal >= TIDE_SIGNALS || message->blocks_last % 2 != 0 ||
+        !restore_range(state, message))
         return TIDE_ERR_CORRUPT;
     state->next_index = message->index + 1;
     for (size_t i = 0; i < TIDE__HEAD_BUCKETS; i++) {

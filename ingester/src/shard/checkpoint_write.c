@@ -64,6 +64,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     struct tide_buf catalog = {0};
     const struct tide_catalog_sink sink = tide_catalog_encoder(&catalog);
     Store__State message = STORE__STATE__INIT;
+    Store__Range range = STORE__RANGE__INIT;
     int64_t published_ms[TIDE_SIGNALS];
     bool told = arena != NULL &&
                 tide__kv_to_messages(&state->kv, arena, &message.kv_entries, &message.n_kv_entries);
@@ -94,6 +95,14 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     message.seal_deferred = state->seal.deferred_samples;
     message.seal_blocks = state->blocks.reserved_index;
     message.blocks_last = state->blocks.last;
+    range.first = state->range.first;
+    range.last = state->range.last;
+    range.first_key = state->range.keys.first;
+    range.last_key = state->range.keys.last;
+    range.epoch = state->routing_epoch;
+    range.blocks_last = state->split_blocks_last;
+    if (range.first > 0 || range.epoch > 0)
+        message.range = &range;
     message.n_ref_bases = TIDE__HEAD_BUCKETS;
     message.ref_bases = (uint32_t *)(uintptr_t)state->ref_bases;
     if (state->quotas.round != 0 || state->quotas.listed)

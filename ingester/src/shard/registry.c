@@ -13,6 +13,14 @@ uint32_t tide_ingester_shard_count(const struct tide_ingester *ingester)
     return atomic_load(&ingester->shard_count);
 }
 
+struct tide_routing tide_ingester_routing(const struct tide_ingester *ingester)
+{
+    const uint32_t shard_count = atomic_load(&ingester->shard_count);
+
+    return (struct tide_routing){ingester->splits, shard_count == 0 ? 0 : ingester->initial_count,
+                                 shard_count};
+}
+
 struct tide_shard *tide__shard_use(struct tide_ingester *ingester, uint32_t id)
 {
     struct tide_shard *shard = NULL;

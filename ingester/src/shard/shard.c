@@ -22,6 +22,11 @@ enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struc
     pthread_mutex_init(&shard->files_lock, NULL);
     pthread_mutex_init(&shard->weigh_lock, NULL);
     err = tide__state_new(ingester, &shard->state);
+    /* Other shards begin with a checkpoint, and own nothing before they have it. */
+    if (err == TIDE_OK)
+        shard->state->range = id < ingester->initial_count
+                                  ? tide_shard_range_initial(id, ingester->initial_count)
+                                  : (struct tide_shard_range){.keys = TIDE_KEYS_NONE};
     for (size_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
         if (ingester->options.signals.of[i] != NULL)
             err = ingester->options.signals.of[i]->applier_new(ingester->contexts[i], shard,

@@ -72,6 +72,12 @@ struct shard_state {
      * order it. */
     _Atomic uint64_t epoch;
 
+    /* What the shard owns, and its epoch (tide/signal/routing.h). They never change: a split gives
+     * the shard a new state. */
+    struct tide_shard_range range;
+    uint32_t routing_epoch;
+    uint64_t split_blocks_last; /* blocks.last after the split that made this state; 0: none did. */
+
     pthread_rwlock_t lock; /* Level 3 in docs/LOCKS.md. The applier writes, readers read. */
     struct head *heads[TIDE__HEAD_BUCKETS];
     uint32_t ref_bases[TIDE__HEAD_BUCKETS]; /* ref_base of the next tenant in each bucket. */
@@ -211,7 +217,7 @@ struct changes {
     _Atomic uint32_t last;
     /* The last change of each shard; 0: its group is not quiescent, so it may change at any time.
      */
-    _Atomic uint32_t numbers[TIDE_CLUSTER_SHARDS_MAX];
+    _Atomic uint32_t numbers[TIDE_SHARDS_MAX];
 };
 
 /* Remembers which changes of the shards a worker has seen. */
@@ -219,7 +225,7 @@ struct dirty_tracker {
     int64_t all_ms; /* When it looks at all shards again, by tide_clock_mono_ms(). 0: now. */
     bool all;       /* It is doing so. */
     /* The last change of each shard that it has seen. 0: it looks at the shard again. */
-    uint32_t seen[TIDE_CLUSTER_SHARDS_MAX];
+    uint32_t seen[TIDE_SHARDS_MAX];
 };
 
 /* Counts the selections that may read blocks; see block_reader_epochs.c. */
@@ -271,8 +277,12 @@ struct tide_ingester {
     pthread_rwlock_t shards_lock; /* Level 1. Guards the pointers and their version. */
     struct tide_shard **shards;   /* NULL: not here. */
     uint64_t shards_version;      /* Rises when a shard is added or taken away. */
-    _Atomic uint32_t shard_count; /* In a cluster 0 until the first map. */
-    _Atomic uint32_t local_count; /* The shards that are here. Relaxed: a hint. */
+    /* In a cluster 0 until the first map, and then it may rise. It includes a shard that is being
+     * split off. The next two are set before it. */
+    _Atomic uint32_t shard_count;
+    uint32_t initial_count;
+    struct tide_split_table *splits; /* NULL without a cluster. */
+    _Atomic uint32_t local_count;    /* The shards that are here. Relaxed: a hint. */
     struct changes changes;
     struct replicas *replicas;   /* NULL: no cluster. */
     _Atomic int64_t next_log_ms; /* No other rejected push is logged before this time, by
@@ -398,6 +408,8 @@ struct tide_shard *tide__dirty_use(struct dirty_tracker *dirty, struct tide_inge
 /* Makes the empty state of a new shard, with one reference for the caller. */
 TIDE_CHECK_RESULT enum tide_err tide__state_new(const struct tide_ingester *ingester,
                                                 struct shard_state **out);
+/* Returns the keys of a tenant that the shard owns. There may be none. */
+struct tide_key_range tide__state_keys(const struct shard_state *state, struct tide_slice tenant);
 struct shard_state *tide__state_ref(struct shard_state *state);
 void tide__state_unref(struct shard_state *state); /* NULL is allowed. */
 /* ---- head_table.c ---- */

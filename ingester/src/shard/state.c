@@ -45,6 +45,11 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
     return TIDE_OK;
 }
 
+struct tide_key_range tide__state_keys(const struct shard_state *state, struct tide_slice tenant)
+{
+    return tide_shard_range_keys(&state->range, tide_tenant_hash(tenant));
+}
+
 struct shard_state *tide__state_ref(struct shard_state *state)
 {
     /* Relaxed: the caller has a reference already, or holds the lock of the pointer. */

@@ -205,10 +205,25 @@ static const char *nodes_fault(const struct tide_cluster_map *map)
     return last < map->next_node ? NULL : "a node has an id that is not assigned yet";
 }
 
+/* Returns what is wrong with the splits, or NULL. */
+static const char *splits_fault(const struct tide_cluster_map *map)
+{
+    if (map->split_count == 0)
+        return map->is_splitting ? "it is splitting a shard, but has no split" : NULL;
+    if (map->split_count >= map->shard_count)
+        return "it has no initial shard";
+    for (uint32_t i = map->shard_count - map->split_count; i < map->shard_count; i++)
+        if (map->shards[i].split.parent >= i || map->shards[i].split.position == 0)
+            return "a shard was split from a later one, or at the first position";
+    return NULL;
+}
+
 enum tide_err tide__cluster_map_check(const struct tide_cluster_map *map, struct tide_diag *diag)
 {
     const char *fault = map->version == 0 ? "it has no version" : nodes_fault(map);
 
+    if (fault == NULL)
+        fault = splits_fault(map);
     if (fault == NULL && !tide_settings_valid(tide_buf_view(&map->settings)))
         fault = "its settings are malformed";
     if (fault == NULL && (!tide_settings_valid(tide_buf_view(&map->previous_store)) ||
@@ -245,7 +260,8 @@ static bool shard_follows(const struct tide_cluster_shard *shard,
         if (!allowed)
             return false;
     }
-    return true;
+    return shard->split.parent == next->split.parent &&
+           shard->split.position == next->split.position;
 }
 
 static bool node_follows(const struct tide_cluster_map *map, const struct tide_cluster_node *next)
@@ -261,7 +277,8 @@ bool tide__cluster_map_follows(const struct tide_cluster_map *map,
                                const struct tide_cluster_map *next)
 {
     if (memcmp(map->cluster_id, next->cluster_id, sizeof(map->cluster_id)) != 0 ||
-        next->identity_seed != map->identity_seed || next->shard_count != map->shard_count)
+        next->identity_seed != map->identity_seed || next->shard_count < map->shard_count ||
+        next->shard_count - next->split_count != map->shard_count - map->split_count)
         return false;
     if (next->version <= map->version || next->format.level < map->format.level ||
         next->next_node < map->next_node || next->next_replica < map->next_replica)
@@ -269,7 +286,7 @@ bool tide__cluster_map_follows(const struct tide_cluster_map *map,
     for (uint32_t i = 0; i < next->node_count; i++)
         if (!node_follows(map, &next->nodes[i]))
             return false;
-    for (uint32_t s = 0; s < next->shard_count; s++)
+    for (uint32_t s = 0; s < map->shard_count; s++)
         if (!shard_follows(&map->shards[s], &next->shards[s], map->next_replica))
             return false;
     return shard_follows(&map->control, &next->control, map->next_replica);
@@ -296,6 +313,8 @@ static void shard_fill(const struct tide_cluster_shard *shard, struct shard_mess
 {
     cluster__shard__init(&out->shard);
     out->shard.preferred = shard->preferred;
+    out->shard.parent = shard->split.parent;
+    out->shard.position = shard->split.position;
     out->shard.n_replicas = shard->replica_count;
     out->shard.replicas = out->list;
     for (uint32_t i = 0; i < shard->replica_count; i++) {
@@ -363,6 +382,8 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
     message.next_node = map->next_node;
     message.next_replica = map->next_replica;
     message.store_mark = map->store_mark;
+    message.split_count = map->split_count;
+    message.is_splitting = map->is_splitting;
     message.settings = tide_proto_bytes(tide_buf_view(&map->settings));
     message.previous_store = tide_proto_bytes(tide_buf_view(&map->previous_store));
     message.previous_store_mark = map->previous_store_mark;
@@ -422,6 +443,7 @@ static bool shard_read(const Cluster__Shard *from, struct tide_cluster_map *map,
         from->n_initial > TIDE_CLUSTER_REPLICAS_MAX)
         return false;
     out->preferred = from->preferred;
+    out->split = (struct tide_split){from->parent, from->position};
     out->replica_count = (uint32_t)from->n_replicas;
     for (uint32_t i = 0; i < out->replica_count; i++)
         out->replicas[i] = (struct tide_cluster_replica){
@@ -455,6 +477,8 @@ static bool map_read(const Cluster__Map *from, struct tide_cluster_map *map)
     map->next_node = from->next_node;
     map->next_replica = from->next_replica;
     map->store_mark = from->store_mark;
+    map->split_count = from->split_count;
+    map->is_splitting = from->is_splitting;
     tide_buf_slice(&map->settings, tide_proto_slice(from->settings));
     tide_buf_slice(&map->previous_store, tide_proto_slice(from->previous_store));
     map->previous_store_mark = from->previous_store_mark;
@@ -477,7 +501,7 @@ enum tide_err tide_cluster_map_decode(struct tide_slice bytes, struct tide_clust
     if (memory != NULL && bytes.len <= TIDE_CLUSTER_MAP_BYTES_MAX)
         message = tide_proto_read(&cluster__map__descriptor, bytes, memory->arena, &err);
     if (message != NULL && message->n_nodes <= TIDE_CLUSTER_NODES_MAX &&
-        message->n_shards <= TIDE_CLUSTER_SHARDS_MAX)
+        message->n_shards <= TIDE_SHARDS_MAX)
         err = tide__cluster_map_new((uint32_t)message->n_nodes, (uint32_t)message->n_shards, &map);
     if (map == NULL) {
         memory_release(memory);
@@ -509,6 +533,17 @@ enum tide_err tide_cluster_map_decode(struct tide_slice bytes, struct tide_clust
 }
 
 /* ---- Finding things ---- */
+
+struct tide_routing tide_cluster_map_routing(const struct tide_cluster_map *map,
+                                             struct tide_split_table *table)
+{
+    const struct tide_routing routing = {table, map->shard_count - map->split_count,
+                                         map->shard_count};
+
+    for (uint32_t i = routing.initial_count; i < map->shard_count; i++)
+        tide_split_table_add(table, i, map->shards[i].split);
+    return routing;
+}
 
 const struct tide_cluster_node *tide_cluster_map_node(const struct tide_cluster_map *map,
                                                       uint32_t id)

@@ -74,7 +74,7 @@ const Cluster__ShardReport *tide_report_find_shard(const Cluster__Report *report
 
 enum tide_err tide__report_check(const Cluster__Report *report, struct tide_diag *diag)
 {
-    if (report->n_shards > TIDE_CLUSTER_SHARDS_MAX + 1u)
+    if (report->n_shards > TIDE_SHARDS_MAX + 1u)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid report: %zu shards",
                              report->n_shards);
     if (!tide_slice_is_utf8(tide_slice_str(report->write_failure)) ||
@@ -84,7 +84,7 @@ enum tide_err tide__report_check(const Cluster__Report *report, struct tide_diag
     for (size_t i = 0; i < report->n_shards; i++) {
         const Cluster__ShardReport *shard = report->shards[i];
 
-        if ((shard->shard >= TIDE_CLUSTER_SHARDS_MAX && shard->shard != TIDE_CLUSTER_CONTROL) ||
+        if ((shard->shard >= TIDE_SHARDS_MAX && shard->shard != TIDE_CLUSTER_CONTROL) ||
             shard->n_members > TIDE_RAFT_MEMBERS_MAX)
             return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid report: shard %u has %zu members",
                                  shard->shard, shard->n_members);

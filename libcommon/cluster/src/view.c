@@ -37,7 +37,7 @@
 /* How long to wait before a map that could not be saved is saved again. */
 #define SAVE_RETRY_MS 1000
 #define PATH_BYTES 4096
-#define LEADERS (TIDE_CLUSTER_SHARDS_MAX + 1u)
+#define LEADERS (TIDE_SHARDS_MAX + 1u)
 
 TIDE_GAUGE(map_version, "tide_cluster_map_version", "", "Version of the cluster map in use.");
 TIDE_GAUGE(leaderless, "tide_cluster_leaderless_shards", "",

@@ -409,9 +409,9 @@ static void test_map_encode__the_largest_cluster_stays_small(void **state)
         nodes[i].id = i + 1;
         snprintf(nodes[i].address, sizeof(nodes[i].address), "ingester-%u.example.org:9010", i);
     }
-    assert_int_equal(tide_placement_initial(nodes, TIDE_CLUSTER_NODES_MAX, TIDE_CLUSTER_SHARDS_MAX,
-                                            3, id, 1, &map),
-                     TIDE_OK);
+    assert_int_equal(
+        tide_placement_initial(nodes, TIDE_CLUSTER_NODES_MAX, TIDE_SHARDS_MAX, 3, id, 1, &map),
+        TIDE_OK);
     encode(map, &bytes);
     print_message("new: %zu bytes\n", bytes.len);
     assert_true(bytes.len < (size_t)240 << 10);

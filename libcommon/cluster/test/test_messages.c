@@ -150,7 +150,7 @@ static void test_status__reports_are_checked(void **state)
     assert_false(shard->members[2]->voter);
     assert_true(shard->members[2]->lagging);
     tide_cluster_status_deinit(&out);
-    told.shards[0]->shard = TIDE_CLUSTER_SHARDS_MAX;
+    told.shards[0]->shard = TIDE_SHARDS_MAX;
     assert_int_equal(read_told(&told, &out), TIDE_ERR_CORRUPT);
     told.shards[0]->shard = TIDE_CLUSTER_CONTROL;
     assert_int_equal(read_told(&told, &out), TIDE_OK);

@@ -80,8 +80,8 @@ static void test_view__believes_the_highest_term(void **state)
     assert_int_equal(term, 6);
     tide_cluster_view_set_leadership(lone.view, TIDE_CLUSTER_CONTROL, 2, 1, true);
     assert_int_equal(tide_cluster_view_leader(lone.view, TIDE_CLUSTER_CONTROL, NULL), 2);
-    tide_cluster_view_set_leadership(lone.view, TIDE_CLUSTER_SHARDS_MAX + 5, 2, 1, true);
-    assert_int_equal(tide_cluster_view_leader(lone.view, TIDE_CLUSTER_SHARDS_MAX + 5, NULL), 0);
+    tide_cluster_view_set_leadership(lone.view, TIDE_SHARDS_MAX + 5, 2, 1, true);
+    assert_int_equal(tide_cluster_view_leader(lone.view, TIDE_SHARDS_MAX + 5, NULL), 0);
     lone_close(&lone);
 }
 

@@ -29,6 +29,11 @@ void tide_block_entry_to_message(const struct tide_block_entry *entry, Store__Bl
     out->tail_hash = entry->tail_hash;
     out->shard = entry->shard;
     out->index = entry->index;
+    if (entry->share > 0) {
+        out->share = entry->share;
+        out->first_key = entry->keys.first;
+        out->last_key = entry->keys.last;
+    }
 }
 
 Store__BlockEntry **tide_block_entries_to_messages(const struct tide_block_entry *entries,
@@ -53,7 +58,8 @@ enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
 
     if (name.len == 0 || name.len > TIDE_BLOCK_NAME_BYTES_MAX ||
         memchr(name.ptr, 0, name.len) != NULL || message->min_ms > message->max_ms ||
-        message->signal >= TIDE_SIGNALS)
+        message->signal >= TIDE_SIGNALS || message->share >= TIDE_BLOCK_SHARE_WHOLE ||
+        message->first_key > message->last_key)
         return TIDE_ERR_CORRUPT;
     *out = (struct tide_block_entry){.shard = message->shard,
                                      .signal = (enum tide_signal_id)message->signal,
@@ -66,7 +72,9 @@ enum tide_err tide_block_entry_from_message(const Store__BlockEntry *message,
                                      .bytes = message->bytes,
                                      .series = message->series,
                                      .samples = message->samples,
-                                     .tail_hash = message->tail_hash};
+                                     .tail_hash = message->tail_hash,
+                                     .share = message->share,
+                                     .keys = {message->first_key, message->last_key}};
     return TIDE_OK;
 }
 

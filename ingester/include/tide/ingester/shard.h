@@ -10,6 +10,8 @@
 
 /* Returns the number of shards; in a cluster 0 until the first map. */
 uint32_t tide_ingester_shard_count(const struct tide_ingester *ingester);
+/* Returns the routing with as many shards. The last one may still be splitting from its parent. */
+struct tide_routing tide_ingester_routing(const struct tide_ingester *ingester);
 /* Returns what tide_signal.open has created. The ingester must have this signal. */
 void *tide_ingester_context(const struct tide_ingester *ingester, enum tide_signal_id signal);
 /* Calls visit for each head of the signal on this node. It must not call the ingester. */

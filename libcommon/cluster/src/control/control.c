@@ -82,9 +82,8 @@ static enum tide_err check_options(const struct tide_control_options *options,
         if (options->seeds[i][0] == 0 || strlen(options->seeds[i]) >= TIDE_CLUSTER_ADDRESS_BYTES)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "a seed must have 1 to %d bytes",
                                  TIDE_CLUSTER_ADDRESS_BYTES - 1);
-    if (options->shard_count == 0 || options->shard_count > TIDE_CLUSTER_SHARDS_MAX)
-        return tide_diag_err(diag, TIDE_ERR_INVALID, "shards must be 1 to %d",
-                             TIDE_CLUSTER_SHARDS_MAX);
+    if (options->shard_count == 0 || options->shard_count > TIDE_SHARDS_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "shards must be 1 to %d", TIDE_SHARDS_MAX);
     if (!tide_settings_valid(options->settings))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "cluster settings must not exceed %zu KiB",
                              TIDE_SETTINGS_BYTES_MAX >> 10);

@@ -190,7 +190,7 @@ struct tide_control {
     bool watching_ended;
     struct tide__relay *relays; /* Requests to other processes. */
     /* The shards that this node leads. Group 0 is the last. Term 0: it has never led the shard. */
-    Cluster__Leadership leads[TIDE_CLUSTER_SHARDS_MAX + 1];
+    Cluster__Leadership leads[TIDE_SHARDS_MAX + 1];
 };
 
 static inline bool tide__control_leads_locked(const struct tide_control *control)

@@ -62,12 +62,12 @@ static void send_leads_locked(struct tide__watcher *watcher)
 
     cluster__watch_response__init(&update);
     update.node = control->identity.node;
-    update.leads = tide_mem_array(TIDE_CLUSTER_SHARDS_MAX + 1u, sizeof(Cluster__Leadership *));
+    update.leads = tide_mem_array(TIDE_SHARDS_MAX + 1u, sizeof(Cluster__Leadership *));
     if (update.leads == NULL) {
         tide_rpc_stream_cancel(watcher->stream);
         return;
     }
-    for (uint32_t i = 0; i <= TIDE_CLUSTER_SHARDS_MAX; i++)
+    for (uint32_t i = 0; i <= TIDE_SHARDS_MAX; i++)
         if (control->leads[i].term > 0 && control->leads[i].leads)
             update.leads[update.n_leads++] = &control->leads[i];
     tide__watcher_send_locked(watcher, &update);
@@ -220,11 +220,11 @@ void tide__watch_end(struct tide_control *control)
 void tide_control_set_leadership(struct tide_control *control, uint32_t shard, uint64_t term,
                                  bool leads)
 {
-    const uint32_t slot = shard == TIDE_CLUSTER_CONTROL ? TIDE_CLUSTER_SHARDS_MAX : shard;
+    const uint32_t slot = shard == TIDE_CLUSTER_CONTROL ? TIDE_SHARDS_MAX : shard;
     Cluster__Leadership *lead;
     Cluster__WatchResponse update;
 
-    if (slot > TIDE_CLUSTER_SHARDS_MAX)
+    if (slot > TIDE_SHARDS_MAX)
         return;
     lead = &control->leads[slot];
     cluster__watch_response__init(&update);

@@ -512,7 +512,7 @@ enum tide_err tide_placement_initial(const struct tide_cluster_node *nodes, uint
 
     TIDE_ASSERT(node_count > 0);
     TIDE_ASSERT(node_count <= TIDE_CLUSTER_NODES_MAX);
-    TIDE_ASSERT(shard_count <= TIDE_CLUSTER_SHARDS_MAX);
+    TIDE_ASSERT(shard_count <= TIDE_SHARDS_MAX);
     TIDE_ASSERT(replication > 0 && replication < TIDE_CLUSTER_REPLICAS_MAX);
     err = tide__cluster_map_new(node_count, shard_count, &map);
     if (err != TIDE_OK)

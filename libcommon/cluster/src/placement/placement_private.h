@@ -43,7 +43,7 @@ struct tide__placement {
     struct tide__placement_node nodes[TIDE_CLUSTER_NODES_MAX];
     struct tide__placement_leader *leaders; /* One for each shard, then that of group 0. */
     /* Size of a whole replica of each shard on a disk: that of the largest one now. */
-    double sizes[TIDE_CLUSTER_SHARDS_MAX + 1];
+    double sizes[TIDE_SHARDS_MAX + 1];
     uint32_t moving; /* Shards with a joining replica. */
     bool changed;
 };

@@ -39,6 +39,7 @@
     X(MEMORY_SHORT, 503, "new series are rejected under memory pressure: retry later")             \
     X(BUSY, 503, "in use by another process")                                                      \
     X(CLOCK, 503, "the server's clock is behind: correct it")                                      \
+    X(STALE_ROUTING, 503, "the shard was split")                                                   \
     X(NEWER, 503, "written by a newer version of Tidemark")                                        \
     X(INTERNAL, 500, "internal error")
 

@@ -6,7 +6,7 @@
  * Level 1 has all formats of the first programs. Level 2 adds pushes with results of rules, pushes
  * that name their HA replicas, and shard settings with per-tenant series limits. Level 3 adds
  * pushes that replace results in blocks, and tombstones for these results. Level 4 adds logs and
- * traces: their pushes, blocks, tombstones and retention.
+ * traces: their pushes, blocks, tombstones and retention. Level 5 adds splits of shards.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -15,7 +15,7 @@
 #include <stdint.h>
 
 /* The highest level that is described above. */
-#define TIDE_FORMAT_LAST 4u
+#define TIDE_FORMAT_LAST 5u
 /* The level from which there are pushes with results of rules (tide/model/push.h). */
 #define TIDE_FORMAT_RESULTS 2u
 /* The level from which pushes may name their HA replicas. */
@@ -28,6 +28,8 @@
 #define TIDE_FORMAT_LOGS 4u
 /* The level from which traces are stored. */
 #define TIDE_FORMAT_TRACES 4u
+/* The level from which shards may be split. */
+#define TIDE_FORMAT_SPLITS 5u
 
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that
  * simulate the next version (format.c). */

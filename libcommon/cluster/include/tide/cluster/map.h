@@ -15,9 +15,9 @@
 
 #include "tide/base/format.h"
 #include "tide/cluster/settings.h"
+#include "tide/signal/routing.h"
 
 #define TIDE_CLUSTER_NODES_MAX 256
-#define TIDE_CLUSTER_SHARDS_MAX 4096
 /* Stands for group 0 where a function or message takes the number of a shard. */
 #define TIDE_CLUSTER_CONTROL UINT32_MAX
 #define TIDE_CLUSTER_REPLICAS_MAX 8 /* Replicas of one shard, with those that join and leave. */
@@ -73,6 +73,7 @@ struct tide_cluster_shard {
      * started. */
     uint32_t initial_count;
     uint64_t initial[TIDE_CLUSTER_REPLICAS_MAX]; /* Replica ids. */
+    struct tide_split split; /* The split that has created it, unless it is an initial shard. */
     const void *unknown_fields;
 };
 
@@ -95,7 +96,11 @@ struct tide_cluster_map {
     uint64_t previous_store_mark;
     uint32_t node_count;
     struct tide_cluster_node *nodes; /* In rising order of their ids. */
-    uint32_t shard_count;
+    uint32_t shard_count;            /* It only rises. */
+    uint32_t split_count;            /* So many shards at the end were created by splits. */
+    /* The last shard is being split from its parent, which may still own its range. It is routed to
+     * once it has had a leader. */
+    bool is_splitting;
     struct tide_cluster_shard *shards;
     struct tide_cluster_shard control; /* Group 0 itself. */
     const void *unknown_fields;
@@ -115,6 +120,10 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
 TIDE_CHECK_RESULT enum tide_err tide_cluster_map_decode(struct tide_slice bytes,
                                                         struct tide_cluster_map **out,
                                                         struct tide_diag *diag);
+/* Adds the splits of the map to a table, and returns the routing with all of its shards, including
+ * one that is being created. */
+struct tide_routing tide_cluster_map_routing(const struct tide_cluster_map *map,
+                                             struct tide_split_table *table);
 /* Returns the node with this id, NULL if the map does not have it. */
 const struct tide_cluster_node *tide_cluster_map_node(const struct tide_cluster_map *map,
                                                       uint32_t id);

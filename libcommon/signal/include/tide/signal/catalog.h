@@ -5,6 +5,7 @@
 #define TIDE_SIGNAL_CATALOG_H
 
 #include "tide/labels/matcher.h"
+#include "tide/signal/routing.h"
 
 /* Messages of proto/store.proto. */
 struct Store__BlockEntry;
@@ -57,7 +58,27 @@ struct tide_block_entry {
     uint64_t series;
     uint64_t samples;
     uint64_t tail_hash; /* See struct tide_block_info. 0: not known. */
+    /* Above 0 if the block is shared: a split has left only a part of its data in this shard. The
+     * number estimates this part, in units of 1/TIDE_BLOCK_SHARE_WHOLE. The fields above describe
+     * the whole file. Compaction rewrites such a block. */
+    uint32_t share;
+    struct tide_key_range keys; /* If it is shared: the part that readers may see. Not empty. */
 };
+
+#define TIDE_BLOCK_SHARE_WHOLE (UINT32_C(1) << 20)
+
+/* Returns the keys of the block's data that belong to its shard. */
+static inline struct tide_key_range tide_block_keys(const struct tide_block_entry *entry)
+{
+    return entry->share == 0 ? TIDE_KEYS_ALL : entry->keys;
+}
+
+/* Estimates how much of a number of the whole file, such as its size, belongs to its shard. */
+static inline uint64_t tide_block_part(const struct tide_block_entry *entry, uint64_t whole)
+{
+    return entry->share == 0 ? whole
+                             : (uint64_t)((double)whole * entry->share / TIDE_BLOCK_SHARE_WHOLE);
+}
 
 /* From this index on, a tombstone implements retention by selector: its series expire earlier than
  * others. It applies to all blocks, also to later ones, and its max_ms advances with the time. The

@@ -6,7 +6,8 @@
  * or a block, never once for an item. A signal calls the ingester through tide/ingester/shard.h.
  *
  *   item     the unit of data, which has a timestamp: a sample, a log line or a span
- *   key      32 bits that the signal derives from an item. A shard owns a range of keys.
+ *   key      32 bits that the signal derives from an item. A shard owns a range of the keys of
+ *            a tenant (routing.h).
  *   head     the recent items of one tenant in one shard
  *   applier  the signal's state for one replica of a shard, and the thread that applies its log
  *
@@ -30,21 +31,6 @@ struct tide_ingester_options;
 struct tide_read_ops;
 struct tide_shard;
 struct tide_tenant_limits;
-
-/* ---- Keys ---- */
-
-/* Both ends are inclusive. The range is empty if first is above last. */
-struct tide_key_range {
-    uint32_t first, last;
-};
-
-#define TIDE_KEYS_ALL ((struct tide_key_range){0, UINT32_MAX})
-
-/* Returns the shard that owns a key. */
-static inline uint32_t tide_key_shard(uint32_t key, uint32_t shard_count)
-{
-    return (uint32_t)(((uint64_t)key * shard_count) >> 32);
-}
 
 /* ---- Pushes ---- */
 
@@ -70,7 +56,10 @@ struct tide_apply {
 
     struct tide_slice tenant; /* Set by `decode`. Borrows from the push. */
     bool is_backfill;         /* Set by `decode`: all items are old enough to be flushed. */
-    bool is_new_head;         /* Set for `apply`: the head was created for this push. */
+    /* Set by `decode`: the keys that the push states, as in struct tide_push_summary. A shard that
+     * was split may no longer own them. */
+    struct tide_key_range keys;
+    bool is_new_head; /* Set for `apply`: the head was created for this push. */
     /* The response. Its arrays belong to the applier, and are valid until the next `decode`. */
     struct tide_push_result result;
 };
