@@ -123,7 +123,7 @@ class Rolling(unittest.TestCase):
         self.restart([node], False)
         node.suspend()
         self.cluster.cli("set", "format_upgrade_delay=0s")
-        self.await_level(5)
+        self.await_level(6)
         node.resume()
         self.assertEqual(node.process.wait(120), 1, node.log())
         self.assertIn("format level 6", node.log())
@@ -140,7 +140,7 @@ class Rolling(unittest.TestCase):
         before = self.cluster.status()["format"]["level"]
         self.roll(True)
         if not OTHER:
-            self.await_known(5)
+            self.await_known(6)
             self.assertEqual(self.cluster.status()["format"]["level"], 5)
         self.roll(False)
         self.at_random()

@@ -76,7 +76,7 @@ static enum tide_err acquire_client(const struct prepared *prepared, struct tide
                                     struct tide_diag *diag)
 {
     struct tide__s3 *s3 = prepared->s3;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     *out = NULL;
     while (*out == NULL && (err = may_wait(prepared)) == TIDE_OK) {
