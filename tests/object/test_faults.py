@@ -85,6 +85,24 @@ class Faults(unittest.TestCase):
                 self.assertEqual(len(self.proxy.seen("PUT")) - before, 2)
         self.assertGreaterEqual(self.store.metric("tide_object_s3_retries_total"), 10)
 
+    def test_a_copy_does_not_trust_status_200(self):
+        content, answer = self.put("object", PART // 2)
+        self.ok(answer)
+        self.proxy.next("PUT", say(200, b"<?xml version='1.0'?>\n  "))
+        self.assertEqual(self.store.copy("object", "copy").status, "UNAVAILABLE")
+        self.proxy.next("PUT", say(200, INTERNAL))
+        self.ok(self.store.copy("object", "copy"))
+        self.assertEqual(self.proxy.seen("GET")[1:], [])  # One is the check of the bucket.
+        self.check("copy", content)
+
+    def test_a_large_object_is_copied_in_parts(self):
+        content, answer = self.put("object", 64 * PART + 1)
+        self.ok(answer)
+        before = len(self.proxy.seen("PUT"))
+        self.ok(self.store.copy("object", "copy"))
+        self.assertEqual(len(self.proxy.seen("PUT")) - before, 65)
+        self.check("copy", content)
+
     def test_a_read_outlives_what_passes(self):
         content, answer = self.put("object", PART)
         self.ok(answer)

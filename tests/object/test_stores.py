@@ -98,6 +98,17 @@ class Contract:
         self.assertEqual(self.store.put("x", folder + "/none").status, "NOT_FOUND")
         self.assertEqual(self.store.objects(), {})
 
+    def test_a_copy_outlives_its_original(self):
+        for size in (0, 100, 2 * PART + 1):
+            with self.subTest(size=size):
+                content, original, copy = random.Random(size).randbytes(size), "a%%2F+b/0/%d" % size, "a%%2F+b/1/%d" % size
+                self.assertEqual(self.store.copy(original, copy).status, "NOT_FOUND")
+                self.ok(self.store.put(original, file_of(content)))
+                self.ok(self.store.copy(original, copy))
+                self.ok(self.store.copy(original, copy))
+                self.ok(self.store.remove(original))
+                self.assertEqual(self.content(copy), content)
+
     def test_many_read_at_once(self):
         self.ok(self.store.put("big", file_of(random.Random(2).randbytes(3 * PART))))
         self.ok(self.store.open("big"))

@@ -167,6 +167,17 @@ done:
     return err;
 }
 
+static enum tide_err folder_copy(struct tide_objects *objects, const char *from, const char *to,
+                                 struct tide_diag *diag)
+{
+    char *path = joined(folder_of(objects)->path, from);
+    const enum tide_err err =
+        path == NULL ? TIDE_ERR_NO_MEMORY : folder_put(objects, to, path, diag);
+
+    tide_mem_free(path);
+    return err;
+}
+
 /* ---- Reading and removing ---- */
 
 static enum tide_err folder_get(struct tide_objects *objects, const char *name,
@@ -333,6 +344,7 @@ enum tide_err tide__folder_open(const char *path, bool make, struct tide_objects
                                 struct tide_diag *diag)
 {
     static const struct tide_objects_backend kind = {.put = folder_put,
+                                                     .copy = folder_copy,
                                                      .get = folder_get,
                                                      .remove = folder_remove,
                                                      .list = folder_list,

@@ -105,6 +105,15 @@ static enum tide_err lazy_put(struct tide_objects *objects, const char *name, co
     return store != NULL ? store->kind->put(store, name, path, diag) : err;
 }
 
+static enum tide_err lazy_copy(struct tide_objects *objects, const char *from, const char *to,
+                               struct tide_diag *diag)
+{
+    struct tide_objects *store = NULL;
+    const enum tide_err err = use(objects, &store, diag);
+
+    return store != NULL ? store->kind->copy(store, from, to, diag) : err;
+}
+
 static enum tide_err lazy_get_sized(struct tide_objects *objects, const char *name, uint64_t size,
                                     struct tide_blob *out, struct tide_diag *diag)
 {
@@ -197,6 +206,7 @@ static bool lazy_remote(struct tide_objects *objects)
 }
 
 static const struct tide_objects_backend lazy_kind = {.put = lazy_put,
+                                                      .copy = lazy_copy,
                                                       .get = lazy_get,
                                                       .remove = lazy_remove,
                                                       .list = lazy_list,

@@ -26,6 +26,29 @@ static enum tide_err migration_put(struct tide_objects *objects, const char *nam
     return current->kind->put(current, name, path, diag);
 }
 
+/* Only an object that the current store lacks is copied in the previous one. After any other error
+ * the migration may have ended without this process knowing it, and the copy would be lost. */
+static enum tide_err migration_copy(struct tide_objects *objects, const char *from, const char *to,
+                                    struct tide_diag *diag)
+{
+    const struct migration *migration = migration_of(objects);
+    struct tide_objects *current = migration->current, *previous = migration->previous;
+
+    while (true) {
+        const uint64_t sets = atomic_load(&migration->sets);
+        struct tide_diag why = {{0}};
+        enum tide_err err = current->kind->copy(current, from, to, &why);
+
+        if (err == TIDE_ERR_NOT_FOUND && tide_objects_is_configured(previous)) {
+            why.text[0] = '\0';
+            err = previous->kind->copy(previous, from, to, &why);
+        }
+        /* While the stores are being set, one of them may be missing from the pair. */
+        if (sets % 2 == 0 && sets == atomic_load(&migration->sets))
+            return err == TIDE_OK ? err : tide_diag_err(diag, err, "%s", why.text);
+    }
+}
+
 static enum tide_err get_once(const struct migration *migration, const char *name,
                               struct tide_blob *out, struct tide_diag *diag)
 {
@@ -129,6 +152,7 @@ static bool migration_remote(struct tide_objects *objects)
 }
 
 static const struct tide_objects_backend migration_kind = {.put = migration_put,
+                                                           .copy = migration_copy,
                                                            .get = migration_get,
                                                            .remove = migration_remove,
                                                            .list = migration_list,

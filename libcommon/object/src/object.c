@@ -5,12 +5,16 @@
 
 #include <stdio.h>
 
-enum operation { PUT, GET, REMOVE, LIST, OPERATION_COUNT };
+enum operation { PUT, COPY, GET, REMOVE, LIST, OPERATION_COUNT };
 
 #define OPERATIONS_HELP "Object store operations by type and outcome."
 TIDE_COUNTER(put_ok, "tide_object_operations_total", "operation=\"put\",outcome=\"ok\"",
              OPERATIONS_HELP);
 TIDE_COUNTER(put_failed, "tide_object_operations_total", "operation=\"put\",outcome=\"failed\"",
+             OPERATIONS_HELP);
+TIDE_COUNTER(copy_ok, "tide_object_operations_total", "operation=\"copy\",outcome=\"ok\"",
+             OPERATIONS_HELP);
+TIDE_COUNTER(copy_failed, "tide_object_operations_total", "operation=\"copy\",outcome=\"failed\"",
              OPERATIONS_HELP);
 TIDE_COUNTER(get_ok, "tide_object_operations_total", "operation=\"get\",outcome=\"ok\"",
              OPERATIONS_HELP);
@@ -26,9 +30,8 @@ TIDE_COUNTER(list_failed, "tide_object_operations_total", "operation=\"list\",ou
              OPERATIONS_HELP);
 
 static struct tide_metric *const outcomes[OPERATION_COUNT][2] = {
-    [PUT] = {&put_ok, &put_failed},
-    [GET] = {&get_ok, &get_failed},
-    [REMOVE] = {&remove_ok, &remove_failed},
+    [PUT] = {&put_ok, &put_failed},    [COPY] = {&copy_ok, &copy_failed},
+    [GET] = {&get_ok, &get_failed},    [REMOVE] = {&remove_ok, &remove_failed},
     [LIST] = {&list_ok, &list_failed},
 };
 
@@ -142,6 +145,16 @@ enum tide_err tide_objects_put(struct tide_objects *objects, const char *name, c
     enum tide_err err = check_name(name, diag);
 
     return err != TIDE_OK ? err : counted(PUT, objects->kind->put(objects, name, path, diag));
+}
+
+enum tide_err tide_objects_copy(struct tide_objects *objects, const char *from, const char *to,
+                                struct tide_diag *diag)
+{
+    enum tide_err err = check_name(from, diag);
+
+    if (err == TIDE_OK)
+        err = check_name(to, diag);
+    return err != TIDE_OK ? err : counted(COPY, objects->kind->copy(objects, from, to, diag));
 }
 
 enum tide_err tide_objects_backend_get(struct tide_objects *objects, const char *name,

@@ -110,6 +110,12 @@ static enum tide_err s3_put(struct tide_objects *objects, const char *name, cons
     return tide__s3_put(s3_of(objects), name, path, diag);
 }
 
+static enum tide_err s3_copy(struct tide_objects *objects, const char *from, const char *to,
+                             struct tide_diag *diag)
+{
+    return tide__s3_copy(s3_of(objects), from, to, diag);
+}
+
 static enum tide_err s3_remove(struct tide_objects *objects, const char *name,
                                struct tide_diag *diag)
 {
@@ -224,6 +230,7 @@ static void s3_close(struct tide_objects *objects)
 }
 
 const struct tide_objects_backend tide__s3_backend = {.put = s3_put,
+                                                      .copy = s3_copy,
                                                       .get = s3_get,
                                                       .get_sized = s3_get_sized,
                                                       .remote = s3_remote,

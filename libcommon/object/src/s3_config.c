@@ -45,8 +45,7 @@ static enum tide_err bad_url(struct tide_diag *diag, const char *url, const char
     return tide_diag_err(diag, TIDE_ERR_INVALID, "%s: %s", url, why);
 }
 
-static enum tide_err set_place(struct tide__s3 *s3, const char *url, const char **bucket_out,
-                               struct tide_diag *diag)
+static enum tide_err set_place(struct tide__s3 *s3, const char *url, struct tide_diag *diag)
 {
     static const char bucket_bytes[] =
         "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
@@ -65,7 +64,7 @@ static enum tide_err set_place(struct tide__s3 *s3, const char *url, const char 
     s3->prefix = tide_arena_printf(s3->strings, "%s%s", prefix, prefix[0] != '\0' ? "/" : "");
     s3->place = tide_arena_printf(s3->strings, "s3://%s/%s%s", bucket, prefix,
                                   prefix[0] != '\0' ? "/" : "");
-    *bucket_out = bucket;
+    s3->bucket = bucket;
     return s3->prefix != NULL && s3->place != NULL ? TIDE_OK : TIDE_ERR_NO_MEMORY;
 }
 
@@ -135,11 +134,10 @@ static enum tide_err set_all(struct tide__s3 *s3, const struct tide_objects_opti
     const char *region =
         given_or(options->region, "AWS_REGION", given_or(NULL, "AWS_DEFAULT_REGION", "us-east-1"));
     const char *ca_file = given_or(options->ca_file, "AWS_CA_BUNDLE", NULL);
-    const char *bucket = "";
-    enum tide_err err = set_place(s3, options->url, &bucket, diag);
+    enum tide_err err = set_place(s3, options->url, diag);
 
     if (err == TIDE_OK)
-        err = set_url(s3, options, bucket, region, diag);
+        err = set_url(s3, options, s3->bucket, region, diag);
     if (err == TIDE_OK)
         err = set_keys(s3, options, diag);
     if (err != TIDE_OK)

@@ -35,7 +35,8 @@ struct tide__s3 {
     struct tide_arena *strings; /* Holds all texts below. */
     const char *url;            /* URL of the bucket, with a slash at the end. */
     const char *place;          /* "s3://BUCKET/" and the prefix, for errors. */
-    const char *prefix;         /* Precedes each name: "" or a text with a slash at its end. */
+    const char *bucket;
+    const char *prefix; /* Precedes each name: "" or a text with a slash at its end. */
     const char *region;
     const char *signing; /* The scope of signatures: "aws:amz:REGION:s3". */
     const char *ca_file; /* NULL for the system's authorities. */
@@ -108,10 +109,11 @@ TIDE_CHECK_RESULT enum tide_err tide__s3_fetch_credentials(struct tide__s3 *s3,
 
 struct tide__s3_request {
     const char *method;
-    const char *name;       /* Name of the object; NULL for the bucket itself. */
-    const char *query;      /* Encoded parameters, sorted. NULL if there are none. */
-    struct tide_slice body; /* For PUT and POST. */
-    const char *if_match;   /* ETag that the object must have, as it was received. NULL for any. */
+    const char *name;        /* Name of the object; NULL for the bucket itself. */
+    const char *query;       /* Encoded parameters, sorted. NULL if there are none. */
+    struct tide_slice body;  /* For PUT and POST. */
+    const char *if_match;    /* ETag that the object must have, as it was received. NULL for any. */
+    const char *copy_source; /* For PUT: the object to copy, instead of a body. NULL: none. */
     /* Range of bytes to read; range_bytes is 0 for the whole object. */
     uint64_t offset;
     size_t range_bytes;
@@ -150,6 +152,8 @@ void tide__s3_encode(struct tide_buf *out, const char *text, bool keep_slash);
 
 enum tide_err tide__s3_put(struct tide__s3 *s3, const char *name, const char *path,
                            struct tide_diag *diag);
+enum tide_err tide__s3_copy(struct tide__s3 *s3, const char *from, const char *to,
+                            struct tide_diag *diag);
 
 /* ---- s3_xml.c ---- */
 

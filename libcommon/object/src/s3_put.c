@@ -1,5 +1,5 @@
 /* Uploads objects: small ones with one request, others in parts, with one part in memory at a time.
- * Compares what the server received with what was sent. */
+ * Compares what the server received with what was sent. Also copies objects. */
 #include "s3_private.h"
 
 #include "tide/base/hex.h"
@@ -14,6 +14,12 @@
 #define RESPONSE_BYTES_MAX 65536u
 /* Cleaning up on the server gets only this much time, because the server may be what failed. */
 #define CLEAN_UP_MS 5000
+/* The server copies objects of up to so many parts, 1 GiB by default. CopyObject takes at most
+ * 5 GiB, and some servers send nothing until it is done. */
+#define COPY_PARTS_MAX 64u
+#define COPY_BYTES_MAX (UINT64_C(5) << 30)
+/* The slowest server that still copies an object before the deadline. */
+#define COPIED_BYTES_PER_MS_MIN 16384u
 
 struct upload {
     struct tide__s3 *s3;
@@ -246,8 +252,9 @@ static enum tide_err put_in_parts(struct upload *upload, struct tide_diag *diag)
     return err;
 }
 
-enum tide_err tide__s3_put(struct tide__s3 *s3, const char *name, const char *path,
-                           struct tide_diag *diag)
+/* Uploads the content of a blob. */
+static enum tide_err put_blob(struct tide__s3 *s3, const char *name, const struct tide_blob *file,
+                              struct tide_diag *diag)
 {
     struct upload *upload = tide_mem_new(sizeof(*upload));
     enum tide_err err;
@@ -256,21 +263,80 @@ enum tide_err tide__s3_put(struct tide__s3 *s3, const char *name, const char *pa
         return TIDE_ERR_NO_MEMORY;
     upload->s3 = s3;
     upload->name = name;
-    err = tide_blob_open_file(path, &upload->file, diag);
-    if (err == TIDE_OK && upload->file.size <= s3->part_bytes) {
+    upload->file = *file;
+    if (file->size <= s3->part_bytes) {
         err = read_part(upload, 0, s3->part_bytes, diag);
         if (err == TIDE_OK)
             err = put_whole(upload, diag);
-    } else if (err == TIDE_OK) {
+    } else {
         err = put_in_parts(upload, diag);
     }
-    /* The file exists, but another client ended the upload. Putting the object again may work. */
-    if (err == TIDE_ERR_NOT_FOUND && upload->file.close != NULL)
-        err = TIDE_ERR_UNAVAILABLE;
-    tide_blob_close(&upload->file);
     tide_buf_deinit(&upload->part);
     tide_buf_deinit(&upload->parts);
     tide_buf_deinit(&upload->digests);
     tide_mem_free(upload);
+    /* The blob was found, but another client ended the upload. Trying again may work. */
+    return err == TIDE_ERR_NOT_FOUND ? TIDE_ERR_UNAVAILABLE : err;
+}
+
+enum tide_err tide__s3_put(struct tide__s3 *s3, const char *name, const char *path,
+                           struct tide_diag *diag)
+{
+    struct tide_blob file = {0};
+    enum tide_err err = tide_blob_open_file(path, &file, diag);
+
+    if (err == TIDE_OK)
+        err = put_blob(s3, name, &file, diag);
+    tide_blob_close(&file);
+    return err;
+}
+
+/* ---- Copies ---- */
+
+static bool has_object(struct tide__s3 *s3, const char *name, uint64_t size)
+{
+    const struct tide__s3_request request = {.method = "HEAD", .name = name};
+    struct tide__s3_response response;
+
+    return tide__s3_send(s3, &request, &response, NULL) == TIDE_OK && response.size == size;
+}
+
+static enum tide_err copy_on_server(struct tide__s3 *s3, const char *from, const char *to,
+                                    uint64_t size, struct tide_diag *diag)
+{
+    struct tide_buf body = {0};
+    const struct tide__s3_request request = {
+        .method = "PUT",
+        .name = to,
+        .copy_source = from,
+        .into = &body,
+        .into_bytes_max = RESPONSE_BYTES_MAX,
+        .deadline_ms = s3->deadline_ms + (int64_t)(size / COPIED_BYTES_PER_MS_MIN)};
+    struct tide__s3_response response;
+    const enum tide_err err = tide__s3_send(s3, &request, &response, diag);
+
+    tide_buf_deinit(&body);
+    /* Status 200 comes before the result, which may be cut off. */
+    if (err == TIDE_OK && !has_object(s3, to, size))
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                             "%s%s: no object of %llu bytes was found after CopyObject", s3->place,
+                             to, (unsigned long long)size);
+    return err;
+}
+
+/* Large objects are downloaded and uploaded. UploadPartCopy cannot be used: libcurl 7.88
+ * sorts its two headers wrongly in the signature, because one name begins with the other. */
+enum tide_err tide__s3_copy(struct tide__s3 *s3, const char *from, const char *to,
+                            struct tide_diag *diag)
+{
+    struct tide_blob source = {0};
+    enum tide_err err = tide__s3_backend.get(&s3->objects, from, &source, diag);
+
+    if (err == TIDE_OK && !has_object(s3, to, source.size))
+        err = source.size <= COPY_BYTES_MAX &&
+                      source.size <= (uint64_t)s3->part_bytes * COPY_PARTS_MAX
+                  ? copy_on_server(s3, from, to, source.size, diag)
+                  : put_blob(s3, to, &source, diag);
+    tide_blob_close(&source);
     return err;
 }

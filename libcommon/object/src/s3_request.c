@@ -36,6 +36,7 @@ struct prepared {
     struct tide_buf url;
     /* Header lines. Those that the request does not have are empty. */
     char sha256[96], md5[48], range[64], if_match[16 + TIDE__S3_ETAG_BYTES_MAX];
+    struct tide_buf copy_source;
     int64_t begin_ms, deadline_ms; /* On the monotonic clock. */
 };
 
@@ -170,7 +171,13 @@ static enum tide_err make_headers(struct prepared *p, uint8_t md5[16])
                  (unsigned long long)(request->offset + request->range_bytes - 1));
     if (request->if_match != NULL)
         snprintf(p->if_match, sizeof(p->if_match), "If-Match: %s", request->if_match);
-    return TIDE_OK;
+    if (request->copy_source != NULL) {
+        tide_buf_printf(&p->copy_source, "x-amz-copy-source: /%s/", p->s3->bucket);
+        tide__s3_encode(&p->copy_source, p->s3->prefix, true);
+        tide__s3_encode(&p->copy_source, request->copy_source, true);
+        tide_buf_byte(&p->copy_source, '\0');
+    }
+    return tide_buf_ok(&p->copy_source);
 }
 
 /* ---- Interpreting the result ---- */
@@ -237,8 +244,9 @@ static enum tide_err judge_response(const struct tide__s3_request *request,
                                  (unsigned long long)http->received_bytes, request->range_bytes,
                                  (unsigned long long)request->offset);
     }
-    /* Joining parts may take long, so S3 sends status 200 before it knows the result. */
-    if (request->into != NULL && strcmp(request->method, "POST") == 0 &&
+    /* Joining parts or copying may take long, so S3 sends status 200 before it knows the result. */
+    if (request->into != NULL &&
+        (strcmp(request->method, "POST") == 0 || request->copy_source != NULL) &&
         tide__s3_read_element(tide_buf_view(request->into), "Error/Code", text, sizeof(text)))
         return judge_error(status, tide_buf_view(request->into), again, diag);
     return TIDE_OK;
@@ -270,7 +278,9 @@ static enum tide_err transfer(const struct prepared *p, const struct tide__s3_cr
 {
     const int64_t begin_ns = tide_clock_mono_ns();
     const int64_t left_ms = p->deadline_ms - begin_ns / 1000000;
-    const char *const headers[] = {keys->token_header, p->sha256, p->md5, p->range, p->if_match};
+    const char *const headers[] = {
+        keys->token_header, p->sha256,   p->md5,
+        p->range,           p->if_match, (const char *)p->copy_source.ptr};
     const struct tide_http_client_config config = {
         .username.text = tide_slice_str(keys->access_key),
         .password.text = tide_slice_str(keys->secret_key),
@@ -425,6 +435,7 @@ enum tide_err tide__s3_send(struct tide__s3 *s3, const struct tide__s3_request *
         err = make_headers(&prepared, response->md5);
     if (err == TIDE_OK)
         err = try_with_retries(&prepared, response, diag);
+    tide_buf_deinit(&prepared.copy_source);
     tide_buf_deinit(&prepared.url);
     return err;
 }

@@ -6,7 +6,7 @@
  *   put NAME PATH          open NAME [SIZE]: the object to read from then on; prints its size
  *   remove NAME            read OFFSET LEN PATH: into a file
  *   list [PREFIX]          readers THREADS TIMES: ranges of it by many, compared with one read
- *   metrics */
+ *   copy FROM TO           metrics */
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
@@ -157,6 +157,8 @@ static enum tide_err obey(struct session *session, char *line, struct tide_diag 
         words[count++] = word;
     if (strcmp(words[0], "put") == 0 && count == 3)
         return tide_objects_put(session->store, words[1], words[2], diag);
+    if (strcmp(words[0], "copy") == 0 && count == 3)
+        return tide_objects_copy(session->store, words[1], words[2], diag);
     if (strcmp(words[0], "remove") == 0 && count == 2)
         return tide_objects_remove(session->store, words[1], diag);
     if (strcmp(words[0], "list") == 0 && count <= 2)

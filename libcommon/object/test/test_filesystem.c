@@ -147,6 +147,26 @@ static void test_filesystem__holds_what_was_put(void **state)
 }
 
 /* The same file again is a link to what is there, which rename() leaves alone. */
+static void test_filesystem__a_copy_is_a_link_with_a_new_age(void **state)
+{
+    const struct timespec old[2] = {{1000, 0}, {1000, 0}};
+    struct stat info;
+
+    (void)state;
+    put("a/1", "one");
+    assert_int_equal(unlink(in_folder("source")), 0);
+    assert_int_equal(utimensat(AT_FDCWD, in_folder("some/store/a/1"), old, 0), 0);
+    for (int i = 0; i < 2; i++)
+        assert_int_equal(tide_objects_copy(store, "a/1", "b/1", NULL), TIDE_OK);
+    assert_int_equal(stat(in_folder("some/store/b/1"), &info), 0);
+    assert_int_equal(info.st_nlink, 2);
+    assert_int_equal(tide_objects_remove(store, "a/1", NULL), TIDE_OK);
+    expect("b/1", "one");
+    assert_string_equal(list("", 10), "b/1=3 "); /* It also checks the age. */
+    assert_int_equal(tide_objects_copy(store, "a/1", "c/1", NULL), TIDE_ERR_NOT_FOUND);
+    assert_int_equal(tide_objects_copy(store, "b/1", "../1", NULL), TIDE_ERR_INVALID);
+}
+
 static void test_filesystem__leaves_nothing_in_progress(void **state)
 {
     const char *path = source("source", "twice");
@@ -399,6 +419,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         WITH_STORE(test_filesystem__holds_what_was_put),
+        WITH_STORE(test_filesystem__a_copy_is_a_link_with_a_new_age),
         WITH_STORE(test_filesystem__leaves_nothing_in_progress),
         WITH_STORE(test_filesystem__copies_from_another_file_system),
         WITH_STORE(test_filesystem__removes_what_is_there),

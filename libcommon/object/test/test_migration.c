@@ -132,6 +132,24 @@ static void test_migration__an_unavailable_store_hides_no_object_of_the_other(vo
     assert_non_null(strstr(diag.text, "previous block store"));
 }
 
+static void test_migration__copies_an_object_in_the_store_that_has_it(void **state)
+{
+    (void)state;
+    set(before, NULL, 0);
+    put("a/1");
+    set(after, before, 7);
+    put("a/2");
+    assert_int_equal(tide_objects_copy(migration, "a/1", "b/1", NULL), TIDE_OK);
+    assert_int_equal(tide_objects_copy(migration, "a/2", "b/2", NULL), TIDE_OK);
+    assert_int_equal(tide_objects_copy(migration, "a/3", "b/3", NULL), TIDE_ERR_NOT_FOUND);
+    assert_int_equal(get("b/1"), TIDE_OK);
+    set(after, NULL, 0);
+    assert_int_equal(get("b/2"), TIDE_OK);
+    /* The current store may have the object, and the migration may be over. */
+    set("s3://bucket", before, 7);
+    assert_int_equal(tide_objects_copy(migration, "a/1", "c/1", NULL), TIDE_ERR_IO);
+}
+
 static void *swap(void *stop)
 {
     for (uint64_t i = 1; !atomic_load((atomic_bool *)stop); i++)
@@ -164,6 +182,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_migration__has_what_either_store_has, setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_migration__an_unavailable_store_hides_no_object_of_the_other, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_migration__copies_an_object_in_the_store_that_has_it,
+                                        setup, teardown),
         cmocka_unit_test_setup_teardown(
             test_migration__finds_an_object_while_its_stores_change_places, setup, teardown),
     };

@@ -588,6 +588,7 @@ static bool always(struct tide_objects *store)
 }
 
 const struct tide_objects_backend tide__peerstore_kind = {.put = tide__peerstore_put,
+                                                          .copy = tide__peerstore_copy,
                                                           .get = blocks_get,
                                                           .remove = blocks_remove,
                                                           .list = blocks_list,

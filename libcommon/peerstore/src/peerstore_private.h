@@ -15,6 +15,7 @@
 
 #define TIDE__PEERSTORE_READ "/tide.Blocks/Read"
 #define TIDE__PEERSTORE_WRITE "/tide.Blocks/Write"
+#define TIDE__PEERSTORE_COPY "/tide.Blocks/Copy"
 #define TIDE__PEERSTORE_REMOVE "/tide.Blocks/Remove"
 #define TIDE__PEERSTORE_SUSPECT "/tide.Blocks/Suspect"
 #define TIDE__PEERSTORE_LIST "/tide.Blocks/List"
@@ -43,10 +44,12 @@ struct tide_peerstore {
     char path[]; /* Path of the folder. */
 };
 
-/* The functions of the store, and its put function, which has a file of its own. */
+/* The functions of the store, and those for put and copy, which have a file of their own. */
 extern const struct tide_objects_backend tide__peerstore_kind;
 enum tide_err tide__peerstore_put(struct tide_objects *store, const char *name, const char *path,
                                   struct tide_diag *diag);
+enum tide_err tide__peerstore_copy(struct tide_objects *store, const char *from, const char *to,
+                                   struct tide_diag *diag);
 
 /* Remembers whether a node has responded, from the error of a call. */
 void tide__peerstore_record_result(struct tide_peerstore *blocks, uint32_t node, enum tide_err err);

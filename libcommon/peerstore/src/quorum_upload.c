@@ -1,6 +1,6 @@
 /* Puts a block on the disks of all replicas of its shard. Each replica gets the pieces at its own
  * pace. The put succeeds once a quorum of the voters have the block; the others get some more time,
- * and after that they fetch the block by themselves. */
+ * and after that they fetch the block by themselves. A copy is a put without pieces. */
 #include "peerstore_private.h"
 
 #include "blocks.pb-c.h"
@@ -42,6 +42,7 @@ struct target {
 struct put {
     struct tide_peerstore *blocks;
     const char *name;
+    const char *from; /* The block that is copied, and then `file` is empty. NULL: none. */
     struct tide_blob file;
     uint64_t upload;
     struct tide__calls *calls;
@@ -93,6 +94,20 @@ static enum tide_err send_piece(struct put *put, uint32_t slot, struct tide_diag
     return err;
 }
 
+static void send_copy(struct put *put, uint32_t slot)
+{
+    Blocks__Copy copy = BLOCKS__COPY__INIT;
+    struct tide_buf request = {0};
+
+    copy.from = tide_proto_bytes(tide_slice_str(put->from));
+    copy.to = tide_proto_bytes(tide_slice_str(put->name));
+    tide_proto_write(&copy, &request);
+    put->targets[slot].under_way = true;
+    tide__calls_begin(put->calls, slot,
+                      tide_cluster_view_channel(put->blocks->view, put->targets[slot].node),
+                      TIDE__PEERSTORE_COPY, &request, END_TIMEOUT_MS);
+}
+
 static void take_response(struct put *put, struct target *target,
                           const struct tide__response *response)
 {
@@ -111,7 +126,11 @@ static void take_response(struct put *put, struct target *target,
             target->progress_ms = now_ms;
         }
         return;
-    case TIDE_ERR_NOT_FOUND: /* The node has lost the pieces before this one. */
+    case TIDE_ERR_NOT_FOUND: /* The node lacks the original, or has lost the earlier pieces. */
+        if (put->from != NULL) {
+            fail(put, target, "it lacks the original");
+            return;
+        }
         target->offset = 0;
         target->crc = 0;
         break;
@@ -134,13 +153,14 @@ static void take_response(struct put *put, struct target *target,
 static enum tide_err targets_find(struct put *put, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(put->blocks->view);
+    const char *name = put->from != NULL ? put->from : put->name;
     uint32_t number;
     enum tide_err err = TIDE_OK;
 
     if (map == NULL)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
-    if (!tide_block_name_shard(put->name, &number) || number >= map->shard_count)
-        err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s: not a valid block name", put->name);
+    if (!tide_block_name_shard(name, &number) || number >= map->shard_count)
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s: not a valid block name", name);
     for (uint32_t i = 0; err == TIDE_OK && i < map->shards[number].replica_count; i++) {
         const struct tide_cluster_replica *replica = &map->shards[number].replicas[i];
 
@@ -195,10 +215,13 @@ static void store_here(struct put *put, const char *path)
 
     for (uint32_t i = 0; i < put->count; i++) {
         struct tide_diag why = {{0}};
+        enum tide_err err;
 
         if (put->targets[i].node != here || put->blocks->folder == NULL)
             continue;
-        if (tide_objects_put(put->blocks->folder, put->name, path, &why) == TIDE_OK)
+        err = put->from != NULL ? tide_objects_copy(put->blocks->folder, put->from, put->name, &why)
+                                : tide_objects_put(put->blocks->folder, put->name, path, &why);
+        if (err == TIDE_OK)
             put->targets[i].state = STORED;
         else
             fail(put, &put->targets[i], why.text);
@@ -213,8 +236,12 @@ static enum tide_err send_pieces(struct put *put, struct tide_diag *diag)
     for (uint32_t i = 0; i < put->count && err == TIDE_OK; i++) {
         const struct target *target = &put->targets[i];
 
-        if (target->state == SENDING && !target->under_way && target->node != here &&
-            tide_clock_mono_ms() >= target->retry_ms)
+        if (target->state != SENDING || target->under_way || target->node == here ||
+            tide_clock_mono_ms() < target->retry_ms)
+            continue;
+        if (put->from != NULL)
+            send_copy(put, i);
+        else
             err = send_piece(put, i, diag);
     }
     return err;
@@ -277,4 +304,29 @@ enum tide_err tide__peerstore_put(struct tide_objects *store, const char *name, 
     tide__calls_free(put.calls);
     tide_blob_close(&put.file);
     return err;
+}
+
+enum tide_err tide__peerstore_copy(struct tide_objects *store, const char *from, const char *to,
+                                   struct tide_diag *diag)
+{
+    struct put put = {.blocks = (struct tide_peerstore *)store, .name = to, .from = from};
+    struct tide_diag why = {{0}};
+    struct tide_blob original = {0};
+    enum tide_err err = targets_find(&put, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    put.calls = tide__calls_new(put.count);
+    err = put.calls == NULL ? TIDE_ERR_NO_MEMORY : replicate(&put, NULL, &why);
+    tide__calls_free(put.calls);
+    if (err == TIDE_OK) {
+        skip_target(&put);
+        return TIDE_OK;
+    }
+    /* If any node has the original, repair will bring it to the replicas. */
+    if (err == TIDE_ERR_UNAVAILABLE &&
+        store->kind->get(store, from, &original, NULL) == TIDE_ERR_NOT_FOUND)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "no ingester has %s", from);
+    tide_blob_close(&original);
+    return tide_diag_err(diag, err, "%s", why.text);
 }

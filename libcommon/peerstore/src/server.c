@@ -274,6 +274,19 @@ static enum tide_err write_piece(struct tide_peerstore *blocks, const void *requ
     return err;
 }
 
+static enum tide_err copy_block(struct tide_peerstore *blocks, const void *request,
+                                struct tide_buf *out, struct tide_diag *diag)
+{
+    const Blocks__Copy *copy = request;
+    char from[TIDE_OBJECT_NAME_BYTES_MAX + 1], to[TIDE_OBJECT_NAME_BYTES_MAX + 1];
+
+    (void)out;
+    if (!tide_object_name_copy(tide_proto_slice(copy->from), from) ||
+        !tide_object_name_copy(tide_proto_slice(copy->to), to))
+        return bad_name(diag);
+    return tide_objects_copy(blocks->folder, from, to, diag);
+}
+
 static enum tide_err remove_block(struct tide_peerstore *blocks, const void *request,
                                   struct tide_buf *out, struct tide_diag *diag)
 {
@@ -389,6 +402,7 @@ static const struct method methods[] = {
     {TIDE__PEERSTORE_SUSPECT, &blocks__suspect__descriptor, 64, READERS, handle_suspect},
     {TIDE__PEERSTORE_LIST, &blocks__list__descriptor, 64, READERS, list_blocks},
     {TIDE__PEERSTORE_WRITE, &blocks__write__descriptor, 32, WRITERS, write_piece},
+    {TIDE__PEERSTORE_COPY, &blocks__copy__descriptor, 64, WRITERS, copy_block},
     {TIDE__PEERSTORE_REMOVE, &blocks__remove__descriptor, 64, WRITERS, remove_block},
 };
 #define METHOD_COUNT (sizeof(methods) / sizeof(methods[0]))

@@ -296,6 +296,30 @@ static void test_peerstore__most_replicas_are_enough(void **state)
     node_start(3, 0);
 }
 
+static void test_peerstore__a_copy_needs_most_replicas_of_the_original(void **state)
+{
+    static const char copy[] = "tenant/7/a.block"; /* The map does not have this shard. */
+
+    (void)state;
+    be_patient(outside);
+    be_patient(nodes[2].blocks);
+    assert_int_equal(tide_objects_copy(store, BLOCK, copy, NULL), TIDE_ERR_NOT_FOUND);
+    assert_int_equal(put_in(tide_peerstore_local(nodes[4].blocks), BLOCK, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_copy(store, BLOCK, copy, NULL), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(put_in(tide_peerstore_local(nodes[1].blocks), BLOCK, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_copy(store, BLOCK, copy, NULL), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(put_in(tide_peerstore_local(nodes[2].blocks), BLOCK, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_copy(tide_peerstore_objects(nodes[2].blocks), BLOCK, copy, NULL),
+                     TIDE_OK);
+    for (uint32_t i = 1; i <= NODES_MAX; i++)
+        assert_int_equal(is_on(i, copy), i <= 2);
+    assert_int_equal(put_in(store, BLOCK, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_copy(store, BLOCK, copy, NULL), TIDE_OK);
+    assert_int_equal(tide_objects_remove(store, BLOCK, NULL), TIDE_OK);
+    for (uint32_t i = 1; i <= NODES_MAX; i++)
+        assert_int_equal(is_on(i, copy), i <= REPLICAS);
+}
+
 static void test_peerstore__a_former_replica_still_has_them(void **state)
 {
     struct tide_blob blob;
@@ -547,6 +571,7 @@ static void test_peerstore__no_name_leads_out_of_the_folder(void **state)
         Blocks__Read read = BLOCKS__READ__INIT;
         Blocks__Write write = BLOCKS__WRITE__INIT;
         Blocks__Remove removal = BLOCKS__REMOVE__INIT;
+        Blocks__Copy copy = BLOCKS__COPY__INIT;
         int fd;
         uint64_t size;
 
@@ -557,6 +582,12 @@ static void test_peerstore__no_name_leads_out_of_the_folder(void **state)
         assert_int_equal(say(TIDE__PEERSTORE_READ, &read), TIDE_ERR_INVALID);
         assert_int_equal(say(TIDE__PEERSTORE_WRITE, &write), TIDE_ERR_INVALID);
         assert_int_equal(say(TIDE__PEERSTORE_REMOVE, &removal), TIDE_ERR_INVALID);
+        copy.from = name;
+        copy.to = tide_proto_bytes(TIDE_SLICE(BLOCK));
+        assert_int_equal(say(TIDE__PEERSTORE_COPY, &copy), TIDE_ERR_INVALID);
+        copy.from = copy.to;
+        copy.to = name;
+        assert_int_equal(say(TIDE__PEERSTORE_COPY, &copy), TIDE_ERR_INVALID);
         assert_int_equal(tide_peerstore_open(nodes[1].blocks, names[i], &fd, &size),
                          TIDE_ERR_INVALID);
     }
@@ -618,6 +649,8 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test_setup_teardown(test_peerstore__are_on_all_replicas, start, stop),
         cmocka_unit_test_setup_teardown(test_peerstore__most_replicas_are_enough, start, stop),
+        cmocka_unit_test_setup_teardown(test_peerstore__a_copy_needs_most_replicas_of_the_original,
+                                        start, stop),
         cmocka_unit_test_setup_teardown(test_peerstore__a_former_replica_still_has_them, start,
                                         stop),
         cmocka_unit_test_setup_teardown(test_peerstore__a_damaged_copy_is_passed_over_and_told,

@@ -11,6 +11,8 @@
 struct tide_objects_backend {
     enum tide_err (*put)(struct tide_objects *objects, const char *name, const char *path,
                          struct tide_diag *diag);
+    enum tide_err (*copy)(struct tide_objects *objects, const char *from, const char *to,
+                          struct tide_diag *diag);
     enum tide_err (*get)(struct tide_objects *objects, const char *name, struct tide_blob *out,
                          struct tide_diag *diag);
     enum tide_err (*remove)(struct tide_objects *objects, const char *name, struct tide_diag *diag);

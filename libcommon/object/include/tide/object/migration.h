@@ -11,8 +11,9 @@
  * tide_objects_lazy().
  *
  * get reads from the previous store if the current one lacks the object or fails. It returns
- * TIDE_ERR_NOT_FOUND only if both lack it. All other functions use the current store alone: nothing
- * in the previous store is ever changed. */
+ * TIDE_ERR_NOT_FOUND only if both lack it. copy works in the previous store if the current one
+ * lacks the object; the copy must then be migrated like the original. All other functions use the
+ * current store alone: no object in the previous store is ever changed or deleted. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_migration(struct tide_objects **out);
 /* Sets the addresses and other options of both stores. A url of NULL means that there is none. If
  * current is NULL, that store stays as it is. mark is that of the previous store

@@ -101,6 +101,12 @@ void tide_objects_close(struct tide_objects *objects);
  * exist or not; putting it again is safe. */
 TIDE_CHECK_RESULT enum tide_err tide_objects_put(struct tide_objects *objects, const char *name,
                                                  const char *path, struct tide_diag *diag);
+/* Gives an object that is never replaced a second name. Each of the two can then be deleted without
+ * the other. The copy appears completely or not at all, and is durable on TIDE_OK. It may exist
+ * already, so copying again is safe. In a folder it is a hard link if possible, and S3 copies
+ * objects of up to 64 parts by itself. Errors: also TIDE_ERR_NOT_FOUND if `from` is missing. */
+TIDE_CHECK_RESULT enum tide_err tide_objects_copy(struct tide_objects *objects, const char *from,
+                                                  const char *to, struct tide_diag *diag);
 /* Opens an object. The caller closes the blob. Errors: also TIDE_ERR_NOT_FOUND. Reading the blob
  * returns that, too, if the object has been deleted or replaced since (in a folder, reading may
  * still work). */

@@ -31,6 +31,8 @@ void tide_peerstore_free(struct tide_peerstore *blocks);
 /* Returns the store of the whole cluster, which lives as long as blocks:
  * - put sends the file to all replicas of the block's shard, and succeeds once a quorum of the
  * voters have it on disk;
+ * - copy does the same with a link on each replica of the original's shard. The shard of the new
+ *   name need not exist yet;
  * - get reads from this node if it has the block, else from another one, and continues with the
  *   next node if that one fails or has a damaged copy. TIDE_ERR_NOT_FOUND: every ingester has
  *   reported that it does not have the block;
