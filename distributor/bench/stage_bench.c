@@ -157,16 +157,18 @@ static void remember(struct tide_ref_cache *cache, const struct tide__staged *st
     }
 }
 
-static void measure(const char *name, const struct tide__write_body *body)
+static void measure(const char *name, const struct tide__write_body *unrouted)
 {
+    struct tide__write_body body = *unrouted;
     struct tide__stagers *stagers;
     struct tide_ref_cache *cache;
     double ns[RUNS];
 
+    body.routing = tide_routing_initial(SHARDS);
     must(tide__ref_cache_new(1 << 20, &cache) == TIDE_OK);
     must(tide__stagers_new(&(struct tide__stage_options){.cache = cache,
                                                          .identity_seed = 7,
-                                                         .shard_count = SHARDS,
+
                                                          .limits = tide_write_limits_default},
                            &stagers) == TIDE_OK);
     for (int run = -1; run < RUNS; run++) {
@@ -176,7 +178,7 @@ static void measure(const char *name, const struct tide__write_body *body)
             struct tide__write_outcome outcome = {0};
             struct tide__staged staged;
 
-            must(tide__stage(stagers, body, &outcome, &staged) == TIDE_OK);
+            must(tide__stage(stagers, &body, &outcome, &staged) == TIDE_OK);
             must(outcome.diag.text[0] == '\0');
             if (run < 0 && round == 0)
                 remember(cache, &staged);
@@ -189,7 +191,7 @@ static void measure(const char *name, const struct tide__write_body *body)
     printf(
         "{\"bench\":\"stage_%s\",\"unit\":\"ns/sample\",\"median\":%.1f,\"min\":%.1f,\"runs\":%d,"
         "\"bytes\":%zu}\n",
-        name, ns[RUNS / 2], ns[0], RUNS, body->bytes.len);
+        name, ns[RUNS / 2], ns[0], RUNS, body.bytes.len);
     tide__stagers_free(stagers);
     tide__ref_cache_free(cache);
 }

@@ -45,8 +45,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const tide__logs_decoder decode = decoders[(choice & 7u) % 6];
     const struct tide__logs_params params = {.label_fields = TIDE_SLICE("a,b.c")};
     _Atomic int64_t arrival_ns = 0;
+    struct tide_tenant_routing routing;
     const struct tide__bulk_rules rules = {.tenant = TIDE_SLICE("t"),
-                                           .shard_count = SHARDS,
+                                           .routing = &routing,
                                            .limits = tide_write_limits_default,
                                            .record_bytes_max = 1000,
                                            .now_ns = 1000000,
@@ -64,6 +65,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     batch->discovery = (struct tide_logs_discovery){(choice & 16) != 0, (choice & 32) != 0};
     batch->arrival_ns = &arrival_ns;
+    TIDE_ASSERT(tide_tenant_routing_init(tide_routing_initial(SHARDS), rules.tenant, &routing) ==
+                TIDE_OK);
     tide__bulk_batch_begin(&batch->base, &rules, &outcome, &diag);
     decode(batch, body, &params);
     if (batch->base.err == TIDE_OK) {
@@ -77,6 +80,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     }
     tide__logs_batch_clear(batch);
     tide__logs_batch_free(batch);
+    tide_tenant_routing_deinit(&routing);
     tide_buf_deinit(&outcome.items);
     tide_buf_deinit(&compressed);
     return 0;

@@ -28,8 +28,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                                                     tide__traces_decode_otlp_protobuf,
                                                     tide__traces_decode_jaeger};
     const tide__traces_decoder decode = decoders[size > 0 ? data[0] % 3 : 0];
+    struct tide_tenant_routing routing;
     const struct tide__bulk_rules rules = {.tenant = TIDE_SLICE("t"),
-                                           .shard_count = SHARDS,
+                                           .routing = &routing,
                                            .limits = tide_write_limits_default,
                                            .record_bytes_max = 2000,
                                            .now_ns = 1000000,
@@ -45,6 +46,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         tide_buf_bytes(&datagrams, body);
         body = tide_buf_view(&datagrams);
     }
+    TIDE_ASSERT(tide_tenant_routing_init(tide_routing_initial(SHARDS), rules.tenant, &routing) ==
+                TIDE_OK);
     tide__bulk_batch_begin(&batch->base, &rules, &outcome, &diag);
     decode(batch, body);
     if (batch->base.err == TIDE_OK) {
@@ -56,6 +59,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TIDE_ASSERT(diag.text[0] != '\0');
     }
     tide__traces_batch_free(batch);
+    tide_tenant_routing_deinit(&routing);
     tide_buf_deinit(&datagrams);
     return 0;
 }

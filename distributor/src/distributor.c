@@ -98,7 +98,7 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
     struct tide_distributor *distributor;
     enum tide_err err;
 
-    if (options->sink->shard_count == 0 || options->sink->shard_count > TIDE_REF_CACHE_SHARDS_MAX)
+    if (options->sink->routing(options->sink->context).shard_count == 0)
         return TIDE_ERR_INVALID;
     distributor = tide_mem_new(sizeof(*distributor));
     if (distributor == NULL)
@@ -119,7 +119,6 @@ enum tide_err tide_distributor_new(const struct tide_distributor_options *option
         err = tide__stagers_new(
             &(struct tide__stage_options){.cache = distributor->cache,
                                           .identity_seed = options->identity_seed,
-                                          .shard_count = options->sink->shard_count,
                                           .limits = options->limits,
                                           .tenant_limits = options->tenant_limits,
                                           .tenant_relabel = options->tenant_relabel,

@@ -9,6 +9,9 @@
 /* A request is retried for this long while its shards have no room. So senders are slowed down
  * before they are rejected. */
 #define RETRY_MS 8000
+/* Pauses while a new shard elects its leader. Looking at the routing costs little. */
+#define SPLIT_PAUSE_MS_MIN 10
+#define SPLIT_PAUSE_MS_MAX 50
 
 static void respond_http(void *context, int status, const char *content_type, struct tide_buf *body)
 {
@@ -97,21 +100,44 @@ int64_t tide__request_retry_at(const struct tide__request *request, int64_t divi
                                                : pause_ms);
 }
 
+struct tide_routing tide__request_routing(const struct tide__request *request)
+{
+    const struct tide_push_sink *sink = request->distributor->options.sink;
+
+    return sink->routing(sink->context);
+}
+
+int64_t tide__request_reroute_at(const struct tide__request *request)
+{
+    return tide__request_retry_at(request, 8, SPLIT_PAUSE_MS_MIN, SPLIT_PAUSE_MS_MAX);
+}
+
 /* ---- The end ---- */
 
-void tide__request_token(const struct tide__request *request,
-                         const struct tide_log_position *positions, size_t count)
+bool tide__token_add(struct tide__token *token, struct tide_log_position position)
+{
+    struct tide_log_position *last = token->count == 0 ? NULL : &token->positions[token->count - 1];
+
+    if (position.index == 0)
+        return false;
+    if (last != NULL && last->shard == position.shard)
+        last->index = position.index > last->index ? position.index : last->index;
+    else if (token->count < TIDE_TOKEN_POSITIONS_MAX)
+        token->positions[token->count++] = position;
+    else
+        return false;
+    return true;
+}
+
+void tide__request_token(const struct tide__request *request, const struct tide__token *token)
 {
     const struct tide_distributor_options *options = &request->distributor->options;
-    const struct tide_token_cluster cluster = {options->identity_seed, options->sink->shard_count};
+    const struct tide_token_cluster cluster = {.identity_seed = options->identity_seed};
     struct tide_buf text = {0};
 
-    if (request->caller.token == NULL || count == 0)
+    if (request->caller.token == NULL || token->count == 0)
         return;
-    for (size_t i = 0; i < count; i++)
-        if (positions[i].index == 0)
-            return;
-    tide_token_write(&cluster, positions, count, &text);
+    tide_token_write(&cluster, token->positions, token->count, &text);
     tide_buf_byte(&text, 0);
     if (tide_buf_ok(&text) == TIDE_OK)
         request->caller.token(request->caller.context, (const char *)text.ptr);

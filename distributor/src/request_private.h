@@ -70,13 +70,24 @@ TIDE_CHECK_RESULT enum tide_err tide__request_grow(struct tide__request *request
  * has taken so far, divided by `divisor`, and within the bounds. 0: its sender is to try again. */
 int64_t tide__request_retry_at(const struct tide__request *request, int64_t divisor,
                                int64_t pause_ms_min, int64_t pause_ms_max);
+/* Returns the newest routing. */
+struct tide_routing tide__request_routing(const struct tide__request *request);
+/* Returns when to look for a newer routing after TIDE_ERR_STALE_ROUTING. 0: the sender is to try
+ * again. */
+int64_t tide__request_reroute_at(const struct tide__request *request);
 /* Queues a request for kind->resume at due_ms. */
 void tide__slow_add(struct tide__request *request);
 
-/* Gives the caller the consistency token of its write: its positions in the Raft logs, sorted by
- * shard. It gets none if an index is 0, because older ingesters do not report them. */
-void tide__request_token(const struct tide__request *request,
-                         const struct tide_log_position *positions, size_t count);
+/* The positions of a write in the Raft logs. */
+struct tide__token {
+    struct tide_log_position positions[TIDE_TOKEN_POSITIONS_MAX];
+    size_t count;
+};
+/* Adds the position of a push, in ascending order of shards. Returns false if the write gets no
+ * token: it has too many shards, or the index is 0, because older ingesters do not report it. */
+bool tide__token_add(struct tide__token *token, struct tide_log_position position);
+/* Gives the caller the consistency token of its write. */
+void tide__request_token(const struct tide__request *request, const struct tide__token *token);
 /* Ends the span of a push to a shard. */
 void tide__push_span_end(const struct tide_trace_span *span, uint32_t shard, enum tide_err err);
 /* Ends a request, before its response: counts what the sender has sent, logs what was wrong with

@@ -54,7 +54,7 @@ struct write_request {
     uint32_t pushes_failed; /* Failed ones, and how many of them came back with their bytes. */
     uint32_t pushes_left;
     enum tide_err err;   /* The first push that failed. */
-    bool reference_lost; /* A shard did not know a reference. */
+    bool reference_lost; /* A shard did not know a reference, or has been split. */
     bool has_conflict;   /* A shard has another value for the time of a sample. */
     struct tide__write_outcome outcome;
     uint32_t first_refused; /* Index in the body of the first series with a sample that a shard
@@ -75,13 +75,14 @@ static void request_free(struct write_request *request)
 static void send_token(const struct write_request *request)
 {
     const struct tide__staged *staged = &request->staged;
-    struct tide_log_position places[TIDE_TOKEN_POSITIONS_MAX];
+    struct tide__token token;
 
-    if (staged->count == 0 || staged->count > TIDE_TOKEN_POSITIONS_MAX)
-        return;
+    token.count = 0;
     for (uint32_t i = 0; i < staged->count; i++)
-        places[i] = (struct tide_log_position){staged->pushes[i].shard, staged->pushes[i].index};
-    tide__request_token(&request->base, places, staged->count);
+        if (!tide__token_add(&token, (struct tide_log_position){staged->pushes[i].shard,
+                                                                staged->pushes[i].index}))
+            return;
+    tide__request_token(&request->base, &token);
 }
 
 /* Responds and ends the request. */
@@ -248,9 +249,11 @@ static void send_pushes(struct write_request *request, uint32_t count)
 static void run(struct write_request *request)
 {
     struct tide__staged *staged = &request->staged;
-    enum tide_err err =
-        tide__stage(request->base.distributor->stagers, &request->body, &request->outcome, staged);
+    enum tide_err err;
 
+    request->body.routing = tide__request_routing(&request->base);
+    err =
+        tide__stage(request->base.distributor->stagers, &request->body, &request->outcome, staged);
     if (err == TIDE_ERR_NO_MEMORY)
         request->outcome.diag.text[0] = '\0'; /* It names a bad series at most. */
     if (err == TIDE_OK)
@@ -371,6 +374,7 @@ static void push_done(void *context, const struct tide_push_result *result)
     pthread_mutex_lock(&request->lock);
     request->pushes_failed += result->err != TIDE_OK;
     request->pushes_left += push->bytes.len > 0;
+    request->reference_lost |= result->err == TIDE_ERR_STALE_ROUTING;
     if (result->err == TIDE_OK)
         count_refused(request, push, result);
     else if (request->err == TIDE_OK)
@@ -382,10 +386,12 @@ static void push_done(void *context, const struct tide_push_result *result)
 }
 
 /* Returns when to send the request again because it has to wait for its shards: they divide the
- * last places for new series, or cannot take more old samples until their blocks are written. 0:
- * its sender is to do so. */
+ * last places for new series, cannot take more old samples until their blocks are written, or are
+ * being split. 0: its sender is to do so. */
 static int64_t retry_at(const struct write_request *request)
 {
+    if (request->err == TIDE_ERR_STALE_ROUTING)
+        return tide__request_reroute_at(&request->base);
     if (request->err == TIDE_ERR_BUSY)
         return tide__request_retry_at(&request->base, 1, BLOCKS_PAUSE_MS_MIN, BLOCKS_PAUSE_MS_MAX);
     if (request->err == TIDE_OK && request->refused_why == TIDE_ERR_SERIES_SCARCE)
@@ -404,8 +410,8 @@ static bool must_replace(const struct write_request *request)
 /* Responds to the request after all its pushes have completed, or retries it. */
 static void finish(struct write_request *request)
 {
-    const bool again =
-        request->err == TIDE_OK && request->reference_lost && !request->body.with_labels;
+    const bool again = (request->err == TIDE_OK || request->err == TIDE_ERR_STALE_ROUTING) &&
+                       request->reference_lost && !request->body.with_labels;
 
     request->sends_rest =
         request->err == TIDE_ERR_BUSY && request->pushes_left == request->pushes_failed;
@@ -495,7 +501,12 @@ static void finish_slow(struct tide__request *base)
         send_pushes(request, request->pushes_left);
         return;
     }
-    if (again) /* A shard has dropped a series that had no samples left. */
+    if (request->err == TIDE_ERR_STALE_ROUTING && !again &&
+        tide__request_routing(base).shard_count == request->body.routing.shard_count) {
+        finish(request); /* The new shard has no leader yet. */
+        return;
+    }
+    if (again) /* A series had no samples left and was dropped, or it is in a new shard. */
         request->body.with_labels = true;
     if (replaces)
         request->body.replaces = true;

@@ -31,12 +31,13 @@ static int set_up(void **state)
     w = (struct world){0};
     w.body = (struct tide__write_body){.protocol = &tide__remote_write,
                                        .tenant = TIDE_SLICE("team-a"),
+                                       .routing = tide_routing_initial(SHARDS),
                                        .encoding = TIDE_ENCODING_IDENTITY};
     assert_int_equal(tide__ref_cache_new(1000, &w.cache), TIDE_OK);
     assert_int_equal(
-        tide__stagers_new(&(struct tide__stage_options){w.cache, 7, .shard_count = SHARDS,
-                                                        .limits = tide_write_limits_default},
-                          &w.stagers),
+        tide__stagers_new(
+            &(struct tide__stage_options){w.cache, 7, .limits = tide_write_limits_default},
+            &w.stagers),
         TIDE_OK);
     *state = &w;
     return 0;

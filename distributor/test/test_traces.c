@@ -50,6 +50,12 @@ static void store(uint32_t shard, struct tide_slice bytes)
     tide_traces_decoder_free(decoder);
 }
 
+static struct tide_routing routing(void *context)
+{
+    (void)context;
+    return tide_routing_initial(SHARDS);
+}
+
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
@@ -79,7 +85,7 @@ static void respond(void *context, int status, const char *content_type, struct 
  * counted from 1; 0: none fails. */
 static int send_bytes(tide__traces_decoder decode, struct tide_slice bytes, int failing_allocation)
 {
-    const struct tide_push_sink sink = {.push = push, .shard_count = SHARDS};
+    const struct tide_push_sink sink = {.push = push, .routing = routing};
     struct tide_distributor_options options = {.sink = &sink,
                                                .identity_seed = SEED,
                                                .limits = tide_write_limits_default,

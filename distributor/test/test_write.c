@@ -41,6 +41,12 @@ static unsigned sum(const struct world *w)
     return pushes;
 }
 
+static struct tide_routing routing(void *context)
+{
+    (void)context;
+    return tide_routing_initial(SHARDS);
+}
+
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
@@ -80,7 +86,7 @@ static void respond(void *context, int status, const char *content_type, struct 
 /* Writes a sample of each series, and returns the status of the response. */
 static int write_one(struct world *w)
 {
-    const struct tide_push_sink sink = {.context = w, .push = push, .shard_count = SHARDS};
+    const struct tide_push_sink sink = {.context = w, .push = push, .routing = routing};
     struct tide_distributor_options options = {.sink = &sink,
                                                .limits = tide_write_limits_default,
                                                .cache_series_max = 100,

@@ -194,6 +194,11 @@ static void collect(void *context, struct tide_buf *out)
 
 /* ---- The sink ---- */
 
+static struct tide_routing routing(void *context)
+{
+    return tide_ingester_routing(context);
+}
+
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
@@ -341,11 +346,8 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     }
     memcpy(ingester->data_dir, options->data_dir, strlen(options->data_dir) + 1);
     ingester->options.data_dir = ingester->data_dir;
-    ingester->sink =
-        (struct tide_push_sink){.context = ingester,
-                                .shard_count = options->cluster != NULL ? 0 : options->shard_count,
-                                .push = push,
-                                .flush = flush};
+    ingester->sink = (struct tide_push_sink){
+        .context = ingester, .routing = routing, .push = push, .flush = flush};
 
     ingester->catalog = tide__compaction_catalog(ingester);
     err = open_all(ingester, diag);

@@ -16,13 +16,13 @@ struct tide__output {
     struct tide_map_node node;
     struct tide_hash128 identity;
     struct tide_labels labels; /* Owned: one block. */
-    uint32_t shard;
-    uint32_t ref;  /* TIDE_PUSH_NEW: the shard's reference is not known. */
-    uint32_t turn; /* The last evaluation that had it. */
-    bool written;  /* The current value is stored, or rejected permanently. */
-    bool known;    /* The store has samples of the series. */
-    bool waits;    /* The store may take the value later. */
-    uint64_t bits; /* The bits of the value. */
+    uint32_t shard;            /* The shard that `ref` belongs to. */
+    uint32_t ref;              /* TIDE_PUSH_NEW: the shard's reference is not known. */
+    uint32_t turn;             /* The last evaluation that had it. */
+    bool written;              /* The current value is stored, or rejected permanently. */
+    bool known;                /* The store has samples of the series. */
+    bool waits;                /* The store may take the value later. */
+    uint64_t bits;             /* The bits of the value. */
     const struct tide_histogram *histogram;
 };
 
@@ -62,10 +62,8 @@ static enum tide_err find(struct tide__outputs *outputs, const struct tide__appe
     output = tide_mem_alloc(sizeof(*output));
     if (output == NULL)
         return TIDE_ERR_NO_MEMORY;
-    *output = (struct tide__output){.identity = identity,
-                                    .shard = tide_shard_of(identity, store->sink->shard_count),
-                                    .ref = TIDE_PUSH_NEW,
-                                    .turn = outputs->turn - 1};
+    *output = (struct tide__output){
+        .identity = identity, .ref = TIDE_PUSH_NEW, .turn = outputs->turn - 1};
     if (!tide__pairs_copy(labels, &output->labels) ||
         tide_map_insert(&outputs->series, &output->node, TIDE_MAP_KEY(output->identity)) !=
             TIDE_OK) {
@@ -122,15 +120,22 @@ struct part {
 struct writing {
     struct tide__outputs *const *list;
     size_t count;
-    struct part *parts;                 /* One for each shard, */
+    struct tide_tenant_routing routing;
+    struct part *parts;                 /* One for each shard of the routing, */
     struct tide_push_builder *builders; /* like these. */
     uint64_t *refused;
 };
 
+/* Returns the index of the part that an output belongs to. */
+static uint32_t part_of(const struct writing *writing, const struct tide__output *output)
+{
+    return tide_tenant_routing_find(&writing->routing, tide_identity_key(output->identity));
+}
+
 static void take_result(void *context, uint32_t shard, const struct tide_push_result *result)
 {
     const struct writing *writing = context;
-    const struct part *part = &writing->parts[shard];
+    const struct part *part = &writing->parts[tide_tenant_routing_index(&writing->routing, shard)];
     const size_t count = part->float_count + part->histogram_count;
 
     for (size_t i = 0; i < part->series_count && i < result->new_ref_count; i++)
@@ -172,10 +177,11 @@ static size_t size_of(const struct tide__output *output)
     return bytes;
 }
 
-static void add_sample(const struct writing *writing, struct tide__output *output, int64_t ts_ms)
+static void add_sample(const struct writing *writing, uint32_t index, struct tide__output *output,
+                       int64_t ts_ms)
 {
-    struct tide_push_builder *builder = &writing->builders[output->shard];
-    struct part *part = &writing->parts[output->shard];
+    struct tide_push_builder *builder = &writing->builders[index];
+    struct part *part = &writing->parts[index];
     uint32_t ref = output->ref;
 
     if ((ref & TIDE_PUSH_NEW) != 0) {
@@ -193,15 +199,22 @@ static void add_sample(const struct writing *writing, struct tide__output *outpu
 
 /* Makes pushes of the outputs that are not written yet, as far as they have room. */
 static enum tide_err make_parts(const struct writing *writing, int64_t ts_ms,
-                                struct tide_arena *arena, uint32_t shard_count)
+                                struct tide_arena *arena)
 {
+    const uint32_t shard_count = writing->routing.count;
     size_t *counts = tide_arena_new_array(arena, shard_count, sizeof(*counts));
 
     if (counts == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < writing->count; i++)
-        TIDE_MAP_EACH (const struct tide__output, output, &writing->list[i]->series)
-            counts[output->shard] += !output->written;
+        TIDE_MAP_EACH (struct tide__output, output, &writing->list[i]->series) {
+            const uint32_t index = part_of(writing, output);
+
+            if (output->shard != writing->routing.shards[index].shard) /* A split has moved it. */
+                output->ref = TIDE_PUSH_NEW;
+            output->shard = writing->routing.shards[index].shard;
+            counts[index] += !output->written;
+        }
     for (uint32_t s = 0; s < shard_count; s++) {
         struct part *part = &writing->parts[s];
 
@@ -217,18 +230,19 @@ static enum tide_err make_parts(const struct writing *writing, int64_t ts_ms,
     }
     for (size_t i = 0; i < writing->count; i++)
         TIDE_MAP_EACH (struct tide__output, output, &writing->list[i]->series) {
-            struct part *part = &writing->parts[output->shard];
+            const uint32_t index = part_of(writing, output);
+            struct part *part = &writing->parts[index];
             const size_t bytes = output->written ? 0 : size_of(output);
 
             if (bytes > PART_BYTES_MAX) { /* No push has room for it. */
                 output->written = true;
                 (*writing->refused)++;
             }
-            if (output->written || counts[output->shard] == 0 || part->bytes > PART_BYTES_MAX)
+            if (output->written || counts[index] == 0 || part->bytes > PART_BYTES_MAX)
                 continue;
-            counts[output->shard]--;
+            counts[index]--;
             part->bytes += bytes;
-            add_sample(writing, output, ts_ms);
+            add_sample(writing, index, output, ts_ms);
         }
     return TIDE_OK;
 }
@@ -246,22 +260,26 @@ static enum tide_err write_once(struct tide__outputs *const *list, size_t count,
                                 const struct tide__appender *store, struct tide_slice tenant,
                                 int64_t ts_ms, uint64_t *refused)
 {
-    const uint32_t shard_count = store->sink->shard_count;
     const bool late = are_announced(list, count);
     struct tide_arena *arena = tide_arena_new(0);
     struct writing writing = {.list = list, .count = count, .refused = refused};
-    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
+                                      : tide__push_routing(store->sink, tenant, &writing.routing);
+    const uint32_t shard_count = writing.routing.count;
 
-    if (arena != NULL) {
+    if (err == TIDE_OK) {
         writing.parts = tide_arena_new_array(arena, shard_count, sizeof(*writing.parts));
         writing.builders = tide_arena_new_array(arena, shard_count, sizeof(*writing.builders));
+        err = writing.parts == NULL || writing.builders == NULL
+                  ? TIDE_ERR_NO_MEMORY
+                  : make_parts(&writing, ts_ms, arena);
     }
-    if (writing.parts != NULL && writing.builders != NULL)
-        err = make_parts(&writing, ts_ms, arena, shard_count);
     if (err == TIDE_OK)
-        err = tide__push_all(store, tenant, late, writing.builders, take_result, &writing);
+        err = tide__push_all(store, tenant, &writing.routing, late, writing.builders, take_result,
+                             &writing);
     for (uint32_t s = 0; writing.builders != NULL && s < shard_count; s++)
         tide_push_builder_deinit(&writing.builders[s]);
+    tide_tenant_routing_deinit(&writing.routing);
     tide_arena_free(arena);
     return err;
 }
@@ -328,7 +346,10 @@ enum tide_err tide__outputs_write(struct tide__outputs *const *list, size_t coun
 
         err = write_once(list, count, store, tenant, ts_ms, refused);
         left = count_unwritten(list, count);
-        tries += left == before;
+        if (err == TIDE_ERR_STALE_ROUTING)
+            err = TIDE_OK;
+        else
+            tries += left == before;
     }
     if (err == TIDE_OK && left > 0)
         err = TIDE_ERR_UNAVAILABLE;

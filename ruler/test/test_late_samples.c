@@ -75,6 +75,12 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
     return w->data->source.select(w->data->source.context, select, limits, out, diag);
 }
 
+static struct tide_routing routing(void *context)
+{
+    (void)context;
+    return tide_routing_initial(1);
+}
+
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
@@ -99,7 +105,7 @@ static int setup(void **state)
 
     w = (struct world){.data = support_source_new()};
     w.source = (struct tide_source){.context = &w, .select = select_series, .request = ask};
-    w.sink = (struct tide_push_sink){.context = &w, .shard_count = 1, .push = push};
+    w.sink = (struct tide_push_sink){.context = &w, .routing = routing, .push = push};
     w.settings.wait_ms = 10000;
     w.ruler.settings = &w.settings;
     w.ruler.id = 1;

@@ -31,6 +31,12 @@ struct store {
     int64_t first_ms, last_ms;
 };
 
+static struct tide_routing routing(void *context)
+{
+    (void)context;
+    return tide_routing_initial(1);
+}
+
 static void take_push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                       void *done_context)
 {
@@ -130,7 +136,7 @@ static int set_up(void **state, int64_t age_ms, double m)
                         &w.engine),
         TIDE_OK);
     w.store.sink =
-        (struct tide_push_sink){.context = &w.store, .shard_count = 1, .push = take_push};
+        (struct tide_push_sink){.context = &w.store, .routing = routing, .push = take_push};
     w.env = (struct tide__eval_context){.engine = w.engine,
                                         .source = &w.source,
                                         .store = {&w.store.sink, 1},

@@ -155,6 +155,12 @@ static enum tide_err ask(void *context, const struct tide_source_request *source
     return TIDE_ERR_UNSUPPORTED;
 }
 
+static struct tide_routing routing(void *context)
+{
+    (void)context;
+    return tide_routing_initial(1);
+}
+
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
@@ -200,7 +206,7 @@ static void run(struct world *w, const char *text,
                 void (*test)(struct world *w, struct tide_ruler *ruler))
 {
     const struct tide_source source = {.context = w, .select = query, .request = ask};
-    const struct tide_push_sink sink = {.shard_count = 1, .push = push};
+    const struct tide_push_sink sink = {.routing = routing, .push = push};
     const struct tide_kv kv = {
         .context = w, .put = put, .remove = remove_document, .get = get, .list = list};
     struct tide_ruler_options options = {.source = &source,

@@ -19,6 +19,12 @@ struct shard {
     bool queries;
 };
 
+static struct tide_routing routing(void *context)
+{
+    (void)context;
+    return tide_routing_initial(1);
+}
+
 static void push(void *context, uint32_t number, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
@@ -62,7 +68,7 @@ static bool answer(void *context)
 static void test_self_scrape__sends_one_push_at_a_time_and_ends_with_markers(void **state)
 {
     struct shard shard = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
-    const struct tide_push_sink sink = {.context = &shard, .shard_count = 1, .push = push};
+    const struct tide_push_sink sink = {.context = &shard, .routing = routing, .push = push};
     bool has_room = true;
     const struct tide_self_scrape_options options = {.sink = &sink,
                                                      .interval_ms = 1,
@@ -93,7 +99,7 @@ static void test_self_scrape__sends_one_push_at_a_time_and_ends_with_markers(voi
 static void test_self_scrape__gives_way_while_room_is_short(void **state)
 {
     struct shard shard = {.lock = PTHREAD_MUTEX_INITIALIZER, .changed = PTHREAD_COND_INITIALIZER};
-    const struct tide_push_sink sink = {.context = &shard, .shard_count = 1, .push = push};
+    const struct tide_push_sink sink = {.context = &shard, .routing = routing, .push = push};
     bool has_room = false;
     const struct tide_self_scrape_options options = {.sink = &sink,
                                                      .interval_ms = 1,

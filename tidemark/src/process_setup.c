@@ -98,7 +98,7 @@ static enum tide_err open_standalone(struct process *process, struct tide_diag *
     process->sink = tide_ingester_sink(process->ingester);
     process->source = tide_ingest_source(process->ingester);
     process->identity_seed = tide_ingester_identity_seed(process->ingester);
-    process->shard_count = process->sink->shard_count;
+    process->shard_count = process->sink->routing(process->sink->context).shard_count;
     return TIDE_OK;
 }
 
@@ -340,7 +340,8 @@ static enum tide_err make_querier(struct process *process)
         .logs = process->logs_engine,
         .traces = process->traces_engine,
         .tenant = tide_tenants_of,
-        .tokens = {process->identity_seed, process->shard_count},
+        .tokens = {process->identity_seed,
+                   process->member != NULL ? TIDE_SHARDS_MAX : process->shard_count},
         .bounds = process_query_limits(c),
         .tenant_limits = cluster_settings_limits(process->cluster_settings),
         .tenant_usage = process->tenant_usage,

@@ -11,15 +11,16 @@
 #include "tide/codec/json_reader.h"
 #include "tide/codec/protobuf.h"
 #include "tide/distributor/distributor.h"
+#include "tide/signal/tenant_routing.h"
 
 /* Texts of a sender are cut to this length in messages. */
 #define TIDE__SHOWN_BYTES_MAX 200u
 
-/* The settings and limits for one request. Slices are borrowed. */
+/* The settings and limits for one request. Slices and the routing are borrowed. */
 struct tide__bulk_rules {
     struct tide_slice tenant;
     uint64_t identity_seed;
-    uint32_t shard_count;
+    const struct tide_tenant_routing *routing;
     struct tide_write_limits limits; /* Those on labels and on the decompressed size. */
     size_t record_bytes_max;
     int64_t now_ns;

@@ -7,6 +7,8 @@
 #include "tide/base/mem.h"
 #include "tide/base/units.h"
 
+#include <stdlib.h>
+
 /* Pauses while a shard has no room. */
 #define PAUSE_MS_MIN 20
 #define PAUSE_MS_MAX 1000
@@ -15,6 +17,7 @@ struct push {
     struct bulk_request *request;
     struct tide_trace_span span;
     struct tide_log_position position; /* Its index is known once it is stored. */
+    size_t sequence;                   /* The order in which the pushes of a shard are stored. */
     struct tide_buf bytes;             /* Kept for retries. Empty once it is stored. */
     bool is_due;                       /* It is sent in this round. */
     enum tide_err err;                 /* The result of this round. */
@@ -27,8 +30,10 @@ struct bulk_request {
     size_t body_bytes;
     struct tide__bulk_outcome outcome;
     struct tide_diag diag; /* Why the request has failed as a whole. */
-    struct push *pushes;   /* Sorted by shard. */
+    struct push *pushes;   /* Sorted by shard, and then by sequence. */
     size_t push_count, push_capacity;
+    struct tide_routing routing; /* That of the pushes which are not stored. */
+    bool is_stale;               /* A shard has rejected a push because it was split. */
     /* The pushes of this round without a result, and one for their sender. The thread that takes
      * the last sees what the others wrote (acq_rel), and continues the request. */
     atomic_size_t pending;
@@ -38,18 +43,13 @@ struct bulk_request {
 
 static void send_token(const struct bulk_request *request)
 {
-    struct tide_log_position positions[TIDE_TOKEN_POSITIONS_MAX];
-    size_t count = 0;
+    struct tide__token token;
 
-    for (size_t i = 0; i < request->push_count; i++) {
-        const struct tide_log_position position = request->pushes[i].position;
-
-        count -= count > 0 && positions[count - 1].shard == position.shard; /* The last counts. */
-        if (count == TIDE_TOKEN_POSITIONS_MAX)
+    token.count = 0;
+    for (size_t i = 0; i < request->push_count; i++)
+        if (!tide__token_add(&token, request->pushes[i].position))
             return;
-        positions[count++] = position;
-    }
-    tide__request_token(&request->base, positions, count);
+    tide__request_token(&request->base, &token);
 }
 
 /* Responds and frees the request. */
@@ -115,22 +115,32 @@ static void respond_stored(struct bulk_request *request)
 
 /* ---- Pushes ---- */
 
+static enum tide_err reroute(struct bulk_request *request, struct tide_routing routing);
+
+static bool is_transient(enum tide_err err)
+{
+    return err == TIDE_OK || err == TIDE_ERR_BUSY || err == TIDE_ERR_STALE_ROUTING;
+}
+
 /* Responds after a round, or queues the next one. */
 static void end_round(struct bulk_request *request)
 {
     enum tide_err err = TIDE_OK;
     bool is_done = true;
 
+    request->is_stale = false;
     for (size_t i = 0; i < request->push_count; i++) {
         const struct push *push = &request->pushes[i];
 
         is_done = is_done && push->bytes.len == 0;
-        if (push->err != TIDE_OK && (err == TIDE_OK || err == TIDE_ERR_BUSY))
+        request->is_stale |= push->err == TIDE_ERR_STALE_ROUTING;
+        if (push->err != TIDE_OK && is_transient(err))
             err = push->err;
     }
     request->base.due_ms =
         err == TIDE_ERR_BUSY ? tide__request_retry_at(&request->base, 2, PAUSE_MS_MIN, PAUSE_MS_MAX)
-                             : 0;
+        : err == TIDE_ERR_STALE_ROUTING ? tide__request_reroute_at(&request->base)
+                                        : 0;
     if (is_done) {
         respond_stored(request);
     } else if (err == TIDE_OK || request->base.due_ms != 0) {
@@ -165,9 +175,9 @@ static void push_done(void *context, const struct tide_push_result *result)
 
 /* Sends to each shard its first push that is not stored. One at a time keeps the order of log
  * entries with equal timestamps, also if a push has to be sent again. */
-void tide__bulk_send_round(struct tide__request *base)
+static void send_round(struct bulk_request *request)
 {
-    struct bulk_request *request = (struct bulk_request *)base;
+    struct tide__request *base = &request->base;
     const struct tide_distributor_options *options = &base->distributor->options;
     const struct tide_push_sink *sink =
         options->bulk_sink != NULL ? options->bulk_sink : options->sink;
@@ -196,6 +206,21 @@ void tide__bulk_send_round(struct tide__request *base)
     release_pending(request);
 }
 
+void tide__bulk_resume(struct tide__request *base)
+{
+    struct bulk_request *request = (struct bulk_request *)base;
+    const struct tide_routing routing = tide__request_routing(base);
+    const bool is_newer = routing.shard_count > request->routing.shard_count;
+    const enum tide_err err = is_newer ? reroute(request, routing) : TIDE_OK;
+
+    if (err != TIDE_OK)
+        respond_error(request, tide_err_http_status(err), err);
+    else if (request->is_stale && !is_newer)
+        end_round(request); /* The new shard has no leader yet. */
+    else
+        send_round(request);
+}
+
 /* ---- Decoding ---- */
 
 static enum tide_err add_push(void *context, uint32_t shard, struct tide_buf *bytes)
@@ -206,13 +231,32 @@ static enum tide_err add_push(void *context, uint32_t shard, struct tide_buf *by
 
     if (err != TIDE_OK)
         return err;
-    request->pushes[request->push_count++] =
-        (struct push){.request = request, .position = {.shard = shard}, .bytes = *bytes};
+    request->pushes[request->push_count] = (struct push){.request = request,
+                                                         .position = {.shard = shard},
+                                                         .sequence = request->push_count,
+                                                         .bytes = *bytes};
+    request->push_count++;
     *bytes = (struct tide_buf){0};
     return TIDE_OK;
 }
 
+static int push_order(const void *a, const void *b)
+{
+    const struct push *x = a, *y = b;
+
+    if (x->position.shard != y->position.shard)
+        return x->position.shard < y->position.shard ? -1 : 1;
+    return (x->sequence > y->sequence) - (x->sequence < y->sequence);
+}
+
+static void sort_pushes(struct bulk_request *request)
+{
+    if (request->push_count > 1)
+        qsort(request->pushes, request->push_count, sizeof(*request->pushes), push_order);
+}
+
 static struct tide__bulk_rules rules_of(const struct bulk_request *request,
+                                        const struct tide_tenant_routing *routing,
                                         const struct tide_tenant_limits *own)
 {
     const struct tide__request *base = &request->base;
@@ -222,7 +266,7 @@ static struct tide__bulk_rules rules_of(const struct bulk_request *request,
     struct tide__bulk_rules rules = {
         .tenant = base->tenant,
         .identity_seed = options->identity_seed,
-        .shard_count = options->sink->shard_count,
+        .routing = routing,
         .limits = tide__tenant_write_limits(tide__stagers_limits(base->distributor->stagers), own),
         .record_bytes_max =
             own_bytes_max != 0 && own_bytes_max < bytes_max ? own_bytes_max : bytes_max,
@@ -268,9 +312,10 @@ static void give_batch(const struct bulk_request *request, struct tide__bulk_bat
 
 /* Turns the body into pushes, and takes room for them. */
 static enum tide_err decode(struct bulk_request *request, const struct tide__bulk_body *body,
+                            const struct tide_tenant_routing *routing,
                             const struct tide_tenant_limits *limits)
 {
-    const struct tide__bulk_rules rules = rules_of(request, limits);
+    const struct tide__bulk_rules rules = rules_of(request, routing, limits);
     struct tide__bulk_batch *batch = take_batch(request);
     struct tide_slice bytes = body->bytes;
     uint64_t held = body->bytes.len;
@@ -292,11 +337,70 @@ static enum tide_err decode(struct bulk_request *request, const struct tide__bul
         give_batch(request, batch);
     else
         request->signal->batch_free(batch);
+    sort_pushes(request);
     for (size_t i = 0; i < request->push_count; i++)
         held += 2 * request->pushes[i].bytes.len;
     return err == TIDE_OK ? tide__request_grow(&request->base, held + request->outcome.items.len,
                                                &request->diag)
                           : err;
+}
+
+/* ---- Splits ---- */
+
+/* Replaces each push for a shard that was split by its parts, unless it is stored. */
+static enum tide_err divide_pushes(struct bulk_request *request, struct tide__bulk_batch *batch,
+                                   struct tide_routing routing)
+{
+    struct push *old = request->pushes;
+    const size_t old_count = request->push_count;
+    enum tide_err err = TIDE_OK;
+
+    request->pushes = NULL;
+    request->push_count = request->push_capacity = 0;
+    for (size_t i = 0; i < old_count; i++) {
+        const uint32_t shard = old[i].position.shard;
+
+        if (err == TIDE_OK && old[i].bytes.len > 0 &&
+            tide_routing_epoch(&routing, shard) != tide_routing_epoch(&request->routing, shard)) {
+            err = request->signal->reroute(batch, tide_buf_view(&old[i].bytes), add_push, request);
+        } else if (err == TIDE_OK) {
+            err = add_push(request, shard, &old[i].bytes);
+            if (err == TIDE_OK)
+                request->pushes[request->push_count - 1].position = old[i].position;
+        }
+        tide_buf_deinit(&old[i].bytes);
+    }
+    tide_mem_free(old);
+    sort_pushes(request);
+    request->routing = routing;
+    return err;
+}
+
+/* Adapts the pushes to a newer routing. The body is not decoded again, because log entries without
+ * a timestamp would get another one, and be stored twice. */
+static enum tide_err reroute(struct bulk_request *request, struct tide_routing routing)
+{
+    struct tide__bulk_batch *batch = take_batch(request);
+    struct tide_tenant_routing shards = {.count = 0};
+    const struct tide__bulk_rules rules = {.tenant = request->base.tenant,
+                                           .identity_seed =
+                                               request->base.distributor->options.identity_seed,
+                                           .routing = &shards,
+                                           .now_ns = tide_clock_wall_ns()};
+    enum tide_err err;
+
+    if (batch == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    tide__bulk_batch_begin(batch, &rules, &request->outcome, &request->diag);
+    err = tide_tenant_routing_init(routing, rules.tenant, &shards);
+    if (err == TIDE_OK)
+        err = divide_pushes(request, batch, routing);
+    if (tide__bulk_batch_end(batch, 0) && err == TIDE_OK)
+        give_batch(request, batch);
+    else
+        request->signal->batch_free(batch);
+    tide_tenant_routing_deinit(&shards);
+    return err;
 }
 
 /* ---- Admission ---- */
@@ -328,6 +432,7 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
     const struct tide_tenant_limits limits =
         tide_limits_get(distributor->options.tenant_limits, body->tenant);
     struct bulk_request *request = tide_mem_new(sizeof(*request));
+    struct tide_tenant_routing shards = {.count = 0};
 
     if (request == NULL) {
         struct tide_buf empty = {0};
@@ -343,6 +448,7 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
     request->signal = signal;
     request->protocol = body->protocol;
     request->body_bytes = body->bytes.len;
+    request->routing = tide__request_routing(&request->base);
     tide__request_begin(&request->base);
 
     if (err != TIDE_OK)
@@ -357,7 +463,10 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
     if (err == TIDE_OK)
         err = check_rate(request, &limits);
     if (err == TIDE_OK)
-        err = decode(request, body, &limits);
+        err = tide_tenant_routing_init(request->routing, body->tenant, &shards);
+    if (err == TIDE_OK)
+        err = decode(request, body, &shards, &limits);
+    tide_tenant_routing_deinit(&shards);
     if (err != TIDE_OK) {
         respond_error(request,
                       err == TIDE_ERR_LIMIT ? body->protocol->status_rate_limited
@@ -366,5 +475,5 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
         return;
     }
     tide_usage_add(distributor->options.usage, body->tenant, signal->rate, request->outcome.bytes);
-    tide__bulk_send_round(&request->base);
+    send_round(request);
 }

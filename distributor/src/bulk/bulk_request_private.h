@@ -32,7 +32,7 @@ struct tide__bulk_limits {
 
 /* What differs between logs and traces. */
 struct tide__bulk_signal {
-    struct tide__request_kind kind; /* It resumes with tide__bulk_send_round(). */
+    struct tide__request_kind kind; /* It resumes with tide__bulk_resume(). */
     enum tide_signal_id id;
     const char *name;
     unsigned format; /* Requests get 503 below this format level. */
@@ -49,10 +49,14 @@ struct tide__bulk_signal {
     struct tide__bulk_batch *(*batch_new)(void); /* NULL: no memory. */
     void (*batch_free)(struct tide__bulk_batch *batch);
     /* Decodes the decompressed bytes of a body into a batch that has begun, and passes its pushes
-     * to sink, in ascending order of their shards. */
+     * to sink. */
     enum tide_err (*stage)(struct tide_distributor *distributor, struct tide__bulk_batch *batch,
                            const struct tide__bulk_body *body, struct tide_slice bytes,
                            tide__bulk_push_sink sink, void *context);
+    /* Divides one of these pushes among the shards of a batch that has begun with a newer routing.
+     */
+    enum tide_err (*reroute)(struct tide__bulk_batch *batch, struct tide_slice push,
+                             tide__bulk_push_sink sink, void *context);
 };
 
 /* Takes a request, and responds to it now or later. caller is copied.
@@ -62,7 +66,7 @@ struct tide__bulk_signal {
 void tide__bulk_write(struct tide_distributor *distributor, const struct tide__bulk_signal *signal,
                       const struct tide__write_caller *caller, const struct tide__bulk_body *body,
                       enum tide_err err, const struct tide_diag *diag);
-void tide__bulk_send_round(struct tide__request *base);
+void tide__bulk_resume(struct tide__request *base);
 
 /* ---- HTTP and gRPC (bulk_http.c) ---- */
 

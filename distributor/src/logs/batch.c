@@ -411,25 +411,42 @@ static enum tide_err end_push(struct encoder *e)
     return err;
 }
 
+/* Adds an entry. The entries of a stream come one after the other, and streams in order of keys. */
+static enum tide_err encode_entry(struct encoder *e, const struct tide_logs_push_stream *stream,
+                                  bool is_first, const struct tide_logs_entry *entry)
+{
+    const struct tide_tenant_routing *routing = e->batch->base.rules.routing;
+    struct tide_logs_builder *builder = e->batch->builder;
+    enum tide_err err = TIDE_OK;
+
+    if (is_first) {
+        const uint32_t shard =
+            routing->shards[tide_tenant_routing_find(routing, stream->key)].shard;
+
+        err = shard != e->shard ? end_push(e) : TIDE_OK;
+        e->shard = shard;
+    }
+    if (err != TIDE_OK)
+        return err;
+    if (is_first || e->stream_count == 0) {
+        e->streams[e->stream_count++] = *stream;
+        e->label_bytes += stream->labels.len;
+    }
+    err = tide_logs_builder_add(builder, e->stream_count - 1, entry);
+    return err == TIDE_OK &&
+                   tide_logs_builder_bytes(builder) + e->label_bytes >= TIDE_LOGS_CHUNK_BYTES_TARGET
+               ? end_push(e)
+               : err;
+}
+
 static enum tide_err encode_stream(struct encoder *e, const struct tide__logs_stream *stream)
 {
-    struct tide_logs_builder *builder = e->batch->builder;
-    const uint32_t shard = tide_key_shard(stream->key, e->batch->base.rules.shard_count);
-    enum tide_err err = shard != e->shard ? end_push(e) : TIDE_OK;
+    const struct tide_logs_push_stream header = {.key = stream->key, .labels = stream->node.key};
+    enum tide_err err = TIDE_OK;
 
-    e->shard = shard;
     for (const struct entry *entry = stream->first; err == TIDE_OK && entry != NULL;
-         entry = entry->next) {
-        if (entry == stream->first || e->stream_count == 0) {
-            e->streams[e->stream_count++] =
-                (struct tide_logs_push_stream){.key = stream->key, .labels = stream->node.key};
-            e->label_bytes += stream->node.key.len;
-        }
-        err = tide_logs_builder_add(builder, e->stream_count - 1, &entry->entry);
-        if (err == TIDE_OK &&
-            tide_logs_builder_bytes(builder) + e->label_bytes >= TIDE_LOGS_CHUNK_BYTES_TARGET)
-            err = end_push(e);
-    }
+         entry = entry->next)
+        err = encode_entry(e, &header, entry == stream->first, &entry->entry);
     return err;
 }
 
@@ -462,4 +479,45 @@ enum tide_err tide__logs_batch_encode(struct tide__logs_batch *batch, tide__bulk
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = encode_stream(&e, sorted[i]);
     return err == TIDE_OK ? end_push(&e) : err;
+}
+
+static enum tide_err encode_runs(struct encoder *e, const struct tide_logs_push *push,
+                                 struct tide_logs_decoder *decoder)
+{
+    struct tide_diag *diag = e->batch->base.diag;
+    struct tide_reader streams = tide_reader(push->streams);
+    struct tide_logs_push_stream stream;
+    enum tide_err err = tide_logs_decoder_open(decoder, push->chunk, NULL, diag);
+
+    for (size_t run = 0; err == TIDE_OK && tide_logs_push_next_stream(&streams, &stream); run++) {
+        struct tide_logs_batch entries;
+
+        err = tide_logs_decoder_batch(decoder, run, (struct tide_labels){NULL, 0}, stream.min_ns,
+                                      stream.max_ns, &entries, diag);
+        for (size_t i = 0; err == TIDE_OK && i < entries.count; i++) {
+            const struct tide_logs_entry entry = tide_logs_batch_entry(&entries, i);
+
+            err = encode_entry(e, &stream, i == 0, &entry);
+        }
+    }
+    return err == TIDE_OK ? end_push(e) : err;
+}
+
+enum tide_err tide__logs_reroute(struct tide__bulk_batch *base, struct tide_slice bytes,
+                                 tide__bulk_push_sink sink, void *context)
+{
+    struct encoder e = {.batch = (struct tide__logs_batch *)base, .sink = sink, .context = context};
+    struct tide_logs_decoder *decoder;
+    struct tide_logs_push push;
+    enum tide_err err = tide_logs_push_read(bytes, &push, base->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    decoder = tide_logs_decoder_new();
+    e.streams = tide_mem_array(push.stream_count, sizeof(*e.streams));
+    err =
+        decoder == NULL || e.streams == NULL ? TIDE_ERR_NO_MEMORY : encode_runs(&e, &push, decoder);
+    tide_mem_free(e.streams);
+    tide_logs_decoder_free(decoder);
+    return err;
 }

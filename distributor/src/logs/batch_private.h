@@ -71,9 +71,13 @@ int64_t tide__logs_arrival_ns(const struct tide__logs_batch *batch);
 
 /* ---- Pushes ---- */
 
-/* Encodes the accepted entries, in ascending order of their shards. A shard with many gets several
+/* Encodes the accepted entries, shard by shard. A shard with many gets several
  * pushes. Errors: TIDE_ERR_NO_MEMORY, those of the sink. */
 TIDE_CHECK_RESULT enum tide_err tide__logs_batch_encode(struct tide__logs_batch *batch,
                                                         tide__bulk_push_sink sink, void *context);
+/* Implements tide__bulk_signal.reroute. */
+TIDE_CHECK_RESULT enum tide_err tide__logs_reroute(struct tide__bulk_batch *base,
+                                                   struct tide_slice bytes,
+                                                   tide__bulk_push_sink sink, void *context);
 
 #endif

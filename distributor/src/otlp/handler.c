@@ -120,7 +120,7 @@ static enum tide_err add_series(struct tide__otlp_stage *otlp,
     identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
     key = tide__stager_key(s, identity);
     if (sample->histogram != NULL && !s->body->with_labels &&
-        tide__ref_cache_get(s->options.cache, key, shard, ref)) {
+        tide__stager_cached(s, key, shard, ref)) {
         err = tide__stager_known(*ref);
         if (err == TIDE_OK)
             tide__stager_stored(tide__stager_stage(s, *shard), sample->series.key, *ref);
@@ -201,7 +201,7 @@ static enum tide_err stage_sample(struct tide__otlp_stage *otlp,
     uint32_t shard, ref;
     enum tide_err err;
 
-    s->first_stage = sample->is_delta ? s->options.shard_count : 0;
+    s->adds_deltas = sample->is_delta;
     err = locate(otlp, sample, &shard, &ref);
     if (err != TIDE_OK)
         return err == TIDE_END ? TIDE_OK : err;

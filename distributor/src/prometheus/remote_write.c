@@ -186,7 +186,7 @@ static enum tide_err stage_points(struct tide__stager *s, const struct tide_writ
 
     if (err != TIDE_OK)
         return err;
-    stage = &s->stages[shard];
+    stage = tide__stager_stage(s, shard);
     if (s->rules.replica_label.len > 0)
         name_sender(s, item, stage);
     for (size_t i = 0; i < item->sample_count; i++) {
@@ -328,13 +328,13 @@ static bool stage_known(struct tide__stager *s, const struct tide__lookup *looku
     uint32_t shard, ref;
 
     if (s->body->with_labels || s->rules.replica_label.len > 0 ||
-        !tide__ref_cache_get(s->options.cache, lookup->key, &shard, &ref))
+        !tide__stager_cached(s, lookup->key, &shard, &ref))
         return false;
     if (ref == TIDE__REF_DROPPED) {
         s->outcome->samples_dropped++;
         return true;
     }
-    stage = &s->stages[shard];
+    stage = tide__stager_stage(s, shard);
     tide_push_add_sample(&stage->builder, ref, series->sample.ts_ms, series->sample.bits);
     tide_push_column_add(&stage->items, &series->index, sizeof(series->index));
     return true;

@@ -6,6 +6,7 @@
 #include "tide/model/downsample.h"
 
 #include <pthread.h>
+#include <stdlib.h>
 
 /* Limit for the encoded pushes of one request together. A remote_write 2.0 body names strings by
  * number, so that a few of its bytes may stand for many thousands. */
@@ -25,7 +26,7 @@ static void stager_free(struct tide__stager *s)
 {
     if (s == NULL)
         return;
-    for (uint32_t i = 0; s->stages != NULL && i < s->stage_count; i++) {
+    for (uint32_t i = 0; s->stages != NULL && i < 2 * s->shard_count; i++) {
         tide_push_builder_deinit(&s->stages[i].builder);
         tide_buf_deinit(&s->stages[i].items);
         tide_buf_deinit(&s->stages[i].histogram_items);
@@ -33,6 +34,7 @@ static void stager_free(struct tide__stager *s)
         tide_buf_deinit(&s->stages[i].stored);
     }
     tide_mem_free(s->stages);
+    tide_mem_free(s->used);
     tide_buf_deinit(&s->decoded);
     tide__ref_cache_free(s->added);
     tide_arena_free(s->relabelled);
@@ -42,13 +44,14 @@ static void stager_free(struct tide__stager *s)
     tide_mem_free(s);
 }
 
-/* Returns a stager that follows the limits in effect, or NULL if there is no memory. */
-static struct tide__stager *stager_take(struct tide__stagers *all)
+/* Returns a stager that follows the limits in effect and has room for shard_count shards, or NULL
+ * if there is no memory. */
+static struct tide__stager *stager_take(struct tide__stagers *all, uint32_t shard_count)
 {
     struct tide__stage_options options;
     struct tide__stager *s;
     uint32_t version;
-    bool adds_up;
+    bool fits;
 
     pthread_mutex_lock(&all->lock);
     options = all->options;
@@ -56,10 +59,11 @@ static struct tide__stager *stager_take(struct tide__stagers *all)
     s = all->idle;
     if (s != NULL)
         all->idle = s->next;
-    if (s == NULL || s->limits_version != version)
+    fits = s != NULL && s->limits_version == version && s->shard_count >= shard_count;
+    if (!fits)
         tide_tenant_relabel_ref(options.tenant_relabel);
     pthread_mutex_unlock(&all->lock);
-    if (s != NULL && s->limits_version == version)
+    if (fits)
         return s;
     stager_free(s);
 
@@ -72,12 +76,11 @@ static struct tide__stager *stager_take(struct tide__stagers *all)
     s->limits_version = version;
     /* Another seed than that of identities: the two kinds of keys share one table. */
     s->label_seed = tide_hash64(TIDE_SLICE("remote_write wire labels"), options.identity_seed);
-    adds_up = options.otlp != NULL && options.otlp->delta == TIDE_OTLP_DELTA_CUMULATIVE;
-    s->stage_count = options.shard_count * (adds_up ? 2 : 1);
-    s->stages = tide_mem_array(s->stage_count, sizeof(*s->stages));
-    for (uint32_t i = options.shard_count; s->stages != NULL && i < s->stage_count; i++)
-        s->stages[i].builder.deltas = true;
-    if (s->stages == NULL || tide_write_scanner_new(&s->limits, &s->scanner) != TIDE_OK) {
+    s->shard_count = shard_count;
+    s->stages = tide_mem_array(2 * (size_t)shard_count, sizeof(*s->stages));
+    s->used = tide_mem_array(2 * (size_t)shard_count, sizeof(*s->used));
+    if (s->stages == NULL || s->used == NULL ||
+        tide_write_scanner_new(&s->limits, &s->scanner) != TIDE_OK) {
         stager_free(s);
         return NULL;
     }
@@ -91,8 +94,8 @@ static void stager_give(struct tide__stagers *all, struct tide__stager *s)
 {
     bool large = s->decoded.capacity > KEEP_BYTES_MAX;
 
-    for (uint32_t i = 0; i < s->stage_count; i++) {
-        struct tide__shard_stage *stage = &s->stages[i];
+    for (uint32_t i = 0; i < s->used_count; i++) {
+        struct tide__shard_stage *stage = &s->stages[s->used[i]];
         const struct tide_push_builder *b = &stage->builder;
 
         large = large ||
@@ -103,7 +106,9 @@ static void stager_give(struct tide__stagers *all, struct tide__stager *s)
         tide_buf_reset(&stage->histogram_items);
         tide_buf_reset(&stage->keys);
         tide_buf_reset(&stage->stored);
+        stage->is_used = false;
     }
+    s->used_count = 0;
     tide__ref_cache_free(s->added);
     s->added = NULL;
     if (large) {
@@ -287,17 +292,22 @@ static enum tide_err relabel(struct tide__stager *s, struct tide_labels *labels,
 
 /* ---- What readers of bodies add ---- */
 
+static uint32_t shard_of(const struct tide__stager *s, struct tide_hash128 identity)
+{
+    return tide_routing_shard(&s->body->routing, s->tenant_hash, tide_identity_key(identity));
+}
+
 /* Returns the key of a series in s->added. The references for deltas count on their own. */
 static struct tide_hash128 added_key(const struct tide__stager *s, struct tide_hash128 key)
 {
-    key.hi ^= s->first_stage;
+    key.hi ^= s->adds_deltas;
     return key;
 }
 
 bool tide__stager_find(const struct tide__stager *s, struct tide_hash128 key, bool ask_cache,
                        uint32_t *shard, uint32_t *ref)
 {
-    return (ask_cache && tide__ref_cache_get(s->options.cache, key, shard, ref)) ||
+    return (ask_cache && tide__stager_cached(s, key, shard, ref)) ||
            (s->added != NULL && tide__ref_cache_get(s->added, added_key(s, key), shard, ref));
 }
 
@@ -322,7 +332,7 @@ enum tide_err tide__stager_add_series(struct tide__stager *s, struct tide_hash12
             return err;
         identity = tide_labels_identity(s->body->tenant, labels, s->options.identity_seed);
     }
-    *shard = tide_shard_of(identity, s->options.shard_count);
+    *shard = shard_of(s, identity);
     stage = tide__stager_stage(s, *shard);
     before = stage->builder.series.len;
     *ref = TIDE_PUSH_NEW | tide_push_add_series(&stage->builder, identity, labels);
@@ -368,10 +378,12 @@ enum tide_err tide__stager_metadata(struct tide__stager *s, const struct tide_me
     const struct tide_label pair = {TIDE_SLICE(TIDE_LABEL_METRIC), metadata->metric};
     struct tide_hash128 identity = tide_labels_identity(
         s->body->tenant, (struct tide_labels){&pair, 1}, s->options.identity_seed);
-    uint32_t shard = tide_shard_of(identity, s->options.shard_count);
-    struct tide__shard_stage *stage = &s->stages[shard];
-    const size_t before = stage->builder.metadata.len;
+    struct tide__shard_stage *stage;
+    size_t before;
 
+    s->adds_deltas = false;
+    stage = tide__stager_stage(s, shard_of(s, identity));
+    before = stage->builder.metadata.len;
     tide_push_add_metadata(&stage->builder, metadata);
     if (key != NULL)
         tide__stager_stored(stage, *key, 0);
@@ -394,13 +406,15 @@ static void *joined(const struct tide_buf *a, const struct tide_buf *b)
     return copy;
 }
 
-/* Encodes what is staged for one shard. After an error *push still has to be freed. */
-static enum tide_err make_push(const struct tide__stager *s, uint32_t shard,
+/* Encodes one of the stages. After an error *push still has to be freed. */
+static enum tide_err make_push(const struct tide__stager *s, uint32_t index,
                                struct tide__staged_push *push)
 {
-    const struct tide__shard_stage *stage = &s->stages[shard];
+    struct tide__shard_stage *stage = &s->stages[index];
 
-    *push = (struct tide__staged_push){.shard = shard % s->options.shard_count,
+    stage->builder.deltas = index % 2 == 1;
+    stage->builder.replaces = !stage->builder.deltas && s->body->replaces;
+    *push = (struct tide__staged_push){.shard = index / 2,
                                        .sample_count = stage->builder.sample_count,
                                        .histogram_count = stage->builder.histogram_count,
                                        .exemplar_count = stage->builder.exemplar_count,
@@ -417,20 +431,28 @@ static enum tide_err make_push(const struct tide__stager *s, uint32_t shard,
     return tide_push_encode(&stage->builder, s->body->tenant, tide_clock_wall_ms(), &push->bytes);
 }
 
+static int by_number(const void *a, const void *b)
+{
+    const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+
+    return (x > y) - (x < y);
+}
+
 static enum tide_err make_pushes(struct tide__stager *s, struct tide__staged *out)
 {
     struct tide__staged staged = {0};
     enum tide_err err = TIDE_OK;
 
-    staged.pushes = tide_mem_array(s->stage_count, sizeof(*staged.pushes));
+    staged.pushes = tide_mem_array(s->used_count, sizeof(*staged.pushes));
     if (staged.pushes == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (uint32_t i = 0; err == TIDE_OK && i < s->stage_count; i++) {
-        if (tide_push_builder_empty(&s->stages[i].builder))
+    qsort(s->used, s->used_count, sizeof(*s->used), by_number);
+    for (uint32_t i = 0; err == TIDE_OK && i < s->used_count; i++) {
+        if (tide_push_builder_empty(&s->stages[s->used[i]].builder))
             continue;
-        err = tide__stager_fits(s, &s->stages[i]);
+        err = tide__stager_fits(s, &s->stages[s->used[i]]);
         if (err == TIDE_OK)
-            err = make_push(s, i, &staged.pushes[staged.count++]);
+            err = make_push(s, s->used[i], &staged.pushes[staged.count++]);
     }
     if (err == TIDE_OK)
         *out = staged;
@@ -471,7 +493,7 @@ static enum tide_err body_open(struct tide__stager *s, const struct tide__write_
 enum tide_err tide__stage(struct tide__stagers *stagers, const struct tide__write_body *body,
                           struct tide__write_outcome *outcome, struct tide__staged *out)
 {
-    struct tide__stager *s = stager_take(stagers);
+    struct tide__stager *s = stager_take(stagers, body->routing.shard_count);
     enum tide_err err;
 
     if (s == NULL)
@@ -479,10 +501,9 @@ enum tide_err tide__stage(struct tide__stagers *stagers, const struct tide__writ
     s->body = body;
     s->outcome = outcome;
     s->staged_bytes = 0;
-    s->first_stage = 0;
+    s->tenant_hash = tide_tenant_hash(body->tenant);
+    s->adds_deltas = false;
     s->lookup_count = 0;
-    for (uint32_t i = 0; i < s->options.shard_count; i++)
-        s->stages[i].builder.replaces = body->replaces;
     rules_begin(s);
     limits_begin(s);
     err = body_open(s, body, &outcome->diag);
@@ -497,7 +518,7 @@ enum tide_err tide__stage(struct tide__stagers *stagers, const struct tide__writ
 void tide__stage_print(struct tide__stagers *stagers, const struct tide__write_body *body,
                        uint32_t index, struct tide_buf *out)
 {
-    struct tide__stager *s = stager_take(stagers);
+    struct tide__stager *s = stager_take(stagers, body->routing.shard_count);
 
     if (s != NULL) {
         s->body = body;

@@ -13,6 +13,7 @@ struct tide__shard_stage {
     struct tide_buf histogram_items; /* The same for each histogram. */
     struct tide_buf keys;   /* struct tide_hash128 for each new series: its key in the cache. */
     struct tide_buf stored; /* struct tide__stored[] */
+    bool is_used;           /* It is listed in the stager's `used`. */
 };
 
 /* A series whose cache line has been prefetched. */
@@ -30,10 +31,11 @@ struct tide__stager {
     uint32_t limits_version;
     uint64_t label_seed; /* wire_seed is derived from it. */
     struct tide_write_scanner *scanner;
-    struct tide_buf decoded;          /* The body, decompressed. */
-    struct tide__shard_stage *stages; /* One for each shard; then the same for deltas, if
-                                         OTLP needs them. */
-    uint32_t stage_count;
+    struct tide_buf decoded; /* The body, decompressed. */
+    uint32_t shard_count;
+    struct tide__shard_stage *stages; /* Two for each shard. The second is for deltas. */
+    uint32_t *used;                   /* The indexes of the stages that the request has touched. */
+    uint32_t used_count;
     struct tide__lookup lookups[TIDE__LOOKUPS_MAX];
     unsigned lookup_count;
     struct tide__otlp_stage *otlp; /* NULL until the first such request. */
@@ -44,8 +46,9 @@ struct tide__stager {
     struct tide_write_limits stored_limits; /* The tenant's limits. */
     /* The limits for readers of bodies. Those of labels are wider if labels may still change. */
     struct tide_write_limits limits;
-    size_t staged_bytes;  /* Labels, histograms, exemplars and metadata. */
-    uint32_t first_stage; /* Where series are added: 0, or the number of shards for deltas. */
+    size_t staged_bytes; /* Labels, histograms, exemplars and metadata. */
+    uint32_t tenant_hash;
+    bool adds_deltas; /* The samples that are added now are deltas. */
     /* Seeds the keys that series have in the cache. It differs for each version of the tenant's
      * relabeling rules, and so does key_salt. */
     uint64_t wire_seed;
@@ -59,7 +62,20 @@ struct tide__stager {
 /* Returns where samples for a shard are added now. */
 static inline struct tide__shard_stage *tide__stager_stage(struct tide__stager *s, uint32_t shard)
 {
-    return &s->stages[s->first_stage + shard];
+    const uint32_t index = 2 * shard + s->adds_deltas;
+
+    if (!s->stages[index].is_used) {
+        s->stages[index].is_used = true;
+        s->used[s->used_count++] = index;
+    }
+    return &s->stages[index];
+}
+/* Gets the shard and the reference of a series from the cache. Returns false if the cache does not
+ * have it, or has learned it from a shard that is newer than the request's routing. */
+static inline bool tide__stager_cached(const struct tide__stager *s, struct tide_hash128 key,
+                                       uint32_t *shard, uint32_t *ref)
+{
+    return tide__ref_cache_get(s->options.cache, key, shard, ref) && *shard < s->shard_count;
 }
 /* Returns the key for the cache of a series that is found by its identity before relabeling. */
 static inline struct tide_hash128 tide__stager_key(const struct tide__stager *s,

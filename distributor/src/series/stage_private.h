@@ -45,6 +45,7 @@ struct tide__write_body {
     enum tide_write_encoding encoding;
     bool is_text;                           /* The body is not a protobuf message. */
     const struct tide__lines_params *lines; /* Only for lines of text. */
+    struct tide_routing routing;            /* It decides the shards of new series. */
     bool with_labels; /* Sends the labels of all series, also of those whose reference is known. */
     bool replaces;    /* Its samples replace stored ones with the same time. */
 };
@@ -91,7 +92,8 @@ struct tide__staged_push {
     uint32_t stored_count;
 };
 
-/* All pushes of one request, in rising order of their shards. */
+/* All pushes of one request, in rising order of their shards. A shard has a second one for deltas.
+ */
 struct tide__staged {
     struct tide__staged_push *pushes;
     uint32_t count;
@@ -106,7 +108,6 @@ struct tide__stagers;
 struct tide__stage_options {
     struct tide_ref_cache *cache; /* Borrowed. */
     uint64_t identity_seed;
-    uint32_t shard_count;
     struct tide_write_limits limits;
     struct tide_limits *tenant_limits; /* Borrowed; NULL: all tenants have those above. */
     struct tide_tenant_relabel

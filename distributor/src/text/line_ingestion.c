@@ -128,7 +128,7 @@ struct staged_sample {
 static bool deduplicate(struct tide__lines *lines, const struct tide__line_sample *sample,
                         uint32_t shard)
 {
-    struct tide_push_builder *builder = &lines->s->stages[shard].builder;
+    struct tide_push_builder *builder = &tide__stager_stage(lines->s, shard)->builder;
     const struct tide_slice time = {(const uint8_t *)&sample->ts_ms, sizeof(sample->ts_ms)};
     struct tide_hash128 key = tide_hash128(time, sample->key.lo);
     struct staged_sample staged = {builder->sample_count, sample->fraction_ns}, *earlier;
@@ -144,7 +144,9 @@ static bool deduplicate(struct tide__lines *lines, const struct tide__line_sampl
         return false;
     }
     earlier = (struct staged_sample *)(void *)lines->staged.ptr + at;
-    if (sample->fraction_ns >= earlier->fraction_ns) {
+    /* After a split, the cache may have named another shard for the earlier sample. */
+    builder = &tide__stager_stage(lines->s, shard)->builder;
+    if (!builder->values.failed && sample->fraction_ns >= earlier->fraction_ns) {
         earlier->fraction_ns = sample->fraction_ns;
         memcpy(builder->values.ptr + earlier->index * sizeof(sample->bits), &sample->bits,
                sizeof(sample->bits));
@@ -170,7 +172,7 @@ enum tide_err tide__lines_add(struct tide__lines *lines, const struct tide__line
         return err == TIDE_END ? TIDE_OK : err;
     if (lines->staged_indexes != NULL && deduplicate(lines, sample, shard))
         return TIDE_OK;
-    stage = &s->stages[shard];
+    stage = tide__stager_stage(s, shard);
     tide_push_add_sample(&stage->builder, ref, sample->ts_ms, sample->bits);
     tide_buf_add(&stage->items, &sample->line, sizeof(sample->line));
     if (sample->exemplar != NULL) {

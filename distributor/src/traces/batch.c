@@ -161,10 +161,10 @@ static struct tide__traces_shard *shard_of(struct tide__traces_batch *batch,
 
     if (batch->shards == NULL)
         batch->shards =
-            tide_arena_new_array(batch->base.arena, rules->shard_count, sizeof(*batch->shards));
+            tide_arena_new_array(batch->base.arena, rules->routing->count, sizeof(*batch->shards));
     if (batch->shards != NULL)
-        return &batch->shards[tide_key_shard(tide_trace_id_key(trace_id, rules->identity_seed),
-                                             rules->shard_count)];
+        return &batch->shards[tide_tenant_routing_find(
+            rules->routing, tide_trace_id_key(trace_id, rules->identity_seed))];
     tide__bulk_fail(&batch->base, TIDE_ERR_NO_MEMORY);
     return NULL;
 }
@@ -232,18 +232,65 @@ static enum tide_err end_push(struct tide__traces_batch *batch, uint32_t shard,
 enum tide_err tide__traces_batch_encode(struct tide__traces_batch *batch, tide__bulk_push_sink sink,
                                         void *context)
 {
+    const struct tide_tenant_routing *routing = batch->base.rules.routing;
     enum tide_err err = TIDE_OK;
 
-    for (uint32_t shard = 0; batch->shards != NULL && shard < batch->base.rules.shard_count;
-         shard++) {
-        for (const struct entry *entry = batch->shards[shard].first;
-             err == TIDE_OK && entry != NULL; entry = entry->next) {
+    for (uint32_t i = 0; batch->shards != NULL && i < routing->count; i++) {
+        for (const struct entry *entry = batch->shards[i].first; err == TIDE_OK && entry != NULL;
+             entry = entry->next) {
             err = tide_traces_builder_add(batch->builder, entry->trace_id, &entry->span);
             if (err == TIDE_OK &&
                 (entry->next == NULL ||
                  tide_traces_builder_bytes(batch->builder) >= TIDE_TRACES_PUSH_BYTES_TARGET))
-                err = end_push(batch, shard, sink, context);
+                err = end_push(batch, routing->shards[i].shard, sink, context);
         }
     }
+    return err;
+}
+
+/* Adds the traces of the open chunk that have one of these keys to the builder. */
+static enum tide_err add_traces(struct tide__traces_batch *batch,
+                                struct tide_traces_decoder *decoder, struct tide_key_range keys)
+{
+    size_t count;
+    const struct tide_trace_fragment *fragments = tide_traces_decoder_fragments(decoder, &count);
+    enum tide_err err = TIDE_OK;
+
+    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
+        const struct tide_trace_id id = fragments[i].id;
+        struct tide_trace trace;
+
+        if (!tide_keys_have(keys, tide_trace_id_key(id, batch->base.rules.identity_seed)))
+            continue;
+        err =
+            tide_traces_decoder_trace(decoder, i, TIDE_SPAN_COLUMNS_ALL, &trace, batch->base.diag);
+        for (size_t k = 0; err == TIDE_OK && k < trace.span_count; k++)
+            err = tide_traces_builder_add(batch->builder, id, &trace.spans[k]);
+    }
+    return err;
+}
+
+enum tide_err tide__traces_reroute(struct tide__bulk_batch *base, struct tide_slice bytes,
+                                   tide__bulk_push_sink sink, void *context)
+{
+    struct tide__traces_batch *batch = (struct tide__traces_batch *)base;
+    const struct tide_tenant_routing *routing = base->rules.routing;
+    struct tide_traces_decoder *decoder;
+    struct tide_traces_push push;
+    enum tide_err err = tide_traces_push_read(bytes, &push, base->diag);
+
+    if (err != TIDE_OK)
+        return err;
+    batch->span_metrics = push.span_metrics;
+    decoder = tide_traces_decoder_new();
+    err = decoder == NULL ? TIDE_ERR_NO_MEMORY
+                          : tide_traces_decoder_open(decoder, push.chunk, base->diag);
+    for (uint32_t i = tide_tenant_routing_find(routing, push.keys.first);
+         err == TIDE_OK && i <= tide_tenant_routing_find(routing, push.keys.last); i++) {
+        err = add_traces(batch, decoder, routing->shards[i].keys);
+        if (err == TIDE_OK && tide_traces_builder_bytes(batch->builder) > 0)
+            err = end_push(batch, routing->shards[i].shard, sink, context);
+    }
+    tide_traces_decoder_free(decoder);
     return err;
 }

@@ -27,8 +27,9 @@ struct tide__traces_batch {
     struct tide_buf buffers[TIDE__TRACES_BUFFERS];
     struct tide_slice problem; /* Why the next span is invalid; empty if it is not. Borrowed. */
 
-    struct tide__traces_shard *shards; /* In the arena. NULL: there is no span yet. */
-    const struct tide_span *last;      /* The span that was accepted last, or NULL. */
+    struct tide__traces_shard
+        *shards;                  /* Like those of the routing, in the arena. NULL: no span yet. */
+    const struct tide_span *last; /* The span that was accepted last, or NULL. */
     struct tide_traces_builder *builder;
     struct tide_traces_encoder *encoder;
 };
@@ -51,10 +52,14 @@ const struct tide_span_scope *tide__traces_scope(struct tide__traces_batch *batc
 void tide__traces_span(struct tide__traces_batch *batch, struct tide_trace_id trace_id,
                        struct tide_span *span);
 
-/* Encodes the accepted spans, in ascending order of their shards. A shard with many gets several
+/* Encodes the accepted spans, shard by shard. A shard with many gets several
  * pushes. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_TOO_LARGE, those of the sink. */
 TIDE_CHECK_RESULT enum tide_err tide__traces_batch_encode(struct tide__traces_batch *batch,
                                                           tide__bulk_push_sink sink, void *context);
+/* Implements tide__bulk_signal.reroute. */
+TIDE_CHECK_RESULT enum tide_err tide__traces_reroute(struct tide__bulk_batch *base,
+                                                     struct tide_slice bytes,
+                                                     tide__bulk_push_sink sink, void *context);
 
 /* ---- Decoders. Each passes the spans of a decompressed body to a batch. ---- */
 

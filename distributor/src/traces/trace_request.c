@@ -57,7 +57,7 @@ static enum tide_err stage(struct tide_distributor *distributor, struct tide__bu
         tide_limits_get(distributor->options.tenant_limits, body->tenant);
     enum tide_err err;
 
-    batch->span_metrics = tide_span_metrics_settings_of(&own, base->rules.shard_count);
+    batch->span_metrics = tide_span_metrics_settings_of(&own, base->rules.routing->count);
     ((const struct tide__traces_body *)body)->decode(batch, bytes);
     err = base->err == TIDE_OK ? tide__traces_batch_encode(batch, sink, context) : base->err;
     tide__traces_batch_clear(batch);
@@ -68,7 +68,7 @@ const struct tide__bulk_signal tide__bulk_traces = {.kind = {.items = "spans",
                                                              .in_flight_bytes = &in_flight_bytes,
                                                              .throttled_share = &throttled_share,
                                                              .throttled_full = &throttled_full,
-                                                             .resume = tide__bulk_send_round},
+                                                             .resume = tide__bulk_resume},
                                                     .id = TIDE_SIGNAL_TRACES,
                                                     .name = "traces",
                                                     .format = TIDE_FORMAT_TRACES,
@@ -87,7 +87,8 @@ const struct tide__bulk_signal tide__bulk_traces = {.kind = {.items = "spans",
                                                     .duration = &latency,
                                                     .batch_new = batch_new,
                                                     .batch_free = batch_free,
-                                                    .stage = stage};
+                                                    .stage = stage,
+                                                    .reroute = tide__traces_reroute};
 
 /* ---- Writes that wait ---- */
 

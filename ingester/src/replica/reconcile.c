@@ -100,7 +100,6 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
     if (first != NULL) {
         replicas->slots = first;
         ingester->initial_count = tide_cluster_map_routing(map, ingester->splits).initial_count;
-        ingester->sink.shard_count = map->shard_count;
         atomic_store(&ingester->shard_count, map->shard_count);
     }
     for (uint32_t i = 0; i < map->shard_count; i++)

@@ -1,7 +1,14 @@
 /* Rejects pushes until the ingester is open. */
 #include "tide/ingester/readiness.h"
 
-#include "tide/cluster/map.h"
+#include "tide/ingester/shard.h"
+
+static struct tide_routing routing(void *context)
+{
+    const struct tide_ingester *ingester = tide_ingester_readiness_get(context);
+
+    return ingester == NULL ? tide_routing_initial(0) : tide_ingester_routing(ingester);
+}
 
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
@@ -39,7 +46,7 @@ void tide_ingester_readiness_init(struct tide_ingester_readiness *readiness,
     atomic_init(&readiness->ingester, NULL);
     readiness->admit = admit;
     readiness->sink = (struct tide_push_sink){
-        .context = readiness, .shard_count = TIDE_SHARDS_MAX, .push = push, .flush = flush};
+        .context = readiness, .routing = routing, .push = push, .flush = flush};
 }
 
 void tide_ingester_readiness_set(struct tide_ingester_readiness *readiness,

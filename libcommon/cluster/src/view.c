@@ -83,7 +83,9 @@ struct tide_cluster_view {
     const struct tide_cluster_map *map;
     const struct tide_cluster_map *pending; /* A newer map that is not saved yet. */
     int64_t save_at_ms;
-    int64_t connected_ms; /* When a node was last connected. */
+    struct tide_split_table *splits;
+    struct tide_routing routing; /* As it was returned last. */
+    int64_t connected_ms;        /* When a node was last connected. */
     struct watch *watches;
     void (*hook)(void *context);
     void *hook_context;
@@ -312,6 +314,26 @@ bool tide_cluster_view_excluded(struct tide_cluster_view *view, struct tide_diag
         *diag = view->excluded;
     pthread_mutex_unlock(&view->lock);
     return excluded;
+}
+
+struct tide_routing tide_cluster_view_routing(struct tide_cluster_view *view)
+{
+    struct tide_routing routing;
+
+    pthread_mutex_lock(&view->lock);
+    if (is_there_locked(view, 0)) {
+        const struct tide_cluster_map *map = view->map;
+        const uint32_t count =
+            map->shard_count - (map->is_splitting && view->leaders[map->shard_count - 1].term == 0);
+
+        if (count > view->routing.shard_count) {
+            view->routing = tide_cluster_map_routing(map, view->splits);
+            view->routing.shard_count = count;
+        }
+    }
+    routing = view->routing;
+    pthread_mutex_unlock(&view->lock);
+    return routing;
 }
 
 /* ---- Leaders ---- */
@@ -921,6 +943,8 @@ enum tide_err tide_cluster_view_new(const struct tide_cluster_view_options *opti
     tide_cond_init(&view->published);
     err = tide_rpc_channels_new(options->env, &view->channels);
     if (err == TIDE_OK)
+        err = tide_split_table_new(&view->splits);
+    if (err == TIDE_OK)
         err = process_fill(view, options, diag);
     if (err == TIDE_OK)
         err = seeds_copy(view, options);
@@ -959,6 +983,7 @@ void tide_cluster_view_free(struct tide_cluster_view *view)
     tide_mem_free(view->seeds);
     map_unref(view->map);
     map_unref(view->pending);
+    tide_split_table_free(view->splits);
     tide_worker_free(view->worker);
     pthread_cond_destroy(&view->published);
     pthread_mutex_destroy(&view->answerer.lock);

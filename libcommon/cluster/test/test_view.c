@@ -94,6 +94,45 @@ static uint64_t version_of(struct tide_cluster_view *view)
     return version;
 }
 
+static void offer(struct tide_cluster_view *view, struct tide_cluster_map *map)
+{
+    map->version++;
+    tide_cluster_view_offer(view, map);
+    assert_int_equal(tide__cluster_view_await(view, map->version, LONG_MS), TIDE_OK);
+}
+
+static void test_view__routes_to_a_new_shard_once_it_has_had_a_leader(void **state)
+{
+    struct lone lone = {.dir = ""};
+    struct tide_cluster_map *map = support_map(5);
+    const uint32_t child = map->shard_count - 1;
+    struct tide_routing routing;
+
+    (void)state;
+    lone_open(&lone, nowhere, 1);
+    assert_int_equal(tide_cluster_view_routing(lone.view).shard_count, 0);
+    map->split_count = 1;
+    map->is_splitting = true;
+    map->shards[child].split = (struct tide_split){0, tide_position(9, 0)};
+    offer(lone.view, map);
+    routing = tide_cluster_view_routing(lone.view);
+    assert_int_equal(routing.shard_count, child);
+    assert_int_equal(tide_routing_shard(&routing, 9, 0), 0);
+    tide_cluster_view_set_leadership(lone.view, child, 7, 2, true);
+    tide_cluster_view_set_leadership(lone.view, child, 7, 2, false);
+    routing = tide_cluster_view_routing(lone.view);
+    assert_int_equal(routing.initial_count, child);
+    assert_int_equal(tide_routing_shard(&routing, 9, 0), child);
+    lone_close(&lone);
+
+    lone_open(&lone, nowhere, 1);
+    map->is_splitting = false;
+    offer(lone.view, map);
+    assert_int_equal(tide_cluster_view_routing(lone.view).shard_count, child + 1);
+    lone_close(&lone);
+    tide_cluster_map_free(map);
+}
+
 static void test_view__keeps_the_newest_map_for_the_next_start(void **state)
 {
     struct lone lone = {.dir = ""};
@@ -257,6 +296,7 @@ static void test_view__follows_whoever_is_left_and_keeps_what_it_knew(void **sta
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_view__routes_to_a_new_shard_once_it_has_had_a_leader),
         cmocka_unit_test(test_view__believes_the_highest_term),
         cmocka_unit_test(test_view__keeps_the_newest_map_for_the_next_start),
         cmocka_unit_test(test_view__a_kept_map_counts_once_its_cluster_has_answered),

@@ -100,7 +100,8 @@ struct tide_push_client {
     pthread_mutex_t lock; /* Guards the fields up to the blank line, pushes and links. */
     struct push *all_first, *all_last;
     struct link *links;
-    struct shard_state *shards;
+    struct shard_state *shards; /* TIDE_SHARDS_MAX of them. */
+    uint32_t shard_count;       /* The shards of the routing when a push last needed more. */
     uint64_t bytes;
     uint64_t local_out;
     struct push_list over; /* Pushes that failed; the timer calls their done(). */
@@ -518,7 +519,7 @@ static void expire(struct tide_push_client *sink, int64_t now_ms)
 /* Tries the parked pushes of each shard whose pause is over. */
 static void retry_push(struct tide_push_client *sink, int64_t now_ms, struct push_list *local)
 {
-    for (uint32_t i = 0; i < sink->sink.shard_count; i++) {
+    for (uint32_t i = 0; i < sink->shard_count; i++) {
         struct shard_state *shard = &sink->shards[i];
         struct push_list parked = shard->parked, resting = {0};
 
@@ -605,6 +606,11 @@ static int64_t timer_turn(void *context)
 
 /* ---- What callers see ---- */
 
+static struct tide_routing sink_routing(void *context)
+{
+    return tide_cluster_view_routing(((const struct tide_push_client *)context)->options.view);
+}
+
 static void sink_push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                       void *done_context)
 {
@@ -630,7 +636,9 @@ static void sink_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
     pthread_mutex_lock(&sink->lock);
     if (push->deadline_ms > sink->until_ms)
         push->deadline_ms = sink->until_ms;
-    if (shard >= sink->sink.shard_count)
+    if (shard >= sink->shard_count)
+        sink->shard_count = sink_routing(sink).shard_count;
+    if (shard >= sink->shard_count)
         err = TIDE_ERR_INVALID;
     else if (sink->stopping || sink->bytes >= sink->options.in_flight_bytes_max ||
              push->bytes.len > sink->options.in_flight_bytes_max - sink->bytes)
@@ -664,20 +672,16 @@ static void sink_flush(void *context)
 enum tide_err tide_push_client_new(const struct tide_push_client_options *options,
                                    struct tide_push_client **out)
 {
-    const struct tide_cluster_map *map = tide_cluster_view_map(options->view);
     struct tide_push_client *sink;
 
-    if (map == NULL)
+    if (tide_cluster_view_routing(options->view).shard_count == 0)
         return TIDE_ERR_UNAVAILABLE;
     sink = tide_mem_new(sizeof(*sink));
     if (sink != NULL) {
-        sink->sink = (struct tide_push_sink){.context = sink,
-                                             .shard_count = map->shard_count,
-                                             .push = sink_push,
-                                             .flush = sink_flush};
-        sink->shards = tide_mem_array(map->shard_count, sizeof(*sink->shards));
+        sink->sink = (struct tide_push_sink){
+            .context = sink, .routing = sink_routing, .push = sink_push, .flush = sink_flush};
+        sink->shards = tide_mem_array(TIDE_SHARDS_MAX, sizeof(*sink->shards));
     }
-    tide_cluster_view_release(options->view, map);
     if (sink == NULL || sink->shards == NULL) {
         tide_mem_free(sink);
         return TIDE_ERR_NO_MEMORY;

@@ -201,7 +201,7 @@ static enum tide_err take(struct peer *peer, const struct tide__push_frame_item 
     }
     pthread_mutex_unlock(&peer->lock);
     tide_metric_add(&received, 1);
-    if (item->shard < sink->shard_count)
+    if (item->shard < TIDE_SHARDS_MAX)
         sink->push(sink->context, item->shard, &bytes, answered, taken);
     else
         answered(taken, &(struct tide_push_result){.err = TIDE_ERR_INVALID});

@@ -24,6 +24,8 @@ struct tide_cluster_view *fake_view_new(uint32_t shard_count)
     assert_non_null(view);
     pthread_mutex_init(&view->lock, NULL);
     assert_int_equal(tide_rpc_env_new(&options, &view->env, NULL), TIDE_OK);
+    assert_int_equal(tide_split_table_new(&view->splits), TIDE_OK);
+    fake_view_route(view, shard_count);
     view->map.version = 1;
     view->map.shard_count = shard_count;
     view->leaders = tide_mem_array(shard_count, sizeof(*view->leaders));
@@ -43,6 +45,7 @@ void fake_view_free(struct tide_cluster_view *view)
         tide_rpc_channel_free(view->channels[i]);
     tide_rpc_env_free(view->env);
     pthread_mutex_destroy(&view->lock);
+    tide_split_table_free(view->splits);
     tide_mem_free(view->leaders);
     tide_mem_free(view->map.shards);
     tide_mem_free(view);
@@ -59,6 +62,30 @@ void fake_view_lead_all(struct tide_cluster_view *view, uint32_t node)
 {
     for (uint32_t i = 0; i < view->map.shard_count; i++)
         fake_view_lead(view, i, node);
+}
+
+void fake_view_route(struct tide_cluster_view *view, uint32_t initial_count)
+{
+    pthread_mutex_lock(&view->lock);
+    view->routing = (struct tide_routing){view->splits, initial_count, initial_count};
+    pthread_mutex_unlock(&view->lock);
+}
+
+void fake_view_split(struct tide_cluster_view *view, struct tide_split split)
+{
+    pthread_mutex_lock(&view->lock);
+    tide_split_table_add(view->splits, view->routing.shard_count++, split);
+    pthread_mutex_unlock(&view->lock);
+}
+
+struct tide_routing tide_cluster_view_routing(struct tide_cluster_view *view)
+{
+    struct tide_routing routing;
+
+    pthread_mutex_lock(&view->lock);
+    routing = view->routing;
+    pthread_mutex_unlock(&view->lock);
+    return routing;
 }
 
 void fake_view_show(struct tide_cluster_view *view, const struct tide_cluster_map *map)

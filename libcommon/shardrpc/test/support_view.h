@@ -17,6 +17,8 @@ struct tide_cluster_view {
     struct tide_cluster_map map;
     const struct tide_cluster_map *newer; /* Replaces map; NULL: map is shown. */
     uint32_t *leaders;                    /* The leading node of each shard; 0: none. */
+    struct tide_split_table *splits;
+    struct tide_routing routing;
     char addresses[NODES_MAX + 1][TIDE_CLUSTER_ADDRESS_BYTES];
     struct tide_rpc_channel *channels[NODES_MAX + 1];
 };
@@ -25,6 +27,10 @@ struct tide_cluster_view *fake_view_new(uint32_t shard_count);
 void fake_view_free(struct tide_cluster_view *view);
 void fake_view_lead(struct tide_cluster_view *view, uint32_t shard, uint32_t node);
 void fake_view_lead_all(struct tide_cluster_view *view, uint32_t node);
+/* Lets the routing have only so many initial shards. The other shards of the map are for splits. */
+void fake_view_route(struct tide_cluster_view *view, uint32_t initial_count);
+/* Adds the next shard to the routing. */
+void fake_view_split(struct tide_cluster_view *view, struct tide_split split);
 /* Shows another map from now on, which does not change any more; NULL: view->map. */
 void fake_view_show(struct tide_cluster_view *view, const struct tide_cluster_map *map);
 /* The node listens on this port of 127.0.0.1 from now on: its next channel leads there. */

@@ -130,7 +130,7 @@ static void node_start(struct node *node, struct tide_cluster_view *view, uint32
     struct tide_rpc_options options = {0};
     struct tide_diag diag = {{0}};
 
-    *node = (struct node){.sink = {.context = node, .shard_count = SHARDS, .push = node_push}};
+    *node = (struct node){.sink = {.context = node, .push = node_push}};
     pthread_mutex_init(&node->lock, NULL);
     assert_int_equal(tide_rpc_env_new(&options, &node->env, &diag), TIDE_OK);
     assert_int_equal(tide_rpc_server_new(node->env, &node->rpc), TIDE_OK);
@@ -192,7 +192,7 @@ static struct tide_push_client *client_new(struct tide_cluster_view *view, int64
     struct tide_push_client *remote;
 
     assert_int_equal(tide_push_client_new(&options, &remote), TIDE_OK);
-    assert_int_equal(tide_push_client_sink(remote)->shard_count, SHARDS);
+    assert_int_equal(tide_push_client_sink(remote)->routing(remote).shard_count, SHARDS);
     return remote;
 }
 
@@ -483,7 +483,7 @@ static void test_push__what_is_in_flight_is_bounded(void **state)
 static void test_push__shards_led_here_are_reached_directly(void **state)
 {
     struct tide_cluster_view *view = fake_view_new(SHARDS);
-    struct node here = {.sink = {.context = &here, .shard_count = SHARDS, .push = node_push}};
+    struct node here = {.sink = {.context = &here, .push = node_push}};
     struct tide_push_client_options options = {.view = view, .local = &here.sink, .local_node = 2};
     struct tide_push_client *remote;
     struct node node;

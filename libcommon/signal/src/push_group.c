@@ -1,7 +1,12 @@
 #include "tide/signal/push_group.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
+
+/* A new shard elects its leader within an election timeout, unless its nodes fail. */
+#define ROUTING_WAIT_MS 5000
+#define ROUTING_POLL_MS 10
 
 struct sent {
     struct tide_push_group *group;
@@ -65,4 +70,16 @@ enum tide_err tide_push_group_wait(struct tide_push_group *group)
     pthread_cond_destroy(&group->done);
     pthread_mutex_destroy(&group->lock);
     return group->err;
+}
+
+bool tide_push_await_routing(const struct tide_push_sink *sink, uint32_t shard_count)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + ROUTING_WAIT_MS;
+
+    while (sink->routing(sink->context).shard_count <= shard_count) {
+        if (tide_clock_mono_ms() >= until_ms)
+            return false;
+        tide_clock_sleep_ms(ROUTING_POLL_MS);
+    }
+    return true;
 }

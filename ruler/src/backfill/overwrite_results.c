@@ -35,7 +35,7 @@ static bool is_held_by_blocks(const struct tide__column *column, size_t m, enum 
 struct writing {
     const struct tide__recompute *r;
     uint8_t *changes;                   /* enum change: each column has all evaluation times. */
-    uint32_t shard_count;               /* The following have an item for each shard. */
+    struct tide_tenant_routing routing; /* The following have an item for each of its shards. */
     struct tide_push_builder *builders; /* The pushes. */
     int64_t *old_ms; /* Blocks may have other results up to this time; INT64_MIN: they have none. */
     struct tide_push_rule_range
@@ -43,9 +43,10 @@ struct writing {
     enum tide_err waits; /* Why some results have to wait. */
 };
 
+/* Returns the index of a series' shard in the routing. */
 static uint32_t shard_of(const struct writing *w, const struct tide__column *column)
 {
-    return tide_shard_of(column->identity, w->shard_count);
+    return tide_tenant_routing_find(&w->routing, tide_identity_key(column->identity));
 }
 
 static enum tide_err begin(struct writing *w)
@@ -53,12 +54,12 @@ static enum tide_err begin(struct writing *w)
     const struct tide__recompute *r = w->r;
 
     w->changes = tide_arena_new_array(r->arena, r->column_count + 1, r->steps);
-    w->builders = tide_arena_new_array(r->arena, w->shard_count, sizeof(*w->builders));
-    w->old_ms = tide_arena_new_array(r->arena, w->shard_count, sizeof(*w->old_ms));
-    w->spans = tide_arena_new_array(r->arena, w->shard_count, sizeof(*w->spans));
+    w->builders = tide_arena_new_array(r->arena, w->routing.count, sizeof(*w->builders));
+    w->old_ms = tide_arena_new_array(r->arena, w->routing.count, sizeof(*w->old_ms));
+    w->spans = tide_arena_new_array(r->arena, w->routing.count, sizeof(*w->spans));
     if (w->changes == NULL || w->builders == NULL || w->old_ms == NULL || w->spans == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (uint32_t s = 0; s < w->shard_count; s++)
+    for (uint32_t s = 0; s < w->routing.count; s++)
         w->old_ms[s] = INT64_MIN;
     for (size_t i = 0; i < r->column_count; i++) {
         const struct tide__column *column = &r->columns[i];
@@ -92,6 +93,7 @@ static int64_t sample_time(const struct tide_push_builder *builder, uint32_t i)
 static void take_result(void *context, uint32_t shard, const struct tide_push_result *result)
 {
     struct writing *w = context;
+    const uint32_t s = tide_tenant_routing_index(&w->routing, shard);
 
     for (size_t i = 0; i < result->reject_count; i++) {
         const enum tide_err why = result->rejects[i].why;
@@ -99,9 +101,9 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
         if (tide__push_error_is_transient(why)) {
             w->waits = why;
         } else if (why == TIDE_ERR_EXISTS || why == TIDE_ERR_DUPLICATE_TIMESTAMP) {
-            const int64_t ts_ms = sample_time(&w->builders[shard], result->rejects[i].index);
+            const int64_t ts_ms = sample_time(&w->builders[s], result->rejects[i].index);
 
-            w->old_ms[shard] = ts_ms > w->old_ms[shard] ? ts_ms : w->old_ms[shard];
+            w->old_ms[s] = ts_ms > w->old_ms[s] ? ts_ms : w->old_ms[s];
         } else {
             w->r->counts->refused++;
         }
@@ -194,7 +196,7 @@ static enum tide_err write_ranges(struct writing *w)
 
     if (err != TIDE_OK)
         return err;
-    for (uint32_t s = 0; s < w->shard_count; s++) {
+    for (uint32_t s = 0; s < w->routing.count; s++) {
         tide_push_builder_reset(&w->builders[s]);
         w->spans[s].labels = labels;
         w->builders[s].rule_range = &w->spans[s];
@@ -207,26 +209,46 @@ static enum tide_err write_ranges(struct writing *w)
             add_column(w, i, (size_t)((span->min_ms - r->first_ms) / interval_ms),
                        (size_t)((span->max_ms - r->first_ms) / interval_ms), true);
     }
-    return tide__push_all(&r->env->store, r->group->tenant, true, w->builders, take_result, w);
+    return tide__push_all(&r->env->store, r->group->tenant, &w->routing, true, w->builders,
+                          take_result, w);
 }
 
 /* ---- All of it ---- */
 
-enum tide_err tide__recompute_write(const struct tide__recompute *r)
+static enum tide_err write_once(struct writing *w)
 {
-    struct writing w = {.r = r, .shard_count = r->env->store.sink->shard_count};
-    enum tide_err err = begin(&w);
+    const struct tide__recompute *r = w->r;
+    enum tide_err err = begin(w);
 
     if (err != TIDE_OK)
         return err;
     for (size_t i = 0; i < r->column_count; i++)
-        add_column(&w, i, 0, r->steps - 1, false);
-    err = tide__push_all(&r->env->store, r->group->tenant, true, w.builders, take_result, &w);
+        add_column(w, i, 0, r->steps - 1, false);
+    err = tide__push_all(&r->env->store, r->group->tenant, &w->routing, true, w->builders,
+                         take_result, w);
     /* Below this format level, only results in memory can be replaced. */
     if (err == TIDE_OK && !r->is_foreign && tide_format() >= TIDE_FORMAT_SPANS &&
-        tide__names_complete(&r->foreign_names) && find_ranges(&w))
-        err = write_ranges(&w);
-    for (uint32_t s = 0; s < w.shard_count; s++)
-        tide_push_builder_deinit(&w.builders[s]);
-    return err == TIDE_OK ? w.waits : err;
+        tide__names_complete(&r->foreign_names) && find_ranges(w))
+        err = write_ranges(w);
+    for (uint32_t s = 0; s < w->routing.count; s++)
+        tide_push_builder_deinit(&w->builders[s]);
+    return err == TIDE_OK ? w->waits : err;
+}
+
+enum tide_err tide__recompute_write(const struct tide__recompute *r)
+{
+    const uint64_t written = r->counts->written, refused = r->counts->refused;
+    enum tide_err err;
+
+    do {
+        struct writing w = {.r = r};
+
+        r->counts->written = written;
+        r->counts->refused = refused;
+        err = tide__push_routing(r->env->store.sink, r->group->tenant, &w.routing);
+        if (err == TIDE_OK)
+            err = write_once(&w);
+        tide_tenant_routing_deinit(&w.routing);
+    } while (err == TIDE_ERR_STALE_ROUTING);
+    return err;
 }

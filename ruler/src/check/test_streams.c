@@ -72,7 +72,7 @@ static enum tide_err flush(struct pusher *p)
         tide_logs_push_encode(p->tenant, tide_clock_wall_ms(), &p->stream, p->builder, &bytes);
 
     if (err == TIDE_OK)
-        return tide__push_one(p->sink, tide_key_shard(p->stream.key, p->sink->shard_count), &bytes);
+        return tide__push_one(p->sink, p->tenant, p->stream.key, &bytes);
     tide_buf_deinit(&bytes);
     return err;
 }
@@ -113,7 +113,7 @@ enum tide_err tide__test_stream_push(const struct tide__test_stream *stream,
     enum tide_err err;
 
     tide_labels_pack(stream->labels, &labels);
-    p.stream = (struct tide_logs_push_stream){.key = (uint32_t)(identity.hi >> 32),
+    p.stream = (struct tide_logs_push_stream){.key = tide_identity_key(identity),
                                               .labels = tide_buf_view(&labels)};
     err = p.builder == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&labels);
     for (size_t i = 0; i < stream->entry_count && err == TIDE_OK; i++)

@@ -285,8 +285,7 @@ enum tide_err tide_backup_api_new(const struct tide_backup_api_options *options,
         return TIDE_ERR_NO_MEMORY;
     api->options = *options;
     api->metadata = (struct tide_metadata_store){options->source, options->sink,
-                                                 options->store.sharding.identity_seed,
-                                                 options->store.sharding.shard_count};
+                                                 options->store.sharding.identity_seed};
     if (tide_backup_store_new(&options->store, &api->store) != TIDE_OK) {
         tide_mem_free(api);
         return TIDE_ERR_NO_MEMORY;

@@ -5,6 +5,7 @@
 #include "tide/base/sort.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/push_group.h"
+#include "tide/signal/tenant_routing.h"
 
 #include "backup.pb-c.h"
 
@@ -131,10 +132,21 @@ static bool take_name(void *context, const union tide_source_response *answer)
     return !names->list.failed;
 }
 
+/* The pushes of a restore. */
+struct pushes {
+    struct tide_tenant_routing routing;
+    struct open_push *list; /* One for each of its shards. */
+};
+
+static struct open_push *push_of(const struct pushes *pushes, struct tide_hash128 identity)
+{
+    return &pushes->list[tide_tenant_routing_find(&pushes->routing, tide_identity_key(identity))];
+}
+
 /* Adds the metadata that the tenant lacks, each to the shard of its metric's name. */
 static enum tide_err route_metadata(const struct tide_metadata_store *store,
                                     const struct tide_push *push, struct tide_arena *arena,
-                                    struct open_push *shards, struct tide_diag *diag)
+                                    const struct pushes *pushes, struct tide_diag *diag)
 {
     struct names names = {.arena = arena};
     size_t count;
@@ -153,15 +165,14 @@ static enum tide_err route_metadata(const struct tide_metadata_store *store,
 
         if (count == 0 || bsearch(&name.value, names.list.ptr, count, sizeof(struct tide_slice),
                                   tide_slices_compare) == NULL)
-            tide_push_add_metadata(&shards[tide_shard_of(identity, store->shard_count)].builder,
-                                   &push->metadata[i]);
+            tide_push_add_metadata(&push_of(pushes, identity)->builder, &push->metadata[i]);
     }
     tide_buf_deinit(&names.list);
     return err;
 }
 
 static enum tide_err route_exemplars(const struct tide_metadata_store *store,
-                                     const struct tide_push *push, struct open_push *shards,
+                                     const struct tide_push *push, const struct pushes *pushes,
                                      struct tide_diag *diag)
 {
     struct tide_labels series = {NULL, 0};
@@ -180,32 +191,61 @@ static enum tide_err route_exemplars(const struct tide_metadata_store *store,
             series = push->series[series_count++].labels;
             identity = tide_labels_identity(push->tenant, series, store->identity_seed);
         }
-        add_exemplar(&shards[tide_shard_of(identity, store->shard_count)], identity, series,
-                     &push->exemplars[i].exemplar);
+        add_exemplar(push_of(pushes, identity), identity, series, &push->exemplars[i].exemplar);
     }
     return TIDE_OK;
 }
 
 static enum tide_err send_all(const struct tide_push_sink *sink, struct tide_slice tenant,
-                              const struct open_push *shards)
+                              const struct pushes *pushes)
 {
     struct tide_push_group group;
     enum tide_err err = TIDE_OK, failure;
 
     tide_push_group_begin(&group, sink);
-    for (uint32_t i = 0; err == TIDE_OK && i < sink->shard_count; i++) {
+    for (uint32_t i = 0; err == TIDE_OK && i < pushes->routing.count; i++) {
         struct tide_buf bytes = {0};
 
-        if (tide_push_builder_empty(&shards[i].builder))
+        if (tide_push_builder_empty(&pushes->list[i].builder))
             continue;
-        err = tide_push_encode(&shards[i].builder, tenant, tide_clock_wall_ms(), &bytes);
+        err = tide_push_encode(&pushes->list[i].builder, tenant, tide_clock_wall_ms(), &bytes);
         if (err == TIDE_OK)
-            tide_push_group_send(&group, i, &bytes, NULL, NULL);
+            tide_push_group_send(&group, pushes->routing.shards[i].shard, &bytes, NULL, NULL);
         else
             tide_buf_deinit(&bytes);
     }
     failure = tide_push_group_wait(&group);
+    if (failure == TIDE_ERR_STALE_ROUTING &&
+        !tide_push_await_routing(sink, pushes->routing.version))
+        failure = TIDE_ERR_UNAVAILABLE;
     return err != TIDE_OK ? err : failure;
+}
+
+/* Errors: TIDE_ERR_STALE_ROUTING if a shard was split; there is a newer routing then. */
+static enum tide_err restore_once(const struct tide_metadata_store *store,
+                                  const struct tide_push *push, struct tide_arena *arena,
+                                  struct tide_diag *diag)
+{
+    struct pushes pushes = {.list = NULL};
+    enum tide_err err = tide_tenant_routing_init(store->sink->routing(store->sink->context),
+                                                 push->tenant, &pushes.routing);
+
+    if (err != TIDE_OK)
+        return err;
+    pushes.list = tide_mem_array(pushes.routing.count, sizeof(*pushes.list));
+    if (pushes.list == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err == TIDE_OK && push->metadata_count > 0)
+        err = route_metadata(store, push, arena, &pushes, diag);
+    if (err == TIDE_OK)
+        err = route_exemplars(store, push, &pushes, diag);
+    if (err == TIDE_OK)
+        err = send_all(store->sink, push->tenant, &pushes);
+    for (uint32_t i = 0; pushes.list != NULL && i < pushes.routing.count; i++)
+        tide_push_builder_deinit(&pushes.list[i].builder);
+    tide_mem_free(pushes.list);
+    tide_tenant_routing_deinit(&pushes.routing);
+    return err;
 }
 
 enum tide_err tide_metadata_restore(const struct tide_metadata_store *store,
@@ -213,23 +253,16 @@ enum tide_err tide_metadata_restore(const struct tide_metadata_store *store,
                                     struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(2 * TIDE_PUSH_DECODED_BYTES_MAX);
-    struct open_push *shards = tide_mem_array(store->shard_count, sizeof(*shards));
     struct tide_push push = {.metadata_count = 0};
-    enum tide_err err = arena == NULL || shards == NULL ? TIDE_ERR_NO_MEMORY
-                                                        : tide_push_decode(bytes, arena, &push);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : tide_push_decode(bytes, arena, &push);
 
     if (err == TIDE_ERR_CORRUPT) /* The sender is at fault, not this store. */
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "the body is not a push");
     push.tenant = tenant;
-    if (err == TIDE_OK && push.metadata_count > 0)
-        err = route_metadata(store, &push, arena, shards, diag);
     if (err == TIDE_OK)
-        err = route_exemplars(store, &push, shards, diag);
-    if (err == TIDE_OK)
-        err = send_all(store->sink, tenant, shards);
-    for (uint32_t i = 0; shards != NULL && i < store->shard_count; i++)
-        tide_push_builder_deinit(&shards[i].builder);
-    tide_mem_free(shards);
+        do
+            err = restore_once(store, &push, arena, diag);
+        while (err == TIDE_ERR_STALE_ROUTING);
     tide_arena_free(arena);
     return err;
 }

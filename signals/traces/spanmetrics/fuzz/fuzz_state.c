@@ -8,6 +8,12 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 #define NOW_MS INT64_C(1800000060000)
 
+static struct tide_routing routing(void *context)
+{
+    (void)context;
+    return tide_routing_initial(1);
+}
+
 static void push(void *state, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
@@ -36,7 +42,7 @@ static void each_state(void *state, tide_span_metrics_visit visit, void *visit_c
 
 static void check(struct tide_span_metrics *state)
 {
-    const struct tide_push_sink sink = {.context = state, .shard_count = 1, .push = push};
+    const struct tide_push_sink sink = {.context = state, .routing = routing, .push = push};
     struct tide_span_generator *generator =
         tide_span_generator_new(&(struct tide_span_generator_options){
             .sink = &sink, .context = state, .each_state = each_state});

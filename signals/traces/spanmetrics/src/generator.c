@@ -34,9 +34,10 @@ struct step {
     enum tide_err err; /* One of the errors so far. */
 };
 
+/* A split is no error: the next step uses the new routing. */
 static void note(struct step *step, enum tide_err err)
 {
-    step->err = err != TIDE_OK ? err : step->err;
+    step->err = err != TIDE_OK && err != TIDE_ERR_STALE_ROUTING ? err : step->err;
 }
 
 /* Returns the end of the last interval whose counts are due to be sealed at a time. */
@@ -81,6 +82,8 @@ static void queue_batch(void *context, uint32_t shard, struct tide_span_metrics 
     struct step *step = context;
     const struct tide_span_generator_options *options = &step->generator->options;
     const uint32_t key = (uint32_t)tide_hash64(state->tenant, options->identity_seed);
+    const struct tide_routing routing = options->sink->routing(options->sink->context);
+    const uint32_t aggregator = tide_routing_shard(&routing, tide_tenant_hash(state->tenant), key);
     struct command command = {
         .tenant = state->tenant, .clock_ms = step->now_ms, .kind = COMMAND_ADD, .source = shard};
     struct outgoing *out = NULL;
@@ -91,7 +94,7 @@ static void queue_batch(void *context, uint32_t shard, struct tide_span_metrics 
     command.label_sets_max = state->label_sets_max;
     command.batch = tide_buf_view(&state->batch);
     if (command.batch.len > 0)
-        out = enqueue(step, tide_key_shard(key, options->sink->shard_count), &command);
+        out = enqueue(step, aggregator, &command);
     pthread_mutex_unlock(&state->lock);
     if (out == NULL)
         return;

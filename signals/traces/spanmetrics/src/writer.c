@@ -6,6 +6,7 @@
 #include "tide/base/metrics.h"
 #include "tide/model/push.h"
 #include "tide/signal/push_group.h"
+#include "tide/signal/tenant_routing.h"
 
 #include <stdio.h>
 
@@ -20,7 +21,7 @@ TIDE_COUNTER(rejected_samples, "tide_span_metrics_rejected_samples_total", "",
 struct written {
     struct tide_map_node node;     /* The key is its packed key. */
     uint32_t refs[TIDE__SERIES];   /* TIDE_PUSH_NEW: the reference is not known. */
-    uint32_t shards[TIDE__SERIES]; /* Valid where the reference is known. */
+    uint32_t shards[TIDE__SERIES]; /* Indexes in the routing, where the reference is known. */
     int64_t due_ms;                /* Samples from this time on have to be written. */
     int64_t exemplar_ms;           /* The time of the last exemplar that was sent. */
     uint64_t round;                /* The last write that had it. */
@@ -37,7 +38,8 @@ struct writing {
     struct writer *writer;
     const struct tide_span_generator_options *options;
     int64_t now_ms;
-    struct open_push *pushes;
+    struct tide_tenant_routing routing;
+    struct open_push *pushes;         /* One for each shard of the routing. */
     size_t sample_count, label_bytes; /* In all of the pushes, */
     struct tide_buf label_sets;       /* which have these: struct written *. */
     bool has_stale_refs;
@@ -78,7 +80,8 @@ static void refs_forget(struct written *written)
 static void take_result(void *context, uint32_t shard, const struct tide_push_result *result)
 {
     struct writing *w = context;
-    const struct tide_buf *list = &w->pushes[shard].new_refs;
+    const struct tide_buf *list =
+        &w->pushes[tide_tenant_routing_index(&w->routing, shard)].new_refs;
     uint32_t *const *places = (uint32_t *const *)(const void *)list->ptr;
 
     for (size_t i = 0; i < result->new_ref_count && i < list->len / sizeof(*places); i++)
@@ -99,8 +102,8 @@ static enum tide_err send_pushes(struct writing *w)
     enum tide_err err = TIDE_OK, failure;
 
     tide_push_group_begin(&group, sink);
-    for (uint32_t shard = 0; err == TIDE_OK && shard < sink->shard_count; shard++) {
-        struct open_push *push = &w->pushes[shard];
+    for (uint32_t i = 0; err == TIDE_OK && i < w->routing.count; i++) {
+        struct open_push *push = &w->pushes[i];
         struct tide_buf bytes = {0};
 
         if (tide_push_builder_empty(&push->builder))
@@ -110,7 +113,7 @@ static enum tide_err send_pushes(struct writing *w)
         if (err == TIDE_OK)
             err = tide_push_encode(&push->builder, w->writer->node.key, w->now_ms, &bytes);
         if (err == TIDE_OK)
-            tide_push_group_send(&group, shard, &bytes, take_result, w);
+            tide_push_group_send(&group, w->routing.shards[i].shard, &bytes, take_result, w);
         else
             tide_buf_deinit(&bytes);
     }
@@ -132,7 +135,7 @@ static enum tide_err flush(struct writing *w)
         else
             list[i]->exemplar_ms = 0;
     }
-    for (uint32_t shard = 0; shard < w->options->sink->shard_count; shard++) {
+    for (uint32_t shard = 0; shard < w->routing.count; shard++) {
         tide_push_builder_reset(&w->pushes[shard].builder);
         tide_buf_reset(&w->pushes[shard].new_refs);
     }
@@ -158,7 +161,7 @@ static uint32_t series_ref(struct writing *w, struct written *written, const str
         return *place;
     labels = tide__span_series_labels(key, series, room);
     identity = tide_labels_identity(w->writer->node.key, labels, w->options->identity_seed);
-    written->shards[series] = tide_shard_of(identity, w->options->sink->shard_count);
+    written->shards[series] = tide_tenant_routing_find(&w->routing, tide_identity_key(identity));
     push = &w->pushes[written->shards[series]];
     tide_buf_add(&push->new_refs, &place, sizeof(place));
     w->label_bytes += 200 + written->node.key.len; /* About, with the names. */
@@ -258,25 +261,32 @@ static enum tide_err write_snapshot(struct writing *w)
 enum tide_err tide__writer_write(struct writer *writer,
                                  const struct tide_span_generator_options *options, int64_t now_ms)
 {
-    const uint32_t shard_count = options->sink->shard_count;
-    struct writing w = {.writer = writer,
-                        .options = options,
-                        .now_ms = now_ms,
-                        .pushes = tide_mem_array(shard_count, sizeof(*w.pushes))};
-    const enum tide_err err =
-        w.pushes == NULL || writer->snapshot.failed ? TIDE_ERR_NO_MEMORY : write_snapshot(&w);
+    struct writing w = {.writer = writer, .options = options, .now_ms = now_ms};
+    enum tide_err err = tide_tenant_routing_init(options->sink->routing(options->sink->context),
+                                                 writer->node.key, &w.routing);
 
+    if (w.routing.version != writer->routing_version)
+        TIDE_MAP_EACH (struct written, written, &writer->written)
+            refs_forget(written);
+    writer->routing_version = w.routing.version;
+    if (err == TIDE_OK) {
+        w.pushes = tide_mem_array(w.routing.count, sizeof(*w.pushes));
+        err = w.pushes == NULL || writer->snapshot.failed ? TIDE_ERR_NO_MEMORY : write_snapshot(&w);
+    }
+    if (err == TIDE_ERR_STALE_ROUTING)
+        writer->newest_ms = 0; /* The next step writes again, and not only the next interval. */
     TIDE_MAP_EACH (struct written, written, &writer->written) {
         if (written->round == writer->round || err != TIDE_OK)
             continue;
         tide_map_remove(&writer->written, &written->node);
         tide_mem_free(written);
     }
-    for (uint32_t shard = 0; w.pushes != NULL && shard < shard_count; shard++) {
+    for (uint32_t shard = 0; w.pushes != NULL && shard < w.routing.count; shard++) {
         tide_push_builder_deinit(&w.pushes[shard].builder);
         tide_buf_deinit(&w.pushes[shard].new_refs);
     }
     tide_mem_free(w.pushes);
+    tide_tenant_routing_deinit(&w.routing);
     tide_buf_deinit(&w.label_sets);
     tide_buf_deinit(&writer->snapshot);
     return err;

@@ -12,6 +12,7 @@ struct writer {
     struct tide_map_node node; /* The key is the tenant. */
     struct tide_map written;   /* For each label set: its references, and what is due. */
     uint64_t round;            /* Counts the writes. */
+    uint32_t routing_version;  /* That of the references. */
     /* The totals that tide__writer_take() has copied, and the time of their newest sample. */
     struct tide_buf snapshot;
     int64_t interval_ms, newest_ms;

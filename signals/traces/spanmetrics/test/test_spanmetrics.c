@@ -143,6 +143,12 @@ static void apply(uint32_t shard, struct tide_buf *bytes, struct tide_arena *are
     assert_int_equal(tide_span_metrics_apply(world.states[shard], tide_buf_view(bytes)), TIDE_OK);
 }
 
+static struct tide_routing routing(void *context)
+{
+    (void)context;
+    return tide_routing_initial(SHARDS);
+}
+
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
                  void *done_context)
 {
@@ -204,7 +210,7 @@ static int setup(void **state)
     (void)state;
     world = (struct world){.now_ms = BEGIN_MS + 10 * MINUTE_MS,
                            .settings = {INTERVAL_MS, 100, 10000},
-                           .sink = {.shard_count = SHARDS, .push = push}};
+                           .sink = {.routing = routing, .push = push}};
     for (uint32_t shard = 0; shard < SHARDS; shard++)
         world.states[shard] = tide_span_metrics_new(TIDE_SLICE("t"));
     generator_restart();

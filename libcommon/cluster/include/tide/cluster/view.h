@@ -49,6 +49,11 @@ void tide_cluster_view_release(struct tide_cluster_view *view, const struct tide
  * is saved in dir. An older one than the newest is ignored. */
 void tide_cluster_view_offer(struct tide_cluster_view *view, const struct tide_cluster_map *map);
 
+/* Returns the routing for writes and reads, which is valid as long as the view. It has a shard that
+ * is being split off once the view has heard of a leader of that shard, because the split is then
+ * committed. Its shard_count never falls, and is 0 until tide_cluster_view_wait() would succeed. */
+struct tide_routing tide_cluster_view_routing(struct tide_cluster_view *view);
+
 /* Returns the node that leads the shard, 0 if none is known. Sets *term to the term of its
  * leadership; term may be NULL. */
 uint32_t tide_cluster_view_leader(struct tide_cluster_view *view, uint32_t shard, uint64_t *term);

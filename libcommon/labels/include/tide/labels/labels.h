@@ -34,9 +34,14 @@ void tide_labels_sort(struct tide_label *pairs, size_t count);
 
 /* Returns the identity of a series: a 128-bit XXH3 hash over the tenant and the length-prefixed
  * pairs, seeded with the seed of the cluster. Tenant and labels decide the shard: see
- * tide_shard_of(). */
+ * tide_identity_key(). */
 struct tide_hash128 tide_labels_identity(struct tide_slice tenant, struct tide_labels labels,
                                          uint64_t seed);
+/* Returns the key of a series or a stream, by which it is routed to a shard. */
+static inline uint32_t tide_identity_key(struct tide_hash128 identity)
+{
+    return (uint32_t)(identity.hi >> 32);
+}
 static inline uint32_t tide_shard_of(struct tide_hash128 identity, uint32_t shard_count)
 {
     return (uint32_t)(((identity.hi >> 32) * shard_count) >> 32);

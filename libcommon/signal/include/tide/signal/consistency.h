@@ -38,7 +38,7 @@ struct tide_read_consistency {
 /* The cluster whose tokens are written and read. */
 struct tide_token_cluster {
     uint64_t identity_seed;
-    uint32_t shard_count;
+    uint32_t shard_count; /* The most shards that it can have. Only reading uses it. */
 };
 
 /* Appends the text of a token. */

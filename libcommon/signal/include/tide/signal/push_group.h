@@ -29,4 +29,8 @@ void tide_push_group_send(struct tide_push_group *group, uint32_t shard, struct 
  * TIDE_ERR_NO_MEMORY. The other pushes may be stored. */
 TIDE_CHECK_RESULT enum tide_err tide_push_group_wait(struct tide_push_group *group);
 
+/* Waits until the sink's routing has more than shard_count shards, after TIDE_ERR_STALE_ROUTING.
+ * Returns false if that has not happened within some seconds. */
+bool tide_push_await_routing(const struct tide_push_sink *sink, uint32_t shard_count);
+
 #endif

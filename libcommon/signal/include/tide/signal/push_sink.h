@@ -3,7 +3,7 @@
 #ifndef TIDE_SIGNAL_PUSH_SINK_H
 #define TIDE_SIGNAL_PUSH_SINK_H
 
-#include "tide/base/slice.h"
+#include "tide/signal/routing.h"
 
 /* References have 31 bits. If this bit is set in a reference column, the other bits are an index
  * into the push's new series. */
@@ -43,7 +43,10 @@ typedef void (*tide_push_done)(void *context, const struct tide_push_result *res
 /* Takes pushes: the shards of this process, or a client of other processes. */
 struct tide_push_sink {
     void *context;
-    uint32_t shard_count;
+    /* Returns the newest routing. A shard rejects a push with TIDE_ERR_STALE_ROUTING if it has been
+     * split, and no longer owns the tenant or the keys that the push states. The routing then
+     * changes as soon as the new shard has a leader. */
+    struct tide_routing (*routing)(void *context);
     /* Takes ownership of bytes. Calls done exactly once, from any thread, possibly before it
      * returns. If too much is queued, it calls done with TIDE_ERR_UNAVAILABLE. */
     void (*push)(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,

@@ -10,7 +10,6 @@ struct tide_metadata_store {
     const struct tide_source *source;
     const struct tide_push_sink *sink;
     uint64_t identity_seed;
-    uint32_t shard_count;
 };
 
 /* Appends a backup.Backup with the pushes of a tenant. Errors with diag: those of the source. */
