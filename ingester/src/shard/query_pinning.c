@@ -5,6 +5,9 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
+
+#include <stdlib.h>
 
 /* Limit for one proof, which takes a round of messages, whatever the deadline of the query: after
  * it the caller looks for another leader. */
@@ -280,6 +283,53 @@ static enum tide_err pin_relaxed(struct tide_ingester *ingester,
     return err;
 }
 
+/* Returns whether a pinned state has the keys that the querier expects, if it has said which. */
+static bool has_expected_keys(const struct tide_pin *pin, uint32_t tenant_hash,
+                              const struct tide_query_shards *expected)
+{
+    const struct tide_key_range keys = tide_shard_range_keys(&pin->state->range, tenant_hash);
+    size_t low = 0, high = expected->count;
+
+    TIDE_SEARCH(low, high, middle, expected->shards[middle] < pin->shard);
+    return low == expected->count || expected->shards[low] != pin->shard ||
+           (expected->keys[low].first == keys.first && expected->keys[low].last == keys.last);
+}
+
+/* Leaves out the shards that a split has given other keys than the querier expects. Some keys would
+ * be missed, or read twice. */
+static enum tide_err drop_stale(struct tide_pinned *pinned, const struct tide_query_limits *limits,
+                                struct tide_diag *diag)
+{
+    const uint32_t tenant_hash = tide_tenant_hash(pinned->tenant);
+    enum tide_err err = TIDE_OK;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < pinned->count; i++) {
+        const struct tide_pin pin = pinned->pins[i];
+
+        if (err != TIDE_OK || has_expected_keys(&pin, tenant_hash, &limits->expected)) {
+            pinned->pins[kept++] = pin;
+            continue;
+        }
+        tide__state_unref(pin.state);
+        err = missing(pin.shard, TIDE_ERR_STALE_ROUTING, "it is being split", limits, diag);
+    }
+    pinned->count = kept;
+    return err;
+}
+
+/* Orders shards by their keys of any one tenant. Those of one initial shard have the same `keys`.
+ */
+static int by_keys(const void *a, const void *b)
+{
+    const struct tide_shard_range *x = &((const struct tide_pin *)a)->state->range;
+    const struct tide_shard_range *y = &((const struct tide_pin *)b)->state->range;
+
+    if (x->keys.first != y->keys.first)
+        return x->keys.first < y->keys.first ? -1 : 1;
+    return (x->first > y->first) - (x->first < y->first);
+}
+
 enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
                                 const struct tide_pin_request *select,
                                 const struct tide_query_limits *limits, struct tide_pinned *out,
@@ -304,6 +354,10 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
     else
         err = pin_confirmed(ingester, select, count, limits, out, diag);
     TIDE_ASSERT(out->count <= count);
+    if (err == TIDE_OK && limits != NULL && limits->expected.count > 0)
+        err = drop_stale(out, limits, diag);
+    if (err == TIDE_OK)
+        qsort(out->pins, out->count, sizeof(*out->pins), by_keys);
     if (err != TIDE_OK)
         tide_pinned_release(out);
     for (size_t i = 0; select->tenant.len > 0 && i < out->count; i++)

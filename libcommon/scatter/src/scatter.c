@@ -60,6 +60,7 @@ static enum tide_err gather_from_cluster(struct gather *gather)
                                       .tenant = gather->job.tenant,
                                       .shards = gather->job.shards,
                                       .shard_count = gather->job.shard_count,
+                                      .key = scatter->key,
                                       .query = scatter->query,
                                       /* Shards differ in size, so a slow node need not be ill. */
                                       .leaders_only = true,

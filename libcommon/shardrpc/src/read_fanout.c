@@ -13,7 +13,6 @@
 #include "tide/base/search.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #define RETRY_MS_MAX 5000
 /* A node that hangs does not close its connection. After this time without a message, the caller
@@ -74,6 +73,16 @@ static size_t gather(struct tide__read_round *round, uint32_t node)
     return count;
 }
 
+/* Returns the keys of the first count shards of round->shards, or NULL if there is no memory. */
+static struct tide_key_range *keys_of(struct tide__read_round *round, size_t count)
+{
+    struct tide_key_range *keys = tide_mem_array(count, sizeof(*keys));
+
+    for (size_t i = 0; keys != NULL && i < count; i++)
+        keys[i] = wanted_of(round, round->shards[i])->keys;
+    return keys;
+}
+
 /* Returns how much memory a node may use, so that all that work for the query keep to its limit
  * together. */
 static uint64_t memory_share(const struct tide__read_round *round)
@@ -101,18 +110,21 @@ enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node, siz
 {
     struct tide_read_fanout *fan = round->fan;
     struct tide_rpc_channel *channel = tide_cluster_view_channel(fan->view, node);
+    struct tide_key_range *keys = keys_of(round, count);
     struct tide_read_call *call;
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
-    if (channel != NULL)
+    if (channel != NULL && keys != NULL)
         err = tide__read_call_open(
             fan, channel, node,
             (struct tide__read_call_options){.shards = round->shards,
+                                             .keys = keys,
                                              .shard_count = count,
                                              .memory_bytes_max = memory_share(round),
                                              .votes = round->by_votes && primary == NULL,
                                              .anywhere = primary != NULL},
             &call);
+    tide_mem_free(keys);
     if (err != TIDE_OK)
         return TIDE_ERR_UNAVAILABLE;
     tide_metric_add(&calls_sent, 1);
@@ -159,10 +171,12 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
     local->next = fan->locals;
     fan->locals = local;
     local->shards = tide_mem_alloc(count * sizeof(*local->shards));
-    if (local->shards == NULL)
+    local->keys = keys_of(round, count);
+    if (local->shards == NULL || local->keys == NULL)
         return TIDE_ERR_NO_MEMORY;
     memcpy(local->shards, round->shards, count * sizeof(*local->shards));
     local->shard_count = count;
+    local->limits.expected = (struct tide_query_shards){local->shards, local->keys, count};
     local->limits.whole = fan->limits;
     if (fan->limits != NULL) {
         local->limits.deadline_mono_ms = fan->limits->deadline_mono_ms;
@@ -475,7 +489,9 @@ static enum tide_err fail_for(const struct tide__read_round *round,
             "shard %u: it has no leader, because a quorum of its ingesters is unreachable",
             wanted->shard);
     }
-    return tide_diag_err(fan->diag, wanted->why, "shard %u: %s", wanted->shard,
+    return tide_diag_err(fan->diag,
+                         wanted->why == TIDE_ERR_STALE_ROUTING ? TIDE_ERR_UNAVAILABLE : wanted->why,
+                         "shard %u: %s", wanted->shard,
                          wanted->detail[0] != '\0' ? wanted->detail : tide_err_text(wanted->why));
 }
 
@@ -502,7 +518,9 @@ static enum tide_err run_rounds(struct tide__read_round *round)
 
     set_retry_deadline(round);
     for (uint32_t rounds = 1;; rounds++) {
-        err = send_all(round);
+        err = rounds > 1 ? tide__read_reroute(round) : TIDE_OK;
+        if (err == TIDE_OK)
+            err = send_all(round);
         if (err == TIDE_OK)
             err = wait_all(round);
         if (err == TIDE_OK) {
@@ -522,44 +540,6 @@ static enum tide_err run_rounds(struct tide__read_round *round)
     return err == TIDE_OK ? report_missing(round) : err;
 }
 
-static int shard_order(const void *a, const void *b)
-{
-    const uint32_t x = ((const struct tide__read_shard *)a)->shard;
-    const uint32_t y = ((const struct tide__read_shard *)b)->shard;
-
-    return (x > y) - (x < y);
-}
-
-/* Lists the wanted shards that exist, each once. */
-static enum tide_err wanted_init(struct tide__read_round *round)
-{
-    const struct tide_read_fanout *fan = round->fan;
-    struct tide_cluster_view *view = round->fan->view;
-    const struct tide_cluster_map *map = tide_cluster_view_map(view);
-    size_t asked, kept = 0;
-
-    if (map == NULL)
-        return tide_diag_err(round->fan->diag, TIDE_ERR_UNAVAILABLE, "no cluster map is known");
-    asked = fan->shards == NULL ? map->shard_count : fan->shard_count;
-    round->wanted = tide_mem_array(asked, sizeof(*round->wanted));
-    round->shards = tide_mem_array(asked, sizeof(*round->shards));
-    for (size_t i = 0; round->wanted != NULL && i < asked; i++) {
-        const uint32_t shard = fan->shards == NULL ? (uint32_t)i : fan->shards[i];
-
-        if (shard < map->shard_count)
-            round->wanted[kept++].shard = shard;
-    }
-    tide_cluster_view_release(view, map);
-    if (round->wanted == NULL || round->shards == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    qsort(round->wanted, kept, sizeof(*round->wanted), shard_order);
-    for (size_t i = 0; i < kept; i++)
-        if (round->wanted_count == 0 ||
-            round->wanted[round->wanted_count - 1].shard != round->wanted[i].shard)
-            round->wanted[round->wanted_count++] = round->wanted[i];
-    return TIDE_OK;
-}
-
 enum tide_err tide_read_fanout_run(struct tide_read_fanout *fan)
 {
     struct tide__read_round round = {.fan = fan};
@@ -567,9 +547,11 @@ enum tide_err tide_read_fanout_run(struct tide_read_fanout *fan)
 
     fan->session = tide__read_session_new(fan->limits);
     if (fan->session != NULL)
-        err = wanted_init(&round);
+        err = tide__read_route(&round);
     if (err == TIDE_OK)
         err = run_rounds(&round);
+    if (err == TIDE_OK && fan->handler->index != NULL)
+        err = tide__read_ranges_set(&round);
     tide_mem_free(round.votes.list);
     tide_mem_free(round.wanted);
     tide_mem_free(round.shards);
@@ -588,9 +570,12 @@ void tide_read_fanout_deinit(struct tide_read_fanout *fan)
         if (local->cursor != NULL)
             fan->handler->local_free(local->cursor);
         tide_mem_free(local->shards);
+        tide_mem_free(local->keys);
         tide_mem_free(local);
     }
     tide__read_session_leave(fan->session);
+    tide_mem_free(fan->ranges);
+    fan->ranges = NULL;
     fan->calls = NULL;
     fan->call_count = 0;
     fan->session = NULL;

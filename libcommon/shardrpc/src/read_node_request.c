@@ -90,12 +90,6 @@ void *tide_read_call_state(struct tide_read_call *call)
     return call->state;
 }
 
-const uint32_t *tide_read_call_shards(const struct tide_read_call *call, size_t *count)
-{
-    *count = call->shard_count;
-    return call->shards;
-}
-
 /* Returns why a closed stream has no more pages. */
 static enum tide_err closed_error(const struct tide_read_call *call)
 {

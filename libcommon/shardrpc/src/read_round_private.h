@@ -6,7 +6,8 @@
 
 struct tide__read_shard {
     uint32_t shard;
-    uint32_t node;  /* The node that gets the request in this round; 0: none. */
+    struct tide_key_range keys; /* Of the tenant. */
+    uint32_t node;              /* The node that gets the request in this round; 0: none. */
     unsigned tried; /* Bits of its replicas in the map that were tried, if any of them may serve the
                        read. */
     bool answered;
@@ -19,10 +20,11 @@ struct tide__read_round {
     struct tide_read_fanout *fan;
     struct tide__read_shard *wanted;
     size_t wanted_count;
-    uint32_t *shards;  /* Scratch: room for all wanted shards. */
-    size_t first_call; /* Calls before it belong to earlier rounds. */
-    int64_t until_ms;  /* No round begins after it. */
-    bool waited_long;  /* There was time enough for a lost ingester to come back. */
+    uint32_t routing_version; /* The shard_count of the routing of those without a response. */
+    uint32_t *shards;         /* Scratch: room for all wanted shards. */
+    size_t first_call;        /* Calls before it belong to earlier rounds. */
+    int64_t until_ms;         /* No round begins after it. */
+    bool waited_long;         /* There was time enough for a lost ingester to come back. */
     bool by_votes;     /* Leadership is confirmed by the read votes of the nodes, not by each node
                           itself. */
     bool unproven;     /* They did not suffice. */
@@ -53,6 +55,16 @@ bool tide__read_has_untried_replica(const struct tide__read_round *round);
  * shards, or NULL. Errors: TIDE_ERR_UNAVAILABLE, the node cannot be reached; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node,
                                                 size_t count, struct tide_read_call *primary);
+
+/* ---- The wanted shards (read_routing.c) ---- */
+
+/* Lists them, in ascending order. Errors: TIDE_ERR_UNAVAILABLE with diag; TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__read_route(struct tide__read_round *round);
+/* Replaces those without a response by their parts, if they have been split. Call it between
+ * rounds. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__read_reroute(struct tide__read_round *round);
+/* Sets the ranges of the fanout. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__read_ranges_set(const struct tide__read_round *round);
 
 /* ---- Hedged reads (read_hedge.c) ---- */
 

@@ -326,6 +326,8 @@ static enum tide_err run_open(struct call *call, struct tide_slice message, stru
     call->arena = tide_arena_new(0);
     if (call->arena != NULL)
         err = tide__read_request_read(message, call->arena, &request, &call->read_consistency);
+    if (err == TIDE_OK)
+        err = tide__read_expected(request, call->arena, &call->limits.expected);
     if (err != TIDE_OK)
         return err;
     call->tenant = tide_proto_slice(request->tenant);

@@ -21,7 +21,8 @@ enum tide__read_kind {
 
 /* What differs between the requests of one read. */
 struct tide__read_call_options {
-    const uint32_t *shards; /* In ascending order. */
+    const uint32_t *shards;            /* In ascending order. */
+    const struct tide_key_range *keys; /* Of the tenant, for each shard. NULL: not checked. */
     size_t shard_count;
     uint64_t timeout_ms;
     uint64_t memory_bytes_max; /* The node's share of the query's memory. 0: no limit. */
@@ -38,6 +39,12 @@ TIDE_CHECK_RESULT enum tide_err tide__read_request_read(struct tide_slice bytes,
                                                         struct tide_arena *arena,
                                                         const Read__Request **out,
                                                         struct tide_read_consistency *consistency);
+
+/* Gets what a checked request expects of its shards. *out is in arena. Errors: TIDE_ERR_NO_MEMORY.
+ */
+TIDE_CHECK_RESULT enum tide_err tide__read_expected(const Read__Request *request,
+                                                    struct tide_arena *arena,
+                                                    struct tide_query_shards *out);
 
 /* Returns the part of a read.Response that a message has, judging by its first byte. Returns
  * READ__RESPONSE__PART__NOT_SET for a signal's result. */

@@ -8,7 +8,7 @@
 #include <cmocka.h>
 
 #include "lz4_compression_private.h"
-#include "read_wire_private.h"
+#include "read_client_private.h"
 #include "support_view.h"
 
 #include "tide/shardrpc/read_server.h"
@@ -210,8 +210,8 @@ static void test_read__a_cursor_has_an_index_and_pages(void **state)
     assert_int_equal(fanout.call_count, NODES);
     for (size_t n = 0; n < NODES; n++) {
         const struct node *node = tide_read_call_state(fanout.calls[n]);
-        size_t count;
-        const uint32_t *shards = tide_read_call_shards(fanout.calls[n], &count);
+        const size_t count = fanout.calls[n]->shard_count;
+        const uint32_t *shards = fanout.calls[n]->shards;
 
         assert_int_equal(node->count, SHARDS / NODES);
         for (uint8_t i = 0; i < count; i++) {

@@ -93,10 +93,11 @@ struct tide_pinned {
     uint64_t epoch;
 };
 
-/* Pins the requested shards. In a cluster each must first confirm that its state is as recent as
- * the limits require: by default, that it has all writes acknowledged before the call. Shards that
- * cannot are left out if limits->missing is set. limits may be NULL. Errors with diag:
- * TIDE_ERR_NOT_LEADER, TIDE_ERR_UNAVAILABLE, TIDE_ERR_TIMEOUT, TIDE_ERR_NEWER. */
+/* Pins the requested shards, in the order of their keys. In a cluster each must first confirm that
+ * its state is as recent as the limits require: by default, that it has all writes acknowledged
+ * before the call. It must also have the keys of limits->expected. Other shards are left out if
+ * limits->missing is set. limits may be NULL. Errors with diag: TIDE_ERR_NOT_LEADER,
+ * TIDE_ERR_UNAVAILABLE, TIDE_ERR_TIMEOUT, TIDE_ERR_NEWER, TIDE_ERR_STALE_ROUTING. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
                                                   const struct tide_pin_request *request,
                                                   const struct tide_query_limits *limits,

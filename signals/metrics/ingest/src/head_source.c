@@ -43,8 +43,8 @@ static enum tide_err blocks_end(const struct filter *filter, const struct tide_p
 
 /* ---- Selections and requests ---- */
 
-/* Implements tide_source.select: the shards in order of their number, so in order of identity,
- * since a shard is the top bits of that. */
+/* Implements tide_source.select: the shards in order of their keys, so in order of identity,
+ * since a key is the top bits of that. */
 static enum tide_err source_select(void *context, const struct tide_select *select,
                                    struct tide_query_limits *limits, struct tide_series_set **out,
                                    struct tide_diag *diag)

@@ -7,6 +7,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 
 #include <stdlib.h>
 
@@ -18,7 +19,7 @@
 
 /* The series of one shard. */
 struct part {
-    uint32_t shard;
+    size_t range;                  /* The index of its keys in the ranges of the fanout. */
     struct tide_read_call *call;   /* The node that has them; NULL: this process, */
     struct tide_read_local *local; /* else NULL. */
     size_t first;                  /* Index of the first one in the node's set. */
@@ -588,21 +589,24 @@ static const struct tide_series_set_ops set_ops = {.labels = set_labels,
                                                    .sort = set_sort,
                                                    .reorder = set_reorder};
 
-/* Finds which series of a node belong to which shard. They stand in the order of shards, and the
- * upper bits of a series' identity name its shard. */
+/* Finds which series of a node belong to which shard. Those of one shard stand together, in any
+ * order, and the keys of their identities say which shard that is. */
 struct splitter {
     struct set *set;
     struct tide_slice tenant;
     uint64_t seed;
-    uint32_t shard_count;
     struct tide_arena *arena;
 };
 
-static enum tide_err shard_at(const struct splitter *splitter, const struct part *node, size_t i,
-                              uint32_t *out)
+/* Gets the index in the ranges of the fanout of the shard that has series i of a node. */
+static enum tide_err range_at(const struct splitter *splitter, const struct part *node, size_t i,
+                              size_t *out)
 {
+    const struct tide_read_fanout *fan = &splitter->set->fan;
+    size_t low = 0, high = fan->range_count;
     struct tide_labels labels;
     enum tide_err err;
+    uint32_t key;
 
     tide_arena_reset(splitter->arena);
     if (node->call != NULL)
@@ -611,48 +615,47 @@ static enum tide_err shard_at(const struct splitter *splitter, const struct part
     else
         err = local_set(node->local)
                   ->ops->labels(local_set(node->local), i, splitter->arena, &labels);
-    if (err == TIDE_OK)
-        *out = tide_shard_of(tide_labels_identity(splitter->tenant, labels, splitter->seed),
-                             splitter->shard_count);
-    return err;
+    if (err != TIDE_OK)
+        return err;
+    key = tide_identity_key(tide_labels_identity(splitter->tenant, labels, splitter->seed));
+    TIDE_SEARCH(low, high, middle, fan->ranges[middle].last < key);
+    *out = low;
+    return low < fan->range_count && tide_keys_have(fan->ranges[low], key) ? TIDE_OK
+                                                                           : TIDE_ERR_CORRUPT;
 }
 
-static enum tide_err split(const struct splitter *splitter, struct part node, size_t total,
-                           const uint32_t *shards, size_t shard_count)
+static enum tide_err split(const struct splitter *splitter, struct part node, size_t total)
 {
     struct set *set = splitter->set;
-    size_t first = 0;
 
-    for (size_t i = 0; i < shard_count && first < total; i++) {
-        size_t low = first, high = total;
+    for (node.first = 0; node.first < total; node.first += node.count) {
+        size_t low = node.first + 1, high = total;
+        enum tide_err err = range_at(splitter, &node, node.first, &node.range);
 
-        while (low < high) { /* Find the first one of a later shard. */
+        while (err == TIDE_OK && low < high) { /* Find the first one of another shard. */
             const size_t middle = low + (high - low) / 2;
-            uint32_t shard;
-            enum tide_err err = shard_at(splitter, &node, middle, &shard);
+            size_t range = 0;
 
-            if (err != TIDE_OK)
-                return err;
-            if (shard <= shards[i])
+            err = range_at(splitter, &node, middle, &range);
+            if (range == node.range)
                 low = middle + 1;
             else
                 high = middle;
         }
-        if (low == first)
-            continue;
-        node.shard = shards[i];
-        node.first = first;
-        node.count = low - first;
+        if (err != TIDE_OK)
+            return err;
+        if (set->part_count == set->fan.range_count)
+            return TIDE_ERR_CORRUPT;
+        node.count = low - node.first;
         set->parts[set->part_count++] = node;
-        first = low;
     }
-    return first == total ? TIDE_OK : TIDE_ERR_CORRUPT;
+    return TIDE_OK;
 }
 
 static int part_order(const void *a, const void *b)
 {
-    const uint32_t x = ((const struct part *)a)->shard;
-    const uint32_t y = ((const struct part *)b)->shard;
+    const size_t x = ((const struct part *)a)->range;
+    const size_t y = ((const struct part *)b)->range;
 
     return (x > y) - (x < y);
 }
@@ -668,23 +671,16 @@ static enum tide_err split_all(struct set *set)
     if (map == NULL)
         return TIDE_ERR_UNAVAILABLE;
     splitter.seed = map->identity_seed;
-    splitter.shard_count = map->shard_count;
     tide_cluster_view_release(view, map);
     splitter.arena = tide_arena_new(0);
     if (splitter.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; err == TIDE_OK && i < set->fan.call_count; i++) {
-        struct tide_read_call *call = set->fan.calls[i];
-        size_t count;
-        const uint32_t *shards = tide_read_call_shards(call, &count);
-
-        err = split(&splitter, (struct part){.call = call},
-                    tide__selection_of(call)->table.series_count, shards, count);
-    }
+    for (size_t i = 0; err == TIDE_OK && i < set->fan.call_count; i++)
+        err = split(&splitter, (struct part){.call = set->fan.calls[i]},
+                    tide__selection_of(set->fan.calls[i])->table.series_count);
     for (struct tide_read_local *l = set->fan.locals; err == TIDE_OK && l != NULL; l = l->next)
         if (local_set(l) != NULL)
-            err = split(&splitter, (struct part){.local = l}, local_set(l)->count, l->shards,
-                        l->shard_count);
+            err = split(&splitter, (struct part){.local = l}, local_set(l)->count);
     tide_arena_free(splitter.arena);
     if (err != TIDE_OK)
         return err;
@@ -700,7 +696,6 @@ static enum tide_err split_all(struct set *set)
 enum tide_err tide__cluster_set_new(struct tide_read_fanout *fanout, struct tide_series_set **out)
 {
     struct set *set = tide_mem_new(sizeof(*set));
-    size_t parts_max = 0, count;
     enum tide_err err;
 
     if (set == NULL) {
@@ -710,13 +705,7 @@ enum tide_err tide__cluster_set_new(struct tide_read_fanout *fanout, struct tide
     set->base.ops = &set_ops;
     set->limits = fanout->limits;
     set->fan = *fanout;
-    for (size_t i = 0; i < set->fan.call_count; i++) {
-        (void)tide_read_call_shards(set->fan.calls[i], &count);
-        parts_max += count;
-    }
-    for (const struct tide_read_local *l = set->fan.locals; l != NULL; l = l->next)
-        parts_max += l->shard_count;
-    set->parts = tide_mem_array(parts_max, sizeof(*set->parts));
+    set->parts = tide_mem_array(set->fan.range_count, sizeof(*set->parts));
     err = set->parts == NULL ? TIDE_ERR_NO_MEMORY : split_all(set);
     if (err != TIDE_OK) {
         set_free(&set->base);

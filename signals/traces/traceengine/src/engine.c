@@ -114,14 +114,14 @@ static enum tide_err take_record(void *context, struct tide_slice record)
     return tide_get_ok(&in); /* A later version may append more. */
 }
 
-/* Gets the shard of a trace. Returns false if no map of the cluster is known. */
-static bool find_shard(struct tide_cluster_view *view, struct tide_trace_id id, uint32_t *shard)
+/* Gets the key of a trace. Returns false if no map of the cluster is known. */
+static bool find_key(struct tide_cluster_view *view, struct tide_trace_id id, uint32_t *key)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(view);
 
     if (map == NULL)
         return false;
-    *shard = tide_key_shard(tide_trace_id_key(id, map->identity_seed), map->shard_count);
+    *key = tide_trace_id_key(id, map->identity_seed);
     tide_cluster_view_release(view, map);
     return true;
 }
@@ -143,15 +143,13 @@ enum tide_err tide__traces_fetch(struct tide__traces_result *result, struct tide
                                    .signal = TIDE_SIGNAL_TRACES};
     struct tide_buf message = {0};
     enum tide_err err = tide__traces_request_check(request, result->diag);
-    uint32_t shard;
+    uint32_t key;
 
     if (err == TIDE_OK && options->view != NULL) {
         err = tide__traces_request_write(request, &message);
         scatter.query = tide_buf_view(&message);
-        if (request->kind == TIDE__LOOKUP && find_shard(options->view, request->id, &shard)) {
-            scatter.job.shards = &shard;
-            scatter.job.shard_count = 1;
-        }
+        if (request->kind == TIDE__LOOKUP && find_key(options->view, request->id, &key))
+            scatter.key = &key;
     }
     if (err == TIDE_OK)
         err = tide_scatter_run(&scatter);

@@ -37,27 +37,39 @@ static enum tide_err scan(void *context, const struct tide_traces_select *select
 
 /* ---- Lookups ---- */
 
-static bool selects_shard(const struct tide_traces_select *select, uint32_t shard)
+/* Finds the shard of a key among the selected ones. Returns false if none of them has it. */
+static bool find_shard(struct tide_ingester *ingester, const struct tide_traces_select *select,
+                       uint32_t key, uint32_t *out)
 {
+    const struct tide_query_shards *expected =
+        select->limits == NULL ? NULL : &select->limits->expected;
+    const struct tide_routing routing = tide_ingester_routing(ingester);
+
+    /* Without a cluster map, pinning fails. */
+    *out = routing.shard_count == 0
+               ? 0
+               : tide_routing_shard(&routing, tide_tenant_hash(select->tenant), key);
+    /* Around a split, the querier's routing counts. Pinning checks it. */
+    for (size_t i = 0; expected != NULL && i < expected->count; i++)
+        if (tide_keys_have(expected->keys[i], key))
+            *out = expected->shards[i];
     for (size_t i = 0; select->shards != NULL && i < select->shard_count; i++)
-        if (select->shards[i] == shard)
+        if (select->shards[i] == *out)
             return true;
-    return select->shards == NULL;
+    return select->shards == NULL || routing.shard_count == 0;
 }
 
 static enum tide_err lookup_in(struct tide_ingester *ingester, struct tide_traces_select select,
                                struct tide_trace_id id, tide_trace_sink sink, void *context,
                                struct tide_diag *diag)
 {
-    const uint32_t shard =
-        tide_key_shard(tide_trace_id_key(id, tide_ingester_identity_seed(ingester)),
-                       tide_ingester_shard_count(ingester));
+    const uint32_t key = tide_trace_id_key(id, tide_ingester_identity_seed(ingester));
     struct view view;
     void *reader = NULL;
+    uint32_t shard;
     enum tide_err err;
 
-    /* Without a cluster map, pinning fails. */
-    if (tide_ingester_shard_count(ingester) > 0 && !selects_shard(&select, shard))
+    if (!find_shard(ingester, &select, key, &shard))
         return TIDE_OK;
     select.shards = &shard;
     select.shard_count = 1;

@@ -58,6 +58,7 @@ struct tide_scatter {
     uint32_t local_node;            /* The node of this process, or 0. */
     bool has_local;                 /* The runner reads the shards of that node. */
     enum tide_signal_id signal;
+    const uint32_t *key;     /* Unless it is NULL, only the shard that owns this key is read. */
     struct tide_slice query; /* The signal's fields of a read.Request, encoded. */
 };
 

@@ -1,4 +1,4 @@
-/* Fans a read out to the shards of a cluster. The signal encodes the query and decodes the
+/* Fans a read out to the shards of a tenant. The signal encodes the query and decodes the
  * responses; tide/signal/read_ops.h explains results, cursors, indexes and pages.
  *
  * Each node gets one request for all shards that it leads. The nodes respond with their votes,
@@ -21,7 +21,8 @@ struct tide_read_session; /* The lock and the condition variable that all calls 
  * is missing here is retried elsewhere before the caller gets an error. */
 struct tide_read_local {
     struct tide_query_limits limits;
-    uint32_t *shards; /* In ascending order. */
+    uint32_t *shards;            /* In ascending order. */
+    struct tide_key_range *keys; /* For limits.expected. */
     size_t shard_count;
     void *cursor;     /* Set by the signal. */
     bool has_results; /* Set by the signal: it has passed results on, so a retry would repeat them.
@@ -64,9 +65,10 @@ struct tide_read_fanout {
     bool has_local;      /* Its shards are read with handler->run_local, and not by RPC. */
     enum tide_signal_id signal;
     struct tide_slice tenant;
-    const uint32_t *shards; /* NULL: all shards. Unknown ones are ignored. */
+    const uint32_t *shards; /* NULL: all shards of the tenant. Others are ignored. */
     size_t shard_count;
-    struct tide_slice query;                 /* The signal's fields of a read.Request, encoded. */
+    const uint32_t *key;     /* Unless it is NULL, only the shard that owns this key is read. */
+    struct tide_slice query; /* The signal's fields of a read.Request, encoded. */
     const struct tide_catalog_sink *catalog; /* Receives the blocks of the shards. May be NULL. */
     bool leaders_only;                       /* A slow leader is not hedged with other replicas. */
     void *context;                           /* For the handler. */
@@ -77,6 +79,10 @@ struct tide_read_fanout {
     struct tide_read_call **calls;
     size_t call_count, call_capacity;
     struct tide_read_local *locals;
+    /* The keys of each shard that was read, in ascending order. Only for reads that open a cursor.
+     */
+    struct tide_key_range *ranges;
+    size_t range_count;
 };
 
 /* Runs a read until all shards have sent their results and indexes. Call deinit also after an
@@ -88,8 +94,6 @@ void tide_read_fanout_deinit(struct tide_read_fanout *fanout);
 /* ---- Pages. Threads: any. ---- */
 
 void *tide_read_call_state(struct tide_read_call *call);
-/* Returns the shards that were requested from the node, in ascending order. */
-const uint32_t *tide_read_call_shards(const struct tide_read_call *call, size_t *count);
 /* Sends a request for a page, and takes over its bytes. The session must be locked. Errors:
  * TIDE_ERR_LIMIT if too many requests are queued; the error that has ended the stream. */
 TIDE_CHECK_RESULT enum tide_err tide_read_call_send_locked(struct tide_read_call *call,

@@ -5,6 +5,7 @@
 #include "tide/base/trace_context.h"
 #include "tide/base/waiter.h"
 #include "tide/signal/consistency.h"
+#include "tide/signal/routing.h"
 
 #include <stdatomic.h>
 
@@ -16,6 +17,14 @@ struct tide_query_budget {
     _Atomic uint64_t memory_bytes;
     /* The parent budget, which is charged as well. May be NULL. */
     struct tide_query_budget *above;
+};
+
+/* The shards that a querier reads on one node, and the keys of the tenant that each has in the
+ * querier's routing. Around a split, either the querier or the replica may be behind. */
+struct tide_query_shards {
+    const uint32_t *shards; /* In ascending order. */
+    const struct tide_key_range *keys;
+    size_t count;
 };
 
 /* The limits of one query and what it has used, shared by all threads that work for it. Threads:
@@ -49,6 +58,8 @@ struct tide_query_limits {
     void *stalled_context;
     /* How recent the data must be. NULL: all samples acknowledged before the query are seen. */
     const struct tide_read_consistency *read_consistency;
+    /* A replica that has other keys than these is unavailable, with TIDE_ERR_STALE_ROUTING. */
+    struct tide_query_shards expected;
     /* Set if the caller confirms the leadership of the shards by read votes
      * (tide/raft/read_vote.h). Sources then skip their own leadership check. */
     bool proven;

@@ -64,6 +64,7 @@ static enum tide_err error_for_querier(const struct serving *a, enum tide_err er
     case TIDE_ERR_CANCELED:
     case TIDE_ERR_TIMEOUT:
     case TIDE_ERR_NOT_LEADER:
+    case TIDE_ERR_STALE_ROUTING:
         return err;
     case TIDE_ERR_NEWER:
         return TIDE_ERR_UNSUPPORTED;

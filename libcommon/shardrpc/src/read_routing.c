@@ -1,0 +1,144 @@
+/* Finds the shards that a read needs. They divide the keys of the tenant among them, and a replica
+ * responds only if it has exactly the keys that are expected of it. If a shard is split before it
+ * has responded, its parts take its place. So each key is read once, and the read never restarts.
+ */
+#include "read_round_private.h"
+
+#include "tide/base/mem.h"
+#include "tide/signal/tenant_routing.h"
+
+#include <stdlib.h>
+
+struct list {
+    struct tide__read_shard *items;
+    size_t count, capacity;
+};
+
+static enum tide_err list_add(struct list *list, const struct tide__read_shard *item)
+{
+    const enum tide_err err =
+        tide_mem_grow((void **)&list->items, &list->capacity, list->count + 1, sizeof(*item));
+
+    if (err == TIDE_OK)
+        list->items[list->count++] = *item;
+    return err;
+}
+
+/* Adds the shards that now have the keys of one without a response. */
+static enum tide_err add_parts(const struct tide_read_fanout *fan,
+                               const struct tide_tenant_routing *routing,
+                               const struct tide__read_shard *whole, struct list *out)
+{
+    const uint32_t first =
+        tide_tenant_routing_find(routing, fan->key != NULL ? *fan->key : whole->keys.first);
+    const uint32_t last =
+        fan->key != NULL ? first : tide_tenant_routing_find(routing, whole->keys.last);
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t i = first; err == TIDE_OK && i <= last; i++)
+        err = list_add(out, &(struct tide__read_shard){.shard = routing->shards[i].shard,
+                                                       .keys = routing->shards[i].keys});
+    return err;
+}
+
+static int by_shard(const void *a, const void *b)
+{
+    const uint32_t x = ((const struct tide__read_shard *)a)->shard;
+    const uint32_t y = ((const struct tide__read_shard *)b)->shard;
+
+    return (x > y) - (x < y);
+}
+
+/* Makes the wanted shards those of a list, with the ones without a response in a newer routing. */
+static enum tide_err route(struct tide__read_round *round, struct tide_routing routing,
+                           const struct tide__read_shard *before, size_t before_count)
+{
+    struct tide_tenant_routing shards;
+    struct list list = {0};
+    uint32_t *scratch = NULL;
+    enum tide_err err = tide_tenant_routing_init(routing, round->fan->tenant, &shards);
+
+    for (size_t i = 0; err == TIDE_OK && i < before_count; i++)
+        err = before[i].answered ? list_add(&list, &before[i])
+                                 : add_parts(round->fan, &shards, &before[i], &list);
+    tide_tenant_routing_deinit(&shards);
+    if (err == TIDE_OK && (scratch = tide_mem_array(list.count, sizeof(*scratch))) == NULL)
+        err = TIDE_ERR_NO_MEMORY;
+    if (err != TIDE_OK) {
+        tide_mem_free(list.items);
+        return err;
+    }
+    if (list.count > 1)
+        qsort(list.items, list.count, sizeof(*list.items), by_shard);
+    tide_mem_free(round->wanted);
+    tide_mem_free(round->shards);
+    round->wanted = list.items;
+    round->wanted_count = list.count;
+    round->shards = scratch;
+    round->routing_version = routing.shard_count;
+    return TIDE_OK;
+}
+
+static bool is_requested(const struct tide_read_fanout *fan, uint32_t shard)
+{
+    for (size_t i = 0; fan->shards != NULL && i < fan->shard_count; i++)
+        if (fan->shards[i] == shard)
+            return true;
+    return fan->shards == NULL;
+}
+
+enum tide_err tide__read_route(struct tide__read_round *round)
+{
+    const struct tide_read_fanout *fan = round->fan;
+    const struct tide_routing routing = tide_cluster_view_routing(fan->view);
+    const struct tide_read_consistency *consistency =
+        tide__read_any_replica(fan) ? fan->limits->read_consistency : NULL;
+    size_t kept = 0;
+    enum tide_err err;
+
+    if (routing.shard_count == 0)
+        return tide_diag_err(fan->diag, TIDE_ERR_UNAVAILABLE, "no cluster map is known");
+    /* A replica of the parent that has not applied the split would respond without the write. */
+    if (consistency != NULL && consistency->after_count > 0 &&
+        consistency->after[consistency->after_count - 1].shard >= routing.shard_count)
+        return tide_diag_err(fan->diag, TIDE_ERR_UNAVAILABLE,
+                             "shard %u of the consistency token is not known here yet",
+                             consistency->after[consistency->after_count - 1].shard);
+    err = route(round, routing, &(struct tide__read_shard){.keys = TIDE_KEYS_ALL}, 1);
+    for (size_t i = 0; i < round->wanted_count; i++)
+        if (is_requested(fan, round->wanted[i].shard))
+            round->wanted[kept++] = round->wanted[i];
+    round->wanted_count = kept;
+    return err;
+}
+
+enum tide_err tide__read_reroute(struct tide__read_round *round)
+{
+    const struct tide_routing routing = tide_cluster_view_routing(round->fan->view);
+
+    return routing.shard_count == round->routing_version
+               ? TIDE_OK
+               : route(round, routing, round->wanted, round->wanted_count);
+}
+
+static int by_keys(const void *a, const void *b)
+{
+    const uint32_t x = ((const struct tide_key_range *)a)->first;
+    const uint32_t y = ((const struct tide_key_range *)b)->first;
+
+    return (x > y) - (x < y);
+}
+
+enum tide_err tide__read_ranges_set(const struct tide__read_round *round)
+{
+    struct tide_read_fanout *fan = round->fan;
+
+    fan->ranges = tide_mem_array(round->wanted_count, sizeof(*fan->ranges));
+    if (fan->ranges == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    fan->range_count = round->wanted_count;
+    for (size_t i = 0; i < round->wanted_count; i++)
+        fan->ranges[i] = round->wanted[i].keys;
+    qsort(fan->ranges, fan->range_count, sizeof(*fan->ranges), by_keys);
+    return TIDE_OK;
+}
