@@ -150,6 +150,29 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
     }
 }
 
+/* Sets the routing epoch of a response, after the request is done. Errors: TIDE_ERR_NOT_LEADER, the
+ * replica has gone meanwhile. */
+static enum tide_err add_epoch(struct tide_ingester *ingester, const Shard__Request *request,
+                               Shard__Response *response)
+{
+    struct tide_shard *shard;
+    struct shard_state *state;
+
+    if (request->ask != SHARD__REQUEST__METHOD__FLUSH &&
+        request->ask != SHARD__REQUEST__METHOD__DELETE &&
+        request->ask != SHARD__REQUEST__METHOD__CATALOG &&
+        request->ask != SHARD__REQUEST__METHOD__COMPACT)
+        return TIDE_OK;
+    shard = tide__shard_use(ingester, request->shard);
+    if (shard == NULL)
+        return TIDE_ERR_NOT_LEADER;
+    state = tide__shard_state(shard);
+    response->routing_epoch = state->routing_epoch;
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return TIDE_OK;
+}
+
 static enum tide_err execute(void *ingester, const Shard__Request *request,
                              struct tide_buf *response, struct tide_diag *diag)
 {
@@ -161,6 +184,8 @@ static enum tide_err execute(void *ingester, const Shard__Request *request,
     shard__response__init(&message);
     err = arena == NULL ? TIDE_ERR_NO_MEMORY
                         : dispatch(ingester, request, arena, &list, &message, diag);
+    if (err == TIDE_OK)
+        err = add_epoch(ingester, request, &message);
     if (err == TIDE_OK) {
         tide_proto_write(&message, response);
         err = tide_buf_ok(response);
@@ -267,6 +292,9 @@ static enum tide_err handle_compact(struct tide_shard_service *service,
     if (err != TIDE_OK && err != TIDE_ERR_BUSY)
         return err;
     message.merged = err == TIDE_OK;
+    err = add_epoch(tide_ingester_readiness_get(service->readiness), request, &message);
+    if (err != TIDE_OK)
+        return err;
     tide_proto_write(&message, response);
     return tide_buf_ok(response);
 }

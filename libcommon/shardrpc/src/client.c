@@ -63,19 +63,22 @@ enum tide_err tide_shard_call_leader(struct tide_cluster_view *view, const Shard
     return err;
 }
 
+struct tide_routing tide_shard_client_routing(const struct tide_shard_client *client)
+{
+    return client->view == NULL ? tide_routing_initial(client->shard_count)
+                                : tide_cluster_view_routing(client->view);
+}
+
 uint32_t tide_shard_client_count(const struct tide_shard_client *client)
 {
-    const struct tide_cluster_map *map;
-    uint32_t count;
+    return tide_shard_client_routing(client).shard_count;
+}
 
-    if (client->view == NULL)
-        return client->shard_count;
-    map = tide_cluster_view_map(client->view);
-    if (map == NULL)
-        return 0;
-    count = map->shard_count;
-    tide_cluster_view_release(client->view, map);
-    return count;
+uint32_t tide_shard_count_after(const Shard__Response *response, uint32_t count)
+{
+    return response->routing_epoch >= count && response->routing_epoch < TIDE_SHARDS_MAX
+               ? response->routing_epoch + 1
+               : count;
 }
 
 enum tide_err tide_shard_call(const struct tide_shard_client *client, const Shard__Request *request,

@@ -23,7 +23,7 @@ static enum tide_err no_shards(struct tide_diag *diag)
 static enum tide_err change(struct tide_shard_client *client, Store__Put *put, uint64_t *version,
                             struct tide_diag *diag)
 {
-    const uint32_t count = tide_shard_client_count(client);
+    const uint32_t count = tide_shard_client_routing(client).initial_count;
     struct tide_arena *arena = tide_arena_new(0);
     Shard__Response *response = NULL;
     Shard__Request request;
@@ -116,7 +116,7 @@ static enum tide_err get(void *context, struct tide_slice key, tide_kv_sink sink
                          void *sink_context, struct tide_diag *diag)
 {
     struct tide_shard_client *client = context;
-    const uint32_t count = tide_shard_client_count(client);
+    const uint32_t count = tide_shard_client_routing(client).initial_count;
     struct wanted wanted = {key, sink, sink_context};
     Shard__Request request;
 
@@ -133,7 +133,7 @@ static enum tide_err list(void *context, struct tide_slice prefix, tide_kv_sink 
                           void *sink_context, struct tide_diag *diag)
 {
     struct tide_shard_client *client = context;
-    const uint32_t count = tide_shard_client_count(client);
+    const uint32_t count = tide_shard_client_routing(client).initial_count;
     const bool is_tagged = tide_kv_hash_tag(prefix).len > 0;
     const uint32_t first = is_tagged && count > 0 ? tide_kv_shard(prefix, count) : 0;
     enum tide_err err = count == 0 ? no_shards(diag) : TIDE_OK;

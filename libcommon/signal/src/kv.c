@@ -12,11 +12,11 @@ struct tide_slice tide_kv_hash_tag(struct tide_slice key)
     return (struct tide_slice){key.ptr + open + 1, close - open - 1};
 }
 
-uint32_t tide_kv_shard(struct tide_slice key, uint32_t shard_count)
+uint32_t tide_kv_shard(struct tide_slice key, uint32_t initial_count)
 {
     const struct tide_slice tag = tide_kv_hash_tag(key);
 
-    return (uint32_t)(((tide_hash64(tag.len > 0 ? tag : key, 0) >> 32) * shard_count) >> 32);
+    return (uint32_t)(((tide_hash64(tag.len > 0 ? tag : key, 0) >> 32) * initial_count) >> 32);
 }
 
 static void take_version(void *context, const struct tide_kv_entry *entry)

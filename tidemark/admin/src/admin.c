@@ -43,10 +43,28 @@ struct broadcast {
 
     pthread_mutex_t lock; /* Guards the rest. No other lock is taken under it. */
     uint32_t next;
-    uint32_t failed; /* The first shard that has failed, or the number of shards. It is the end. */
+    uint32_t count;  /* The number of shards. It rises if a response reports a split. */
+    uint32_t failed; /* The first shard that has failed, or UINT32_MAX. */
     enum tide_err err;
     struct tide_diag diag;
 };
+
+/* Sends the request to one shard, and raises *count if the shard has been split. */
+static enum tide_err broadcast_call(const struct broadcast *b, const Shard__Request *request,
+                                    uint32_t *count, struct tide_diag *diag)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    Shard__Response *response = NULL;
+    const enum tide_err err =
+        arena == NULL
+            ? TIDE_ERR_NO_MEMORY
+            : tide_shard_call(&b->admin->client, request, b->deadline_ms, arena, &response, diag);
+
+    if (err == TIDE_OK)
+        *count = tide_shard_count_after(response, *count);
+    tide_arena_free(arena);
+    return err;
+}
 
 static void broadcast_run(void *context, unsigned thread)
 {
@@ -56,8 +74,9 @@ static void broadcast_run(void *context, unsigned thread)
     if (thread > 0)
         tide_thread_lower_priority();
     pthread_mutex_lock(&b->lock);
-    while (b->next < b->failed) {
+    while (b->next < b->count && b->next < b->failed) {
         struct tide_diag diag = {{0}};
+        uint32_t count = b->count;
         enum tide_err err;
 
         request.shard = b->next++;
@@ -68,8 +87,9 @@ static void broadcast_run(void *context, unsigned thread)
         else if (tide_clock_mono_ms() >= b->deadline_ms)
             err = TIDE_ERR_TIMEOUT;
         else
-            err = tide_shard_call(&b->admin->client, &request, b->deadline_ms, NULL, NULL, &diag);
+            err = broadcast_call(b, &request, &count, &diag);
         pthread_mutex_lock(&b->lock);
+        b->count = count > b->count ? count : b->count;
         if (err != TIDE_OK && request.shard < b->failed) {
             b->failed = request.shard;
             b->err = err;
@@ -86,9 +106,10 @@ static enum tide_err broadcast_all(struct tide_admin *admin, Shard__Request__Met
 {
     struct broadcast b = {.admin = admin,
                           .deadline_ms = deadline_ms,
-                          .failed = admin->catalog.shard_count(admin->catalog.context)};
+                          .count = admin->catalog.shard_count(admin->catalog.context),
+                          .failed = UINT32_MAX};
 
-    if (b.failed == 0)
+    if (b.count == 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
     shard__request__init(&b.request);
     b.request.ask = ask;
@@ -103,8 +124,8 @@ static enum tide_err broadcast_all(struct tide_admin *admin, Shard__Request__Met
 
 /* A request to merge the blocks of all shards of a cluster. */
 struct merging {
-    uint32_t count;
-    /* For each shard, see tide_compactor_merge(). FINISHED: the shard is done. */
+    uint32_t count; /* It rises if a response reports a split. */
+    /* For each shard that there can be, see tide_compactor_merge(). FINISHED: the shard is done. */
     uint64_t *indexes;
     enum tide_err failure;
     struct tide_diag failure_text;
@@ -113,7 +134,7 @@ struct merging {
 
 /* Checks with the leader of a shard whether its blocks are merged. Returns TIDE_ERR_BUSY if they
  * are not yet. */
-static enum tide_err merge_shard(struct tide_admin *admin, uint32_t shard, uint64_t *index,
+static enum tide_err merge_shard(struct tide_admin *admin, struct merging *merging, uint32_t shard,
                                  int64_t deadline_ms, struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -124,11 +145,12 @@ static enum tide_err merge_shard(struct tide_admin *admin, uint32_t shard, uint6
     shard__request__init(&request);
     request.ask = SHARD__REQUEST__METHOD__COMPACT;
     request.shard = shard;
-    request.index = *index;
+    request.index = merging->indexes[shard];
     if (arena != NULL)
         err = tide_shard_call(&admin->client, &request, deadline_ms, arena, &response, diag);
     if (err == TIDE_OK) {
-        *index = response->index;
+        merging->indexes[shard] = response->index;
+        merging->count = tide_shard_count_after(response, merging->count);
         err = response->merged ? TIDE_OK : TIDE_ERR_BUSY;
     }
     tide_arena_free(arena);
@@ -151,7 +173,7 @@ static enum tide_err merge_round(struct tide_admin *admin, struct merging *mergi
             return TIDE_ERR_CANCELED;
         if (tide_clock_mono_ms() >= deadline_ms)
             return tide_diag_err(diag, TIDE_ERR_TIMEOUT, "shard %u still has blocks to merge", i);
-        err = merge_shard(admin, i, &merging->indexes[i], deadline_ms, &cause);
+        err = merge_shard(admin, merging, i, deadline_ms, &cause);
         if (err == TIDE_ERR_BUSY) {
             all = err;
             continue;
@@ -174,7 +196,7 @@ static enum tide_err merge_in_cluster(struct tide_admin *admin, int64_t deadline
     struct timespec pause = {0, MERGE_POLL_MS * 1000000L};
     enum tide_err err = TIDE_ERR_BUSY;
 
-    merging.indexes = tide_mem_array(merging.count, sizeof(*merging.indexes));
+    merging.indexes = tide_mem_array(TIDE_SHARDS_MAX, sizeof(*merging.indexes));
     if (merging.indexes == NULL)
         return TIDE_ERR_NO_MEMORY;
     while (err == TIDE_ERR_BUSY) {

@@ -43,8 +43,14 @@ struct tide_shard_client {
                             struct tide_buf *response, struct tide_diag *diag);
 };
 
-/* Returns the number of shards, or 0 if the cluster map is not known yet. */
+/* Returns the newest routing. It has no shards if the cluster map is not known yet. */
+struct tide_routing tide_shard_client_routing(const struct tide_shard_client *client);
+/* Returns the number of its shards. */
 uint32_t tide_shard_client_count(const struct tide_shard_client *client);
+/* Returns the number of shards that a loop over all of them must reach after this response:
+ * `count`, or more if the shard has been split. A new shard has a higher number than its parent,
+ * and inherits what was done to the parent before. So such a loop misses no data. */
+uint32_t tide_shard_count_after(const struct Shard__Response *response, uint32_t count);
 /* Sends a request to its shard. It waits at most ten seconds for a leader, because a process that
  * shuts down waits for this call. */
 TIDE_CHECK_RESULT enum tide_err tide_shard_call(const struct tide_shard_client *client,

@@ -50,8 +50,8 @@ TIDE_CHECK_RESULT enum tide_err tide_kv_replace(const struct tide_kv *kv, struct
                                                 const struct tide_slice *value,
                                                 struct tide_diag *diag);
 
-/* Returns the shard that stores this key. */
-uint32_t tide_kv_shard(struct tide_slice key, uint32_t shard_count);
+/* Returns the shard that stores this key. It is an initial shard: splits move no entries. */
+uint32_t tide_kv_shard(struct tide_slice key, uint32_t initial_count);
 /* Returns the hash tag of a key, without the braces; empty if there is none. */
 struct tide_slice tide_kv_hash_tag(struct tide_slice key);
 
