@@ -105,7 +105,7 @@ static uint32_t next_sibling(const struct tide_routing *routing, uint32_t shard)
     return follow(routing, &routing->splits->nodes[shard].next_sibling);
 }
 
-static struct tide_split split_of(const struct tide_routing *routing, uint32_t shard)
+struct tide_split tide_routing_split(const struct tide_routing *routing, uint32_t shard)
 {
     return routing->splits->nodes[shard].split;
 }
@@ -116,7 +116,7 @@ uint32_t tide_routing_shard(const struct tide_routing *routing, uint32_t tenant_
     uint32_t shard = tide_key_shard(key, routing->initial_count);
 
     for (uint32_t child = first_child(routing, shard); child != 0;) {
-        if (position >= split_of(routing, child).position) {
+        if (position >= tide_routing_split(routing, child).position) {
             shard = child;
             child = first_child(routing, shard);
         } else {
@@ -142,8 +142,8 @@ static void range_cut(const struct tide_routing *routing, uint32_t shard, uint32
 {
     for (uint32_t child = first_child(routing, shard); child != 0 && child < before;
          child = next_sibling(routing, child))
-        if (split_of(routing, child).position - 1 < range->last)
-            range->last = split_of(routing, child).position - 1;
+        if (tide_routing_split(routing, child).position - 1 < range->last)
+            range->last = tide_routing_split(routing, child).position - 1;
 }
 
 struct tide_shard_range tide_routing_range(const struct tide_routing *routing, uint32_t shard)
@@ -152,10 +152,10 @@ struct tide_shard_range tide_routing_range(const struct tide_routing *routing, u
 
     TIDE_ASSERT(shard < routing->shard_count);
     if (shard >= routing->initial_count)
-        range.first = split_of(routing, shard).position;
+        range.first = tide_routing_split(routing, shard).position;
     range_cut(routing, shard, routing->shard_count, &range);
-    for (; shard >= routing->initial_count; shard = split_of(routing, shard).parent)
-        range_cut(routing, split_of(routing, shard).parent, shard, &range);
+    for (; shard >= routing->initial_count; shard = tide_routing_split(routing, shard).parent)
+        range_cut(routing, tide_routing_split(routing, shard).parent, shard, &range);
     range.keys = tide_shard_range_initial(shard, routing->initial_count).keys;
     return range;
 }

@@ -21,7 +21,7 @@ static void push(void *state, uint32_t shard, struct tide_buf *bytes, tide_push_
     struct tide_push_summary summary;
     struct tide_push samples = {.series_count = 0};
     const bool is_command = tide_span_command_is(tide_buf_view(bytes));
-    enum tide_err err = is_command ? tide_span_command_check(tide_buf_view(bytes), &summary)
+    enum tide_err err = is_command ? tide_span_command_check(tide_buf_view(bytes), 0, &summary)
                                    : tide_push_decode(tide_buf_view(bytes), arena, &samples);
 
     (void)shard;
@@ -67,7 +67,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     const struct tide_slice bytes = {data, size};
     struct tide_span_metrics *state = tide_span_metrics_new(TIDE_SLICE("t"));
     struct tide_push_summary summary;
-    const enum tide_err err = tide_span_command_check(bytes, &summary) == TIDE_OK
+    const enum tide_err err = tide_span_command_check(bytes, 0, &summary) == TIDE_OK
                                   ? tide_span_metrics_apply(state, bytes)
                                   : tide_span_metrics_read(state, bytes);
 

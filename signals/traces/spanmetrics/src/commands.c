@@ -38,7 +38,7 @@ static bool command_read(struct tide_slice push, struct command *out)
     out->kind = (enum command_kind)tide_get_kind(&r, COMMAND_ACKNOWLEDGE);
     out->sequence = (int64_t)tide_get_uvarint_max(&r, TIDE__TIME_MS_MAX);
     if (out->kind == COMMAND_ADD) {
-        out->source = (uint32_t)tide_get_uvarint_max(&r, TIDE__SOURCES_MAX - 1);
+        out->source = (uint32_t)tide_get_uvarint_max(&r, TIDE_SHARDS_MAX - 1);
         out->interval_ms = (uint32_t)tide_get_uvarint_max(&r, TIDE__INTERVAL_MS_MAX);
         out->label_sets_max = (uint32_t)tide_get_uvarint_max(&r, TIDE__LABEL_SETS_MAX);
         out->batch = tide_get_bytes(&r);
@@ -57,7 +57,8 @@ bool tide_span_command_peek(struct tide_slice push, struct tide_slice *tenant)
     return is_valid;
 }
 
-enum tide_err tide_span_command_check(struct tide_slice push, struct tide_push_summary *out)
+enum tide_err tide_span_command_check(struct tide_slice push, uint64_t identity_seed,
+                                      struct tide_push_summary *out)
 {
     struct command command;
 
@@ -68,6 +69,8 @@ enum tide_err tide_span_command_check(struct tide_slice push, struct tide_push_s
                                       .min_ms = INT64_MAX,
                                       .max_ms = INT64_MIN,
                                       .clock_ms = command.clock_ms};
+    if (command.kind == COMMAND_ADD)
+        out->keys.first = out->keys.last = tide__aggregating_key(command.tenant, identity_seed);
     return TIDE_OK;
 }
 

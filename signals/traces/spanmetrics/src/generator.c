@@ -77,24 +77,41 @@ static void queue_seal(void *context, uint32_t shard, struct tide_span_metrics *
     pthread_mutex_unlock(&state->lock);
 }
 
+/* Returns the shard under whose number a shard sends the batches of a tenant. If the tenant has
+ * moved to it whole, that is still the number of its parent, which may have sent the waiting batch
+ * already. Under another number it would be added again. */
+static uint32_t source_of(const struct tide_routing *routing, uint32_t tenant_hash, uint32_t shard)
+{
+    const uint64_t first =
+        tide_position(tenant_hash, tide_routing_range(routing, shard).keys.first);
+
+    while (shard >= routing->initial_count && tide_routing_split(routing, shard).position <= first)
+        shard = tide_routing_split(routing, shard).parent;
+    return shard;
+}
+
 static void queue_batch(void *context, uint32_t shard, struct tide_span_metrics *state)
 {
     struct step *step = context;
     const struct tide_span_generator_options *options = &step->generator->options;
-    const uint32_t key = (uint32_t)tide_hash64(state->tenant, options->identity_seed);
+    const uint32_t key = tide__aggregating_key(state->tenant, options->identity_seed);
+    const uint32_t tenant_hash = tide_tenant_hash(state->tenant);
     const struct tide_routing routing = options->sink->routing(options->sink->context);
-    const uint32_t aggregator = tide_routing_shard(&routing, tide_tenant_hash(state->tenant), key);
     struct command command = {
-        .tenant = state->tenant, .clock_ms = step->now_ms, .kind = COMMAND_ADD, .source = shard};
+        .tenant = state->tenant, .clock_ms = step->now_ms, .kind = COMMAND_ADD};
     struct outgoing *out = NULL;
 
+    if (shard >= routing.shard_count) /* It has just been split off. */
+        return;
     pthread_mutex_lock(&state->lock);
     command.sequence = state->sequence;
     command.interval_ms = state->interval_ms;
     command.label_sets_max = state->label_sets_max;
     command.batch = tide_buf_view(&state->batch);
-    if (command.batch.len > 0)
-        out = enqueue(step, aggregator, &command);
+    if (command.batch.len > 0) {
+        command.source = source_of(&routing, tenant_hash, shard);
+        out = enqueue(step, tide_routing_shard(&routing, tenant_hash, key), &command);
+    }
     pthread_mutex_unlock(&state->lock);
     if (out == NULL)
         return;

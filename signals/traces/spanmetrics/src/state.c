@@ -61,6 +61,24 @@ void tide_span_metrics_expire(struct tide_span_metrics *state, int64_t now_ms)
     pthread_mutex_unlock(&state->lock);
 }
 
+void tide_span_metrics_split(struct tide_span_metrics *state, uint64_t identity_seed, uint32_t key,
+                             bool upper)
+{
+    pthread_mutex_lock(&state->lock);
+    if (upper) {
+        tide__counts_clear(&state->pending);
+        tide_buf_deinit(&state->batch);
+    }
+    if ((tide__aggregating_key(state->tenant, identity_seed) >= key) != upper) {
+        tide__counts_clear(&state->totals);
+        state->totals_interval_ms = 0;
+        tide_mem_free(state->added);
+        state->added = NULL;
+        state->added_count = 0;
+    }
+    pthread_mutex_unlock(&state->lock);
+}
+
 /* ---- Checkpoints ---- */
 
 static void counts_write(const struct counts *counts, struct tide_buf *out)

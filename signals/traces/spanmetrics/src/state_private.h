@@ -22,9 +22,6 @@
 #define TIDE__EVICTED_MS (60 * TIDE__MINUTE_MS)
 #define TIDE__FORGOTTEN_MS (TIDE__MINUTE_MS * 60 * 24)
 
-/* No store has more shards. */
-#define TIDE__SOURCES_MAX 4096u
-
 struct tide_span_metrics {
     struct tide_slice tenant;
     pthread_mutex_t lock; /* Level 4 in docs/LOCKS.md. Guards the rest. */
@@ -53,6 +50,12 @@ static inline int64_t tide__clock_clamp(int64_t clock_ms)
     return clock_ms < min_ms ? min_ms : clock_ms > max_ms ? max_ms : clock_ms;
 }
 
+/* Returns the key whose shard is the tenant's aggregating shard. */
+static inline uint32_t tide__aggregating_key(struct tide_slice tenant, uint64_t identity_seed)
+{
+    return (uint32_t)tide_hash64(tenant, identity_seed);
+}
+
 /* ---- commands.c ---- */
 
 /* These numbers are stored. */
@@ -68,7 +71,7 @@ struct command {
     enum command_kind kind;
     int64_t sequence; /* Of the batch. Not for COMMAND_SEAL. */
     /* Only for COMMAND_ADD: */
-    uint32_t source; /* The shard that has sealed the batch. */
+    uint32_t source; /* The shard that numbers the batch: source_of() in generator.c. */
     uint32_t interval_ms, label_sets_max;
     struct tide_slice batch;
 };

@@ -16,6 +16,8 @@
 #include <stdlib.h>
 
 #define SHARDS 3u
+#define SHARDS_MAX 16u
+#define TENANT TIDE_SLICE("t")
 #define SEED 7u
 #define SECOND_MS INT64_C(1000)
 #define MINUTE_MS INT64_C(60000)
@@ -44,7 +46,10 @@ struct delayed {
 static struct world {
     int64_t now_ms;
     struct tide_span_metrics_settings settings;
-    struct tide_span_metrics *states[SHARDS];
+    struct tide_span_metrics *states[SHARDS_MAX]; /* NULL: the tenant has left the shard. */
+    struct tide_split_table *splits;
+    struct tide_routing routing;
+    uint32_t known_count; /* The shards that the generator knows of. */
     struct tide_push_sink sink;
     struct tide_span_generator *generator;
     struct tide_map series;
@@ -60,6 +65,13 @@ static int64_t random_below(int64_t limit)
 {
     world.random = world.random * 6364136223846793005u + 1442695040888963407u;
     return (int64_t)(world.random >> 33) % limit;
+}
+
+static struct tide_key_range keys_of(uint32_t shard)
+{
+    const struct tide_shard_range range = tide_routing_range(&world.routing, shard);
+
+    return tide_shard_range_keys(&range, tide_tenant_hash(TENANT));
 }
 
 static uint32_t series_add(struct tide_labels labels)
@@ -100,8 +112,9 @@ static void apply_samples(uint32_t shard, struct tide_slice bytes, struct tide_a
         const struct tide_labels labels = push.series[i].labels;
 
         assert_true(tide_push_labels_are_valid(labels));
-        assert_int_equal(tide_shard_of(tide_labels_identity(push.tenant, labels, SEED), SHARDS),
-                         shard);
+        assert_true(
+            tide_keys_have(tide_routing_range(&world.routing, shard).keys,
+                           tide_identity_key(tide_labels_identity(push.tenant, labels, SEED))));
         new_refs[i] = series_add(labels);
     }
     for (size_t i = 0; i < push.sample_count; i++) {
@@ -138,15 +151,19 @@ static void apply(uint32_t shard, struct tide_buf *bytes, struct tide_arena *are
         return;
     }
     assert_int_equal(tide_span_command_set_clock(bytes, world.now_ms), TIDE_OK);
-    assert_int_equal(tide_span_command_check(tide_buf_view(bytes), &summary), TIDE_OK);
+    assert_int_equal(tide_span_command_check(tide_buf_view(bytes), SEED, &summary), TIDE_OK);
     assert_int_equal(summary.clock_ms, world.now_ms);
-    assert_int_equal(tide_span_metrics_apply(world.states[shard], tide_buf_view(bytes)), TIDE_OK);
+    if (world.states[shard] == NULL || !tide_keys_contain(keys_of(shard), summary.keys))
+        result->err = TIDE_ERR_STALE_ROUTING;
+    else
+        assert_int_equal(tide_span_metrics_apply(world.states[shard], tide_buf_view(bytes)),
+                         TIDE_OK);
 }
 
 static struct tide_routing routing(void *context)
 {
     (void)context;
-    return tide_routing_initial(SHARDS);
+    return (struct tide_routing){world.splits, SHARDS, world.known_count};
 }
 
 static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
@@ -179,8 +196,9 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
 static void each_state(void *context, tide_span_metrics_visit visit, void *visit_context)
 {
     (void)context;
-    for (uint32_t shard = 0; shard < SHARDS; shard++)
-        visit(visit_context, shard, world.states[shard]);
+    for (uint32_t shard = 0; shard < SHARDS_MAX; shard++)
+        if (world.states[shard] != NULL)
+            visit(visit_context, shard, world.states[shard]);
 }
 
 static void generator_restart(void)
@@ -205,12 +223,41 @@ static void shard_restart(uint32_t shard)
     tide_buf_deinit(&after);
 }
 
+/* Splits the shard of a key, either there or before all keys of the tenant. */
+static void shard_split(uint32_t key, bool moves_whole)
+{
+    const uint32_t hash = tide_tenant_hash(TENANT), child = world.routing.shard_count;
+    const uint32_t parent = tide_routing_shard(&world.routing, hash, key);
+    const uint64_t first = tide_routing_range(&world.routing, parent).first;
+    struct tide_buf bytes = {0};
+
+    moves_whole = moves_whole && first < tide_position(hash, 0);
+    tide_split_table_add(
+        world.splits, child,
+        (struct tide_split){parent, moves_whole ? first + 1 : tide_position(hash, key)});
+    world.routing.shard_count++;
+    if (moves_whole) {
+        world.states[child] = world.states[parent];
+        world.states[parent] = NULL;
+        return;
+    }
+    tide_span_metrics_write(world.states[parent], &bytes);
+    world.states[child] = tide_span_metrics_new(TENANT);
+    assert_int_equal(tide_span_metrics_read(world.states[child], tide_buf_view(&bytes)), TIDE_OK);
+    tide_buf_deinit(&bytes);
+    tide_span_metrics_split(world.states[parent], SEED, key, false);
+    tide_span_metrics_split(world.states[child], SEED, key, true);
+}
+
 static int setup(void **state)
 {
     (void)state;
     world = (struct world){.now_ms = BEGIN_MS + 10 * MINUTE_MS,
                            .settings = {INTERVAL_MS, 100, 10000},
                            .sink = {.routing = routing, .push = push}};
+    assert_int_equal(tide_split_table_new(&world.splits), TIDE_OK);
+    world.routing = (struct tide_routing){world.splits, SHARDS, SHARDS};
+    world.known_count = SHARDS;
     for (uint32_t shard = 0; shard < SHARDS; shard++)
         world.states[shard] = tide_span_metrics_new(TIDE_SLICE("t"));
     generator_restart();
@@ -221,8 +268,9 @@ static int teardown(void **state)
 {
     (void)state;
     tide_span_generator_free(world.generator);
-    for (uint32_t shard = 0; shard < SHARDS; shard++)
+    for (uint32_t shard = 0; shard < SHARDS_MAX; shard++)
         tide_span_metrics_free(world.states[shard]);
+    tide_split_table_free(world.splits);
     for (size_t i = 0; i < 8; i++)
         tide_buf_deinit(&world.delayed[i].bytes);
     tide_map_clear(&world.series, tide_mem_free);
@@ -269,6 +317,15 @@ struct span {
     int64_t end_ms, duration_ms;
 };
 
+/* The initial shard of a trace is its number modulo SHARDS. */
+static uint32_t key_of(uint64_t trace)
+{
+    const struct tide_key_range keys =
+        tide_shard_range_initial((uint32_t)(trace % SHARDS), SHARDS).keys;
+
+    return keys.first + (uint32_t)(trace * 2654435761u % tide_keys_count(keys));
+}
+
 static void send(struct span s)
 {
     const struct tide_span_resource resource = {.service = tide_slice_str(s.service)};
@@ -283,9 +340,10 @@ static void send(struct span s)
                                                         : TIDE_SPAN_STATUS_UNSET};
     const struct tide_trace trace = {{0, s.trace}, &span, 1, false};
     const struct tide_span_arrival arrival = {world.settings, world.now_ms, SEED};
+    const uint32_t shard =
+        tide_routing_shard(&world.routing, tide_tenant_hash(TENANT), key_of(s.trace));
 
-    assert_int_equal(tide_span_metrics_add(world.states[s.trace % SHARDS], &arrival, &trace),
-                     TIDE_OK);
+    assert_int_equal(tide_span_metrics_add(world.states[shard], &arrival, &trace), TIDE_OK);
 }
 
 static struct span internal(uint64_t trace, const char *name, int64_t end_ms)
@@ -439,6 +497,38 @@ static void test_spanmetrics__equal_the_model_with_retries_failures_and_restarts
     }
 }
 
+/* Half of all pushes fail, so that batches wait at the splits, of which some were added already. */
+static void test_spanmetrics__equal_the_model_across_splits(void **state)
+{
+    static struct call calls[TRACES];
+    const uint32_t aggregating_key = (uint32_t)tide_hash64(TENANT, SEED);
+
+    for (uint64_t seed = 1; seed <= 4; seed++) {
+        teardown(state);
+        setup(state);
+        world.random = seed;
+        calls_make(calls);
+        for (int second = 0; second < 12 * 60; second++) {
+            const uint32_t splits = world.routing.shard_count - SHARDS;
+            const uint32_t key = splits % 3 == 2
+                                     ? aggregating_key + 1000 * (splits % 2) - splits
+                                     : key_of(1 + (uint64_t)random_below(TRACES)) - splits;
+
+            world.failure_percent = second % 15 >= 9 && second % 15 <= 11 ? 50 : 0;
+            calls_send(calls);
+            if (second % 15 == 11 && world.routing.shard_count < SHARDS_MAX)
+                shard_split(key, splits < 6);
+            if (second % 15 == 14)
+                world.known_count = world.routing.shard_count;
+            run_for(SECOND_MS);
+        }
+        world.failure_percent = 0;
+        run_for(MINUTE_MS);
+        assert_counters_rise();
+        calls_compare(calls);
+    }
+}
+
 /* ---- Single cases ---- */
 
 static void test_spanmetrics__are_written_within_30_seconds_with_an_exemplar(void **state)
@@ -581,6 +671,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         TEST(test_spanmetrics__equal_the_model_with_retries_failures_and_restarts),
+        TEST(test_spanmetrics__equal_the_model_across_splits),
         TEST(test_spanmetrics__are_written_within_30_seconds_with_an_exemplar),
         TEST(test_spanmetrics__name_users_and_messaging_systems),
         TEST(test_spanmetrics__overflow_beyond_the_limit_until_others_are_idle),

@@ -3,7 +3,6 @@
 #include "traceingest_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/mem.h"
 #include "tide/base/thread.h"
 #include "tide/base/waiter.h"
 
@@ -55,10 +54,8 @@ int64_t tide__indexer_turn(void *context)
     tide_thread_lower_priority(); /* Not the lowest, because searches may wait for it. */
     (void)tide_waiter_set(
         (struct tide_waiter){.check = check_stopping, .context = traces->indexer});
-    if (traces->absent_ms == NULL && count > 0)
-        traces->absent_ms = tide_mem_array(count, sizeof(*traces->absent_ms));
     /* The index logs its failures. */
-    for (uint32_t i = 0; err == TIDE_OK && traces->absent_ms != NULL && i < count; i++)
+    for (uint32_t i = 0; err == TIDE_OK && i < count; i++)
         err = update_shard(traces, i);
     if (traces->blocks != NULL)
         tide_open_blocks_trim(traces->blocks);

@@ -82,12 +82,8 @@ enum tide_err tide__trace_head_split(void *context, uint32_t key, bool upper)
     const enum tide_err err = tide_push_head_split(head, key, upper, filter_push, &filter);
 
     filter_deinit(&filter);
-    if (err != TIDE_OK || !upper)
-        return err;
-    /* Only the lower half keeps the counts, so that they are added once. */
-    tide_span_metrics_free(whole->span_metrics);
-    whole->span_metrics = tide_span_metrics_new(head->tenant);
-    return whole->span_metrics == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    tide_span_metrics_split(whole->span_metrics, filter.identity_seed, key, upper);
+    return err;
 }
 
 /* Gets the chunk of a push without its deleted spans, in arena if it has any. It is empty if no

@@ -53,7 +53,6 @@ static void traces_close(void *context)
     tide_open_blocks_free(traces->blocks);
     tide_traces_decoder_free(traces->decoder);
     pthread_mutex_destroy(&traces->decoder_lock);
-    tide_mem_free(traces->absent_ms);
     tide_mem_free(traces);
 }
 
@@ -162,7 +161,7 @@ static enum tide_err check(void *context, struct tide_slice push, struct tide_pu
     enum tide_err err;
 
     if (tide_span_command_is(push))
-        return tide_span_command_check(push, out) == TIDE_OK
+        return tide_span_command_check(push, seed, out) == TIDE_OK
                    ? TIDE_OK
                    : tide_diag_err(diag, TIDE_ERR_CORRUPT, "a command of span metrics is invalid");
     if (pthread_mutex_trylock(&traces->decoder_lock) != 0)

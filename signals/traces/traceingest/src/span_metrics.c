@@ -46,9 +46,12 @@ enum tide_err tide__trace_decode(void *context, struct tide_apply *apply)
 
     if (!tide_span_command_is(apply->push))
         return tide_push_head_decode(applier->pushes, apply);
-    err = tide_span_command_check(apply->push, &summary);
-    if (err == TIDE_OK)
+    err = tide_span_command_check(apply->push,
+                                  tide_ingester_identity_seed(applier->traces->ingester), &summary);
+    if (err == TIDE_OK) {
         apply->tenant = summary.tenant;
+        apply->keys = summary.keys;
+    }
     return err;
 }
 

@@ -18,7 +18,7 @@ struct traces {
     struct tide_worker *indexer;
     /* For the indexer alone. For each shard: since when this node has had no current replica, by
      * tide_clock_mono_ms(); 0 if it has one. */
-    int64_t *absent_ms;
+    int64_t absent_ms[TIDE_SHARDS_MAX];
 
     pthread_mutex_t decoder_lock; /* Only ever tried. Guards the decoder. */
     struct tide_traces_decoder *decoder;

@@ -50,6 +50,15 @@ static inline struct tide_key_range tide_keys_intersect(struct tide_key_range a,
                                    a.last < b.last ? a.last : b.last};
 }
 
+/* Returns the smallest range with a key and with `keys`, which may be empty. */
+static inline struct tide_key_range tide_keys_extend(struct tide_key_range keys, uint32_t key)
+{
+    if (keys.first > keys.last)
+        return (struct tide_key_range){key, key};
+    return (struct tide_key_range){key < keys.first ? key : keys.first,
+                                   key > keys.last ? key : keys.last};
+}
+
 /* Returns the initial shard that has a key. */
 static inline uint32_t tide_key_shard(uint32_t key, uint32_t initial_count)
 {
@@ -111,6 +120,8 @@ static inline struct tide_routing tide_routing_initial(uint32_t shard_count)
 
 /* Returns the shard that owns a key of a tenant. */
 uint32_t tide_routing_shard(const struct tide_routing *routing, uint32_t tenant_hash, uint32_t key);
+/* Returns the split that has created a shard, which is not an initial one. */
+struct tide_split tide_routing_split(const struct tide_routing *routing, uint32_t shard);
 /* Returns what a shard owns. */
 struct tide_shard_range tide_routing_range(const struct tide_routing *routing, uint32_t shard);
 /* Returns the epoch of a shard: the last shard that was split from it, or 0 if there is none. Two

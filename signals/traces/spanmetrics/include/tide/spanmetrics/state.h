@@ -25,6 +25,12 @@ uint64_t tide_span_metrics_bytes(struct tide_span_metrics *state);
 /* Drops what is too old at this time of the Raft log. */
 void tide_span_metrics_expire(struct tide_span_metrics *state, int64_t now_ms);
 
+/* Keeps the part for one half of a shard that is split at a key, as in tide_signal.split. The lower
+ * half keeps the counts that are not in the totals yet, and the half with the tenant's aggregating
+ * key the totals. Both remember all spans, because retries and the ends of calls cross a split. */
+void tide_span_metrics_split(struct tide_span_metrics *state, uint64_t identity_seed, uint32_t key,
+                             bool upper);
+
 /* ---- Spans ---- */
 
 /* What is the same for all spans of a push. */
@@ -54,8 +60,10 @@ static inline bool tide_span_command_is(struct tide_slice push)
 /* Reads only the tenant, which borrows from the push. Returns false if it is unreadable. Threads:
  * any, as for the next two. */
 bool tide_span_command_peek(struct tide_slice push, struct tide_slice *tenant);
-/* Checks a whole command. It has no items and no keys. Errors: TIDE_ERR_CORRUPT. */
+/* Checks a whole command. It has no items. One that adds a batch states the tenant's aggregating
+ * key, and the others no key. Errors: TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide_span_command_check(struct tide_slice push,
+                                                        uint64_t identity_seed,
                                                         struct tide_push_summary *out);
 /* Replaces the sender's clock. Errors: TIDE_ERR_CORRUPT. */
 TIDE_CHECK_RESULT enum tide_err tide_span_command_set_clock(struct tide_buf *push,
