@@ -66,7 +66,8 @@ static enum tide_err head_add(struct shard_state *state, const struct tide_signa
 {
     struct head *head = tide_mem_new(sizeof(*head) + tenant.len);
     struct tide_head_owner owner = {.context = state->ingester->contexts[signal->id],
-                                    .ref_base = ref_base};
+                                    .ref_base = ref_base,
+                                    .keys = tide__state_keys(state, tenant)};
     enum tide_err err;
 
     TIDE_ASSERT(tenant.len > 0);

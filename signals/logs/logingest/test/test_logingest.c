@@ -500,7 +500,7 @@ static void test_logingest__is_split_at_a_key(void **state)
 /* The file has a checksum. This is about a peer that sends nonsense with the right one. */
 static void test_logingest__survives_any_change_of_a_checkpoint(void **state)
 {
-    const struct tide_head_owner owner = {logs_state(), TIDE_SLICE("a"), 0};
+    const struct tide_head_owner owner = {logs_state(), TIDE_SLICE("a"), 0, TIDE_KEYS_ALL};
     struct shard_state *shard = tide__shard_state(store.ingester->shards[0]);
     struct tide_file_writer *writer;
     struct tide_file_map file;

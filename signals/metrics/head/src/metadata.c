@@ -125,6 +125,22 @@ enum tide_err tide_metadata_table_set(struct tide_metadata_table *table,
     return err;
 }
 
+void tide_metadata_table_filter(struct tide_metadata_table *table,
+                                bool (*keeps)(void *context, struct tide_slice metric),
+                                void *context)
+{
+    if (table == NULL)
+        return;
+    pthread_mutex_lock(&table->lock);
+    TIDE_MAP_EACH (struct record, record, &table->records) {
+        if (keeps(context, record->metadata.metric))
+            continue;
+        tide_map_remove(&table->records, &record->node);
+        tide_mem_free(record);
+    }
+    pthread_mutex_unlock(&table->lock);
+}
+
 static enum tide_err copy(const struct record *record, struct tide_list *copies)
 {
     struct record *own = record_new(&record->metadata);

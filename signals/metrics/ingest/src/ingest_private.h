@@ -65,7 +65,8 @@ enum tenant_table {
 struct tenant {
     struct ingest *ingest;
     struct tide_slice name;
-    uint32_t ref_base; /* References in pushes are those of the head plus this. */
+    uint32_t ref_base;          /* References in pushes are those of the head plus this. */
+    struct tide_key_range keys; /* Those that the shard owns. */
     struct tide_head *head;
     /* NULL, which is an empty store, until the first exemplar or metadata is applied. Any thread
      * may read the pointers. */

@@ -21,6 +21,7 @@ struct tenant *tide__tenant_alloc(const struct tide_head_owner *owner)
     tenant->ingest = owner->context;
     tenant->name = owner->tenant;
     tenant->ref_base = owner->ref_base;
+    tenant->keys = owner->keys;
     tenant->tables[TABLE_HA].type = &tide__ha_series_type;
     tenant->tables[TABLE_DELTAS].type = &tide__deltas_type;
     tenant->tables[TABLE_IDLE].type = &tide__idle_type;
@@ -56,13 +57,14 @@ void tide__tenant_free(void *head)
 
 enum tide_err tide__tenant_exemplars(struct tenant *tenant, struct tide_exemplars **out)
 {
-    const struct ingest *ingest = tenant->ingest;
+    /* The shard's part of the limit. The additional key makes up for ranges that were rounded. */
+    const uint64_t count =
+        tenant->ingest->exemplars_max * (tide_keys_count(tenant->keys) + 1) >> 32;
     enum tide_err err = TIDE_OK;
 
     *out = atomic_load(&tenant->exemplars);
     if (*out == NULL)
-        err = tide_exemplars_new(
-            ingest->exemplars_max / tide_ingester_shard_count(ingest->ingester) + 1, out);
+        err = tide_exemplars_new(count < UINT32_MAX ? (uint32_t)count + 1 : UINT32_MAX, out);
     if (err == TIDE_OK)
         atomic_store(&tenant->exemplars, *out);
     return err;
@@ -82,46 +84,68 @@ enum tide_err tide__tenant_metadata(struct tenant *tenant, struct tide_metadata_
 
 /* ---- Splitting ---- */
 
-/* Replaces the exemplars by those of the series with one of these keys. */
-static enum tide_err keep_exemplars(struct tenant *tenant, struct tide_key_range keys)
+static bool owns_series(void *context, struct tide_labels series)
+{
+    const struct tenant *tenant = context;
+    const struct tide_hash128 identity =
+        tide_labels_identity(tenant->name, series, tenant->ingest->identity_seed);
+
+    return tide_keys_have(tenant->keys, (uint32_t)(identity.hi >> 32));
+}
+
+/* Removes the series of other shards, also those without samples, so that their references are
+ * rejected. HA deduplication, sums of deltas and idle series go with them. */
+static enum tide_err keep_series(struct tenant *tenant)
+{
+    const struct tide_tombstone all = {
+        .tenant = tenant->name, .min_ms = INT64_MIN, .max_ms = INT64_MAX};
+    struct tide_series_set *set;
+    uint32_t *refs;
+    size_t count = 0;
+    enum tide_err err = tide__delete_select(tenant->head, &all, NULL, &set);
+
+    if (err != TIDE_OK)
+        return err;
+    refs = tide_mem_array(set->count, sizeof(*refs));
+    for (size_t i = 0; refs != NULL && i < set->count; i++)
+        if (!tide_keys_have(tenant->keys, set->ops->order_key(set, i)))
+            refs[count++] = tide_head_set_ref(set, i);
+    set->ops->free(set);
+    err = refs == NULL ? TIDE_ERR_NO_MEMORY : tide__tenant_remove(tenant, refs, count);
+    tide_mem_free(refs);
+    return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
+}
+
+static enum tide_err keep_exemplars(struct tenant *tenant)
 {
     struct tide_exemplars *all = atomic_exchange(&tenant->exemplars, NULL), *kept;
-    struct tide_arena *arena = tide_arena_new(0);
-    struct tide_series_exemplars *found = NULL;
-    size_t count = 0;
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
-                                      : tide_exemplars_collect(all, NULL, 0, INT64_MIN, INT64_MAX,
-                                                               NULL, arena, &found, &count);
+    enum tide_err err = all == NULL ? TIDE_OK : tide__tenant_exemplars(tenant, &kept);
 
-    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        const uint32_t key = (uint32_t)(tide_labels_identity(tenant->name, found[i].series,
-                                                             tenant->ingest->identity_seed)
-                                            .hi >>
-                                        32);
-
-        if (key < keys.first || key > keys.last)
-            continue;
-        err = tide__tenant_exemplars(tenant, &kept);
-        for (size_t k = 0; err == TIDE_OK && k < found[i].count; k++)
-            err = tide_exemplars_add(kept, found[i].series, &found[i].exemplars[k]);
-    }
-    tide_arena_free(arena);
+    if (all != NULL && err == TIDE_OK)
+        err = tide_exemplars_copy(all, owns_series, tenant, kept);
     tide_exemplars_free(all);
     return err;
 }
 
-/* Both halves keep the metadata, since it belongs to no series. */
+/* Metadata has the key of a series that has only its metric's name. */
+static bool owns_metadata(void *tenant, struct tide_slice metric)
+{
+    const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), metric};
+
+    return owns_series(tenant, (struct tide_labels){&name, 1});
+}
+
 enum tide_err tide__tenant_split(void *head, uint32_t key, bool upper)
 {
     struct tenant *tenant = head;
-    const struct tide_key_range high = {key, UINT32_MAX};
     const struct tide_key_range low =
-        key == 0 ? (struct tide_key_range){1, 0} : (struct tide_key_range){0, key - 1};
-    const struct tide_tombstone all = {
-        .tenant = tenant->name, .min_ms = INT64_MIN, .max_ms = INT64_MAX};
-    const enum tide_err err = tide__delete_step(
-        tenant,
-        &(struct tide_deletion){.tombstone = &all, .items = true, .keys = upper ? low : high});
+        key == 0 ? TIDE_KEYS_NONE : (struct tide_key_range){0, key - 1};
+    enum tide_err err;
 
-    return err == TIDE_OK ? keep_exemplars(tenant, upper ? high : low) : err;
+    tenant->keys =
+        tide_keys_intersect(tenant->keys, upper ? (struct tide_key_range){key, UINT32_MAX} : low);
+    tide__unseal(tenant); /* A split ends a flush. */
+    tide_metadata_table_filter(atomic_load(&tenant->metadata), owns_metadata, tenant);
+    err = keep_series(tenant);
+    return err == TIDE_OK ? keep_exemplars(tenant) : err;
 }

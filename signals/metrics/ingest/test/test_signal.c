@@ -140,9 +140,23 @@ static void expect_half(struct store *store, struct tenant *whole, uint32_t key,
 {
     struct shard_state *state = read_checkpoint(store);
     struct tenant *half = tenant_of(state);
-    uint32_t series = 0;
+    const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), TIDE_SLICE("m")};
+    const struct tide_hash128 identity = tide_labels_identity(
+        half->name, (struct tide_labels){&name, 1}, half->ingest->identity_seed);
+    const bool owns_name = tide_keys_have(half->keys, tide_identity_key(identity)) &&
+                           (tide_identity_key(identity) >= key) == upper;
+    struct tide_metadata_table *metadata;
+    uint32_t series = 0, empty;
 
+    /* This series has neither samples nor an entry in the table of idle ones. */
+    assert_int_equal(tide_head_series(half->head, identity, (struct tide_labels){&name, 1}, &empty),
+                     TIDE_OK);
+    assert_int_equal(tide__tenant_metadata(half, &metadata), TIDE_OK);
+    assert_int_equal(
+        tide_metadata_table_set(metadata, &(struct tide_metadata){.metric = name.value}), TIDE_OK);
     assert_int_equal(tide_metrics_signal.split(half, key, upper), TIDE_OK);
+    assert_int_equal(tide_head_contains(half->head, empty), owns_name);
+    assert_int_equal(tide_metadata_table_count(metadata), owns_name);
     for (uint32_t ref = 0; ref < tide_head_ref_count(whole->head); ref++) {
         const bool stays = (key_of(whole, ref) >= key) == upper;
 
@@ -163,7 +177,7 @@ static void test_signal__a_head_is_split_at_a_key(void **state)
     struct request request;
     struct outcome out;
 
-    store->options.exemplars_max = STORE_SHARDS * SERIES;
+    store->options.exemplars_max = UINT32_MAX; /* Any range of keys has room for all. */
     store_open(store);
     request_init(&request, store, "t");
     for (int n = 0; n < SERIES; n++) {

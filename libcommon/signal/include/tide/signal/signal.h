@@ -72,6 +72,7 @@ struct tide_head_owner {
     /* Clients may cache references that a head gives out. They start here, above those of any
      * earlier head of the tenant in this shard. At most 2^30. */
     uint32_t ref_base;
+    struct tide_key_range keys; /* The tenant's keys in the shard, until the head is split. */
 };
 
 struct tide_head_usage {
@@ -195,7 +196,8 @@ struct tide_signal {
     enum tide_err (*digest)(void *head, struct tide_hash128 *out);
     /* Splits a head at a key, and keeps the items from the key on if `upper` is set, else those
      * below it. Both halves of a shard start from the same checkpoint, so references stay valid. No
-     * other thread may have the head yet. */
+     * other thread may have the head yet. Both halves own keys of the tenant: a head that moves to
+     * the new shard whole gets no call. */
     enum tide_err (*split)(void *head, uint32_t key, bool upper);
 
     /* -- Retention and deletion. On the applier, except for `delete_plan`. -- */

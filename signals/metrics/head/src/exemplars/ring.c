@@ -169,6 +169,27 @@ enum tide_err tide_exemplars_add(struct tide_exemplars *store, struct tide_label
     return err;
 }
 
+enum tide_err tide_exemplars_copy(const struct tide_exemplars *from,
+                                  bool (*keeps)(void *context, struct tide_labels series),
+                                  void *context, struct tide_exemplars *to)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+
+    for (uint32_t i = 0; err == TIDE_OK && i < from->count; i++) {
+        const struct entry *entry = nth(from, i);
+        struct tide_labels series;
+
+        tide_arena_reuse(arena);
+        err = tide__exemplar_series_labels(entry->series, arena, &series);
+        if (err == TIDE_OK && keeps(context, series))
+            err = add_locked(to, series, entry->ts_ms, entry->bits,
+                             (struct tide_slice){entry->labels, entry->labels_bytes});
+    }
+    tide_arena_free(arena);
+    return err;
+}
+
 /* ---- Selecting ---- */
 
 /* The series of the ring, each with a reference, so that matchers can be applied without the

@@ -36,6 +36,13 @@ TIDE_CHECK_RESULT enum tide_err tide_exemplars_delete(struct tide_exemplars *sto
                                                       size_t matcher_count, int64_t mint_ms,
                                                       int64_t maxt_ms);
 
+/* Adds the exemplars of the series for which `keeps` returns true to an empty store, the oldest
+ * first. No other thread may have either store. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_exemplars_copy(const struct tide_exemplars *from,
+                                                    bool (*keeps)(void *context,
+                                                                  struct tide_labels series),
+                                                    void *context, struct tide_exemplars *to);
+
 /* Exemplars of one series in time order. */
 struct tide_series_exemplars {
     struct tide_labels series;

@@ -24,6 +24,10 @@ size_t tide_metadata_table_count(struct tide_metadata_table *table);
  * too many metrics; TIDE_ERR_TOO_LARGE, the name is too long; TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_metadata_table_set(struct tide_metadata_table *table,
                                                         const struct tide_metadata *metadata);
+/* Removes the metrics for which `keeps` returns false. It is called under the lock of the table. */
+void tide_metadata_table_filter(struct tide_metadata_table *table,
+                                bool (*keeps)(void *context, struct tide_slice metric),
+                                void *context);
 /* Serves TIDE_REQUEST_METADATA for one metric, or for all, unordered, if metric is empty. No lock
  * is held while sink is called. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_metadata_table_each(struct tide_metadata_table *table,
