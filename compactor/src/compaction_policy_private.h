@@ -19,6 +19,10 @@
 /* Deletions often come in groups. Those that arrive within this time are erased together. */
 #define TIDE__ERASE_WAIT_MS (INT64_C(3600) * 1000)
 
+/* A shared block is rewritten this long after its last split. Splits often follow each other, and
+ * each would otherwise rewrite all data. */
+#define TIDE__SHARED_WAIT_MS (INT64_C(600) * 1000)
+
 /* Returns the number of the range that contains a time. */
 static inline int64_t tide__range_of(int64_t ts_ms, int64_t length_ms)
 {

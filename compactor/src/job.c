@@ -64,8 +64,8 @@ static enum tide_err input_init(struct run *run)
         entries[i] = run->planner->blocks[job->blocks[i]].entry;
         TIDE_ASSERT(entries[i].signal == job->signal);
         TIDE_ASSERT(tide_slice_eq(entries[i].tenant, job->tenant));
-        /* Downsampled blocks are neither merged nor downsampled again. */
-        TIDE_ASSERT(job->kind == TIDE_COMPACTION_ERASE ||
+        /* Downsampled blocks are neither merged with others nor downsampled again. */
+        TIDE_ASSERT((job->count == 1 && job->kind != TIDE_COMPACTION_DOWNSAMPLE) ||
                     tide_level_resolution_ms(entries[i].level) == 0);
     }
     qsort(entries, job->count, sizeof(*entries), by_time);
@@ -76,7 +76,8 @@ static enum tide_err input_init(struct run *run)
                                                       .tombstones = tombstones,
                                                       .tombstone_count = job->tombstone_count,
                                                       .context = run,
-                                                      .open = source_open};
+                                                      .open = source_open,
+                                                      .identity_seed = run->env->identity_seed};
     return TIDE_OK;
 }
 
@@ -141,7 +142,7 @@ static enum tide_err output_add(void *context, const struct tide_block_entry *en
     (void)diag;
     TIDE_ASSERT(entry->signal == source->signal && entry->shard == source->shard);
     TIDE_ASSERT(tide_slice_eq(entry->tenant, source->tenant));
-    TIDE_ASSERT(entry->min_ms <= entry->max_ms && entry->samples > 0);
+    TIDE_ASSERT(entry->min_ms <= entry->max_ms && entry->samples > 0 && entry->share == 0);
     /* Only downsampling changes the resolution. */
     TIDE_ASSERT(
         (tide_level_resolution_ms(entry->level) != tide_level_resolution_ms(source->level)) ==
@@ -174,7 +175,8 @@ static enum tide_err verify_blocks(const struct run *run, struct tide_diag *diag
 }
 
 /* Checks that the new blocks do not have more items than the sources. They must have exactly as
- * many, but for duplicates, if nothing was deleted and the sources do not overlap. */
+ * many, but for duplicates, if nothing was deleted and the sources neither overlap nor are shared.
+ */
 static enum tide_err verify_count(const struct run *run, struct tide_diag *diag)
 {
     const struct tide_block_input *input = &run->compaction.input;
@@ -183,7 +185,8 @@ static enum tide_err verify_count(const struct run *run, struct tide_diag *diag)
 
     for (size_t i = 0; i < input->count; i++) {
         before += input->entries[i].samples;
-        exact = exact && (i == 0 || input->entries[i].min_ms > input->entries[i - 1].max_ms);
+        exact = exact && input->entries[i].share == 0 &&
+                (i == 0 || input->entries[i].min_ms > input->entries[i - 1].max_ms);
     }
     for (size_t i = 0; i < run->result->count; i++)
         after += run->result->blocks[i].entry.samples;
@@ -311,7 +314,6 @@ enum tide_err tide__job_run(struct tide__job_env *env, const struct tide__planne
                       .arena = tide_arena_new(0),
                       .compaction = {.kind = job->kind,
                                      .output = {path, &run, output_add},
-                                     .identity_seed = env->identity_seed,
                                      .memory_bytes = env->memory_bytes,
                                      .limits = limits,
                                      .exemplar_traces = env->exemplar_traces,

@@ -32,6 +32,8 @@ struct tide__block_history {
     uint32_t failures; /* Consecutive failed merges. */
     uint64_t searched; /* The retention tombstones for which a search of the block found nothing, as
                           a hash. 0: none. */
+    uint32_t share;    /* That of a block at the last listing, */
+    int64_t split_ms;  /* and when it was first seen with it, in monotonic time. */
 };
 
 struct tide__new_block {
@@ -86,8 +88,8 @@ struct tide__job {
 struct tide__work {
     /* The next job of each tenant that has any, sorted by tenant. They can run in any order, or at
      * once. A tenant has only one, because the catalog accepts one change of a tenant for each
-     * listing. Downsampling comes last, because a merge drops the downsampled blocks of its
-     * sources. */
+     * listing. Downsampling comes late, because a merge drops the downsampled blocks of its
+     * sources. Rewriting shared blocks comes last. */
     struct tide__job *jobs;
     size_t job_count, job_capacity;
     size_t *blocks;         /* Memory of the jobs' blocks. */

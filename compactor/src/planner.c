@@ -94,6 +94,10 @@ static void listed_block(void *context, const struct tide_block_entry *entry)
 
     if (block.history.index == 0)
         block.history.index = entry->index;
+    if (block.history.share != entry->share) {
+        block.history.share = entry->share;
+        block.history.split_ms = listing->mono_ms;
+    }
     if (listing->err == TIDE_OK)
         listing->err = tide_mem_grow((void **)&s->blocks, &s->block_capacity, s->block_count + 1,
                                      sizeof(*s->blocks));
@@ -254,7 +258,7 @@ static void tenant_fill(const struct tide__planner *planner,
             (struct tide__plan_block){.id = i,
                                       .min_ms = b->entry.min_ms,
                                       .max_ms = b->entry.max_ms,
-                                      .bytes = b->entry.bytes,
+                                      .bytes = tide_block_part(&b->entry, b->entry.bytes),
                                       .index = b->entry.index,
                                       .seen_ms = b->history.seen_ms,
                                       .merged = b->entry.level > 0};
@@ -364,7 +368,8 @@ static void downsampling_plan(const struct tide__planner *planner, struct tenant
     for (size_t i = 0; can_downsample != NULL && i < tenant->block_count; i++) {
         const struct tide__plan_block *b = &tenant->blocks[i];
 
-        if (can_downsample(b->min_ms, b->max_ms) &&
+        /* A shared block would lose its downsampled blocks when it is rewritten. */
+        if (planner->blocks[b->id].entry.share == 0 && can_downsample(b->min_ms, b->max_ms) &&
             tide__downsample_is_due(tenant->blocks, tenant->block_count, i, options) &&
             !has_downsampled(planner, tenant->first, tenant->end, &planner->blocks[b->id].entry) &&
             !is_deleted_in(&tenant->job, &planner->blocks[b->id].entry))
@@ -405,6 +410,44 @@ static void retention_plan(const struct tide__planner *planner, struct tide__job
     if (retention != 0 && retention != b->history.searched)
         single_add(work, job, block, TIDE_COMPACTION_ERASE);
 }
+
+/* ---- Shared blocks ---- */
+
+/* Counts the job that rewrites a block if it is shared, and selects it if the tenant has no other.
+ */
+static void shared_add(const struct tide__planner *planner, struct tide__job *job,
+                       const struct tide__plan_block *block,
+                       const struct tide__plan_options *options, struct tide__work *work)
+{
+    const struct tide__planner_block *b = &planner->blocks[block->id];
+
+    if (b->entry.share == 0 || block->merge != 0 ||
+        (!options->all && options->mono_ms - b->history.split_ms < TIDE__SHARED_WAIT_MS))
+        return;
+    work->merges++;
+    work->bytes += block->bytes;
+    if (job->count > 0)
+        return;
+    job->blocks[0] = block->id;
+    job->count = 1;
+    job->bytes = block->bytes;
+    job->kind = TIDE_COMPACTION_MERGE;
+}
+
+/* Plans to rewrite shared blocks without the data of other shards. Downsampled blocks go with
+ * their raw block as long as that exists. */
+static void shared_plan(const struct tide__planner *planner, struct tenant_plan *tenant,
+                        const struct tide__plan_options *options, struct tide__work *work)
+{
+    for (size_t i = 0; i < tenant->block_count; i++)
+        shared_add(planner, &tenant->job, &tenant->blocks[i], options, work);
+    for (size_t i = 0; i < tenant->downsampled_count; i++)
+        if (planner->blocks[tenant->downsampled[i].id].entry.share > 0 &&
+            !has_raw_block(planner, tenant->first, tenant->end, tenant->downsampled[i].index))
+            shared_add(planner, &tenant->job, &tenant->downsampled[i], options, work);
+}
+
+/* ---- All tenants ---- */
 
 /* Returns the options for one tenant. If its total size is limited, its blocks must be small,
  * because only whole blocks are dropped. */
@@ -479,6 +522,7 @@ enum tide_err tide__planner_plan(const struct tide__planner *planner,
         for (size_t i = 0; i < tenant.downsampled_count; i++)
             if (!has_raw_block(planner, tenant.first, tenant.end, tenant.downsampled[i].index))
                 retention_plan(planner, &tenant.job, &tenant.downsampled[i], work);
+        shared_plan(planner, &tenant, options, work);
         /* A tenant's other signals wait for the next listing. */
         if (tenant.job.count > 0 &&
             (work->job_count == 0 ||

@@ -1,4 +1,4 @@
-/* Tests which blocks are rewritten because of retention by selector, and when. */
+/* Tests which blocks are rewritten because of retention by selector or a split, and when. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -20,6 +20,7 @@ struct shard {
     int64_t hidden_until_ms;
     uint64_t setting; /* The lower part of the tombstone's index. */
     bool is_others;   /* The tombstone is for another tenant. */
+    uint32_t share;   /* Of the block. */
     struct tide__planner planner;
     struct tide__work work;
 };
@@ -39,7 +40,8 @@ static enum tide_err list(void *context, uint32_t number, const struct tide_cata
                                                           .max_ms = BEGIN_MS + TIDE__DAY_MS - 1,
                                                           .bytes = 1000,
                                                           .series = 5,
-                                                          .samples = 50});
+                                                          .samples = 50,
+                                                          .share = shard->share});
     sink->tombstone(sink->context,
                     &(struct tide_tombstone){.index = TIDE_TOMBSTONE_RETENTION | shard->setting,
                                              .tenant = shard->is_others ? TIDE_SLICE("others")
@@ -70,7 +72,8 @@ static bool is_due(struct shard *shard, int64_t mono_ms, bool all)
     if (shard->work.job_count == 0)
         return false;
     assert_int_equal(shard->work.jobs[0].count, 1);
-    assert_int_equal(shard->work.jobs[0].kind, TIDE_COMPACTION_ERASE);
+    assert_int_equal(shard->work.jobs[0].kind,
+                     shard->share > 0 ? TIDE_COMPACTION_MERGE : TIDE_COMPACTION_ERASE);
     return true;
 }
 
@@ -130,12 +133,30 @@ static void test_planner__waits_for_neighbours_that_may_be_in_heads(void **state
     tide__work_deinit(&shard.work);
 }
 
+static void test_planner__rewrites_a_shared_block_some_time_after_its_last_split(void **state)
+{
+    struct shard shard = {.is_others = true};
+
+    (void)state;
+    assert_false(is_due(&shard, HOUR_MS, false));
+    shard.share = TIDE_BLOCK_SHARE_WHOLE / 2;
+    assert_false(is_due(&shard, 2 * HOUR_MS, false));
+    assert_true(is_due(&shard, 2 * HOUR_MS, true));
+    shard.share /= 2;
+    assert_false(is_due(&shard, 3 * HOUR_MS, false));
+    assert_false(is_due(&shard, 3 * HOUR_MS + TIDE__SHARED_WAIT_MS - 1, false));
+    assert_true(is_due(&shard, 3 * HOUR_MS + TIDE__SHARED_WAIT_MS, false));
+    tide__planner_deinit(&shard.planner);
+    tide__work_deinit(&shard.work);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_planner__rewrites_a_block_once_all_of_it_is_past_the_retention),
         cmocka_unit_test(test_planner__a_request_to_merge_everything_does_not_wait),
         cmocka_unit_test(test_planner__waits_for_neighbours_that_may_be_in_heads),
+        cmocka_unit_test(test_planner__rewrites_a_shared_block_some_time_after_its_last_split),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -38,13 +38,16 @@ static const struct tide_signals signals = {.of[TOY_SIGNAL] = &toy};
 
 struct store {
     char dir[96];
-    uint32_t shard_count;
     struct tide_objects *objects;
     struct tide_catalog catalog;
     struct tide_shard_client client;
     struct tide_backup_store *backup;
 
     pthread_mutex_t lock;
+    struct tide_split_table *splits;
+    struct tide_routing routing;
+    unsigned split_in; /* The shard of the nth request from now on is split just before it. */
+    uint64_t split_index;
     struct tide_arena *names;
     struct tide_block_entry blocks[BLOCKS_MAX];
     size_t block_count;
@@ -61,9 +64,41 @@ static struct {
 
 /* ---- Shards in memory ---- */
 
+static struct tide_routing routing_of(struct store *s)
+{
+    struct tide_routing routing;
+
+    pthread_mutex_lock(&s->lock);
+    routing = s->routing;
+    pthread_mutex_unlock(&s->lock);
+    return routing;
+}
+
+static struct tide_key_range keys_of(const struct store *s, uint32_t shard,
+                                     struct tide_slice tenant)
+{
+    const struct tide_shard_range range = tide_routing_range(&s->routing, shard);
+
+    return tide_shard_range_keys(&range, tide_tenant_hash(tenant));
+}
+
 static uint32_t shard_count(void *context)
 {
-    return ((struct store *)context)->shard_count;
+    return routing_of(context).shard_count;
+}
+
+/* The program is linked so that these calls come here. */
+struct tide_routing __wrap_tide_shard_client_routing(const struct tide_shard_client *client);
+uint32_t __wrap_tide_shard_client_count(const struct tide_shard_client *client);
+
+struct tide_routing __wrap_tide_shard_client_routing(const struct tide_shard_client *client)
+{
+    return routing_of(client->context);
+}
+
+uint32_t __wrap_tide_shard_client_count(const struct tide_shard_client *client)
+{
+    return shard_count(client->context);
 }
 
 static enum tide_err list(void *context, uint32_t shard, const struct tide_catalog_sink *sink,
@@ -94,6 +129,34 @@ static void entry_add(struct store *s, struct tide_block_entry entry, uint64_t i
     s->blocks[s->block_count++] = entry;
 }
 
+/* Splits a shard in the middle of the keys of TENANT. Both halves get its blocks. */
+static void split_locked(struct store *s, uint32_t parent)
+{
+    const struct tide_key_range keys = keys_of(s, parent, TENANT);
+    const uint32_t child = s->routing.shard_count++, key = keys.first / 2 + keys.last / 2;
+
+    tide_split_table_add(s->splits, child,
+                         (struct tide_split){parent, tide_position(tide_tenant_hash(TENANT), key)});
+    s->split_index = s->index;
+    for (size_t i = 0, count = s->block_count; i < count; i++) {
+        struct tide_block_entry *old = &s->blocks[i], copy = *old;
+        struct tide_block_name name;
+        char path[512];
+
+        if (old->shard != parent)
+            continue;
+        old->share = copy.share = TIDE_BLOCK_SHARE_WHOLE / 2;
+        old->keys = keys_of(s, parent, TENANT);
+        copy.keys = keys_of(s, child, TENANT);
+        copy.shard = child;
+        snprintf(path, sizeof(path), "%s/%.*s", s->dir, TIDE_SLICE_ARGS(old->name));
+        assert_int_equal(tide_block_name_new(&copy, &name, NULL), TIDE_OK);
+        assert_int_equal(tide_objects_put(s->objects, name.text, path, NULL), TIDE_OK);
+        copy.name = tide_slice_str(name.text);
+        entry_add(s, copy, copy.index);
+    }
+}
+
 static enum tide_err replace(void *context, uint32_t shard, const Store__Replace *change,
                              struct tide_diag *diag)
 {
@@ -102,6 +165,10 @@ static enum tide_err replace(void *context, uint32_t shard, const Store__Replace
 
     (void)diag;
     pthread_mutex_lock(&s->lock);
+    if (change->seen <= s->split_index) {
+        pthread_mutex_unlock(&s->lock);
+        return TIDE_ERR_BUSY;
+    }
     for (size_t i = 0; i < change->n_names; i++)
         for (size_t k = 0; k < s->block_count; k++)
             if (tide_slice_eq(s->blocks[k].name, tide_proto_slice(change->names[i])))
@@ -118,12 +185,18 @@ static enum tide_err replace(void *context, uint32_t shard, const Store__Replace
 static enum tide_err handle(void *context, const Shard__Request *request, struct tide_buf *out,
                             struct tide_diag *diag)
 {
+    struct store *s = context;
     struct tide_buf catalog = {0};
     const struct tide_catalog_sink sink = tide_catalog_encoder(&catalog);
     Shard__Response response;
     enum tide_err err = TIDE_OK;
 
     shard__response__init(&response);
+    pthread_mutex_lock(&s->lock);
+    if (s->split_in > 0 && --s->split_in == 0)
+        split_locked(s, request->shard);
+    response.routing_epoch = tide_routing_epoch(&s->routing, request->shard);
+    pthread_mutex_unlock(&s->lock);
     if (request->ask == SHARD__REQUEST__METHOD__CATALOG)
         err = list(context, request->shard, &sink, &response.index, diag);
     else if (request->ask == SHARD__REQUEST__METHOD__REPLACE)
@@ -137,13 +210,15 @@ static enum tide_err handle(void *context, const Shard__Request *request, struct
 static void store_init(struct store *s, const char *name, uint32_t shards)
 {
     struct tide_backup_store_options options = {
-        .client = &s->client, .signals = signals, .sharding = {1, shards}, .temp_dir = t.dir};
+        .client = &s->client, .signals = signals, .identity_seed = 1, .temp_dir = t.dir};
 
-    *s = (struct store){.shard_count = shards,
+    *s = (struct store){.routing = tide_routing_initial(shards),
                         .catalog = {s, shard_count, list, replace, NULL},
-                        .client = {.shard_count = shards, .context = s, .handle = handle},
+                        .client = {.context = s, .handle = handle},
                         .names = tide_arena_new(0)};
     pthread_mutex_init(&s->lock, NULL);
+    assert_int_equal(tide_split_table_new(&s->splits), TIDE_OK);
+    s->routing.splits = s->splits;
     snprintf(s->dir, sizeof(s->dir), "%s/%s", t.dir, name);
     assert_int_equal(
         tide_objects_open(&(struct tide_objects_options){.url = s->dir}, &s->objects, NULL),
@@ -157,6 +232,7 @@ static void store_deinit(struct store *s)
     tide_backup_store_free(s->backup);
     tide_objects_close(s->objects);
     tide_arena_free(s->names);
+    tide_split_table_free(s->splits);
     pthread_mutex_destroy(&s->lock);
 }
 
@@ -193,11 +269,12 @@ static void write_blocks(void)
 
         record.time_ms = START_MS + (int64_t)draw(RANGES * 2000) * STEP_MS;
         record.value = draw(1000);
-        tide_buf_add(&shards[toy_shard_of(record.key, s->shard_count)], &record, sizeof(record));
+        tide_buf_add(&shards[toy_shard_of(record.key, s->routing.shard_count)], &record,
+                     sizeof(record));
         tide_buf_add(&t.model, &record, sizeof(record));
     }
     snprintf(path, sizeof(path), "%s/new", t.dir);
-    for (uint32_t i = 0; i < s->shard_count; i++) {
+    for (uint32_t i = 0; i < s->routing.shard_count; i++) {
         struct tide_block_entry entry = {.tenant = TENANT, .shard = i};
         const size_t count = sort(&shards[i]);
         struct tide_block_name name;
@@ -240,7 +317,7 @@ static size_t read_blocks(const struct store *s, struct tide_slice tenant, int64
     size_t count = 0;
 
     for (const struct tide_block_entry *e = s->blocks; e < s->blocks + s->block_count; e++) {
-        const size_t first = records->len / sizeof(struct toy_record);
+        size_t kept = records->len / sizeof(struct toy_record);
         struct tide_block_name name;
         struct tide_blob blob;
 
@@ -250,8 +327,15 @@ static size_t read_blocks(const struct store *s, struct tide_slice tenant, int64
         snprintf(name.text, sizeof(name.text), "%.*s", TIDE_SLICE_ARGS(e->name));
         assert_int_equal(tide_objects_get(s->objects, name.text, &blob, NULL), TIDE_OK);
         assert_int_equal(toy_block_read(&blob, records, NULL), TIDE_OK);
-        for (size_t i = first; i < records->len / sizeof(struct toy_record); i++)
-            assert_int_equal(toy_shard_of(records_of(records)[i].key, s->shard_count), e->shard);
+        for (size_t i = kept; i < records->len / sizeof(struct toy_record); i++) {
+            const uint32_t key = (uint32_t)(records_of(records)[i].key >> 32);
+
+            if (!tide_keys_have(tide_block_keys(e), key))
+                continue;
+            assert_true(tide_keys_have(keys_of(s, e->shard, tenant), key));
+            records_of(records)[kept++] = records_of(records)[i];
+        }
+        records->len = kept * sizeof(struct toy_record);
         count++;
     }
     return count;
@@ -315,7 +399,11 @@ static uint64_t back_up_and_restore(struct tide_slice as)
     struct tide_repository repository;
     struct tide_backup_options options = {
         .repository = &repository, .store = t.source.backup, .signals = signals};
-    const struct tide_sharding sharding = {1, t.target.shard_count};
+    const struct tide_backup_listing listing = {.shard = TIDE_BACKUP_ALL_SHARDS};
+    struct tide_sharding sharding = {.identity_seed = 1};
+    struct tide_split_table *splits;
+    struct tide_buf listed = {0};
+    enum tide_err err;
     char dir[128], name[TIDE_OBJECT_NAME_BYTES_MAX + 1];
     struct tide_backup_result result;
     Backup__Backup *manifest;
@@ -334,10 +422,18 @@ static uint64_t back_up_and_restore(struct tide_slice as)
     assert_int_equal(tide_backup_verify(&options, manifest, &count, &bad, NULL), TIDE_OK);
     assert_int_equal(count, result.copied);
     assert_int_equal(bad, 0);
+    assert_int_equal(options.store->list(options.store->context, &listing, &listed, NULL), TIDE_OK);
+    assert_int_equal(tide_split_table_new(&splits), TIDE_OK);
+    assert_int_equal(tide_backup_routing_read(tide_proto_read(&backup__backup__descriptor,
+                                                              tide_buf_view(&listed), arena, &err),
+                                              splits, &sharding.routing),
+                     TIDE_OK);
     assert_int_equal(tide_backup_restore(&options, manifest, &sharding, as, items, NULL), TIDE_OK);
-    for (size_t i = 0; i < t.target.block_count; i++)
-        items[TOY_SIGNAL] -= t.target.blocks[i].samples;
-    assert_int_equal(items[TOY_SIGNAL], 0);
+    tide_buf_reset(&listed);
+    (void)read_blocks(&t.target, as.len > 0 ? as : TENANT, 0, &listed);
+    assert_int_equal(items[TOY_SIGNAL], listed.len / sizeof(struct toy_record));
+    tide_buf_deinit(&listed);
+    tide_split_table_free(splits);
     tide_repository_close(&repository);
     tide_arena_free(arena);
     return result.skipped;
@@ -392,9 +488,9 @@ static void test_toy_signal__is_compacted_and_downsampled(void **state)
     delete_range(TOY_SIGNAL);
     write_blocks(); /* The deletion does not apply to these. */
     compact(&t.source, true);
-    assert_int_equal(check_model(&t.source, TENANT), RANGES * t.source.shard_count);
+    assert_int_equal(check_model(&t.source, TENANT), RANGES * t.source.routing.shard_count);
     assert_int_equal(read_blocks(&t.source, TENANT, TOY_RESOLUTION_MS, &downsampled),
-                     RANGES * t.source.shard_count);
+                     RANGES * t.source.routing.shard_count);
     assert_int_equal(sum_of(&downsampled), sum_of(&t.model));
     tide_buf_deinit(&downsampled);
 }
@@ -409,8 +505,8 @@ static void test_toy_signal__is_not_mixed_with_another_signal(void **state)
     entry_add(&t.source, other, ++t.source.index);
     delete_range(TIDE_SIGNAL_METRICS);
     compact(&t.source, false);
-    assert_int_equal(check_model(&t.source, TENANT), RANGES * t.source.shard_count);
-    assert_int_equal(t.source.block_count, RANGES * t.source.shard_count + 1);
+    assert_int_equal(check_model(&t.source, TENANT), RANGES * t.source.routing.shard_count);
+    assert_int_equal(t.source.block_count, RANGES * t.source.routing.shard_count + 1);
 }
 
 static void test_toy_signal__is_restored_into_other_shards_without_deleted_data(void **state)
@@ -421,7 +517,46 @@ static void test_toy_signal__is_restored_into_other_shards_without_deleted_data(
     assert_int_equal(back_up_and_restore(TIDE_SLICE("team-b")), 0);
     /* Downsampled blocks are left out, because their raw blocks are in the backup. */
     assert_int_equal(check_model(&t.target, TIDE_SLICE("team-b")), t.target.block_count);
-    assert_int_equal(t.target.block_count, RANGES * t.target.shard_count);
+    assert_int_equal(t.target.block_count, RANGES * t.target.routing.shard_count);
+}
+
+static size_t count_shared(const struct store *s)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < s->block_count; i++)
+        count += s->blocks[i].share > 0;
+    return count;
+}
+
+static void test_toy_signal__shared_blocks_are_restored_into_split_shards(void **state)
+{
+    (void)state;
+    compact(&t.source, false);
+    split_locked(&t.source, 0);
+    split_locked(&t.source, 2);
+    delete_range(TOY_SIGNAL);
+    split_locked(&t.target, 1);
+    assert_int_equal(back_up_and_restore(TIDE_SLICE("")), 0);
+    assert_int_equal(check_model(&t.target, TENANT), RANGES * 4);
+    assert_int_equal(count_shared(&t.target), 0);
+    compact(&t.source, false);
+    assert_int_equal(count_shared(&t.source), 0);
+    (void)check_model(&t.source, TENANT);
+}
+
+/* Each request of a backup and of a restore meets a split in one of the rounds. */
+static void test_toy_signal__is_backed_up_and_restored_during_splits(void **state)
+{
+    for (unsigned round = 1; round <= 15; round++) {
+        assert_int_equal(stop(state), 0);
+        assert_int_equal(start(state), 0);
+        compact(&t.source, false);
+        t.source.split_in = t.target.split_in = round;
+        assert_int_equal(back_up_and_restore(TIDE_SLICE("")), 0);
+        assert_int_equal(t.target.split_in, 0);
+        (void)check_model(&t.target, TENANT);
+    }
 }
 
 static void test_toy_signal__a_corrupt_block_is_skipped_and_rejected(void **state)
@@ -457,6 +592,10 @@ int main(void)
                                         stop),
         cmocka_unit_test_setup_teardown(
             test_toy_signal__is_restored_into_other_shards_without_deleted_data, start, stop),
+        cmocka_unit_test_setup_teardown(
+            test_toy_signal__shared_blocks_are_restored_into_split_shards, start, stop),
+        cmocka_unit_test_setup_teardown(test_toy_signal__is_backed_up_and_restored_during_splits,
+                                        start, stop),
         cmocka_unit_test_setup_teardown(test_toy_signal__a_corrupt_block_is_skipped_and_rejected,
                                         start, stop),
     };

@@ -199,9 +199,12 @@ void backup_progress_print(void *context, size_t done, size_t count)
 void backup_count_items(const Backup__Backup *backup, uint64_t items[TIDE_SIGNALS])
 {
     memset(items, 0, TIDE_SIGNALS * sizeof(*items));
-    for (size_t i = 0; i < backup->n_blocks; i++)
-        if (backup->blocks[i]->signal < TIDE_SIGNALS)
-            items[backup->blocks[i]->signal] += backup->blocks[i]->samples;
+    for (size_t i = 0; i < backup->n_blocks; i++) {
+        struct tide_block_entry entry;
+
+        if (tide_block_entry_from_message(backup->blocks[i], &entry) == TIDE_OK)
+            items[entry.signal] += tide_block_part(&entry, entry.samples);
+    }
 }
 
 const char *backup_items_text(const uint64_t items[TIDE_SIGNALS],

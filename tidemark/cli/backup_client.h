@@ -32,7 +32,7 @@ struct backup_progress {
 };
 void backup_progress_print(void *progress, size_t done, size_t count);
 
-/* Adds up the items of each signal in the blocks of a backup. */
+/* Adds up the items of each signal in the blocks of a backup. For shared blocks it estimates. */
 void backup_count_items(const struct Backup__Backup *backup, uint64_t items[TIDE_SIGNALS]);
 #define BACKUP_ITEMS_TEXT_BYTES 96u
 /* Returns "N samples" in `text`, followed by ", N log lines" and ", N spans" if there are any. */

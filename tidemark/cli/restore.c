@@ -167,19 +167,26 @@ static enum tide_err list_store(struct restore *restore, struct tide_diag *diag)
         restore->store = tide_proto_read(&backup__backup__descriptor, tide_buf_view(&bytes),
                                          restore->arena, &err);
     tide_buf_deinit(&bytes);
-    return err == TIDE_OK && restore->store->shards == 0
-               ? tide_diag_err(diag, TIDE_ERR_INVALID, "the server has no shards")
-               : err;
+    return err;
 }
 
 static enum tide_err restore_blocks(struct restore *restore, uint64_t items[TIDE_SIGNALS],
                                     struct tide_diag *diag)
 {
-    const struct tide_sharding sharding = {restore->store->identity_seed, restore->store->shards};
+    struct tide_sharding sharding = {.identity_seed = restore->store->identity_seed};
+    struct tide_split_table *splits = NULL;
+    enum tide_err err = tide_split_table_new(&splits);
 
     restore->progress.verb = "restored";
-    return tide_backup_restore(&restore->options, restore->backup, &sharding,
-                               tide_slice_str(restore->as == NULL ? "" : restore->as), items, diag);
+    if (err == TIDE_OK &&
+        tide_backup_routing_read(restore->store, splits, &sharding.routing) != TIDE_OK)
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "the server's list of shards is invalid");
+    if (err == TIDE_OK)
+        err = tide_backup_restore(&restore->options, restore->backup, &sharding,
+                                  tide_slice_str(restore->as == NULL ? "" : restore->as), items,
+                                  diag);
+    tide_split_table_free(splits);
+    return err;
 }
 
 /* ---- Metadata, exemplars and states of rules ---- */

@@ -364,7 +364,7 @@ static enum tide_err make_backup(struct process *process)
         .store = {.client = &process->kv_client,
                   .objects = cluster_settings_objects(process->cluster_settings),
                   .signals = *process_signals(),
-                  .sharding = {process->identity_seed, process->shard_count},
+                  .identity_seed = process->identity_seed,
                   .temp_dir = process->config->data_dir},
         .kv = &process->kv,
         .rules = TIDE_SLICE(TIDE_RULER_MANAGED_KEYS),

@@ -64,7 +64,8 @@ static enum tide_err list_shards(struct backup *backup, uint32_t shard, bool flu
                                  struct tide_diag *diag)
 {
     const struct tide_backup_store *store = backup->options->store;
-    const struct tide_backup_listing listing = {backup->options->tenant, shard, flushes};
+    const struct tide_backup_listing listing = {
+        .tenant = backup->options->tenant, .shard = shard, .flushes = flushes};
 
     tide_buf_reset(&backup->response);
     return store->list(store->context, &listing, &backup->response, diag);
@@ -86,13 +87,17 @@ static enum tide_err manifest_refresh(struct backup *backup, struct tide_diag *d
     return TIDE_OK;
 }
 
-/* Flushes one shard after the other, because a single request for all could time out. */
+/* Flushes one shard after the other, because a single request for all could time out, and then
+ * gets the manifest. Shards that were split off meanwhile are flushed, too. */
 static enum tide_err flush_shards(struct backup *backup, struct tide_diag *diag)
 {
     enum tide_err err = manifest_refresh(backup, diag);
 
-    for (uint32_t i = 0; err == TIDE_OK && i < backup->result->manifest->shards; i++)
+    for (uint32_t i = 0; err == TIDE_OK && i < backup->result->manifest->shards; i++) {
         err = list_shards(backup, i, true, diag);
+        if (err == TIDE_OK && i + 1 == backup->result->manifest->shards)
+            err = manifest_refresh(backup, diag);
+    }
     return err;
 }
 
@@ -225,8 +230,6 @@ enum tide_err tide_backup_copy(const struct tide_backup_options *options, struct
 
     *out = (struct tide_backup_result){.manifest = NULL};
     err = flush_shards(&backup, diag);
-    if (err == TIDE_OK)
-        err = manifest_refresh(&backup, diag);
     if (err == TIDE_OK)
         err = copy_blocks(&backup, diag);
     tide_buf_deinit(&backup.response);

@@ -23,6 +23,7 @@
 struct restore {
     const struct tide_backup_options *options;
     struct tide_sharding sharding;
+    uint64_t old_identity_seed; /* Of the store that was backed up. */
     struct tide_slice as;
     struct tide_arena *arena;
     struct tide_block_entry *blocks;
@@ -156,8 +157,10 @@ static int by_group_and_time(const void *a, const void *b)
 static bool group_take(struct restore *restore, struct tide_block_input *out)
 {
     pthread_mutex_lock(&restore->lock);
-    *out = (struct tide_block_input){
-        .entries = &restore->blocks[restore->taken], .context = restore, .open = block_open};
+    *out = (struct tide_block_input){.entries = &restore->blocks[restore->taken],
+                                     .context = restore,
+                                     .open = block_open,
+                                     .identity_seed = restore->old_identity_seed};
     report_progress(restore, restore->taken);
     while (restore->err == TIDE_OK && restore->taken < restore->block_count &&
            out->count < GROUP_BLOCKS_MAX &&
@@ -180,7 +183,7 @@ static enum tide_err upload(void *context, const struct tide_block_entry *entry,
     struct tide_file_map file;
     enum tide_err err = tide_file_map(path, &file, diag);
 
-    TIDE_ASSERT(entry->shard < restore->sharding.shard_count);
+    TIDE_ASSERT(entry->shard < restore->sharding.routing.shard_count);
     (void)unlink(path);
     if (err != TIDE_OK)
         return err;
@@ -241,10 +244,13 @@ enum tide_err tide_backup_restore(const struct tide_backup_options *options,
                                   const struct tide_sharding *sharding, struct tide_slice as,
                                   uint64_t items[TIDE_SIGNALS], struct tide_diag *diag)
 {
-    struct restore restore = {.options = options, .sharding = *sharding, .as = as};
+    struct restore restore = {.options = options,
+                              .sharding = *sharding,
+                              .old_identity_seed = manifest->identity_seed,
+                              .as = as};
     enum tide_err err = restore_init(&restore, manifest, diag);
 
-    TIDE_ASSERT(sharding->shard_count > 0);
+    TIDE_ASSERT(sharding->routing.shard_count > 0);
     if (err == TIDE_OK && restore.block_count > 0) {
         qsort(restore.blocks, restore.block_count, sizeof(*restore.blocks), by_group_and_time);
         pthread_mutex_init(&restore.lock, NULL);

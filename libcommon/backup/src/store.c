@@ -1,4 +1,5 @@
 /* The store's side of a backup and of a restore: lists, reads and adds blocks. */
+#include "routing_private.h"
 #include "verify_private.h"
 
 #include "tide/base/clock.h"
@@ -20,6 +21,9 @@
 #define SHARD_MS 3600000
 /* Most attempts to add a block while compactions change the shard's catalog. */
 #define ATTEMPTS_MAX 50
+/* How long a request waits for the leader of a shard that has just been split off. */
+#define SPLIT_WAIT_MS 10000
+#define SPLIT_POLL_MS 20
 
 struct store {
     struct tide_backup_store interface;
@@ -27,6 +31,24 @@ struct store {
     char path[4200];      /* The file of the block that is being added. */
     pthread_mutex_t lock; /* Held while a block is added. */
 };
+
+static enum tide_err not_known(struct tide_diag *diag)
+{
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
+}
+
+/* Waits until the routing has a shard that has been split off. */
+static enum tide_err shard_await(const struct store *store, uint32_t shard, struct tide_diag *diag)
+{
+    const int64_t deadline_ms = tide_clock_mono_ms() + SPLIT_WAIT_MS;
+
+    while (tide_shard_client_count(store->options.client) <= shard) {
+        if (tide_clock_mono_ms() >= deadline_ms)
+            return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u has no leader yet", shard);
+        tide_clock_sleep_ms(SPLIT_POLL_MS);
+    }
+    return TIDE_OK;
+}
 
 /* ---- Listing ---- */
 
@@ -54,6 +76,7 @@ static void filter_tombstone(void *context, const struct tide_tombstone *tombsto
         filter->to.tombstone(filter->to.context, tombstone);
 }
 
+/* Afterwards the routing has all shards that had been split from this one. */
 static enum tide_err list_shard(const struct store *store, uint32_t shard, bool flushes,
                                 struct filter *filter, struct tide_diag *diag)
 {
@@ -74,24 +97,35 @@ static enum tide_err list_shard(const struct store *store, uint32_t shard, bool 
         err = tide_shard_call(store->options.client, &request, deadline_ms, arena, &response, diag);
     if (err == TIDE_OK)
         err = tide_catalog_decode(tide_proto_slice(response->catalog), &sink);
+    if (err == TIDE_OK)
+        err = shard_await(store, response->routing_epoch, diag);
     tide_arena_free(arena);
     return err;
 }
 
+/* If a shard is split after it was listed, the new one may be listed, too. Its data is then in the
+ * listing twice, and counts once after a restore. */
 static enum tide_err store_list(void *context, const struct tide_backup_listing *listing,
                                 struct tide_buf *out, struct tide_diag *diag)
 {
     const struct store *store = context;
-    const struct tide_sharding *sharding = &store->options.sharding;
+    const struct tide_shard_client *client = store->options.client;
     struct filter filter = {listing->tenant, tide_catalog_encoder(out)};
     Backup__Backup message = BACKUP__BACKUP__INIT;
-    enum tide_err err = TIDE_OK;
+    struct tide_routing routing = tide_shard_client_routing(client);
+    enum tide_err err = routing.shard_count > 0 ? TIDE_OK : not_known(diag);
 
-    for (uint32_t i = 0; err == TIDE_OK && i < sharding->shard_count; i++)
-        if (listing->shard == TIDE_BACKUP_ALL_SHARDS || listing->shard == i)
-            err = list_shard(store, i, listing->flushes, &filter, diag);
-    message.identity_seed = sharding->identity_seed;
-    message.shards = sharding->shard_count;
+    for (uint32_t i = 0; err == TIDE_OK && i < routing.shard_count; i++) {
+        if (listing->shard != TIDE_BACKUP_ALL_SHARDS && listing->shard != i)
+            continue;
+        err = listing->is_canceled != NULL && listing->is_canceled(listing->context)
+                  ? TIDE_ERR_CANCELED
+                  : list_shard(store, i, listing->flushes, &filter, diag);
+        routing = tide_shard_client_routing(client);
+    }
+    tide__backup_routing_write(routing, out);
+    message.identity_seed = store->options.identity_seed;
+    message.shards = routing.shard_count;
     message.tenant = tide_proto_bytes(listing->tenant);
     tide_proto_write(&message, out);
     return err == TIDE_OK ? tide_buf_ok(out) : err;
@@ -126,9 +160,10 @@ static enum tide_err store_read(void *context, const char *name, uint64_t offset
 /* ---- Adding ---- */
 
 /* Adds a block to the catalog of its shard. The change needs an index that no compaction has used
- * since the catalog was read, so it may take several attempts. */
+ * since the catalog was read, so it may take several attempts. A split in between also rejects it.
+ * Errors: TIDE_ERR_STALE_ROUTING if the shard has been split since it had this epoch. */
 static enum tide_err publish(const struct store *store, const struct tide_block_entry *entry,
-                             struct tide_diag *diag)
+                             uint32_t epoch, struct tide_diag *diag)
 {
     const int64_t deadline_ms = tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS;
     struct tide_arena *arena = tide_arena_new(0);
@@ -144,6 +179,8 @@ static enum tide_err publish(const struct store *store, const struct tide_block_
         request.shard = entry->shard;
         request.ask = SHARD__REQUEST__METHOD__CATALOG;
         err = tide_shard_call(store->options.client, &request, deadline_ms, arena, &response, diag);
+        if (err == TIDE_OK && response->routing_epoch > epoch)
+            err = TIDE_ERR_STALE_ROUTING;
         if (err != TIDE_OK)
             break;
         change.seen = response->index;
@@ -157,6 +194,60 @@ static enum tide_err publish(const struct store *store, const struct tide_block_
                                     i + 1 < ATTEMPTS_MAX ? NULL : diag);
     }
     tide_arena_free(arena);
+    return err;
+}
+
+/* Adds the file to the shard that owns the key *next, and advances that past the shard's keys. If
+ * the block also has keys of other shards, it is added as a shared one. */
+static enum tide_err add_to_shard(const struct store *store, const struct tide_routing *routing,
+                                  struct tide_block_entry entry, uint64_t *next,
+                                  struct tide_diag *diag)
+{
+    const uint32_t tenant_hash = tide_tenant_hash(entry.tenant);
+    const uint32_t shard = tide_routing_shard(routing, tenant_hash, (uint32_t)*next);
+    const struct tide_shard_range range = tide_routing_range(routing, shard);
+    const struct tide_key_range all = entry.keys;
+    struct tide_block_name name;
+    enum tide_err err;
+
+    entry.shard = shard;
+    entry.keys = tide_keys_intersect(all, tide_shard_range_keys(&range, tenant_hash));
+    if (!tide_keys_contain(entry.keys, all))
+        entry.share = 1 + (uint32_t)((TIDE_BLOCK_SHARE_WHOLE - 1) * tide_keys_count(entry.keys) /
+                                     tide_keys_count(all));
+    err = tide_block_name_new(&entry, &name, diag);
+    if (err == TIDE_OK)
+        err = tide_objects_put(store->options.objects, name.text, store->path, diag);
+    if (err != TIDE_OK)
+        return err;
+    entry.name = tide_slice_str(name.text);
+    /* On failure, the shard's leader removes the object. */
+    err = publish(store, &entry, tide_routing_epoch(routing, shard), diag);
+    if (err == TIDE_OK)
+        *next = (uint64_t)entry.keys.last + 1;
+    return err;
+}
+
+/* Adds the file to all shards that own its keys. That is one, unless it has been split since the
+ * client got the routing. */
+static enum tide_err add_to_shards(const struct store *store, const struct tide_block_entry *entry,
+                                   struct tide_diag *diag)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (uint64_t next = entry->keys.first; err == TIDE_OK && next <= entry->keys.last;) {
+        const struct tide_routing routing = tide_shard_client_routing(store->options.client);
+
+        if (routing.shard_count == 0)
+            return not_known(diag);
+        if (tide_key_shard(entry->keys.first, routing.initial_count) !=
+            tide_key_shard(entry->keys.last, routing.initial_count))
+            return tide_diag_err(diag, TIDE_ERR_INVALID,
+                                 "the block was made for another store, with other shards");
+        err = add_to_shard(store, &routing, *entry, &next, diag);
+        if (err == TIDE_ERR_STALE_ROUTING)
+            err = shard_await(store, routing.shard_count, diag);
+    }
     return err;
 }
 
@@ -177,7 +268,7 @@ static enum tide_err inspect(const struct store *store, const struct tide_backup
     if (err == TIDE_OK)
         err = tide_blob_open_file(store->path, &file, diag);
     if (err == TIDE_OK)
-        err = ops->inspect(&file, &store->options.sharding, arena, entry, diag);
+        err = ops->inspect(&file, store->options.identity_seed, arena, entry, diag);
     if (err != TIDE_OK) /* Corruption is the client's error here. */
         return err == TIDE_ERR_CORRUPT ? TIDE_ERR_INVALID : err;
     if (tide_level_resolution_ms(entry->level) > 0) {
@@ -196,7 +287,6 @@ static enum tide_err store_add(void *context, const struct tide_backup_upload *u
     struct store *store = context;
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_block_entry entry = {.shard = 0};
-    struct tide_block_name name;
     enum tide_err err;
 
     if (arena == NULL)
@@ -206,13 +296,7 @@ static enum tide_err store_add(void *context, const struct tide_backup_upload *u
     if (err == TIDE_OK)
         err = inspect(store, upload, arena, &entry, diag);
     if (err == TIDE_OK)
-        err = tide_block_name_new(&entry, &name, diag);
-    if (err == TIDE_OK)
-        err = tide_objects_put(store->options.objects, name.text, store->path, diag);
-    if (err == TIDE_OK) {
-        entry.name = tide_slice_str(name.text);
-        err = publish(store, &entry, diag); /* On failure, the shard's leader removes the object. */
-    }
+        err = add_to_shards(store, &entry, diag);
     (void)unlink(store->path);
     pthread_mutex_unlock(&store->lock);
     tide_arena_free(arena);

@@ -130,16 +130,17 @@ static enum tide_err verify(struct tide_blob *blob, const struct tide_block_entr
     return err;
 }
 
-static enum tide_err inspect(struct tide_blob *blob, const struct tide_sharding *sharding,
+static enum tide_err inspect(struct tide_blob *blob, uint64_t identity_seed,
                              struct tide_arena *arena, struct tide_block_entry *out,
                              struct tide_diag *diag)
 {
     struct tide_buf file = {0}, records = {0};
     enum tide_err err = load(blob, &file, &records, out, diag);
 
+    (void)identity_seed;
+    out->keys = TIDE_KEYS_NONE;
     for (size_t i = 0; err == TIDE_OK && i < records.len / RECORD_BYTES; i++)
-        if (toy_shard_of(records_of(&records)[i].key, sharding->shard_count) != out->shard)
-            err = tide_diag_err(diag, TIDE_ERR_INVALID, "a record belongs to another shard");
+        out->keys = tide_keys_extend(out->keys, (uint32_t)(records_of(&records)[i].key >> 32));
     out->tenant = tide_arena_copy(arena, out->tenant);
     tide_buf_deinit(&file);
     tide_buf_deinit(&records);
@@ -178,7 +179,8 @@ static enum tide_err merge(const struct tide_block_input *input, struct tide_buf
         if (err != TIDE_OK)
             return err;
         for (size_t i = kept; i < records->len / RECORD_BYTES; i++)
-            if (!is_deleted(input, e, records_of(records)[i].time_ms))
+            if (tide_keys_have(tide_block_keys(e), (uint32_t)(records_of(records)[i].key >> 32)) &&
+                !is_deleted(input, e, records_of(records)[i].time_ms))
                 records_of(records)[kept++] = records_of(records)[i];
         records->len = kept * RECORD_BYTES;
     }
@@ -274,6 +276,7 @@ static bool can_downsample(int64_t min_ms, int64_t max_ms)
 
 static enum tide_err reshard(const struct tide_reshard *r, struct tide_diag *diag)
 {
+    const struct tide_routing *routing = &r->sharding.routing;
     struct tide_block_entry entry = union_of(&r->input);
     struct tide_buf records = {0}, part = {0};
     const struct tide_block_entry *bad;
@@ -282,9 +285,10 @@ static enum tide_err reshard(const struct tide_reshard *r, struct tide_diag *dia
     entry.tenant = r->tenant;
     if (tide_level_resolution_ms(entry.level) == 0)
         entry.level = 0;
-    for (entry.shard = 0; err == TIDE_OK && entry.shard < r->sharding.shard_count; entry.shard++) {
+    for (entry.shard = 0; err == TIDE_OK && entry.shard < routing->shard_count; entry.shard++) {
         for (size_t i = 0; i < records.len / RECORD_BYTES; i++)
-            if (toy_shard_of(records_of(&records)[i].key, r->sharding.shard_count) == entry.shard)
+            if (tide_routing_shard(routing, tide_tenant_hash(r->tenant),
+                                   (uint32_t)(records_of(&records)[i].key >> 32)) == entry.shard)
                 tide_buf_add(&part, &records_of(&records)[i], RECORD_BYTES);
         err = emit(&r->output, entry.shard, entry, &part, diag);
     }

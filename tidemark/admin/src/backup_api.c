@@ -87,8 +87,8 @@ static enum tide_err add_entries(const struct tide_kv *kv, struct tide_slice key
     return err;
 }
 
-/* Reads the parameter "shard": *first and *end stay as they are if there is none. */
-static enum tide_err shard_param(struct tide_http_exchange *x, uint32_t *first, uint32_t *end,
+/* Reads the parameter "shard": *out stays as it is if there is none. */
+static enum tide_err shard_param(struct tide_http_exchange *x, uint32_t shard_count, uint32_t *out,
                                  struct tide_diag *diag)
 {
     struct tide_slice text;
@@ -96,11 +96,15 @@ static enum tide_err shard_param(struct tide_http_exchange *x, uint32_t *first, 
 
     if (!tide_http_param(x, "shard", &text))
         return TIDE_OK;
-    if (!tide_number_parse_i64(text, &shard) || shard < *first || shard >= *end)
+    if (!tide_number_parse_i64(text, &shard) || shard < 0 || shard >= shard_count)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "\"shard\" is not the number of a shard");
-    *first = (uint32_t)shard;
-    *end = *first + 1;
+    *out = (uint32_t)shard;
     return TIDE_OK;
+}
+
+static bool is_disconnected(void *exchange)
+{
+    return tide_http_disconnected(exchange);
 }
 
 /* Responds with a Backup: the catalog of one or all shards, the rule groups and the dashboards.
@@ -108,25 +112,26 @@ static enum tide_err shard_param(struct tide_http_exchange *x, uint32_t *first, 
 static void handle_list(void *context, struct tide_http_exchange *x)
 {
     const struct tide_backup_api *api = context;
-    struct tide_backup_listing listing = {.flushes = true};
+    struct tide_backup_listing listing = {.shard = TIDE_BACKUP_ALL_SHARDS,
+                                          .flushes = true,
+                                          .is_canceled = is_disconnected,
+                                          .context = x};
     struct tide_buf body = {0};
     struct tide_diag diag = {""};
-    struct tide_slice flush, shard;
-    uint32_t end = api->options.store.sharding.shard_count;
-    enum tide_err err = shard_param(x, &listing.shard, &end, &diag);
+    struct tide_slice flush;
+    enum tide_err err =
+        shard_param(x, tide_shard_client_count(api->options.store.client), &listing.shard, &diag);
 
     if (tide_http_param(x, "flush", &flush))
         listing.flushes = !tide_slice_eq(flush, TIDE_SLICE("false"));
     if (err == TIDE_OK && tide_http_param(x, "tenant", &listing.tenant))
         err = tide_tenant_check("the parameter \"tenant\"", listing.tenant, &diag);
-    for (; err == TIDE_OK && listing.shard < end; listing.shard++)
-        err = tide_http_disconnected(x)
-                  ? TIDE_ERR_CANCELED
-                  : api->store->list(api->store->context, &listing, &body, &diag);
+    if (err == TIDE_OK)
+        err = api->store->list(api->store->context, &listing, &body, &diag);
     if (err == TIDE_OK)
         err = add_entries(api->options.kv, api->options.rules, listing.tenant,
                           (struct entry_writer){RULES, &body}, &diag);
-    if (err == TIDE_OK && !tide_http_param(x, "shard", &shard))
+    if (err == TIDE_OK && listing.shard == TIDE_BACKUP_ALL_SHARDS)
         err = add_entries(api->options.kv, api->options.dashboards, listing.tenant,
                           (struct entry_writer){DASHBOARDS, &body}, &diag);
     respond(x, err, &diag, &body);
@@ -153,7 +158,8 @@ static void handle_state(void *context, struct tide_http_exchange *x)
         if (err == TIDE_OK)
             err = tide_metadata_backup(&api->metadata, tenant, &body, &diag);
     }
-    message.shards = options->store.sharding.shard_count; /* So the response is never empty. */
+    /* So the response is never empty. */
+    message.shards = tide_shard_client_count(options->store.client);
     tide_proto_write(&message, &body);
     respond(x, err, &diag, &body);
 }
@@ -284,8 +290,8 @@ enum tide_err tide_backup_api_new(const struct tide_backup_api_options *options,
     if (api == NULL)
         return TIDE_ERR_NO_MEMORY;
     api->options = *options;
-    api->metadata = (struct tide_metadata_store){options->source, options->sink,
-                                                 options->store.sharding.identity_seed};
+    api->metadata =
+        (struct tide_metadata_store){options->source, options->sink, options->store.identity_seed};
     if (tide_backup_store_new(&options->store, &api->store) != TIDE_OK) {
         tide_mem_free(api);
         return TIDE_ERR_NO_MEMORY;

@@ -46,16 +46,17 @@ static enum tide_err tail_read(struct tide_blockfile *block, struct tide_buf *ta
     return err;
 }
 
-/* The entry of a downsampled block has the times of its samples, which the block does not know. */
+/* The entry of a downsampled block has the times of its samples, which the block does not know.
+ * After a split, the entry may be of a later shard than the one that wrote the block. */
 static enum tide_err entry_check(const struct tide_block_entry *info,
                                  const struct tide_block_entry *entry, struct tide_diag *diag)
 {
     const int64_t resolution_ms = tide_level_resolution_ms(entry->level);
 
-    if (tide_slice_eq(info->tenant, entry->tenant) && info->shard == entry->shard &&
+    if (tide_slice_eq(info->tenant, entry->tenant) &&
         tide_level_resolution_ms(info->level) == resolution_ms && info->samples == entry->samples &&
         (resolution_ms > 0 || (info->min_ms == entry->min_ms && info->max_ms == entry->max_ms)) &&
-        (entry->tail_hash == 0 || info->tail_hash == entry->tail_hash))
+        (entry->tail_hash == 0 ? info->shard <= entry->shard : info->tail_hash == entry->tail_hash))
         return TIDE_OK;
     /* The text says nothing about the content, which may be another tenant's. */
     return tide_diag_err(diag, TIDE_ERR_CORRUPT,
@@ -87,8 +88,10 @@ static enum tide_err open_copy(const struct tide_block_format *format, const str
         err = tail_read(block, &tail, &raw, diag);
     if (err == TIDE_OK)
         err = format->header_open(block, tide_buf_view(&raw), diag);
-    if (err == TIDE_OK && entry != NULL)
+    if (err == TIDE_OK && entry != NULL) {
         err = entry_check(&block->entry, entry, diag);
+        block->entry.shard = entry->shard;
+    }
     tide_buf_deinit(&tail);
     tide_buf_deinit(&raw);
     if (err != TIDE_OK) {

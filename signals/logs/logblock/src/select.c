@@ -24,6 +24,34 @@ void tide_logs_selection_deinit(struct tide_logs_selection *selection)
     *selection = (struct tide_logs_selection){.chunks = NULL};
 }
 
+struct key_filter {
+    struct tide_key_range keys;
+    struct tide_ranges kept;
+};
+
+static enum tide_err keys_test(void *context, const struct tide_btree_node *leaf, uint32_t row,
+                               struct tide_range streams)
+{
+    struct key_filter *filter = context;
+    enum tide_err err = TIDE_OK;
+
+    for (uint32_t n = streams.first; err == TIDE_OK && n < streams.end; n++, row++)
+        if (tide_keys_have(filter->keys,
+                           (uint32_t)tide_btree_get(leaf, TIDE_BLOCK_SERIES_HASH, row)))
+            err = tide_ranges_add(&filter->kept, n, n + 1);
+    return err;
+}
+
+static enum tide_err keys_apply(const struct tide_block_index_reader *reader,
+                                struct tide_key_range keys, struct tide_ranges *streams)
+{
+    struct key_filter filter = {keys, {.limits = reader->limits}};
+    const enum tide_err err = tide_block_series_scan(reader, streams, keys_test, &filter);
+
+    tide_ranges_move(streams, &filter.kept);
+    return err;
+}
+
 enum tide_err tide_logs_select_streams(const struct tide_block_index_reader *reader,
                                        const struct tide_logs_block_query *query,
                                        struct tide_logs_selection *out)
@@ -32,9 +60,10 @@ enum tide_err tide_logs_select_streams(const struct tide_block_index_reader *rea
 
     *out = (struct tide_logs_selection){.streams.limits = reader->limits};
     err = tide_ranges_add(&out->streams, 0, reader->block->index.series_count);
-    return err == TIDE_OK ? tide_block_index_match(reader, query->matchers, query->matcher_count,
-                                                   &out->streams)
-                          : err;
+    if (err == TIDE_OK)
+        err = tide_block_index_match(reader, query->matchers, query->matcher_count, &out->streams);
+    return err == TIDE_OK && query->keys != NULL ? keys_apply(reader, *query->keys, &out->streams)
+                                                 : err;
 }
 
 static bool intersects(const struct tide_ranges *ranges, struct tide_range range)

@@ -17,9 +17,9 @@ static enum tide_err verify(struct tide_blob *blob, const struct tide_block_entr
     return err;
 }
 
-/* Checks that all streams have the identities of this store, and belong to the block's shard. */
-static enum tide_err streams_check(struct tide_blockfile *block,
-                                   const struct tide_sharding *sharding, struct tide_diag *diag)
+/* Checks that all streams have the identities of this store, and extends *keys by their keys. */
+static enum tide_err streams_check(struct tide_blockfile *block, uint64_t identity_seed,
+                                   struct tide_key_range *keys, struct tide_diag *diag)
 {
     struct tide_block_labels reader;
     enum tide_err err = TIDE_OK;
@@ -33,17 +33,16 @@ static enum tide_err streams_check(struct tide_blockfile *block,
         err = tide_logs_stream_read(&reader, n, &labels, &key);
         if (err != TIDE_OK)
             break;
-        identity = tide_labels_identity(block->entry.tenant, labels, sharding->identity_seed);
-        if (key != (uint32_t)(identity.hi >> 32) ||
-            tide_shard_of(identity, sharding->shard_count) != block->entry.shard)
-            err = tide_diag_err(diag, TIDE_ERR_INVALID,
-                                "the block was made for another store, or for another shard");
+        identity = tide_labels_identity(block->entry.tenant, labels, identity_seed);
+        if (key != (uint32_t)(identity.hi >> 32))
+            err = tide_diag_err(diag, TIDE_ERR_INVALID, "the block was made for another store");
+        *keys = tide_keys_extend(*keys, key);
     }
     tide_block_labels_deinit(&reader);
     return err;
 }
 
-static enum tide_err inspect(struct tide_blob *blob, const struct tide_sharding *sharding,
+static enum tide_err inspect(struct tide_blob *blob, uint64_t identity_seed,
                              struct tide_arena *arena, struct tide_block_entry *out,
                              struct tide_diag *diag)
 {
@@ -54,10 +53,11 @@ static enum tide_err inspect(struct tide_blob *blob, const struct tide_sharding 
     if (err != TIDE_OK)
         return err;
     *out = block->entry;
+    out->keys = TIDE_KEYS_NONE;
     out->tenant = tide_arena_copy(arena, out->tenant);
     err = out->tenant.ptr == NULL ? TIDE_ERR_NO_MEMORY : tide_logs_block_verify(block, diag);
     if (err == TIDE_OK)
-        err = streams_check(block, sharding, diag);
+        err = streams_check(block, identity_seed, &out->keys, diag);
     tide_blockfile_unref(block);
     return err;
 }

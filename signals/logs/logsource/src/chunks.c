@@ -156,9 +156,13 @@ static enum tide_err block_open(const struct tide__read *read, struct tide__read
                                 struct tide_diag *why)
 {
     const struct tide_logs_select *select = &read->view->select;
-    const struct tide_logs_block_query query = {select->matchers,    select->matcher_count,
-                                                block->span.min_ns,  block->span.max_ns,
-                                                select->hints.pairs, select->hints.pair_count};
+    const struct tide_logs_block_query query = {.matchers = select->matchers,
+                                                .matcher_count = select->matcher_count,
+                                                .min_ns = block->span.min_ns,
+                                                .max_ns = block->span.max_ns,
+                                                .pairs = select->hints.pairs,
+                                                .pair_count = select->hints.pair_count,
+                                                .keys = tide_block_select_keys(block->entry)};
     struct tide_block_index_reader reader = {.limits = select->limits, .diag = why};
     enum tide_err err = file_open(read->view, block, why);
 

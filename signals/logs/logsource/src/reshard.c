@@ -1,6 +1,8 @@
 /* Rewrites blocks for another store: merges them, and distributes their streams to its shards. */
 #include "rewrite_private.h"
 
+#include "tide/signal/tenant_routing.h"
+
 #include <stdio.h>
 
 #define CACHE_BYTES ((uint64_t)16 << 20)
@@ -16,7 +18,8 @@ _Static_assert(BLOCK_BYTES + TIDE_LOGS_CHUNK_BYTES_MAX * 3 / 2 <= TIDE_RESHARD_B
 
 struct resharding {
     const struct tide_reshard *job;
-    uint32_t first_shard;
+    struct tide_tenant_routing routing;
+    uint32_t first; /* The index in the routing of the shard of the first writer. */
     struct tide_logs_writer *writers[WRITERS_MAX]; /* NULL until they have an entry. */
     struct tide_diag *diag;
 };
@@ -29,7 +32,7 @@ static void path_of(const struct resharding *r, uint32_t i, char out[TIDE__PATH_
 static enum tide_err block_begin(struct resharding *r, uint32_t i)
 {
     const struct tide_logs_writer_options options = {.tenant = r->job->tenant,
-                                                     .shard = r->first_shard + i,
+                                                     .shard = r->routing.shards[r->first + i].shard,
                                                      .memory_bytes_max = WRITER_MEMORY_BYTES};
     char path[TIDE__PATH_BYTES];
 
@@ -53,10 +56,10 @@ static enum tide_err batch_route(void *context, uint32_t old_key,
                                  const struct tide_logs_batch *batch)
 {
     struct resharding *r = context;
-    const struct tide_sharding *sharding = &r->job->sharding;
     const struct tide_hash128 identity =
-        tide_labels_identity(r->job->tenant, batch->stream, sharding->identity_seed);
-    const uint32_t i = tide_shard_of(identity, sharding->shard_count) - r->first_shard;
+        tide_labels_identity(r->job->tenant, batch->stream, r->job->sharding.identity_seed);
+    const uint32_t key = (uint32_t)(identity.hi >> 32);
+    const uint32_t i = tide_tenant_routing_find(&r->routing, key) - r->first;
     enum tide_err err;
 
     (void)old_key;
@@ -64,7 +67,7 @@ static enum tide_err batch_route(void *context, uint32_t old_key,
         return TIDE_OK;
     err = r->writers[i] == NULL ? block_begin(r, i) : TIDE_OK;
     if (err == TIDE_OK)
-        err = tide_logs_writer_add(r->writers[i], (uint32_t)(identity.hi >> 32), batch, r->diag);
+        err = tide_logs_writer_add(r->writers[i], key, batch, r->diag);
     return err == TIDE_OK && tide_logs_writer_bytes(r->writers[i]) >= BLOCK_BYTES
                ? block_finish(r, i)
                : err;
@@ -77,8 +80,9 @@ enum tide_err tide__logs_reshard(const struct tide_reshard *reshard, struct tide
     struct tide_logs_view *view = NULL;
     enum tide_err err = tide__view_of_input(&reshard->input, CACHE_BYTES, NULL, &view);
 
-    for (; err == TIDE_OK && r.first_shard < reshard->sharding.shard_count;
-         r.first_shard += WRITERS_MAX) {
+    if (err == TIDE_OK)
+        err = tide_tenant_routing_init(reshard->sharding.routing, reshard->tenant, &r.routing);
+    for (; err == TIDE_OK && r.first < r.routing.count; r.first += WRITERS_MAX) {
         err = tide__view_each(view, tide__view_span(view), &TIDE_LOGS_HINTS_NONE, &sink, diag);
         for (uint32_t i = 0; i < WRITERS_MAX; i++) {
             if (err == TIDE_OK && r.writers[i] != NULL)
@@ -87,6 +91,7 @@ enum tide_err tide__logs_reshard(const struct tide_reshard *reshard, struct tide
             r.writers[i] = NULL;
         }
     }
+    tide_tenant_routing_deinit(&r.routing);
     tide_logs_view_free(view);
     return err;
 }

@@ -128,7 +128,8 @@ struct world *world_new(uint32_t shard_count)
     struct world *world = calloc(1, sizeof(*world));
 
     world->objects.kind = &backend;
-    world->sharding = (struct tide_sharding){7, shard_count};
+    world->sharding = (struct tide_sharding){7, tide_routing_initial(shard_count)};
+    assert_int_equal(tide_split_table_new(&world->splits), TIDE_OK);
     world->key_mask = UINT32_MAX;
     world->arena = tide_arena_new(0);
     snprintf(world->dir, sizeof(world->dir), "/tmp/tide-logsource-XXXXXX");
@@ -144,6 +145,7 @@ void world_free(struct world *world)
     for (size_t i = 0; i < world->stored_count; i++)
         tide_buf_deinit(&world->stored[i].bytes);
     records_deinit(&world->model);
+    tide_split_table_free(world->splits);
     tide_arena_free(world->arena);
     assert_int_equal(rmdir(world->dir), 0); /* No file is left. */
     free(world);
@@ -239,9 +241,10 @@ void world_push(struct world *world, const struct record *records, size_t count)
         stream->labels = tide_arena_copy(arena, tide_buf_view(&packed));
         stream->key = (uint32_t)(identity.hi >> 32) & world->key_mask;
         /* Encoding ignores the count, so it can hold the shard. */
-        stream->count = tide_shard_of(identity, world->sharding.shard_count);
+        stream->count = tide_routing_shard(&world->sharding.routing, tide_tenant_hash(TENANT),
+                                           (uint32_t)(identity.hi >> 32));
     }
-    for (uint32_t shard = 0; shard < world->sharding.shard_count; shard++)
+    for (uint32_t shard = 0; shard < world->sharding.routing.shard_count; shard++)
         shard_push(world, shard, records, count, streams);
     tide_buf_deinit(&packed);
     tide_arena_free(arena);
@@ -256,7 +259,7 @@ void world_delete(struct world *world, struct tide_tombstone t)
     t.signal = TIDE_SIGNAL_LOGS;
     t.tenant = TENANT;
     t.index = ++world->index;
-    for (t.shard = 0; t.shard < world->sharding.shard_count; t.shard++) {
+    for (t.shard = 0; t.shard < world->sharding.routing.shard_count; t.shard++) {
         assert_true(world->tombstone_count < WORLD_ITEMS_MAX);
         world->tombstones[world->tombstone_count++] = t;
         world->head_tombstones[world->head_tombstone_count++] = t;
@@ -332,8 +335,13 @@ static struct tide_block_input input_of(struct world *world, struct tide_block_e
 {
     qsort(entries, count, sizeof(*entries), by_start);
     world->index++;
-    return (struct tide_block_input){entries, count,     world->tombstones, world->tombstone_count,
-                                     world,   input_open};
+    return (struct tide_block_input){entries,
+                                     count,
+                                     world->tombstones,
+                                     world->tombstone_count,
+                                     world,
+                                     input_open,
+                                     world->sharding.identity_seed};
 }
 
 enum tide_err world_compact(struct world *world, uint64_t blocks, enum tide_compaction_kind kind,
@@ -374,13 +382,49 @@ enum tide_err world_compact(struct world *world, uint64_t blocks, enum tide_comp
     return TIDE_OK;
 }
 
+void world_split(struct world *world, uint32_t parent, uint32_t key)
+{
+    struct tide_routing *routing = &world->sharding.routing;
+    const uint32_t child = routing->shard_count, tenant_hash = tide_tenant_hash(TENANT);
+    const size_t block_count = world->block_count, tombstone_count = world->tombstone_count;
+    struct tide_shard_range low, high;
+
+    assert_int_equal(world->push_count, 0);
+    tide_split_table_add(world->splits, child,
+                         (struct tide_split){parent, tide_position(tenant_hash, key)});
+    routing->splits = world->splits;
+    routing->shard_count++;
+    low = tide_routing_range(routing, parent);
+    high = tide_routing_range(routing, child);
+    for (size_t i = 0; i < block_count; i++) {
+        struct tide_block_entry *old = &world->blocks[i], *copy;
+
+        if (old->shard != parent)
+            continue;
+        old->share = TIDE_BLOCK_SHARE_WHOLE / 2;
+        old->keys = tide_shard_range_keys(&low, tenant_hash);
+        copy = &world->blocks[world->block_count++];
+        *copy = *old;
+        copy->shard = child;
+        copy->keys = tide_shard_range_keys(&high, tenant_hash);
+        copy->name = tide_slice_str(
+            tide_arena_printf(world->arena, "%s-%u", (const char *)old->name.ptr, child));
+    }
+    for (size_t i = 0; i < tombstone_count; i++) {
+        if (world->tombstones[i].shard != parent)
+            continue;
+        world->tombstones[world->tombstone_count] = world->tombstones[i];
+        world->tombstones[world->tombstone_count++].shard = child;
+    }
+}
+
 void world_reshard(struct world *world, struct tide_sharding sharding)
 {
     struct tide_reshard reshard = {
         .output = {world->path, world, block_add}, .tenant = TENANT, .sharding = sharding};
     struct tide_block_entry *entries = malloc(sizeof(world->blocks));
 
-    for (uint32_t shard = 0; shard < world->sharding.shard_count; shard++)
+    for (uint32_t shard = 0; shard < world->sharding.routing.shard_count; shard++)
         assert_int_equal(world_flush(world, shard, SIZE_MAX), TIDE_OK);
     memcpy(entries, world->blocks, sizeof(world->blocks));
     reshard.input = input_of(world, entries, world->block_count);

@@ -43,6 +43,7 @@ struct world {
     struct tide_objects objects;
     char dir[64], path[80];
     struct tide_sharding sharding;
+    struct tide_split_table *splits;
     uint32_t key_mask; /* Fewer bits make the keys of streams collide. */
     bool is_remote;
     uint64_t index; /* The last one, for pushes, blocks and tombstones. */
@@ -74,6 +75,8 @@ enum tide_err world_flush(struct world *world, uint32_t shard, size_t push_count
 /* Replaces the blocks whose bits are set, which are of one shard, unless that fails. */
 enum tide_err world_compact(struct world *world, uint64_t blocks, enum tide_compaction_kind kind,
                             uint64_t memory_bytes, struct tide_diag *diag);
+/* Splits a shard at a key, as an ingester does with its catalog. All pushes must be flushed. */
+void world_split(struct world *world, uint32_t parent, uint32_t key);
 /* Flushes everything, and replaces all blocks by those for another sharding. */
 void world_reshard(struct world *world, struct tide_sharding sharding);
 struct tide_blob world_blob(struct world *world, const struct tide_block_entry *entry);

@@ -200,6 +200,19 @@ static void query(struct run *r)
         lists_expect(r->world, select);
 }
 
+/* Splits a shard in the middle of its keys. */
+static void split(struct run *r)
+{
+    const struct tide_routing *routing = &r->world->sharding.routing;
+    const uint32_t parent = (uint32_t)below(r, routing->shard_count);
+    const struct tide_shard_range range = tide_routing_range(routing, parent);
+    const struct tide_key_range keys = tide_shard_range_keys(&range, tide_tenant_hash(TENANT));
+
+    for (uint32_t shard = 0; shard < routing->shard_count; shard++)
+        assert_int_equal(world_flush(r->world, shard, SIZE_MAX), TIDE_OK);
+    world_split(r->world, parent, keys.first + (keys.last - keys.first) / 2);
+}
+
 static void run(uint64_t seed)
 {
     static const int64_t ticks_ns[] = {1, 400000, HOUR_NS, 40 * DAY_NS};
@@ -213,13 +226,15 @@ static void run(uint64_t seed)
     for (int step = 0; step < STEPS; step++) {
         const size_t kind = below(&r, 20);
 
+        if (step % (STEPS / 3) == STEPS / 4 && r.world->key_mask == UINT32_MAX)
+            split(&r);
         if (kind < 7)
             push(&r);
         else if (kind < 10)
             retry(&r);
         else if (kind < 13)
             assert_int_equal(world_flush(r.world,
-                                         (uint32_t)below(&r, r.world->sharding.shard_count),
+                                         (uint32_t)below(&r, r.world->sharding.routing.shard_count),
                                          1 + below(&r, 8)),
                              TIDE_OK);
         else if (kind < 15)
@@ -230,7 +245,8 @@ static void run(uint64_t seed)
             query(&r);
     }
     (void)world_expect(r.world, all);
-    world_reshard(r.world, (struct tide_sharding){seed, seed % 4 == 1 ? 20 : 3});
+    world_reshard(r.world,
+                  (struct tide_sharding){seed, tide_routing_initial(seed % 4 == 1 ? 20 : 3)});
     retry(&r);
     (void)world_expect(r.world, all);
     records_deinit(&r.sent);

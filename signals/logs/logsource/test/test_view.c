@@ -346,29 +346,57 @@ static void test_compact__copies_dense_chunks_and_erases_only_what_matches(void 
     world_free(world);
 }
 
-static void test_inspect__checks_the_sharding(void **unused)
+static void test_inspect__checks_the_seed_and_finds_the_keys(void **unused)
 {
     struct world *world = world_new(1);
-    const struct tide_sharding others[] = {{8, 1}, {7, 2}};
     struct tide_block_entry entry;
     struct tide_blob blob;
 
     (void)unused;
     entries_push(world, 0, 30, 0, 30, 5);
     assert_int_equal(world_flush(world, 0, 1), TIDE_OK);
-    for (size_t i = 0; i < 2; i++) {
-        blob = world_blob(world, &world->blocks[0]);
-        assert_int_equal(tide_logs_block_ops.inspect(&blob, &others[i], world->arena, &entry, NULL),
-                         TIDE_ERR_INVALID);
-    }
-    world_reshard(world, others[1]);
+    blob = world_blob(world, &world->blocks[0]);
+    assert_int_equal(tide_logs_block_ops.inspect(&blob, 8, world->arena, &entry, NULL),
+                     TIDE_ERR_INVALID);
+    blob = world_blob(world, &world->blocks[0]);
+    assert_int_equal(tide_logs_block_ops.inspect(&blob, 7, world->arena, &entry, NULL), TIDE_OK);
+    assert_true(tide_key_shard(entry.keys.first, 2) == 0 &&
+                tide_key_shard(entry.keys.last, 2) == 1);
+    world_reshard(world, (struct tide_sharding){7, tide_routing_initial(2)});
     assert_int_equal(world->block_count, 2);
     blob = world_blob(world, &world->blocks[1]);
-    assert_int_equal(tide_logs_block_ops.inspect(&blob, &others[1], world->arena, &entry, NULL),
-                     TIDE_OK);
-    assert_true(entry.shard == 1 && entry.signal == TIDE_SIGNAL_LOGS &&
-                entry.tail_hash == world->blocks[1].tail_hash &&
+    assert_int_equal(tide_logs_block_ops.inspect(&blob, 7, world->arena, &entry, NULL), TIDE_OK);
+    assert_true(entry.shard == 1 && tide_key_shard(entry.keys.first, 2) == 1 &&
+                entry.signal == TIDE_SIGNAL_LOGS && entry.tail_hash == world->blocks[1].tail_hash &&
                 tide_slice_eq(entry.tenant, TENANT));
+    world_free(world);
+}
+
+static void test_view__has_only_the_keys_of_a_shared_block(void **unused)
+{
+    struct world *world = world_new(1);
+    struct records *model = &world->model;
+    size_t kept = 0;
+
+    (void)unused;
+    entries_push(world, 0, 30, 0, 30, 5);
+    assert_int_equal(world_flush(world, 0, 1), TIDE_OK);
+    world_split(world, 0, UINT32_MAX / 2);
+    world->blocks[0] = world->blocks[--world->block_count]; /* Only the new shard is read. */
+    for (size_t i = 0; i < model->count; i++) {
+        const struct tide_labels labels = world_labels(world->arena, model->of[i].stream);
+
+        if (tide_identity_key(tide_labels_identity(TENANT, labels, 7)) >= UINT32_MAX / 2)
+            model->of[kept++] = model->of[i];
+        else
+            free((void *)model->of[i].entry.line.ptr);
+    }
+    assert_in_range(kept, 1, model->count - 1);
+    model->count = kept;
+    assert_int_equal(world_expect(world, ALL), kept);
+    assert_int_equal(world_compact(world, 1, TIDE_COMPACTION_MERGE, LARGE_MEMORY, NULL), TIDE_OK);
+    assert_true(world->blocks[0].shard == 1 && world->blocks[0].share == 0);
+    assert_int_equal(world->blocks[0].samples, kept);
     world_free(world);
 }
 
@@ -535,7 +563,8 @@ int main(void)
         cmocka_unit_test(test_labels__follow_time_ranges_and_tombstones),
         cmocka_unit_test(test_flush__gives_sparse_days_a_common_block),
         cmocka_unit_test(test_compact__copies_dense_chunks_and_erases_only_what_matches),
-        cmocka_unit_test(test_inspect__checks_the_sharding),
+        cmocka_unit_test(test_inspect__checks_the_seed_and_finds_the_keys),
+        cmocka_unit_test(test_view__has_only_the_keys_of_a_shared_block),
         cmocka_unit_test(test_scan__names_a_bad_block_or_uses_another_copy),
         cmocka_unit_test(test_view__survives_each_failed_allocation),
         cmocka_unit_test(test_scan__threads_share_parts_with_duplicates),

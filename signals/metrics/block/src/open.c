@@ -159,7 +159,8 @@ enum tide_err tide__index_result(const struct tide_block_index_reader *reader, e
     if (err == TIDE_ERR_NOT_FOUND)
         return TIDE_ERR_UNAVAILABLE;
     tide_log(TIDE_LOG_ERROR, "block", "failed to read a block index",
-             "tenant=%s shard=%u name=%s error=%s", block->info.tenant, (unsigned)block->info.shard,
+             "tenant=%s shard=%u name=%s error=%s", block->info.tenant,
+             (unsigned)block->file.entry.shard,
              block->file.blob.name == NULL ? "?" : block->file.blob.name,
              reader->diag == NULL || reader->diag->text[0] == '\0' ? tide_err_text(err)
                                                                    : reader->diag->text);

@@ -186,7 +186,7 @@ static struct tide_block *block_open(struct tide_block_cache *cache, bool remote
 struct query {
     struct tide_select select;
     struct tide_matcher matchers[MATCHERS_MAX];
-    struct tide_hash_range hashes;
+    struct tide_key_range keys;
 };
 
 static struct tide_label label_draw(void)
@@ -259,9 +259,9 @@ static void query_draw(struct query *q)
         q->select.present = draw(2) == 0;
     }
     q->select.any_order = draw(3) != 0;
-    q->hashes.first = draw(3) << 30;
-    q->hashes.last = q->hashes.first + (1u << 30);
-    q->select.hashes = draw(5) == 0 ? &q->hashes : NULL;
+    q->keys.first = draw(3) << 30;
+    q->keys.last = q->keys.first + (1u << 30);
+    q->select.keys = draw(5) == 0 ? &q->keys : NULL;
 }
 
 static bool is_selected(const struct series *s, const struct tide_select *select, bool present)
@@ -272,8 +272,8 @@ static bool is_selected(const struct series *s, const struct tide_select *select
     for (size_t k = 0; k < s->count; k++)
         in_time |= s->times_ms[k] >= select->mint_ms && s->times_ms[k] <= select->maxt_ms;
     return in_time &&
-           (select->hashes == NULL ||
-            (s->key >= select->hashes->first && s->key <= select->hashes->last)) &&
+           (select->keys == NULL ||
+            (s->key >= select->keys->first && s->key <= select->keys->last)) &&
            tide_matchers_match(select->matchers, select->matcher_count, s->labels);
 }
 
@@ -437,8 +437,8 @@ static void test_index__deep_trees_equal_the_model(void **state)
 
 static void test_index__a_cursor_gives_series_in_order(void **state)
 {
-    const struct tide_hash_range hashes = {1, 1u << 31};
-    const struct tide_select select = {.mint_ms = 3000, .maxt_ms = 4000, .hashes = &hashes};
+    const struct tide_key_range keys = {1, 1u << 31};
+    const struct tide_select select = {.mint_ms = 3000, .maxt_ms = 4000, .keys = &keys};
     struct tide_block_cursor *cursor;
     struct tide_block_series series;
     struct tide_series_samples samples;

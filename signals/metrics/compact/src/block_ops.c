@@ -29,9 +29,9 @@ static bool can_downsample(int64_t min_ms, int64_t max_ms)
     return min_ms > -TIDE_DOWNSAMPLE_SHIFT_MS / 4 && max_ms < TIDE_DOWNSAMPLE_SHIFT_MS / 4;
 }
 
-/* Checks that all series have the identities of this store, and belong to the block's shard. */
-static enum tide_err check_series(struct tide_block *block, const struct tide_sharding *sharding,
-                                  struct tide_diag *diag)
+/* Checks that all series have the identities of this store, and extends *keys by their keys. */
+static enum tide_err check_series(struct tide_block *block, uint64_t identity_seed,
+                                  struct tide_key_range *keys, struct tide_diag *diag)
 {
     const struct tide_block_info *info = tide_block_info(block);
     const struct tide_slice tenant = tide_slice_str(info->tenant);
@@ -43,19 +43,17 @@ static enum tide_err check_series(struct tide_block *block, const struct tide_sh
 
     while (err == TIDE_OK &&
            (err = tide_block_cursor_next(cursor, &labels, &series, diag)) == TIDE_OK) {
-        const struct tide_hash128 identity =
-            tide_labels_identity(tenant, labels, sharding->identity_seed);
+        const struct tide_hash128 identity = tide_labels_identity(tenant, labels, identity_seed);
 
-        if (series.key != (uint32_t)(identity.hi >> 32) ||
-            tide_shard_of(identity, sharding->shard_count) != info->shard)
-            err = tide_diag_err(diag, TIDE_ERR_INVALID,
-                                "the block was made for another store, or for another shard");
+        if (series.key != (uint32_t)(identity.hi >> 32))
+            err = tide_diag_err(diag, TIDE_ERR_INVALID, "the block was made for another store");
+        *keys = tide_keys_extend(*keys, series.key);
     }
     tide_block_cursor_free(cursor);
     return err == TIDE_END ? TIDE_OK : err;
 }
 
-static enum tide_err inspect(struct tide_blob *blob, const struct tide_sharding *sharding,
+static enum tide_err inspect(struct tide_blob *blob, uint64_t identity_seed,
                              struct tide_arena *arena, struct tide_block_entry *out,
                              struct tide_diag *diag)
 {
@@ -65,11 +63,12 @@ static enum tide_err inspect(struct tide_blob *blob, const struct tide_sharding 
     if (err != TIDE_OK)
         return err;
     *out = tide_block_entry_of(tide_block_info(block), NULL);
+    out->keys = TIDE_KEYS_NONE;
     out->tenant = tide_arena_copy(arena, out->tenant);
     err = out->tenant.ptr == NULL && out->tenant.len > 0 ? TIDE_ERR_NO_MEMORY
                                                          : tide_block_verify(block, diag);
     if (err == TIDE_OK)
-        err = check_series(block, sharding, diag);
+        err = check_series(block, identity_seed, &out->keys, diag);
     tide_block_unref(block);
     return err;
 }

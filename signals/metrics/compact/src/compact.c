@@ -271,7 +271,7 @@ static void options_init(const struct compaction *c, size_t i,
         (struct tide_block_builder_options){.tenant = c->input.entries[0].tenant,
                                             .shard = c->input.entries[0].shard,
                                             .high_compression = true,
-                                            .identity_seed = c->job->identity_seed,
+                                            .identity_seed = c->job->input.identity_seed,
                                             .memory_bytes_max = c->job->memory_bytes / INDEX_PART};
     if (resolution_of(c, i) > 0) {
         options->slice_ms = resolution_of(c, i) * TIDE_DOWNSAMPLE_INTERVALS_PER_SLICE;

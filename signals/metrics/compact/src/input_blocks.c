@@ -66,6 +66,7 @@ enum tide_err tide__input_open(const struct tide_block_input *from, uint64_t cac
         out->max_ms = entry->max_ms > out->max_ms ? entry->max_ms : out->max_ms;
         out->sources[i].shard = entry->shard;
         out->sources[i].index = entry->index;
+        out->sources[i].keys = tide_block_select_keys(entry);
         err = source_open(from, entry, out->cache, &out->sources[i].block, diag);
         if (err == TIDE_ERR_CORRUPT || err == TIDE_ERR_UNSUPPORTED || err == TIDE_ERR_NOT_FOUND)
             *bad = entry;

@@ -1,6 +1,8 @@
 /* Rewrites blocks for another store: merges them, and distributes their series to its shards. */
 #include "input_blocks_private.h"
 
+#include "tide/signal/tenant_routing.h"
+
 #define CACHE_BYTES ((uint64_t)16 << 20)
 /* Most blocks that are written at once, and the memory for the index of each. With more shards, the
  * input is read several times. */
@@ -24,23 +26,24 @@ struct part {
 struct resharding {
     const struct tide_reshard *job;
     struct tide__input input;
+    struct tide_tenant_routing routing;
     int64_t slice_ms;             /* Slice length of the largest input block. */
-    struct part parts[PARTS_MAX]; /* That of shard n is at n % PARTS_MAX. */
+    struct part parts[PARTS_MAX]; /* That of the tenant's nth shard is at n % PARTS_MAX. */
 };
 
-static enum tide_err part_begin(struct resharding *r, uint32_t shard, struct tide_diag *diag)
+static enum tide_err part_begin(struct resharding *r, uint32_t nth, struct tide_diag *diag)
 {
     const struct tide_block_builder_options options = {
         .tenant = r->job->tenant,
-        .shard = shard,
+        .shard = r->routing.shards[nth].shard,
         .level = tide_resolution_level(r->input.resolution_ms),
         .slice_ms = r->slice_ms,
         .identity_seed = r->job->sharding.identity_seed,
         .memory_bytes_max = PART_MEMORY_BYTES};
-    struct part *part = &r->parts[shard % PARTS_MAX];
+    struct part *part = &r->parts[nth % PARTS_MAX];
     char path[TIDE__PATH_BYTES];
 
-    tide__output_path(&r->job->output, shard % PARTS_MAX, path);
+    tide__output_path(&r->job->output, nth % PARTS_MAX, path);
     part->index_bytes_max = 0;
     return tide_block_builder_new(&options, path, &part->builder, diag);
 }
@@ -58,10 +61,9 @@ static enum tide_err part_finish(struct resharding *r, struct part *part, struct
 /* Adds the current series to the block of its shard. A long one may continue in the next block. */
 static enum tide_err series_copy(struct resharding *r, struct tide_block_merge *merge,
                                  struct tide_labels labels, struct tide_hash128 identity,
-                                 struct tide_diag *diag)
+                                 uint32_t nth, struct tide_diag *diag)
 {
-    const uint32_t shard = tide_shard_of(identity, r->job->sharding.shard_count);
-    struct part *part = &r->parts[shard % PARTS_MAX];
+    struct part *part = &r->parts[nth % PARTS_MAX];
     struct tide_series_samples samples;
     bool begun = false;
     enum tide_err err;
@@ -69,7 +71,7 @@ static enum tide_err series_copy(struct resharding *r, struct tide_block_merge *
     for (; (err = tide_block_merge_read(merge, &samples, diag)) == TIDE_OK;
          begun = part->builder != NULL) {
         if (part->builder == NULL)
-            err = part_begin(r, shard, diag);
+            err = part_begin(r, nth, diag);
         if (err == TIDE_OK && !begun)
             err = tide_block_builder_series(part->builder, identity, labels, diag);
         for (size_t i = 0; !begun && i < labels.count; i++)
@@ -91,7 +93,7 @@ static enum tide_err series_copy(struct resharding *r, struct tide_block_merge *
     return err == TIDE_END ? TIDE_OK : err;
 }
 
-/* Writes the series that belong to PARTS_MAX shards, from `first` on. */
+/* Writes the series that belong to PARTS_MAX shards of the tenant, from `first` on. */
 static enum tide_err write_shards(struct resharding *r, uint32_t first, struct tide_diag *diag)
 {
     const struct tide_sharding *sharding = &r->job->sharding;
@@ -111,9 +113,10 @@ static enum tide_err write_shards(struct resharding *r, uint32_t first, struct t
     while (err == TIDE_OK && (err = tide_block_merge_next(merge, &labels, &key, diag)) == TIDE_OK) {
         const struct tide_hash128 identity =
             tide_labels_identity(r->job->tenant, labels, sharding->identity_seed);
+        const uint32_t nth = tide_tenant_routing_find(&r->routing, (uint32_t)(identity.hi >> 32));
 
-        if (tide_shard_of(identity, sharding->shard_count) - first < PARTS_MAX)
-            err = series_copy(r, merge, labels, identity, diag);
+        if (nth - first < PARTS_MAX)
+            err = series_copy(r, merge, labels, identity, nth, diag);
     }
     tide_block_merge_free(merge);
     if (err == TIDE_END)
@@ -140,8 +143,11 @@ enum tide_err tide__reshard(const struct tide_reshard *reshard, struct tide_diag
             r.slice_ms = tide_block_info(r.input.sources[i].block)->slice_ms;
         }
     }
-    for (uint32_t i = 0; err == TIDE_OK && i < reshard->sharding.shard_count; i += PARTS_MAX)
+    if (err == TIDE_OK)
+        err = tide_tenant_routing_init(reshard->sharding.routing, reshard->tenant, &r.routing);
+    for (uint32_t i = 0; err == TIDE_OK && i < r.routing.count; i += PARTS_MAX)
         err = write_shards(&r, i, diag);
+    tide_tenant_routing_deinit(&r.routing);
     tide__input_close(&r.input);
     return err;
 }

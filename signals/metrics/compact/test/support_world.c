@@ -491,6 +491,24 @@ void world_delete(struct world *w, uint32_t tenant, uint32_t series, unsigned fi
         w->model[tenant][series][tick] = 0;
 }
 
+void world_share(struct world *w, struct tide_key_range keys)
+{
+    for (size_t i = 0; i < w->shared->entry_count; i++) {
+        w->shared->entries[i].entry.share = TIDE_BLOCK_SHARE_WHOLE / 2;
+        w->shared->entries[i].entry.keys = keys;
+    }
+    for (uint32_t tenant = 0; tenant < TENANTS; tenant++) {
+        for (uint32_t series = 0; series < SERIES; series++) {
+            struct world_series text;
+            const struct tide_hash128 identity = tide_labels_identity(
+                tide_slice_str(tenants[tenant]), labels_of(series, &text), SEED);
+
+            if (!tide_keys_have(keys, tide_identity_key(identity)))
+                memset(w->model[tenant][series], 0, sizeof(w->model[tenant][series]));
+        }
+    }
+}
+
 /* ---- Checking ---- */
 
 /* The blocks of a tenant in a shard, opened. */

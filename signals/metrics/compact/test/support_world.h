@@ -87,6 +87,9 @@ void world_bring_some(struct world *world, size_t count);
 void world_delete(struct world *world, uint32_t tenant, uint32_t series, unsigned first,
                   unsigned end);
 
+/* Leaves the blocks only some keys, as a split does, and removes the others from the model. */
+void world_share(struct world *world, struct tide_key_range keys);
+
 /* All objects that the catalog names are present and intact, and together have what the model
  * has. */
 void world_check(struct world *world);

@@ -60,6 +60,62 @@ static void test_compactor__adds_downsampled_blocks_beside_raw_ones(void **state
     world_free(w);
 }
 
+static void test_compactor__rewrites_shared_blocks(void **state)
+{
+    struct world *w = world_new(5);
+
+    (void)state;
+    w->downsamples = true;
+    world_bring_some(w, 20);
+    world_merge_all(w);
+    world_bring_some(w, 2);
+    world_delete(w, 0, 1, 100, 900);
+    world_share(w, (struct tide_key_range){0, UINT32_MAX / 2});
+    world_merge_all(w);
+    world_check_merged(w);
+    world_check_rows(w);
+    for (size_t i = 0; i < w->shared->entry_count; i++)
+        assert_int_equal(w->shared->entries[i].entry.share, 0);
+    /* No series has this key. */
+    world_share(w, (struct tide_key_range){0, 0});
+    world_merge_all(w);
+    assert_int_equal(w->shared->entry_count, 0);
+    assert_int_equal(world_orphans(w), 0);
+    world_free(w);
+}
+
+static void test_compactor__rewrites_shared_downsampled_blocks_without_a_raw_one(void **state)
+{
+    struct world *w = world_new(15);
+    const struct fake_entry *entries = w->shared->entries;
+    struct tide_block_entry whole;
+    uint64_t series = 0;
+
+    (void)state;
+    w->downsamples = true;
+    for (int i = 0; i < 3; i++)
+        assert_true(world_bring(w, 0, 0, 0, 200));
+    world_merge_all(w);
+    world_expire_samples(w);
+    whole = entries[0].entry;
+    world_share(w, (struct tide_key_range){0, UINT32_MAX / 2});
+    world_merge_all(w);
+    for (size_t i = 0; i < SERIES; i++)
+        for (size_t tick = 0, before = series; tick < TICKS && series == before; tick++)
+            series += w->model[0][i][tick] != 0;
+    assert_in_range(series, 1, whole.series - 1);
+    assert_int_equal(w->shared->entry_count, 2);
+    assert_int_not_equal(entries[0].entry.level, entries[1].entry.level);
+    for (size_t i = 0; i < 2; i++) {
+        assert_true(tide_level_resolution_ms(entries[i].entry.level) > 0);
+        assert_int_equal(entries[i].entry.share, 0);
+        assert_int_equal(entries[i].entry.series, series);
+        assert_int_equal(entries[i].entry.min_ms, whole.min_ms);
+        assert_int_equal(entries[i].entry.max_ms, whole.max_ms);
+    }
+    world_free(w);
+}
+
 /* Samples that arrive when only downsampled data is left for their time are not downsampled. Of two
  * aggregates for one interval, only one would count. */
 static void test_compactor__downsamples_a_time_range_once(void **state)
@@ -764,6 +820,8 @@ int main(void)
         cmocka_unit_test(test_compactor__erases_what_was_deleted),
         cmocka_unit_test(test_compactor__erases_what_is_past_its_retention),
         cmocka_unit_test(test_compactor__adds_downsampled_blocks_beside_raw_ones),
+        cmocka_unit_test(test_compactor__rewrites_shared_blocks),
+        cmocka_unit_test(test_compactor__rewrites_shared_downsampled_blocks_without_a_raw_one),
         cmocka_unit_test(test_compactor__downsamples_a_time_range_once),
         cmocka_unit_test(test_compactor__keeps_downsampled_blocks_of_replaced_samples),
         cmocka_unit_test(test_compactor__stops_in_the_middle),

@@ -71,10 +71,12 @@ enum tide_err tide__storage_stats(struct tide_storage *storage,
         const struct tide_block_entry *entry = &list.blocks[i];
         const bool downsampled = tide_level_resolution_ms(entry->level) > 0;
 
-        tide_source_stats_add(&response.stats, &(struct tide_source_stats){
-                                                   .samples = downsampled ? 0 : entry->samples,
-                                                   .min_ms = entry->min_ms,
-                                                   .max_ms = entry->max_ms});
+        tide_source_stats_add(
+            &response.stats,
+            &(struct tide_source_stats){
+                .samples = downsampled ? 0 : tide_block_part(entry, entry->samples),
+                .min_ms = entry->min_ms,
+                .max_ms = entry->max_ms});
     }
     if (set != NULL) {
         response.stats.series = set->count;

@@ -34,7 +34,8 @@ static enum tide_err block_list(void *context, size_t i)
     struct exemplars *e = context;
     const struct tide__block_list *list = &e->query.list;
     const struct tide_block_merge_source source = {e->query.blocks[i], list->blocks[i].shard,
-                                                   list->blocks[i].index};
+                                                   list->blocks[i].index,
+                                                   tide_block_select_keys(&list->blocks[i])};
     const struct tide_block_merge_options options = {.sources = &source,
                                                      .source_count = 1,
                                                      .select = e->select,

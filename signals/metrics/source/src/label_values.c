@@ -143,6 +143,7 @@ static enum tide_err block_list(void *context, size_t i)
 
     if (deletes != l->with_tombstones || has_enough(l))
         return TIDE_OK;
+    select.keys = tide_block_select_keys(&a->list.blocks[i]);
     if (tide_level_resolution_ms(a->list.blocks[i].level) > 0)
         tide__downsampled_select_all(&select);
     return deletes ? visible_emit(l, i, &select)

@@ -51,6 +51,7 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
                                      .min_ms = entry->min_ms,
                                      .max_ms = entry->max_ms,
                                      .present = select->present && tide__block_query_present(a, i)};
+    own.keys = tide_block_select_keys(entry);
     if (select->present && !out->present) /* Some of the first series may be omitted. */
         own.limit = 0;
     if (resolution_ms > 0) {

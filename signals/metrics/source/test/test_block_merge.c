@@ -159,7 +159,7 @@ static void test_block_merge__gives_the_samples_of_the_model(void **state)
         for (struct plain_input *input = world.inputs; input < world.inputs + world.input_count;
              input++) {
             sources[options.source_count] =
-                (struct tide_block_merge_source){block_of(input), input->shard, input->index};
+                (struct tide_block_merge_source){block_of(input), input->shard, input->index, NULL};
             options.source_count += sources[options.source_count].block != NULL;
         }
         assert_int_equal(merge_compare(&options), 1);

@@ -204,6 +204,24 @@ static void store_make(uint64_t seed, enum split split, size_t input_count)
         input_to_block(p);
 }
 
+/* Leaves a random range of the keys of each block to its shard, and in the model. */
+static void blocks_share(void)
+{
+    for (size_t p = 1; p < world.input_count; p++) {
+        struct tide_block_entry *entry = &recent.entries[p];
+
+        entry->share = TIDE_BLOCK_SHARE_WHOLE / 2;
+        entry->keys = tide_keys_extend(TIDE_KEYS_NONE, world.keys[draw(&world) % SERIES_MAX]);
+        entry->keys = tide_keys_extend(entry->keys, world.keys[draw(&world) % SERIES_MAX]);
+        for (size_t i = 0; i < world.series_count; i++) {
+            if (tide_keys_have(entry->keys, world.keys[i]))
+                continue;
+            world.inputs[p].has[i] = false;
+            world.inputs[p].series[i].count = 0;
+        }
+    }
+}
+
 static struct tide_select select_all(void)
 {
     return (struct tide_select){.tenant = TENANT, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX};
@@ -319,7 +337,7 @@ static void presence_check(const struct tide_source *source, struct tide_select 
     assert_memory_equal(listed, wanted, sizeof(wanted));
 }
 
-static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
+static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds, bool shares)
 {
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_matcher odd, some;
@@ -337,6 +355,8 @@ static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
         struct tide_source source;
 
         store_make(round + 1, (enum split)(round % 4), 1 + draw(&world) % 8);
+        if (shares)
+            blocks_share();
         for (size_t i = 0; i < 3; i++) {
             tombstones[i] = (struct tide_tombstone){.shard = (uint32_t)i % 2,
                                                     .index = draw(&world) % 12,
@@ -384,13 +404,19 @@ static void random_stores_check(uint64_t cache_bytes_max, uint64_t rounds)
 static void test_storage__reads_head_and_blocks_as_one(void **state)
 {
     (void)state;
-    random_stores_check(ROOM, 40);
+    random_stores_check(ROOM, 40, false);
 }
 
 static void test_storage__answers_need_no_cache(void **state)
 {
     (void)state;
-    random_stores_check(1, 12);
+    random_stores_check(1, 12, false);
+}
+
+static void test_storage__reads_only_the_keys_of_shared_blocks(void **state)
+{
+    (void)state;
+    random_stores_check(ROOM, 20, true);
 }
 
 /* ---- Long time ranges ---- */
@@ -694,6 +720,7 @@ static void test_storage__samples_that_cannot_be_read_are_named(void **state)
     (void)state;
     store_make(3, BY_TIME, 3);
     block_spoil(1);
+    recent.entries[1].shard = world.inputs[1].shard += 5; /* A split has moved the block. */
     storage = storage_new(ROOM);
     source = tide_storage_source(storage);
     assert_int_equal(source.select(source.context, &select, &limits, &set, &diag), TIDE_OK);
@@ -1137,6 +1164,7 @@ int main(void)
         cmocka_unit_test(test_storage__reads_more_blocks_than_there_are_descriptors),
         cmocka_unit_test(test_storage__remote_blocks_are_read_at_once_unless_they_are_cached),
         cmocka_unit_test(test_storage__answers_need_no_cache),
+        cmocka_unit_test(test_storage__reads_only_the_keys_of_shared_blocks),
         cmocka_unit_test(test_storage__deleted_blocks_are_closed),
         cmocka_unit_test(test_storage__statistics_are_those_of_blocks_too),
         cmocka_unit_test(test_storage__threads_share_open_blocks),

@@ -90,25 +90,23 @@ static enum tide_err reshard(const struct tide_reshard *request, struct tide_dia
 
 /* ---- Checking ---- */
 
-struct shard_check {
+struct key_search {
     struct tide_block_index_reader reader;
-    const struct tide_sharding *sharding;
+    uint64_t identity_seed;
+    struct tide_key_range keys;
 };
 
-static enum tide_err ids_check(void *context, const struct tide_traces_chunk_info *chunk)
+static enum tide_err keys_add(void *context, const struct tide_traces_chunk_info *chunk)
 {
-    const struct shard_check *c = context;
+    struct key_search *c = context;
     struct tide_traces_chunk_pages pages = {.table = NULL};
     struct tide_trace_fragment fragment;
     struct tide_traces_table table;
-    enum tide_err err = tide_traces_chunk_load(&c->reader, chunk, false, &pages);
+    const enum tide_err err = tide_traces_chunk_load(&c->reader, chunk, false, &pages);
 
     (void)tide_traces_table_open(pages.chunk.table, &table);
     while (err == TIDE_OK && tide_traces_table_next(&table, &fragment))
-        if (tide_key_shard(tide_trace_id_key(fragment.id, c->sharding->identity_seed),
-                           c->sharding->shard_count) != c->reader.block->entry.shard)
-            err = tide_diag_err(c->reader.diag, TIDE_ERR_INVALID,
-                                "the block was made for another store, or for another shard");
+        c->keys = tide_keys_extend(c->keys, tide_trace_id_key(fragment.id, c->identity_seed));
     tide_traces_chunk_release(&pages);
     return err;
 }
@@ -134,17 +132,18 @@ static enum tide_err verify(struct tide_blob *blob, const struct tide_block_entr
     return err;
 }
 
-static enum tide_err inspect(struct tide_blob *blob, const struct tide_sharding *sharding,
+static enum tide_err inspect(struct tide_blob *blob, uint64_t identity_seed,
                              struct tide_arena *arena, struct tide_block_entry *out,
                              struct tide_diag *diag)
 {
-    struct shard_check c = {{NULL, NULL, diag}, sharding};
+    struct key_search c = {{NULL, NULL, diag}, identity_seed, TIDE_KEYS_NONE};
     enum tide_err err = open_verified(blob, NULL, &c.reader.block, diag);
 
     if (err == TIDE_OK)
-        err = tide_traces_block_chunks(&c.reader, ids_check, &c);
+        err = tide_traces_block_chunks(&c.reader, keys_add, &c);
     if (err == TIDE_OK) {
         *out = c.reader.block->entry;
+        out->keys = c.keys;
         out->tenant = tide_arena_copy(arena, out->tenant);
         err = out->tenant.ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     }

@@ -90,9 +90,10 @@ static uint32_t shard_of(const struct tide__rewrite *job, struct tide_trace_id i
 {
     const struct tide_sharding *sharding = job->sharding;
 
-    return sharding == NULL ? job->entry.shard
-                            : tide_key_shard(tide_trace_id_key(id, sharding->identity_seed),
-                                             sharding->shard_count);
+    return sharding == NULL
+               ? job->entry.shard
+               : tide_routing_shard(&sharding->routing, tide_tenant_hash(job->entry.tenant),
+                                    tide_trace_id_key(id, sharding->identity_seed));
 }
 
 static enum tide_err source_list(struct run *r, uint32_t source, struct tide_sorter *fragments)
@@ -114,6 +115,8 @@ static enum tide_err source_list(struct run *r, uint32_t source, struct tide_sor
                                   .index = index,
                                   .bytes = f.bytes};
 
+        if (!tide__source_owns(r->sources, f.id))
+            continue;
         r->is_changed |= tide__source_is_deleted(r->sources, f.min_ns, f.max_ns);
         if (tide__range_overlaps(r->range, f.min_ns, f.max_ns))
             err = tide_sorter_add(fragments, &item, r->sources->diag);

@@ -157,6 +157,11 @@ enum tide_err tide__source_trace(struct tide__sources *s, size_t index, unsigned
     return blame(s, tide_traces_decoder_trace(s->decoder, index, columns, out, s->diag));
 }
 
+bool tide__source_owns(const struct tide__sources *s, struct tide_trace_id id)
+{
+    return s->block == NULL || tide_traces_block_owns(s->block->entry, id, s->input->identity_seed);
+}
+
 bool tide__source_is_deleted(const struct tide__sources *s, int64_t min_ns, int64_t max_ns)
 {
     for (size_t i = 0; s->block != NULL && i < s->block->tombstone_count; i++)

@@ -59,6 +59,8 @@ TIDE_CHECK_RESULT enum tide_err tide__source_load(struct tide__sources *sources,
 /* Gets a fragment of the chunk in the decoder. */
 TIDE_CHECK_RESULT enum tide_err tide__source_trace(struct tide__sources *sources, size_t index,
                                                    unsigned columns, struct tide_trace *out);
+/* Returns whether a trace of the chunk that was loaded last belongs to the shard of its block. */
+bool tide__source_owns(const struct tide__sources *sources, struct tide_trace_id id);
 /* Returns whether a tombstone deletes a time in this range, for the chunk that was loaded last. */
 bool tide__source_is_deleted(const struct tide__sources *sources, int64_t min_ns, int64_t max_ns);
 

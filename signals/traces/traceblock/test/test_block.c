@@ -239,22 +239,27 @@ static void test_erase__applies_the_tombstones_of_a_block(void **state)
     assert_int_equal(out.count, 0);
 }
 
-static enum tide_err inspect(const struct tide_block_entry *entry, struct tide_sharding sharding)
+/* Returns whether the shard of a block owns all its keys. */
+static bool is_in_shard(const struct tide_block_entry *entry, struct tide_sharding sharding)
 {
+    const struct tide_shard_range range = tide_routing_range(&sharding.routing, entry->shard);
     struct tide_blob blob = test_block_blob(entry);
-    struct tide_block_entry found = {.shard = 0};
-    const enum tide_err err =
-        tide_traces_block_ops.inspect(&blob, &sharding, model.arena, &found, NULL);
+    struct tide_block_entry found;
 
-    assert_true(err != TIDE_OK || (found.shard == entry->shard && found.bytes == entry->bytes &&
-                                   tide_slice_eq(found.tenant, TIDE_SLICE("other"))));
-    return err;
+    assert_int_equal(
+        tide_traces_block_ops.inspect(&blob, sharding.identity_seed, model.arena, &found, NULL),
+        TIDE_OK);
+    assert_true(found.shard == entry->shard && found.bytes == entry->bytes &&
+                tide_slice_eq(found.tenant, TIDE_SLICE("other")) &&
+                tide_keys_count(found.keys) > 0);
+    return tide_keys_contain(range.keys, found.keys);
 }
 
 static void test_reshard__sends_each_trace_to_its_shard(void **state)
 {
-    struct tide_reshard reshard = {
-        .output = test_blocks_output(&out), .tenant = TIDE_SLICE("other"), .sharding = {99, 5}};
+    struct tide_reshard reshard = {.output = test_blocks_output(&out),
+                                   .tenant = TIDE_SLICE("other"),
+                                   .sharding = {99, tide_routing_initial(5)}};
     uint64_t seed = 4;
 
     (void)state;
@@ -266,9 +271,36 @@ static void test_reshard__sends_each_trace_to_its_shard(void **state)
     assert_int_equal(out.count, 5);
     test_blocks_assert(&out, &model);
     for (size_t i = 0; i < out.count; i++) {
-        assert_int_equal(inspect(&out.entries[i], reshard.sharding), TIDE_OK);
-        assert_int_equal(inspect(&out.entries[i], (struct tide_sharding){98, 5}), TIDE_ERR_INVALID);
+        assert_true(is_in_shard(&out.entries[i], reshard.sharding));
+        assert_false(
+            is_in_shard(&out.entries[i], (struct tide_sharding){98, tide_routing_initial(5)}));
     }
+}
+
+/* The keys are those of the old store, whose seed is not that of the new one. */
+static void test_reshard__reads_only_the_keys_of_a_shared_block(void **state)
+{
+    struct tide_reshard reshard = {.output = test_blocks_output(&out),
+                                   .tenant = TIDE_SLICE("other"),
+                                   .sharding = {99, tide_routing_initial(1)}};
+    uint64_t seed = 4;
+    size_t kept = 0;
+
+    (void)state;
+    span_model_fill(&model, &seed, 600, 200, NOON, SECOND);
+    flush_from(0, 300);
+    in.entries[0].shard = 3;
+    in.entries[0].share = TIDE_BLOCK_SHARE_WHOLE / 4;
+    in.entries[0].keys = (struct tide_key_range){1u << 30, 1u << 31};
+    reshard.input = test_blocks_input(&in);
+    reshard.input.identity_seed = 5;
+    assert_int_equal(tide_traces_block_ops.reshard(&reshard, NULL), TIDE_OK);
+    for (size_t i = 0; i < model.count; i++)
+        if (tide_keys_have(in.entries[0].keys, tide_trace_id_key(model.spans[i].trace, 5)))
+            model.spans[kept++] = model.spans[i];
+    assert_in_range(kept, 1, model.count / 2);
+    model.count = kept;
+    test_blocks_assert(&out, &model);
 }
 
 /* ---- Reading ---- */
@@ -557,6 +589,7 @@ int main(void)
         TEST(test_merge__names_a_corrupt_block),
         TEST(test_erase__applies_the_tombstones_of_a_block),
         TEST(test_reshard__sends_each_trace_to_its_shard),
+        TEST(test_reshard__reads_only_the_keys_of_a_shared_block),
         TEST(test_may_match__skips_only_chunks_without_a_match),
         TEST(test_operations__are_listed_from_several_pages),
         TEST(test_golden__block_is_read),

@@ -91,6 +91,13 @@ static enum tide_err adding_end(const struct adding *adding, enum tide_err err)
 
 /* ---- Scans ---- */
 
+/* The index has all traces of a shared block, so that it need not change at a split. */
+static bool owns(const struct shard_view *shard, uint32_t block, struct tide_trace_id id)
+{
+    return tide_traces_block_owns(&shard->catalog.blocks[block].entry, id,
+                                  tide_ingester_identity_seed(shard->view->traces->ingester));
+}
+
 static bool overlaps(const struct reader *reader, const struct tide_trace_fragment *fragment)
 {
     return fragment->max_ns >= reader->select->start_ns &&
@@ -175,7 +182,8 @@ enum tide_err tide__plan_chunk(struct reader *reader, struct place place)
     if (err != TIDE_OK)
         return tide__cursor_failure(reader, err);
     while (err == TIDE_OK && tide_traces_table_next(&table, &fragment))
-        err = plan_fragment(reader, &fragment, may_match);
+        if (owns(shard, place.block, fragment.id))
+            err = plan_fragment(reader, &fragment, may_match);
     return err;
 }
 

@@ -9,6 +9,8 @@
 #include "tide/signal/block_ops.h"
 #include "tide/signal/signal.h"
 
+struct Backup__Backup;
+
 /* Most bytes of a block that one read returns. */
 #define TIDE_BACKUP_READ_BYTES_MAX ((size_t)16 << 20)
 #define TIDE_BACKUP_ALL_SHARDS UINT32_MAX
@@ -17,6 +19,9 @@ struct tide_backup_listing {
     struct tide_slice tenant; /* Empty: all tenants. */
     uint32_t shard;           /* Or TIDE_BACKUP_ALL_SHARDS. */
     bool flushes;             /* Flushes the heads into blocks first, which may take minutes. */
+    /* Ends the listing with TIDE_ERR_CANCELED if it returns true. May be NULL. */
+    bool (*is_canceled)(void *context);
+    void *context;
 };
 
 /* The properties of a restored block that are not stored in its file. */
@@ -36,8 +41,9 @@ struct tide_backup_store {
      * TIDE_ERR_CORRUPT if the store cannot read it, so that retrying does not help. */
     enum tide_err (*read)(void *context, const char *name, uint64_t offset, struct tide_buf *out,
                           struct tide_diag *diag);
-    /* Verifies a block and adds it to its shard. Errors: TIDE_ERR_INVALID if it is corrupt or was
-     * written for another sharding. */
+    /* Verifies a block and adds it to its shard. If that has been split since the block was
+     * written, the shards that own its keys share it. Errors: TIDE_ERR_INVALID if it is corrupt or
+     * was written for another store. */
     enum tide_err (*add)(void *context, const struct tide_backup_upload *upload,
                          struct tide_slice block, struct tide_diag *diag);
 };
@@ -46,7 +52,7 @@ struct tide_backup_store_options {
     const struct tide_shard_client *client;
     struct tide_objects *objects;
     struct tide_signals signals;
-    struct tide_sharding sharding;
+    uint64_t identity_seed;
     const char *temp_dir; /* Holds the file of the block that is being added. */
 };
 
@@ -55,5 +61,11 @@ TIDE_CHECK_RESULT enum tide_err
 tide_backup_store_new(const struct tide_backup_store_options *options,
                       struct tide_backup_store **out);
 void tide_backup_store_free(struct tide_backup_store *store); /* NULL is allowed. */
+
+/* Gets the routing of a listing, and adds its splits to an empty table. Errors: TIDE_ERR_CORRUPT.
+ */
+TIDE_CHECK_RESULT enum tide_err tide_backup_routing_read(const struct Backup__Backup *listing,
+                                                         struct tide_split_table *table,
+                                                         struct tide_routing *out);
 
 #endif

@@ -45,8 +45,10 @@ struct tide_page_claim;
 struct tide_blockfile {
     const struct tide_block_format *format;
     struct tide_blob blob;
-    struct tide_block_entry entry; /* As the file describes itself, without a name or an index. */
-    uint64_t memory_bytes;         /* Without its pages in the cache. */
+    /* As the file describes itself, without a name, an index or keys. If it was opened for an
+     * entry, the shard is that of the entry: a split may have moved the block. */
+    struct tide_block_entry entry;
+    uint64_t memory_bytes; /* Without its pages in the cache. */
     struct tide_block_footer footer;
     struct tide_block_index index;
     struct tide_block_cache_owner owner;
@@ -73,6 +75,13 @@ tide_blockfile_open(const struct tide_block_format *format, const struct tide_bl
 /* Take and drop a reference. The last one frees the block. */
 struct tide_blockfile *tide_blockfile_ref(struct tide_blockfile *file);
 void tide_blockfile_unref(struct tide_blockfile *file); /* NULL is allowed. */
+
+/* Returns the keys to select in the block of an entry, which they point into; NULL for all. */
+static inline const struct tide_key_range *
+tide_block_select_keys(const struct tide_block_entry *entry)
+{
+    return entry->share == 0 ? NULL : &entry->keys;
+}
 
 /* Reads the whole file, and checks all checksums. A corrupt copy is replaced by another. Errors
  * with diag: TIDE_ERR_CORRUPT, those of the blob. */

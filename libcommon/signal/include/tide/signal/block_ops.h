@@ -8,7 +8,8 @@
 #include "tide/signal/catalog.h"
 #include "tide/signal/query_limits.h"
 
-/* The blocks that an operation reads. Everything is borrowed during the operation. */
+/* The blocks that an operation reads. Of each, it sees only tide_block_keys(). Everything is
+ * borrowed during the operation. */
 struct tide_block_input {
     /* At least one. All have the same tenant, signal and resolution, and are sorted by min_ms. */
     const struct tide_block_entry *entries;
@@ -20,6 +21,7 @@ struct tide_block_input {
     /* Opens one of the entries. The operation closes the blob. */
     enum tide_err (*open)(void *context, const struct tide_block_entry *entry,
                           struct tide_blob *out, struct tide_diag *diag);
+    uint64_t identity_seed; /* Of the store that the blocks were written for. */
 };
 
 /* Longest temp_prefix in bytes. */
@@ -44,7 +46,8 @@ struct tide_block_output {
 #define TIDE_BLOCK_SPARSE_BYTES ((uint64_t)64 << 10)
 
 enum tide_compaction_kind {
-    /* Merges the input into one block for each block range that has data. */
+    /* Merges the input into one block for each block range that has data. The input may also be a
+     * single shared block of any resolution. */
     TIDE_COMPACTION_MERGE,
     /* Does the same with a single block, but only if a tombstone hides some of its data. */
     TIDE_COMPACTION_ERASE,
@@ -69,7 +72,6 @@ struct tide_compaction {
     enum tide_compaction_kind kind;
     struct tide_block_input input; /* Blocks of one shard. */
     struct tide_block_output output;
-    uint64_t identity_seed;           /* The identity seed of the store. */
     uint64_t memory_bytes;            /* Approximate memory limit. */
     struct tide_query_limits *limits; /* Cancels the compaction. */
     int64_t oldest_exemplar_ms;       /* If it is above 0, older exemplars are dropped. */
@@ -86,7 +88,7 @@ struct tide_compaction {
 /* How a store routes data to its shards. */
 struct tide_sharding {
     uint64_t identity_seed;
-    uint32_t shard_count; /* At least 1. */
+    struct tide_routing routing; /* It has at least one shard. */
 };
 
 /* The size limit of the blocks that `reshard` writes. */
@@ -130,11 +132,11 @@ struct tide_block_ops {
     /* Rewrites blocks for another store or tenant, without deleted data. Errors: those of `verify`.
      */
     enum tide_err (*reshard)(const struct tide_reshard *reshard, struct tide_diag *diag);
-    /* Verifies a block from an untrusted source, checks that all its data belongs to the shard that
-     * it names, and describes it in *out, whose tenant is in arena. Takes over the blob, also on
-     * failure. The time range of a downsampled block is undefined. Errors: those of `verify`;
-     * TIDE_ERR_INVALID if the block was written for another sharding. */
-    enum tide_err (*inspect)(struct tide_blob *blob, const struct tide_sharding *sharding,
+    /* Verifies a block from an untrusted source, and describes it in *out, whose tenant is in
+     * arena. out->keys gets the lowest and the highest key of its data. Takes over the blob, also
+     * on failure. The time range of a downsampled block is undefined. Errors: those of `verify`;
+     * TIDE_ERR_INVALID if the block stores keys that were derived with another seed. */
+    enum tide_err (*inspect)(struct tide_blob *blob, uint64_t identity_seed,
                              struct tide_arena *arena, struct tide_block_entry *out,
                              struct tide_diag *diag);
 };

@@ -10,8 +10,8 @@
 #define SOURCES_MAX 64u
 
 struct tide_block_cursor {
-    struct tide__block_set *set; /* Also has the series that times and hashes omit. */
-    const struct tide_hash_range *hashes;
+    struct tide__block_set *set; /* Also has the series that times and keys omit. */
+    const struct tide_key_range *keys;
     struct tide__time_filter times;
     size_t next; /* Position in the set. */
     struct tide__label_reader labels;
@@ -40,7 +40,7 @@ enum tide_err tide_block_cursor_new(struct tide_block *block, const struct tide_
         tide_mem_free(cursor);
         return tide__index_result(&reader, err);
     }
-    cursor->hashes = select->hashes;
+    cursor->keys = select->keys;
     cursor->times = tide__time_filter_of(&block->info, select);
     cursor->batch = (struct tide_batch){.arena = arena, .keeps = true};
     cursor->exemplars.table = (struct tide__table_cursor){.block = block, .root = block->exemplars};
@@ -76,7 +76,7 @@ enum tide_err tide_block_cursor_next(struct tide_block_cursor *cursor, struct ti
         err = tide__label_reader_seek(lr, cursor->next++, &row);
         if (err != TIDE_OK)
             return tide__index_result(&lr->base.reader, err);
-    } while (tide__series_test(&cursor->times, cursor->hashes, lr->base.series.leaf, row) ==
+    } while (tide__series_test(&cursor->times, cursor->keys, lr->base.series.leaf, row) ==
              TIDE__ABSENT);
     times = tide_block_time_range_read(lr->base.series.leaf, row);
     *series = (struct tide_block_series){

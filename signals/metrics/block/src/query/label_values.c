@@ -41,7 +41,7 @@ static enum tide_err pair_probe(void *context, const struct tide_block_symbol *p
 {
     struct listing *l = context;
     const enum tide__presence presence = symbol_test(l, pair);
-    const size_t ranges_max = l->times.takes_all && l->select->hashes == NULL ? 1 : PROBE_RANGES;
+    const size_t ranges_max = l->times.takes_all && l->select->keys == NULL ? 1 : PROBE_RANGES;
     enum tide_err err = TIDE_OK;
 
     if (presence != TIDE__UNCERTAIN)
@@ -91,7 +91,7 @@ static enum tide_err symbols_list(struct listing *l, const struct tide_block_sym
     const uint64_t pairs = name == NULL ? index->pair_count : name->pairs.end - name->pairs.first;
     enum tide_err err;
 
-    l->has_all = l->candidates.numbers == index->series_count && l->select->hashes == NULL;
+    l->has_all = l->candidates.numbers == index->series_count && l->select->keys == NULL;
     if (!l->has_all && tide_block_series_scan_cost(&l->candidates) < pairs * PROBE_COST) {
         err = tide__index_filter(&l->reader, l->select, UINT64_MAX, &l->candidates);
         if (err == TIDE_OK)

@@ -1,4 +1,4 @@
-/* Selects series of a block: by their labels, and then by their times and hashes. */
+/* Selects series of a block: by their labels, and then by their times and keys. */
 #include "series_set_private.h"
 
 #include "tide/base/mem.h"
@@ -19,11 +19,11 @@ static enum tide_err rows_filter(void *context, const struct tide_btree_node *le
                                  struct tide_range series)
 {
     struct filtering *f = context;
-    const struct tide_hash_range *hashes = f->select->hashes;
+    const struct tide_key_range *keys = f->select->keys;
     enum tide_err err = TIDE_OK;
 
     for (uint32_t n = series.first; err == TIDE_OK && n < series.end; n++, row++) {
-        const enum tide__presence presence = tide__series_test(&f->times, hashes, leaf, row);
+        const enum tide__presence presence = tide__series_test(&f->times, keys, leaf, row);
 
         if (presence != TIDE__ABSENT)
             err = tide_ranges_add(presence == TIDE__PRESENT ? &f->kept : &f->uncertain, n, n + 1);
@@ -98,7 +98,7 @@ enum tide_err tide__index_filter(const struct tide_block_index_reader *reader,
                           .uncertain.limits = reader->limits};
     enum tide_err err;
 
-    if (f.times.takes_all && select->hashes == NULL)
+    if (f.times.takes_all && select->keys == NULL)
         return TIDE_OK;
     err = tide_block_series_scan(reader, series, rows_filter, &f);
     if (err == TIDE_OK && f.uncertain.count > 0)

@@ -50,21 +50,21 @@ static enum tide_err fail(struct tide__block_set *s, enum tide_err err, const ch
 {
     const struct tide_block_info *info = &s->block->info;
     const char *name = s->block->file.blob.name == NULL ? "?" : s->block->file.blob.name;
+    const uint32_t shard = s->block->file.entry.shard;
     struct tide_diag diag = {""};
 
     if (why[0] == '\0')
         why = tide_err_text(err);
-    tide_diag_set(&diag, "block %s of tenant %s, shard %u: %s", name, info->tenant,
-                  (unsigned)info->shard, why);
+    tide_diag_set(&diag, "block %s of tenant %s, shard %u: %s", name, info->tenant, (unsigned)shard,
+                  why);
     if (!atomic_exchange_explicit(&s->failed, true, memory_order_relaxed))
         tide_log(TIDE_LOG_ERROR, "block", "failed to read samples from a block",
-                 "tenant=%s shard=%u name=%s error=%s", info->tenant, (unsigned)info->shard, name,
-                 why);
+                 "tenant=%s shard=%u name=%s error=%s", info->tenant, (unsigned)shard, name, why);
     if (s->limits == NULL || s->limits->missing == NULL) {
         tide_diag_set(out, "%s", diag.text);
         return err;
     }
-    s->limits->missing(s->limits->missing_context, info->shard, err, diag.text);
+    s->limits->missing(s->limits->missing_context, shard, err, diag.text);
     return TIDE_OK;
 }
 

@@ -57,13 +57,13 @@ enum tide__presence tide__time_filter_test(const struct tide__time_filter *filte
 }
 
 enum tide__presence tide__series_test(const struct tide__time_filter *times,
-                                      const struct tide_hash_range *hashes,
+                                      const struct tide_key_range *keys,
                                       const struct tide_btree_node *leaf, uint32_t row)
 {
     struct tide_block_time_range range;
 
-    if (hashes != NULL && (tide_btree_get(leaf, TIDE_BLOCK_SERIES_HASH, row) < hashes->first ||
-                           tide_btree_get(leaf, TIDE_BLOCK_SERIES_HASH, row) > hashes->last))
+    if (keys != NULL &&
+        !tide_keys_have(*keys, (uint32_t)tide_btree_get(leaf, TIDE_BLOCK_SERIES_HASH, row)))
         return TIDE__ABSENT;
     if (times->takes_all)
         return TIDE__PRESENT;

@@ -1,4 +1,4 @@
-/* Selects the series of a block by their times and hashes. */
+/* Selects the series of a block by their times and keys. */
 #ifndef TIDE_BLOCK_QUERY_TIME_FILTER_PRIVATE_H
 #define TIDE_BLOCK_QUERY_TIME_FILTER_PRIVATE_H
 
@@ -25,9 +25,9 @@ enum tide__presence { TIDE__ABSENT, TIDE__PRESENT, TIDE__UNCERTAIN };
 enum tide__presence tide__time_filter_test(const struct tide__time_filter *filter,
                                            const struct tide_block_time_range *range);
 
-/* Tests the series in a row of a leaf. hashes may be NULL. */
+/* Tests the series in a row of a leaf. keys may be NULL. */
 enum tide__presence tide__series_test(const struct tide__time_filter *times,
-                                      const struct tide_hash_range *hashes,
+                                      const struct tide_key_range *keys,
                                       const struct tide_btree_node *leaf, uint32_t row);
 
 /* ---- select.c ---- */
@@ -37,7 +37,7 @@ enum tide__presence tide__series_test(const struct tide__time_filter *times,
 TIDE_CHECK_RESULT enum tide_err tide__index_candidates(const struct tide_block_index_reader *reader,
                                                        const struct tide_select *select,
                                                        struct tide_ranges *out);
-/* Keeps the series in the time range and the range of hashes of a selection (select.c). May stop
+/* Keeps the series in the time range and the range of keys of a selection (select.c). May stop
  * when it has found `enough`. */
 TIDE_CHECK_RESULT enum tide_err tide__index_filter(const struct tide_block_index_reader *reader,
                                                    const struct tide_select *select,

@@ -16,6 +16,7 @@
 
 struct input {
     const struct tide_block_merge_source *source;
+    struct tide_select select; /* The cursor borrows it. */
     struct tide_block_cursor *cursor;
     struct tide_labels labels; /* Of the series that the cursor is at. */
     struct tide_block_series series;
@@ -459,8 +460,10 @@ static enum tide_err inputs_open(struct tide_block_merge *m)
 
         if (info->min_ms > options->select.maxt_ms || info->max_ms < options->select.mint_ms)
             continue;
-        *input = (struct input){.source = &options->sources[i], .same = m->current};
-        err = tide_block_cursor_new(input->source->block, &options->select, options->limits,
+        *input = (struct input){
+            .source = &options->sources[i], .select = options->select, .same = m->current};
+        input->select.keys = input->source->keys;
+        err = tide_block_cursor_new(input->source->block, &input->select, options->limits,
                                     &input->cursor);
         if (err != TIDE_OK)
             return err;

@@ -37,11 +37,12 @@ struct tide_logs_block_query {
     int64_t min_ns, max_ns;         /* Both inclusive. */
     const struct tide_label *pairs; /* As in tide_logs_hints. */
     size_t pair_count;
+    const struct tide_key_range *keys; /* Only streams with these keys. NULL: all. */
 };
 
 /* Its memory is charged to the reader's limits. */
 struct tide_logs_selection {
-    struct tide_ranges streams; /* Those that satisfy the matchers. */
+    struct tide_ranges streams; /* Those that satisfy the matchers and have the keys. */
     struct tide_logs_chunk_info *chunks;
     size_t chunk_count, chunk_capacity;
 };

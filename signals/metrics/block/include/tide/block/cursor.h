@@ -16,7 +16,7 @@ struct tide_block_series {
 };
 
 /* Creates a cursor before the first series. Of the selection, which is borrowed, it obeys the
- * matchers, the hashes, and the time range without `present`. It holds a reference to the block.
+ * matchers, the keys, and the time range without `present`. It holds a reference to the block.
  * limits may be NULL. Errors: those of tide_block_select(). */
 TIDE_CHECK_RESULT enum tide_err tide_block_cursor_new(struct tide_block *block,
                                                       const struct tide_select *select,

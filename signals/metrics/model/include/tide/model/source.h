@@ -169,11 +169,6 @@ TIDE_CHECK_RESULT static inline enum tide_err tide_series_label_values(struct ti
     return TIDE_OK;
 }
 
-/* A range of order keys (the top 32 bits of identities), both ends inclusive. */
-struct tide_hash_range {
-    uint32_t first, last;
-};
-
 struct tide_select {
     struct tide_slice tenant;
     const struct tide_matcher *matchers;
@@ -191,8 +186,9 @@ struct tide_select {
     /* Restricts the selection to these shards. NULL means all. Unknown shards are ignored. */
     const uint32_t *shards;
     size_t shard_count;
-    /* Restricts a selection in a block, which may hold more than one shard. NULL means all. */
-    const struct tide_hash_range *hashes;
+    /* Restricts a selection in a block to these order keys, the top 32 bits of identities. NULL
+     * means all. */
+    const struct tide_key_range *keys;
     /* Receives the blocks that have samples between mint_ms and maxt_ms, because the source itself
      * reads only heads. Heads and blocks are a consistent snapshot. If samples are flushed later,
      * reads of the set fail with TIDE_ERR_UNAVAILABLE, and the caller must select again. NULL if

@@ -13,13 +13,14 @@ struct tide_block_merge_source {
     /* Tombstones of this shard with a higher index delete its samples. */
     uint32_t shard;
     uint64_t index;
+    const struct tide_key_range *keys; /* Only series with these keys are read. NULL: all. */
 };
 
 /* All that the members point to is borrowed until the merge is freed. */
 struct tide_block_merge_options {
     const struct tide_block_merge_source *sources; /* Blocks of one tenant. */
     size_t source_count;
-    struct tide_select select; /* Only its matchers, its times and its hashes count. */
+    struct tide_select select;               /* Only its matchers and its times count. */
     const struct tide_tombstone *tombstones; /* Those of the tenant. */
     size_t tombstone_count;
     /* Above 0: reads return all aggregates at this resolution instead of raw samples

@@ -19,6 +19,14 @@
  * `series` counts fragments and `samples` spans, and the times are those of the spans' starts. */
 extern const struct tide_block_format tide_traces_block_format;
 
+/* Returns whether readers may see a trace of a block. In a shared block, some belong to another
+ * shard. */
+static inline bool tide_traces_block_owns(const struct tide_block_entry *entry,
+                                          struct tide_trace_id id, uint64_t identity_seed)
+{
+    return entry->share == 0 || tide_keys_have(entry->keys, tide_trace_id_key(id, identity_seed));
+}
+
 /* ---- The table of chunks ---- */
 
 struct tide_traces_chunk_info {
@@ -85,7 +93,8 @@ extern const struct tide_page_type tide_traces_table_page_type, tide_traces_colu
 /* ---- Operations ---- */
 
 /* Passes the operations of a service, or of all services if `service` is empty. Some may be passed
- * several times. It reads no chunk. Errors: also those of sink. */
+ * several times. It reads no chunk, so a shared block also passes those of the other shard. Errors:
+ * also those of sink. */
 TIDE_CHECK_RESULT enum tide_err
 tide_traces_block_operations(const struct tide_block_index_reader *reader,
                              struct tide_slice service, tide_span_operation_sink sink,
