@@ -150,6 +150,8 @@ static const char *shard_fault(const struct tide_cluster_map *map,
 
     if (shard->preferred != 0 && tide_cluster_map_node(map, shard->preferred) == NULL)
         return "has an unknown node as its preferred leader";
+    if (shard->copyset >= TIDE_CLUSTER_NODES_MAX)
+        return "has a copyset that is out of range";
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         const struct tide_cluster_replica *replica = &shard->replicas[i];
 
@@ -200,6 +202,8 @@ static const char *nodes_fault(const struct tide_cluster_map *map)
         if (node->address[0] == 0 || !tide_slice_is_utf8(tide_slice_str(node->address)) ||
             !tide_slice_is_utf8(tide_slice_str(node->zone)))
             return "a node has no address, or one that is not UTF-8";
+        if (node->copyset >= TIDE_CLUSTER_NODES_MAX)
+            return "a node has a copyset that is out of range";
         last = node->id;
     }
     return last < map->next_node ? NULL : "a node has an id that is not assigned yet";
@@ -315,6 +319,7 @@ static void shard_fill(const struct tide_cluster_shard *shard, struct shard_mess
     out->shard.preferred = shard->preferred;
     out->shard.parent = shard->split.parent;
     out->shard.position = shard->split.position;
+    out->shard.copyset = shard->copyset;
     out->shard.n_replicas = shard->replica_count;
     out->shard.replicas = out->list;
     for (uint32_t i = 0; i < shard->replica_count; i++) {
@@ -340,6 +345,7 @@ static void node_fill(const struct tide_cluster_node *node, Cluster__Node *out)
     out->zone = (char *)(uintptr_t)node->zone;
     out->level = node->level;
     out->token = node->token;
+    out->copyset = node->copyset;
     unknown_fields_add(&out->base, node->unknown_fields);
 }
 
@@ -431,6 +437,7 @@ static bool node_read(const Cluster__Node *from, struct tide_cluster_map *map,
     out->state = (enum tide_node_state)from->state;
     out->level = from->level;
     out->token = from->token;
+    out->copyset = from->copyset;
     out->unknown_fields = unknown_fields_of(&from->base, map);
     return text_copy(from->address, out->address, sizeof(out->address)) &&
            text_copy(from->zone, out->zone, sizeof(out->zone));
@@ -444,6 +451,7 @@ static bool shard_read(const Cluster__Shard *from, struct tide_cluster_map *map,
         return false;
     out->preferred = from->preferred;
     out->split = (struct tide_split){from->parent, from->position};
+    out->copyset = from->copyset;
     out->replica_count = (uint32_t)from->n_replicas;
     for (uint32_t i = 0; i < out->replica_count; i++)
         out->replicas[i] = (struct tide_cluster_replica){

@@ -43,6 +43,7 @@ static void shard_fill(struct tide_cluster_map *map, struct tide_cluster_shard *
         }
         if (support_random(state, 3) == 0)
             shard->preferred = map->nodes[n].id;
+        shard->copyset = map->nodes[n].copyset;
     }
     if (initial && support_random(state, 2) == 0)
         shard->initial[shard->initial_count++] = TIDE_RAFT_REPLICA(1, map->next_replica++);
@@ -81,6 +82,7 @@ struct tide_cluster_map *support_map(uint64_t seed)
         if (support_random(&state, 2) == 0)
             snprintf(node->zone, sizeof(node->zone), "zone-%u", i % 3);
         node->level = 1 + (uint32_t)support_random(&state, 3);
+        node->copyset = i % 4;
         node->token = support_random(&state, UINT64_MAX);
     }
     shard_fill(map, &map->control, &state);

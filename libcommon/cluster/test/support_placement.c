@@ -57,6 +57,7 @@ void model_init(struct model *model, uint64_t seed, uint32_t nodes, uint32_t zon
     }
     assert_int_equal(tide_placement_initial(list, nodes, shards, replication, id, 5, &model->map),
                      TIDE_OK);
+    model->map->format.level = tide_format_supported();
     model->groups = tide_mem_array(shards + 1u, sizeof(*model->groups));
     for (uint32_t s = 0; s <= shards; s++) {
         const struct tide_cluster_shard *shard = shard_of(model->map, s);

@@ -59,6 +59,7 @@ static void test_map_decode__gives_back_what_was_encoded(void **state)
             assert_memory_equal(&decoded->nodes[i], &map->nodes[i], sizeof(map->nodes[i]));
         for (uint32_t i = 0; i < map->shard_count; i++) {
             assert_int_equal(decoded->shards[i].preferred, map->shards[i].preferred);
+            assert_int_equal(decoded->shards[i].copyset, map->shards[i].copyset);
             assert_memory_equal(decoded->shards[i].initial, map->shards[i].initial,
                                 sizeof(map->shards[i].initial));
             for (uint32_t j = 0; j < map->shards[i].replica_count; j++) {
@@ -145,6 +146,14 @@ static void test_map_check__says_what_is_wrong_with_a_map(void **state)
     assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
     assert_non_null(strstr(diag.text, "shard 2 has a replica on an unknown node"));
     *shard = kept;
+    shard->copyset = TIDE_CLUSTER_NODES_MAX;
+    assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
+    assert_non_null(strstr(diag.text, "shard 2 has a copyset that is out of range"));
+    *shard = kept;
+    map->nodes[1].copyset = TIDE_CLUSTER_NODES_MAX;
+    assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
+    assert_non_null(strstr(diag.text, "a node has a copyset that is out of range"));
+    map->nodes[1].copyset = 0;
     shard->preferred = 9;
     assert_int_equal(check(map, &diag), TIDE_ERR_CORRUPT);
     assert_non_null(strstr(diag.text, "unknown node as its preferred leader"));
@@ -414,7 +423,7 @@ static void test_map_encode__the_largest_cluster_stays_small(void **state)
         TIDE_OK);
     encode(map, &bytes);
     print_message("new: %zu bytes\n", bytes.len);
-    assert_true(bytes.len < (size_t)240 << 10);
+    assert_true(bytes.len < (size_t)250 << 10);
     /* After years of moves: numbers far apart. */
     map->next_replica = 50000000;
     for (uint32_t s = 0; s < map->shard_count; s++) {

@@ -42,10 +42,27 @@ static void assert_full(const struct model *model, uint32_t replicas)
     }
 }
 
+/* Returns with how many others the node with the most peers shares a shard. */
+static uint32_t most_peers(const struct tide_cluster_map *map)
+{
+    uint64_t peers[MODEL_NODES_MAX] = {0};
+    uint32_t most = 0;
+
+    for (uint32_t s = 0; s < map->shard_count; s++)
+        for (uint32_t i = 0; i < map->shards[s].replica_count; i++)
+            for (uint32_t j = 0; j < map->shards[s].replica_count; j++)
+                peers[TIDE_RAFT_NODE_OF(map->shards[s].replicas[i].id)] |=
+                    (uint64_t)(i != j) << TIDE_RAFT_NODE_OF(map->shards[s].replicas[j].id);
+    for (uint32_t n = 0; n < MODEL_NODES_MAX; n++)
+        if ((uint32_t)__builtin_popcountll(peers[n]) > most)
+            most = (uint32_t)__builtin_popcountll(peers[n]);
+    return most;
+}
+
 static void test_placement__initial_is_even(void **state)
 {
     (void)state;
-    for (uint32_t nodes = 1; nodes <= 12; nodes++)
+    for (uint32_t nodes = 1; nodes <= 26; nodes++)
         for (uint32_t shards = 1; shards <= 129; shards += 32) {
             uint32_t load_gap, lead_gap, replicas = nodes < 3 ? nodes : 3;
             struct model model;
@@ -56,6 +73,7 @@ static void test_placement__initial_is_even(void **state)
             assert_true(load_gap <= 1);
             if (shards > 1)
                 assert_true(lead_gap <= 1);
+            assert_true(most_peers(model.map) <= 2 + nodes % 3);
             assert_int_equal(model.map->control.replica_count, nodes >= 7 ? 5 : replicas);
             model_deinit(&model);
         }
@@ -79,6 +97,7 @@ static void test_placement__initial_spreads_over_zones(void **state)
         model_spread(&model, &load_gap, &lead_gap);
         if (nodes % 3 == 0)
             assert_true(load_gap <= 1);
+        assert_true(most_peers(model.map) <= 2 + nodes % 3);
         model_deinit(&model);
     }
 }
@@ -293,6 +312,116 @@ static void test_placement__zones_are_mended_when_there_is_a_choice(void **state
     model_deinit(&model);
 }
 
+static void test_placement__a_growing_cluster_forms_copysets(void **state)
+{
+    (void)state;
+    for (uint32_t zones = 0; zones <= 3; zones += 3) {
+        struct model model;
+
+        model_init(&model, 1, 3, zones, 48, 3);
+        for (uint32_t nodes = 4; nodes <= 15; nodes++) {
+            const uint32_t before = model.map->next_replica;
+            char zone[16] = "";
+
+            if (zones > 0)
+                snprintf(zone, sizeof(zone), "zone-%u", (nodes - 1) % zones);
+            model_join(&model, zone);
+            assert_true(model_settle(&model, 4000));
+            assert_full(&model, 3);
+            if (zones == 0 || nodes % 3 == 0)
+                assert_even(&model);
+            assert_true(most_peers(model.map) <= 2 + nodes % 3);
+            /* At most what a new copyset gets, and group 0. */
+            assert_true(model.map->next_replica - before <= 3 * (3 * 48 / nodes + 1) + 2);
+        }
+        model_deinit(&model);
+    }
+}
+
+static void test_placement__a_new_node_takes_the_place_of_a_dead_one(void **state)
+{
+    struct model model;
+    uint32_t before;
+
+    (void)state;
+    model_init(&model, 1, 12, 3, 48, 3);
+    assert_true(model_settle(&model, 500));
+    before =
+        model.map->next_replica + (tide_cluster_shard_replica_on(&model.map->control, 5) != NULL);
+    model.nodes[5].up = false;
+    model_set_state(&model, 5, TIDE_NODE_REMOVED);
+    model_join(&model, "zone-1");
+    assert_true(model_settle(&model, 4000));
+    assert_full(&model, 3);
+    assert_int_equal(replicas_on(model.map, 13), 12);
+    assert_int_equal(most_peers(model.map), 2);
+    /* Repair does not wait for the new node, so a replica may move twice. */
+    assert_in_range(model.map->next_replica - before, 12, 24);
+    model_deinit(&model);
+}
+
+static uint32_t joining(const struct tide_cluster_map *map)
+{
+    uint32_t count = 0;
+
+    for (uint32_t s = 0; s < map->shard_count; s++)
+        for (uint32_t i = 0; i < map->shards[s].replica_count; i++)
+            count += map->shards[s].replicas[i].state == TIDE_REPLICA_JOINING;
+    return count;
+}
+
+/* An older version has spread the replicas of each node over all others. */
+static void test_placement__copysets_are_formed_slowly_after_an_upgrade(void **state)
+{
+    struct model model;
+    uint32_t before, most = 0;
+
+    (void)state;
+    model_init(&model, 1, 12, 0, 48, 3);
+    for (uint32_t s = 0; s < 48; s++) {
+        struct tide_cluster_shard *shard = &model.map->shards[s];
+
+        shard->copyset = model.map->nodes[s % 12].copyset = 0;
+        shard->preferred = s % 12 + 1;
+        for (uint32_t i = 0; i < 3; i++)
+            model.groups[s].members[i].replica = shard->initial[i] = shard->replicas[i].id =
+                TIDE_RAFT_REPLICA((s + i * (s / 12 + 1)) % 12 + 1, (uint32_t)shard->replicas[i].id);
+    }
+    model.map->format.level--;
+    model_set_state(&model, 1, TIDE_NODE_ACTIVE); /* Makes this a version of the map. */
+    before = model.map->next_replica;
+    assert_true(model_settle(&model, 500));
+    assert_int_equal(most_peers(model.map), 9);
+    assert_int_equal(model.map->next_replica, before);
+    model.map->format.level++;
+    for (int i = 0; i < 1000; i++) {
+        model_tick(&model);
+        most = joining(model.map) > most ? joining(model.map) : most;
+    }
+    assert_in_range(most, 1, 2);
+    assert_full(&model, 3);
+    assert_even(&model);
+    assert_int_equal(most_peers(model.map), 2);
+    model_deinit(&model);
+}
+
+static void test_placement__copysets_follow_the_replication_factor(void **state)
+{
+    static const uint32_t factors[] = {5, 2, 1, 3};
+    struct model model;
+
+    (void)state;
+    model_init(&model, 1, 10, 0, 30, 3);
+    for (size_t i = 0; i < sizeof(factors) / sizeof(factors[0]); i++) {
+        model.map->replication = factors[i];
+        assert_true(model_settle(&model, 4000));
+        assert_full(&model, factors[i]);
+        assert_even(&model);
+        assert_int_equal(most_peers(model.map), factors[i] - 1 + 10 % factors[i]);
+    }
+    model_deinit(&model);
+}
+
 /* Fills what count nodes report, of which the first leads all shards. */
 static void all_led_by_first(const struct model *model, uint32_t count, struct tide_arena *arena,
                              Cluster__Report *reports, struct tide_placement_node *known)
@@ -462,8 +591,10 @@ static void test_placement__random_histories_end_even(void **state)
         }
         assert_true(model_settle(&model, 20000));
         assert_full(&model, 3);
-        if (zones == 0 && active >= 3)
+        if (zones == 0 && active >= 3) {
             assert_even(&model);
+            assert_true(most_peers(model.map) <= 2 + active % 3);
+        }
         model_deinit(&model);
     }
 }
@@ -507,6 +638,10 @@ int main(void)
         cmocka_unit_test(test_placement__one_dead_of_three_and_no_other_drains_nothing),
         cmocka_unit_test(test_placement__a_node_in_a_state_of_a_newer_program_keeps_its_replicas),
         cmocka_unit_test(test_placement__zones_are_mended_when_there_is_a_choice),
+        cmocka_unit_test(test_placement__a_growing_cluster_forms_copysets),
+        cmocka_unit_test(test_placement__a_new_node_takes_the_place_of_a_dead_one),
+        cmocka_unit_test(test_placement__copysets_are_formed_slowly_after_an_upgrade),
+        cmocka_unit_test(test_placement__copysets_follow_the_replication_factor),
         cmocka_unit_test(test_placement__a_disk_that_takes_no_writes_gets_no_replicas),
         cmocka_unit_test(test_placement__a_node_with_needed_blocks_is_not_drained),
         cmocka_unit_test(test_placement__a_disk_that_takes_no_writes_leads_nothing),

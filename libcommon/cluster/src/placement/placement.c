@@ -185,6 +185,7 @@ static uint32_t least_needed(const struct tide__placement *p, uint32_t number)
                (uint64_t)!tide__placement_healthy(p, number, replica->id) << 58 |
                (uint64_t)tide__placement_replicas_in_zone(p, shard, node, replica->id) << 40 |
                (uint64_t)!tide__placement_has_free(p, node, 0, TIDE__DISK_FREE_PERCENT_MIN) << 39 |
+               (uint64_t)!tide__placement_in_copyset(p, number, node) << 38 |
                (uint64_t)p->nodes[node].load << 1 | 1;
         /* Rather not the leader, which would first have to transfer leadership. */
         if (p->leaders[number].report == NULL || p->leaders[number].report->replica != replica->id)
@@ -423,6 +424,7 @@ enum tide_err tide_placement_step(const struct tide_cluster_map *map,
         if (nodes[i].report != NULL)
             lost_progress(p, nodes[i].report);
     tide__placement_count(p);
+    tide__placement_copysets(p);
     tide__placement_moves(p);
     tide__placement_count(p);
     tide__placement_leads(p, options->moves_max > 0 ? options->moves_max : 1);
@@ -452,13 +454,13 @@ static void initial_shard(struct tide__placement *p, uint32_t number, uint32_t r
         uint32_t best = 0;
 
         for (uint32_t n = 0; n < p->map->node_count; n++) {
-            /* Shards of one node should have different partners, so that many nodes share the work
-             * of one that is lost. */
+            /* In a copyset with spare nodes, shards should have different sets of them. */
             uint32_t spread = ((number + 1) * 2654435761u) ^ ((n + 1) * 2246822519u);
             uint64_t rank = (uint64_t)tide__placement_replicas_in_zone(p, shard, n, 0) << 48 |
                             (uint64_t)p->nodes[n].load << 32 | (spread * 3266489917u) >> 8;
 
-            if (tide_cluster_shard_replica_on(shard, p->map->nodes[n].id) != NULL ||
+            if (!tide__placement_in_copyset(p, number, n) ||
+                tide_cluster_shard_replica_on(shard, p->map->nodes[n].id) != NULL ||
                 rank >= best_rank)
                 continue;
             best_rank = rank;
@@ -477,6 +479,7 @@ static void initial_all(struct tide__placement *p)
     uint32_t number, to;
     uint64_t replica;
 
+    tide__placement_copysets(p);
     for (uint32_t s = 0; s <= map->shard_count; s++) {
         uint32_t wanted = tide__placement_wanted(p, s);
 

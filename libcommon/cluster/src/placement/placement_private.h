@@ -72,17 +72,27 @@ uint32_t tide__placement_replicas_in_zone(const struct tide__placement *p,
 /* Counts loads, joins and leads of all nodes again. */
 void tide__placement_count(struct tide__placement *p);
 
+/* Divides the usable nodes into copysets, and the shards among these. Moves no replica. */
+void tide__placement_copysets(struct tide__placement *p);
+/* Returns whether the node is in the copyset of the shard. Group 0 may use any node. */
+static inline bool tide__placement_in_copyset(const struct tide__placement *p, uint32_t shard,
+                                              uint32_t node)
+{
+    return shard == p->map->shard_count ||
+           p->map->shards[shard].copyset == p->map->nodes[node].copyset;
+}
+
 /* Starts as many moves as the options allow. The most urgent come first: replacing lost replicas,
- * emptying nodes that drain, spreading over zones, relieving full disks, then balancing the load.
- */
+ * emptying nodes that drain, spreading over zones, relieving full disks, bringing replicas into the
+ * copyset of their shard, then balancing the load within each copyset. */
 void tide__placement_moves(struct tide__placement *p);
 /* Returns whether a move of this shard may begin: no other one is under way, and the shard has a
  * leader to carry it out. */
 bool tide__placement_is_idle(const struct tide__placement *p, uint32_t shard);
 /* Returns whether all replicas of the shard are healthy, not counting the replica without. */
 bool tide__placement_all_healthy(const struct tide__placement *p, uint32_t shard, uint64_t without);
-/* Finds the single move that balances the load most. Returns false if there is none. With gentle
- * set, only shards whose voters are all healthy may move. */
+/* Finds the single move that balances the load of a copyset most. Returns false if there is none.
+ * With gentle set, only shards whose voters are all healthy may move. */
 bool tide__placement_find_balancing_move(const struct tide__placement *p, bool gentle,
                                          uint32_t *shard, uint64_t *replica, uint32_t *to);
 /* Chooses the preferred leader of each shard. At most paths_max changes are made only to balance

@@ -1,10 +1,11 @@
 /* Chooses which moves to begin. The order is: replacing lost replicas, emptying nodes that drain,
- * spreading over zones, relieving full disks, balancing the load.
+ * spreading over zones, relieving full disks, bringing replicas into the copyset of their shard,
+ * balancing the load within each copyset.
  *
  * Moving comes to an end, because no move undoes one of the same or a more urgent kind: the
  * replicas of a shard never share more zones than before, a disk that has got a replica for the
  * sake of another disk has more room left than one that gives any away, and a load is evened only
- * between nodes that differ by two or more. */
+ * between nodes of one copyset that differ by two or more. */
 #include "placement_private.h"
 
 #include "tide/base/assert.h"
@@ -33,9 +34,11 @@ static bool has_room(const struct tide__placement *p, uint32_t number)
 
 /* Returns the best node for a new replica of the shard, which replaces the replica without (0: it
  * replaces none). The zone of the node may have at most mates_max other replicas of the shard, and
- * its disk must have free_min percent free afterwards. Returns UINT32_MAX if no node fits. */
+ * its disk must have free_min percent free afterwards. Returns UINT32_MAX if no node fits. Unless
+ * the move is urgent, it waits for a busy node of the copyset: from another node the replica would
+ * have to move again. */
 static uint32_t choose_target(const struct tide__placement *p, uint32_t number, uint64_t without,
-                              uint32_t mates_max, uint32_t free_min)
+                              uint32_t mates_max, uint32_t free_min, bool urgent)
 {
     const struct tide_cluster_shard *shard = tide__placement_shard(p, number);
     const double bytes = p->sizes[number];
@@ -45,21 +48,22 @@ static uint32_t choose_target(const struct tide__placement *p, uint32_t number, 
 
     for (uint32_t n = 0; n < p->map->node_count; n++) {
         const struct tide__placement_node *node = &p->nodes[n];
+        const bool busy = !control && node->joins >= p->options.node_moves_max;
         uint32_t mates;
         uint64_t rank;
 
         if (!node->target || tide_cluster_shard_replica_on(shard, p->map->nodes[n].id) != NULL ||
-            (!control && node->joins >= p->options.node_moves_max) ||
-            !tide__placement_has_free(p, n, bytes, free_min))
+            (busy && urgent) || !tide__placement_has_free(p, n, bytes, free_min))
             continue;
         mates = tide__placement_replicas_in_zone(p, shard, n, without);
         rank = (uint64_t)mates << 33 |
                (uint64_t)!tide__placement_has_free(p, n, bytes, TIDE__DISK_FREE_PERCENT_TARGET)
                    << 32 |
+               (uint64_t)!tide__placement_in_copyset(p, number, n) << 31 | (uint64_t)busy << 30 |
                node->load;
         if (mates <= mates_max && rank < best_rank) {
             best_rank = rank;
-            best = n;
+            best = busy ? UINT32_MAX : n;
         }
     }
     return best;
@@ -144,7 +148,7 @@ static void repair(struct tide__placement *p, uint32_t number)
 
     if (without == 0 && shard->replica_count >= tide__placement_wanted(p, number))
         return;
-    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN);
+    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN, true);
     if (to != UINT32_MAX)
         begin_move(p, number, without, to);
 }
@@ -156,7 +160,7 @@ static void drain(struct tide__placement *p, uint32_t number)
 
     if (without == 0)
         return;
-    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN);
+    to = choose_target(p, number, without, UINT32_MAX, TIDE__DISK_FREE_PERCENT_MIN, false);
     if (to != UINT32_MAX)
         begin_move(p, number, without, to);
 }
@@ -168,7 +172,7 @@ static void spread(struct tide__placement *p, uint32_t number)
 
     if (mates == 0)
         return;
-    to = choose_target(p, number, without, mates - 1, TIDE__DISK_FREE_PERCENT_TARGET);
+    to = choose_target(p, number, without, mates - 1, TIDE__DISK_FREE_PERCENT_TARGET, false);
     if (to != UINT32_MAX)
         begin_move(p, number, without, to);
 }
@@ -186,6 +190,67 @@ bool tide__placement_all_healthy(const struct tide__placement *p, uint32_t numbe
     return true;
 }
 
+/* Returns whether a replica may move between two nodes although it could stay. */
+static bool may_move(const struct tide__placement *p, uint32_t number, uint64_t replica,
+                     uint32_t from, uint32_t to)
+{
+    const struct tide_cluster_shard *shard = &p->map->shards[number];
+
+    return tide__placement_in_copyset(p, number, to) &&
+           tide_cluster_shard_replica_on(shard, p->map->nodes[to].id) == NULL &&
+           tide__placement_may_balance(p, p->sizes[number], from, to) &&
+           tide__placement_replicas_in_zone(p, shard, to, replica) <=
+               tide__placement_replicas_in_zone(p, shard, from, replica);
+}
+
+/* Moves a replica into the copyset of its shard, if the node that it leaves has at least gap_min
+ * more replicas than the one that gets it. */
+static void gather(struct tide__placement *p, uint32_t number, int64_t gap_min)
+{
+    const struct tide_cluster_shard *shard = &p->map->shards[number];
+    uint64_t without = 0;
+    uint32_t best = UINT32_MAX;
+
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const uint32_t from = tide__placement_node_of(p->map, shard->replicas[i].id);
+
+        if (from == UINT32_MAX || !p->nodes[from].usable ||
+            tide__placement_in_copyset(p, number, from))
+            continue;
+        for (uint32_t to = 0; to < p->map->node_count; to++) {
+            const int64_t gap = (int64_t)p->nodes[from].load - p->nodes[to].load;
+
+            if (gap < gap_min || !p->nodes[to].target ||
+                p->nodes[to].joins >= p->options.node_moves_max ||
+                !may_move(p, number, shard->replicas[i].id, from, to))
+                continue;
+            gap_min = gap + 1;
+            without = shard->replicas[i].id;
+            best = to;
+        }
+    }
+    if (best != UINT32_MAX && tide__placement_is_idle(p, number) &&
+        tide__placement_all_healthy(p, number, 0))
+        begin_move(p, number, without, best);
+}
+
+/* Begins a move into a copyset that does not even the load. These can wait: they go one at a time,
+ * and not during an upgrade, in which each restart waits until nothing moves. */
+static void gather_slowly(struct tide__placement *p)
+{
+    /* Those that disturb the balance least go first. */
+    static const int64_t gaps[] = {1, 0, INT64_MIN};
+
+    if (p->map->format.level < tide_format_supported())
+        return;
+    for (uint32_t n = 0; n < p->map->node_count; n++)
+        if (p->nodes[n].leaves > 0)
+            return;
+    for (size_t i = 0; i < sizeof(gaps) / sizeof(gaps[0]); i++)
+        for (uint32_t s = 0; s < p->map->shard_count && p->moving == 0 && has_room(p, s); s++)
+            gather(p, s, gaps[i]);
+}
+
 /* Finds a shard to move from one node to the other. If from also has more leads, a shard that it
  * leads is preferred. Returns false if there is none. */
 static bool balance_between(const struct tide__placement *p, uint32_t from, uint32_t to,
@@ -201,12 +266,8 @@ static bool balance_between(const struct tide__placement *p, uint32_t from, uint
             tide_cluster_shard_replica_on(shard, map->nodes[from].id);
         bool liked = (shard->preferred == map->nodes[from].id) == led;
 
-        if (here == NULL || tide_cluster_shard_replica_on(shard, map->nodes[to].id) != NULL ||
-            (found && !liked) ||
-            (gentle && (!tide__placement_is_idle(p, s) || !tide__placement_all_healthy(p, s, 0))) ||
-            !tide__placement_may_balance(p, p->sizes[s], from, to) ||
-            tide__placement_replicas_in_zone(p, shard, to, here->id) >
-                tide__placement_replicas_in_zone(p, shard, from, here->id))
+        if (here == NULL || (found && !liked) || !may_move(p, s, here->id, from, to) ||
+            (gentle && (!tide__placement_is_idle(p, s) || !tide__placement_all_healthy(p, s, 0))))
             continue;
         *number = s;
         *replica = here->id;
@@ -237,6 +298,7 @@ bool tide__placement_find_balancing_move(const struct tide__placement *p, bool g
                 continue;
             for (uint32_t hi = 0; hi < p->map->node_count; hi++) {
                 if (!p->nodes[hi].usable || p->nodes[hi].load != low->load + gap ||
+                    p->map->nodes[hi].copyset != p->map->nodes[lo].copyset ||
                     !tide__placement_may_balance(p, 0, hi, lo) ||
                     !balance_between(p, hi, lo, gentle, number, replica))
                     continue;
@@ -262,7 +324,10 @@ void tide__placement_moves(struct tide__placement *p)
     while (p->moving < p->options.moves_max &&
            tide__placement_find_disk_move(p, &number, &replica, &to))
         begin_move(p, number, replica, to);
+    for (uint32_t s = 0; s < p->map->shard_count && p->moving < p->options.moves_max; s++)
+        gather(p, s, 2);
     while (p->moving < p->options.moves_max &&
            tide__placement_find_balancing_move(p, true, &number, &replica, &to))
         begin_move(p, number, replica, to);
+    gather_slowly(p);
 }

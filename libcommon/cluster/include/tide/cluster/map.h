@@ -24,7 +24,7 @@
 #define TIDE_CLUSTER_ADDRESS_BYTES 256
 #define TIDE_CLUSTER_ZONE_BYTES 64
 #define TIDE_CLUSTER_PROGRAM_BYTES 32
-/* The longest encoded map. 4096 shards of 3 replicas take at most 230 KiB, 256 nodes 90 KiB, and
+/* The longest encoded map. 4096 shards of 3 replicas take at most 250 KiB, 256 nodes 90 KiB, and
  * settings 384 KiB. */
 #define TIDE_CLUSTER_MAP_BYTES_MAX ((size_t)1 << 20)
 
@@ -43,6 +43,7 @@ struct tide_cluster_node {
     enum tide_node_state state;
     char address[TIDE_CLUSTER_ADDRESS_BYTES]; /* HOST:PORT of its RPC server, as others reach it. */
     char zone[TIDE_CLUSTER_ZONE_BYTES];       /* "" when there are no zones. */
+    uint32_t copyset;                         /* See placement.h. Below TIDE_CLUSTER_NODES_MAX. */
     uint32_t level;                           /* The highest format level that it reads. */
     uint64_t token; /* A random number that the node has joined with. A node that retries with the
                        same token gets the same id. 0: the node is one of the initial nodes. */
@@ -67,6 +68,7 @@ struct tide_cluster_replica {
 
 struct tide_cluster_shard {
     uint32_t preferred; /* The node that should lead whenever it can; 0: any. */
+    uint32_t copyset;   /* Its replicas belong on the nodes with this copyset. */
     uint32_t replica_count;
     struct tide_cluster_replica replicas[TIDE_CLUSTER_REPLICAS_MAX];
     /* The initial voters of the group, each of which bootstraps with this list. Empty once all have

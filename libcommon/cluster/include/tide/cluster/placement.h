@@ -3,7 +3,11 @@
  * The functions are pure: from a map and the nodes' reports they make the next map, one step at a
  * time. Replicas and leaders are spread so that no node has more than one above its share. The
  * replicas of a shard are in different zones if there are enough zones, and never two on one node.
- * A step changes as little as it can, and only a few shards move at a time. */
+ * A step changes as little as it can, and only a few shards move at a time.
+ *
+ * The nodes form copysets: disjoint groups of as many nodes as a shard has replicas, with the spare
+ * nodes added to some of them. All replicas of a shard are in one copyset, unless disks are full.
+ * So a node replicates to a few others, however large the cluster is. */
 #ifndef TIDE_CLUSTER_PLACEMENT_H
 #define TIDE_CLUSTER_PLACEMENT_H
 
