@@ -2,7 +2,7 @@
  *
  *   parked   at its shard, if no leader is known or the last one did not accept the push. The timer
  *            tries it again after a pause.
- *   linked   at the link to its leader, waiting to be sent or for its response
+ *   linked   at the link to its leader, waiting for its batch to be sent or for its response
  *   local    in the sink of this process, if this process leads the shard
  *
  * It leaves when it gets a response, when its deadline has passed, or when the sink is freed. Its
@@ -11,6 +11,7 @@
 #include "tide/shardrpc/push.h"
 
 #include "handshake_private.h"
+#include "push_batching_private.h"
 #include "push_wire_private.h"
 
 #include "tide/base/assert.h"
@@ -104,6 +105,7 @@ struct tide_push_client {
     uint32_t shard_count;       /* The shards of the routing when a push last needed more. */
     uint64_t bytes;
     uint64_t local_out;
+    struct tide__push_batch batch;
     struct push_list over; /* Pushes that failed; the timer calls their done(). */
     bool asleep;           /* The timer does nothing until it is woken. */
     bool stopping;
@@ -458,7 +460,17 @@ static void route(struct push *push, int64_t now_ms, struct push_list *local)
     }
     push->place = WAITING;
     push->linked_ms = now_ms;
+    tide__push_batch_add(&sink->batch, push->bytes.len, push->link->waiting.first == NULL, now_ms);
     list_add(&push->link->waiting, push);
+}
+
+/* Returns whether another process has yet to respond to a push. The lock is held. */
+static bool awaits_responses(const struct tide_push_client *sink)
+{
+    for (const struct link *link = sink->links; link != NULL; link = link->next)
+        if (link->sent.first != NULL)
+            return true;
+    return false;
 }
 
 /* Sends what waits at links. The lock is held. */
@@ -587,13 +599,16 @@ static int64_t timer_turn(void *context)
     struct tide_push_client *sink = context;
     const int64_t now_ms = tide_clock_mono_ms();
     struct push_list over, local = {0};
+    int64_t wait_ms;
     bool idle;
 
     pthread_mutex_lock(&sink->lock);
     expire(sink, now_ms);
     check_stalled_leaders(sink, now_ms);
     retry_push(sink, now_ms, &local);
-    flush_all(sink);
+    if (tide__push_batch_expire(&sink->batch, now_ms))
+        flush_all(sink);
+    wait_ms = tide__push_batch_left_ms(&sink->batch, now_ms);
     over = sink->over;
     sink->over = (struct push_list){0};
     idle = sink->asleep = sink->all_first == NULL;
@@ -601,7 +616,7 @@ static int64_t timer_turn(void *context)
     complete_failed(&over);
     dispatch_local(sink, &local);
     flush_local(sink);
-    return idle ? TIDE_WORKER_IDLE : TICK_MS;
+    return idle ? TIDE_WORKER_IDLE : wait_ms < TICK_MS ? wait_ms : TICK_MS;
 }
 
 /* ---- What callers see ---- */
@@ -664,7 +679,10 @@ static void sink_flush(void *context)
     struct tide_push_client *sink = context;
 
     pthread_mutex_lock(&sink->lock);
-    flush_all(sink);
+    if (tide__push_batch_end_request(&sink->batch, awaits_responses(sink)))
+        flush_all(sink);
+    else if (sink->batch.requests == 1)
+        tide_worker_wake(sink->timer); /* The batch may be due before the next tick. */
     pthread_mutex_unlock(&sink->lock);
     flush_local(sink);
 }
