@@ -29,6 +29,14 @@
 /* The same for a node whose connection is broken. If the node still works, a new stream has brought
  * a message by then. */
 #define BROKEN_MS 2000
+/* Up to this many ingesters, each process watches all of them: a relay would save little. */
+#define DIRECT_NODES_MAX 5u
+/* If the control leader has relayed nothing for this long, the nodes that could succeed it are
+ * watched. An election takes about as long. */
+#define RELAY_LATE_MS 1500
+/* A node that no control leader has relayed for this long is watched. It is longer than a change of
+ * the control leader takes, so that this does not make all processes connect to all nodes. */
+#define RELAY_LOST_MS 4000
 /* If one ingester has a distributor, it says so within this time after another one has none. */
 #define DISTRIBUTOR_MS 1500
 /* After this many ticks without a message a node counts as lost. Ticks are counted instead of time,
@@ -53,18 +61,23 @@ struct watch {
     const char *address; /* The address of a seed. */
     struct tide_rpc_channel *channel;
     struct tide_rpc_link link;
-    bool registered;  /* The ingester has heard the newest about this process. */
-    int64_t heard_ms; /* When the last message came, or the stream was opened. */
-    int64_t told_ms;  /* When the last message came; 0: none since this process forgot what the node
-                         leads. */
+    bool registered;    /* The ingester has heard the newest about this process. */
+    int64_t heard_ms;   /* When the last message came, or the stream was opened. */
+    int64_t told_ms;    /* When the last message came, or the watch became wanted. */
+    int64_t relayed_ms; /* When a control leader last relayed the node, or the watch was made. */
     uint32_t unreachable_ticks; /* Ticks since the last message. */
     bool heard;                 /* This stream has brought a message. */
-    bool unwanted;              /* It will be freed once it has no stream. */
+    bool connected;             /* A message has come since it became wanted, or was lost. */
+    bool lost;                  /* The node is silent, and what it leads is forgotten. */
+    bool wanted;                /* It should have a stream. */
+    bool obsolete;              /* It will be freed once it has no stream. */
 };
 
 struct leader {
     uint32_t node;
+    uint32_t former; /* If node is 0: the node that has said that it leads no longer, or 0. */
     uint64_t term;
+    uint64_t change; /* leader_changes after the last change of this one. */
 };
 
 struct tide_cluster_view {
@@ -90,6 +103,8 @@ struct tide_cluster_view {
     void (*hook)(void *context);
     void *hook_context;
     struct leader leaders[LEADERS]; /* One for each shard; the last one is the control leader. */
+    uint64_t leader_changes;
+    int64_t relay_ms; /* When a control leader last relayed anything; 0: its stream has ended. */
     uint32_t self;
     uint32_t differing; /* How many settings of this process differ from those of the cluster. */
     _Atomic bool has_rules; /* Changed under the lock. */
@@ -357,32 +372,43 @@ uint32_t tide_cluster_view_leader(struct tide_cluster_view *view, uint32_t shard
     return leader.node;
 }
 
-void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
-                                      uint64_t term, bool leads)
+/* A relay sends only the last state of a shard. So if that has no leader, it also ends the
+ * leadership of other nodes in earlier terms. */
+static void set_leadership(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
+                           uint64_t term, bool leads, bool is_relayed)
 {
-    struct leader *leader, before;
+    struct leader *leader, next;
 
     if (leader_slot(shard) >= LEADERS)
         return;
     pthread_mutex_lock(&view->lock);
     leader = &view->leaders[leader_slot(shard)];
-    before = *leader;
+    next = *leader;
     if (leads && term >= leader->term)
-        *leader = (struct leader){node, term};
-    else if (!leads && leader->node == node && term >= leader->term)
-        *leader = (struct leader){0, term};
-    if (leader->node != before.node || leader->term != before.term) {
+        next = (struct leader){.node = node, .term = term};
+    else if (!leads &&
+             (leader->node == node ? term >= leader->term : is_relayed && term > leader->term))
+        next = (struct leader){.former = node, .term = term};
+    if (next.node != leader->node || next.term != leader->term) {
+        *leader = next;
+        leader->change = ++view->leader_changes;
         view->dirty = true;
         tide_worker_wake(view->worker);
     }
     pthread_mutex_unlock(&view->lock);
 }
 
+void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t shard, uint32_t node,
+                                      uint64_t term, bool leads)
+{
+    set_leadership(view, shard, node, term, leads, false);
+}
+
 static bool is_unreachable_locked(const struct tide_cluster_view *view, uint32_t node)
 {
     const struct watch *watch = view->watches;
 
-    while (watch != NULL && (watch->node != node || watch->unwanted))
+    while (watch != NULL && (watch->node != node || watch->obsolete))
         watch = watch->next;
     return watch != NULL && watch->unreachable_ticks >= LOST_TICKS;
 }
@@ -413,9 +439,104 @@ bool tide_cluster_view_connected(struct tide_cluster_view *view)
 
     pthread_mutex_lock(&view->lock);
     for (const struct watch *watch = view->watches; watch != NULL; watch = watch->next)
-        connected |= watch->node != 0 && !watch->unwanted && watch->told_ms != 0;
+        connected |= watch->node != 0 && watch->connected;
     pthread_mutex_unlock(&view->lock);
     return connected;
+}
+
+/* ---- The relay of leaders ---- */
+
+static bool is_large_locked(const struct tide_cluster_view *view)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; view->map != NULL && i < view->map->node_count; i++)
+        count += view->map->nodes[i].state != TIDE_NODE_REMOVED;
+    return count > DIRECT_NODES_MAX;
+}
+
+static bool leads_control_locked(const struct tide_cluster_view *view)
+{
+    return view->self != 0 && view->leaders[LEADERS - 1].node == view->self;
+}
+
+/* Returns whether a node of a large cluster must be watched. */
+static bool needs_watch_locked(const struct tide_cluster_view *view, const struct watch *watch,
+                               int64_t now_ms)
+{
+    const uint32_t relay = view->leaders[LEADERS - 1].node;
+
+    /* A relay would not repeat what this process has forgotten about a lost node. */
+    if (leads_control_locked(view) || watch->node == relay || watch->lost ||
+        now_ms - watch->relayed_ms > RELAY_LOST_MS)
+        return true;
+    return (relay == 0 || now_ms - view->relay_ms > RELAY_LATE_MS) &&
+           tide_cluster_shard_replica_on(&view->map->control, watch->node) != NULL;
+}
+
+static void take_relayed(struct tide_cluster_view *view, const Cluster__WatchResponse *update)
+{
+    const int64_t now_ms = tide_clock_mono_ms();
+
+    for (size_t i = 0; i < update->n_relayed_leads; i++) {
+        const Cluster__Leadership *lead = update->relayed_leads[i];
+
+        set_leadership(view, lead->shard, lead->node, lead->term, lead->leads, true);
+    }
+    if (update->n_relayed_nodes == 0 || update->n_relayed_nodes > TIDE_CLUSTER_NODES_MAX)
+        return;
+    pthread_mutex_lock(&view->lock);
+    view->relay_ms = now_ms;
+    for (struct watch *watch = view->watches; watch != NULL; watch = watch->next)
+        for (size_t i = 0; i < update->n_relayed_nodes; i++)
+            if (update->relayed_nodes[i] == watch->node)
+                watch->relayed_ms = now_ms;
+    pthread_mutex_unlock(&view->lock);
+}
+
+/* Returns false if there is no memory. */
+static bool relay_leads_locked(const struct tide_cluster_view *view, uint64_t since,
+                               struct tide_arena *arena, Cluster__WatchResponse *out)
+{
+    out->relayed_leads = tide_arena_alloc(arena, LEADERS * sizeof(Cluster__Leadership *));
+    if (out->relayed_leads == NULL)
+        return false;
+    for (uint32_t i = 0; i < LEADERS; i++) {
+        const struct leader *leader = &view->leaders[i];
+        Cluster__Leadership *lead;
+
+        /* That a node is silent is not relayed: others may still hear it. */
+        if (leader->change <= since || (leader->node == 0 && leader->former == 0))
+            continue;
+        lead = tide_arena_alloc(arena, sizeof(*lead));
+        if (lead == NULL)
+            return false;
+        cluster__leadership__init(lead);
+        lead->shard = i == LEADERS - 1 ? TIDE_CLUSTER_CONTROL : i;
+        lead->term = leader->term;
+        lead->leads = leader->node != 0;
+        lead->node = lead->leads ? leader->node : leader->former;
+        out->relayed_leads[out->n_relayed_leads++] = lead;
+    }
+    return true;
+}
+
+void tide__cluster_view_relay(struct tide_cluster_view *view, uint64_t *relayed,
+                              struct tide_arena *arena, Cluster__WatchResponse *out)
+{
+    pthread_mutex_lock(&view->lock);
+    if (leads_control_locked(view) && is_large_locked(view) &&
+        (*relayed == view->leader_changes || relay_leads_locked(view, *relayed, arena, out)))
+        out->relayed_nodes = tide_arena_alloc(arena, TIDE_CLUSTER_NODES_MAX * sizeof(uint32_t));
+    if (out->relayed_nodes != NULL) {
+        *relayed = view->leader_changes;
+        out->relayed_nodes[out->n_relayed_nodes++] = view->self;
+        for (const struct watch *watch = view->watches; watch != NULL; watch = watch->next)
+            if (watch->node != 0 && watch->heard && watch->connected &&
+                out->n_relayed_nodes < TIDE_CLUSTER_NODES_MAX)
+                out->relayed_nodes[out->n_relayed_nodes++] = watch->node;
+    }
+    pthread_mutex_unlock(&view->lock);
 }
 
 /* ---- Connections ---- */
@@ -473,6 +594,8 @@ static enum tide_err apply_update(const struct watch *watch, struct tide_slice b
     for (size_t i = 0; update != NULL && err == TIDE_OK && i < update->n_leads; i++)
         tide_cluster_view_set_leadership(view, update->leads[i]->shard, update->node,
                                          update->leads[i]->term, update->leads[i]->leads);
+    if (update != NULL && err == TIDE_OK)
+        take_relayed(view, update);
     if (update != NULL && update->question != NULL)
         tide__broadcast_receive(view, watch->channel, update->question);
     if (update != NULL && update->map.len == 0 && update->node == 0 && update->question == NULL)
@@ -486,13 +609,17 @@ static enum tide_err watch_message(void *context, struct tide_buf *message)
     struct watch *watch = context;
     struct tide_cluster_view *view = watch->view;
     struct tide_diag diag = {""};
-    enum tide_err err = apply_update(watch, tide_buf_view(message), &diag);
+    enum tide_err err;
 
+    /* This comes first, or the leaders in the message could be forgotten at once. */
     pthread_mutex_lock(&view->lock);
     watch->heard = true;
+    watch->connected = watch->wanted;
+    watch->lost = false;
     watch->unreachable_ticks = 0;
     watch->heard_ms = watch->told_ms = tide_clock_mono_ms();
     pthread_mutex_unlock(&view->lock);
+    err = apply_update(watch, tide_buf_view(message), &diag);
     if (err == TIDE_ERR_NEWER)
         tide__cluster_view_exclude(view, &diag);
     if (err != TIDE_OK)
@@ -510,6 +637,8 @@ static void watch_closed(void *context, enum tide_err err, const char *detail)
     tide_diag_set(&diag, "%s: %s", watch->address != NULL ? watch->address : "ingester",
                   detail[0] != 0 ? detail : tide_err_text(err));
     watch->heard = false;
+    if (watch->node != 0 && watch->node == view->leaders[LEADERS - 1].node)
+        view->relay_ms = 0;
     if (err != TIDE_OK && err != TIDE_ERR_CANCELED)
         view->last_error = diag;
     tide_worker_wake(view->worker);
@@ -617,6 +746,7 @@ static struct watch *watch_new_locked(struct tide_cluster_view *view, uint32_t n
     watch->view = view;
     watch->node = node;
     watch->address = address;
+    watch->relayed_ms = tide_clock_mono_ms();
     watch->channel = address == NULL ? channel_locked(view, node)
                                      : tide_rpc_channels_get(view->channels, address);
     if (watch->channel == NULL) {
@@ -640,7 +770,7 @@ static void follow_map_locked(struct tide_cluster_view *view)
         if (watch->node != 0 &&
             (node == NULL || node->state == TIDE_NODE_REMOVED || watch->node == view->self ||
              channel_locked(view, watch->node) != watch->channel))
-            watch->unwanted = true;
+            watch->obsolete = true;
     }
     for (uint32_t i = 0; i < map->node_count; i++) {
         const struct tide_cluster_node *node = &map->nodes[i];
@@ -648,7 +778,7 @@ static void follow_map_locked(struct tide_cluster_view *view)
 
         if (node->state == TIDE_NODE_REMOVED || node->id == view->self)
             continue;
-        while (watch != NULL && (watch->node != node->id || watch->unwanted))
+        while (watch != NULL && (watch->node != node->id || watch->obsolete))
             watch = watch->next;
         if (watch == NULL)
             (void)watch_new_locked(view, node->id, NULL);
@@ -661,9 +791,10 @@ static void forget_silent_locked(struct tide_cluster_view *view, struct watch *w
 {
     const int64_t patience_ms = watch->heard ? SILENCE_MS : BROKEN_MS;
 
-    if (watch->node == 0 || watch->told_ms == 0 || now_ms - watch->told_ms <= patience_ms)
+    if (watch->node == 0 || !watch->wanted || now_ms - watch->told_ms <= patience_ms)
         return;
-    watch->told_ms = 0;
+    watch->connected = false;
+    watch->lost = true;
     for (uint32_t i = 0; i < LEADERS; i++) {
         if (view->leaders[i].node != watch->node)
             continue;
@@ -694,25 +825,41 @@ static bool seeds_wanted_locked(struct tide_cluster_view *view, int64_t now_ms)
     return view->map == NULL || now_ms - view->connected_ms > SILENCE_MS;
 }
 
+static void set_wanted_locked(struct watch *watch, bool wanted, bool is_large, int64_t now_ms)
+{
+    if (wanted == watch->wanted)
+        return;
+    watch->wanted = wanted;
+    watch->connected = false;
+    watch->told_ms = now_ms;
+    watch->unreachable_ticks = 0;
+    if (!wanted && is_large)
+        tide_rpc_channel_disconnect(watch->channel);
+}
+
 static void keep_watches(struct tide_cluster_view *view)
 {
     int64_t now_ms = tide_clock_mono_ms();
-    bool seeds;
+    bool seeds, is_large;
 
     pthread_mutex_lock(&view->lock);
     if (view->map != NULL)
         follow_map_locked(view);
     seeds = seeds_wanted_locked(view, now_ms);
+    is_large = is_large_locked(view);
     for (struct watch **at = &view->watches; *at != NULL;) {
         struct watch *watch = *at;
-        bool wanted = !watch->unwanted && (watch->node != 0 || seeds);
+        const bool wanted =
+            !watch->obsolete &&
+            (watch->node == 0 ? seeds : !is_large || needs_watch_locked(view, watch, now_ms));
 
-        watch->unreachable_ticks += !watch->heard;
+        set_wanted_locked(watch, wanted, is_large, now_ms);
+        watch->unreachable_ticks += wanted && !watch->heard;
         forget_silent_locked(view, watch, now_ms);
         if (watch->link.stream != NULL) {
             if (!wanted || now_ms - watch->heard_ms > SILENCE_MS)
                 tide_rpc_link_cancel(&watch->link);
-        } else if (watch->unwanted) {
+        } else if (watch->obsolete) {
             *at = watch->next;
             tide_rpc_link_deinit(&watch->link);
             tide_mem_free(watch);
@@ -726,19 +873,23 @@ static void keep_watches(struct tide_cluster_view *view)
     pthread_mutex_unlock(&view->lock);
 }
 
-/* Returns whether nothing can become due within QUIET_TICK_MS, unless the worker is woken. */
-static bool is_quiet(struct tide_cluster_view *view)
+/* Returns the time until something can become due, unless the worker is woken. */
+static int64_t next_tick_ms(struct tide_cluster_view *view)
 {
     const int64_t now_ms = tide_clock_mono_ms();
+    int64_t late_ms;
     bool quiet;
 
     pthread_mutex_lock(&view->lock);
     quiet = view->map != NULL && view->pending == NULL;
     for (const struct watch *watch = view->watches; watch != NULL; watch = watch->next)
-        if (watch->node != 0 || watch->link.stream != NULL)
+        if ((watch->node != 0 && watch->wanted) || watch->link.stream != NULL)
             quiet = quiet && watch->heard && now_ms - watch->heard_ms < SILENCE_MS - QUIET_TICK_MS;
+    late_ms = view->relay_ms + RELAY_LATE_MS - now_ms;
     pthread_mutex_unlock(&view->lock);
-    return quiet;
+    if (!quiet)
+        return TICK_MS;
+    return late_ms >= 0 && late_ms < QUIET_TICK_MS ? late_ms + 1 : QUIET_TICK_MS;
 }
 
 static int64_t turn(void *context)
@@ -752,7 +903,7 @@ static int64_t turn(void *context)
     }
     publish(view);
     /* After a change, a tick must follow soon: it opens streams, and counts shards. */
-    return notify(view) || !ticks || !is_quiet(view) ? TICK_MS : QUIET_TICK_MS;
+    return notify(view) || !ticks ? TICK_MS : next_tick_ms(view);
 }
 
 /* ---- For the control of an ingester ---- */
@@ -879,6 +1030,8 @@ struct tide_rpc_channel *tide__cluster_view_contact(struct tide_cluster_view *vi
             heard_ms = watch->heard_ms;
             channel = watch->channel;
         }
+    if (view->leaders[LEADERS - 1].node != 0 && is_large_locked(view))
+        channel = channel_locked(view, view->leaders[LEADERS - 1].node);
     pthread_mutex_unlock(&view->lock);
     return channel;
 }

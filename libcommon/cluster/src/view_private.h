@@ -23,8 +23,8 @@ void tide__cluster_view_distributor(struct tide_cluster_view *view, bool is_conn
 /* Returns what this process reports about itself; its id is 0 if it takes no part in the
  * cluster. */
 Cluster__Process tide__cluster_view_process(const struct tide_cluster_view *view);
-/* Registers fn to be called on the thread of the view after each new map. NULL ends that, and waits
- * for a call that is under way. */
+/* Registers fn to be called on the thread of the view after each new map or leader. NULL ends that,
+ * and waits for a call that is under way. */
 void tide__cluster_view_hook(struct tide_cluster_view *view, void (*fn)(void *context),
                              void *context);
 /* Waits for a map of at least this version. Errors: TIDE_ERR_TIMEOUT. */
@@ -33,8 +33,15 @@ TIDE_CHECK_RESULT enum tide_err tide__cluster_view_await(struct tide_cluster_vie
 /* Makes this process end: see tide_cluster_view_excluded(). */
 void tide__cluster_view_exclude(struct tide_cluster_view *view, const struct tide_diag *why);
 
-/* Returns a connection to an ingester that this process hears from, or to itself if it is one;
- * NULL: there is none. It lives as long as the view. */
+/* On the control leader of a large cluster, adds to a keepalive which nodes it hears from, and the
+ * leaders that have changed. *relayed is the state of one watcher, and begins at 0. out points into
+ * arena. Without memory it names no nodes, and the next call repeats the leaders. */
+void tide__cluster_view_relay(struct tide_cluster_view *view, uint64_t *relayed,
+                              struct tide_arena *arena, Cluster__WatchResponse *out);
+
+/* Returns a connection to an ingester that all processes watch: the control leader of a large
+ * cluster, or else one that this process hears from, or itself if it is one. NULL: there is none.
+ * It lives as long as the view. */
 struct tide_rpc_channel *tide__cluster_view_contact(struct tide_cluster_view *view);
 
 /* ---- broadcast.c ---- */

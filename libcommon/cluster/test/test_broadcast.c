@@ -121,6 +121,24 @@ static void test_broadcast__reach_all_other_processes_of_a_role(void **state)
     rig_deinit(&rig);
 }
 
+/* Only the control leader is watched by all, so any other node must send through it. */
+static void test_broadcast__reach_all_processes_of_a_large_cluster(void **state)
+{
+    struct rig rig;
+
+    (void)state;
+    rig_init(&rig, 7, 1);
+    for (uint32_t i = 0; i < 7; i++)
+        rig_up(&rig, i);
+    for (uint32_t i = 0; i < 7; i++) {
+        assert_int_equal(rig_joined(&rig, i), TIDE_OK);
+        tide_cluster_set_request_handler(rig.nodes[i].view, tell_name, (void *)(uintptr_t) "a");
+    }
+    for (uint32_t i = 0; i < 7; i++)
+        (void)ask(&rig, i, "ingester", 6, 0);
+    rig_deinit(&rig);
+}
+
 /* Never responds while the lock is held. */
 static void hang(void *lock, const struct tide_cluster_request *question, struct tide_buf *out)
 {
@@ -192,6 +210,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_broadcast__reach_all_other_processes_of_a_role),
+        cmocka_unit_test(test_broadcast__reach_all_processes_of_a_large_cluster),
         cmocka_unit_test(test_broadcast__end_while_the_ingester_opens_its_shards),
     };
 

@@ -9,6 +9,7 @@
 #include "support_cluster.h"
 #include "support_map.h"
 
+#include "control/control_private.h"
 #include "map_private.h"
 #include "view_private.h"
 
@@ -293,6 +294,104 @@ static void test_view__follows_whoever_is_left_and_keeps_what_it_knew(void **sta
     rig_deinit(&rig);
 }
 
+#define LARGE 7
+
+/* Returns how many streams the running nodes serve. */
+static uint32_t count_watchers(struct rig *rig)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < LARGE; i++) {
+        struct tide_control *control = rig->nodes[i].control;
+
+        if (rig->nodes[i].env == NULL)
+            continue;
+        pthread_mutex_lock(&control->watch_lock);
+        for (const struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
+            count += w->stream != NULL;
+        pthread_mutex_unlock(&control->watch_lock);
+    }
+    return count;
+}
+
+/* Waits until the control leader watches the other nodes, and they and the view watch only it. */
+static void wait_relayed(struct rig *rig, uint32_t running)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + LONG_MS;
+
+    while (count_watchers(rig) != 2 * (running - 1) + 1 && tide_clock_mono_ms() < until_ms)
+        rig_sleep_ms(20);
+    assert_true(tide_clock_mono_ms() < until_ms);
+}
+
+static void wait_leader(struct tide_cluster_view *view, uint32_t shard, uint32_t node)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + LONG_MS;
+
+    while (tide_cluster_view_leader(view, shard, NULL) != node && tide_clock_mono_ms() < until_ms)
+        rig_sleep_ms(10);
+    assert_int_equal(tide_cluster_view_leader(view, shard, NULL), node);
+}
+
+static uint32_t index_of(const struct rig *rig, uint32_t node)
+{
+    uint32_t i = 0;
+
+    while (rig->nodes[i].identity.node != node)
+        assert_true(++i < LARGE);
+    return i;
+}
+
+static void test_view__a_large_cluster_relays_its_leaders(void **state)
+{
+    struct rig rig;
+    struct lone lone = {.dir = ""};
+    const struct tide_cluster_map *map;
+    struct rig_node *plain[2] = {&rig.nodes[0], &rig.nodes[0]}; /* They do not hold group 0. */
+    uint32_t count = 0, down;
+
+    (void)state;
+    rig_init(&rig, LARGE, 4);
+    for (uint32_t i = 0; i < LARGE; i++)
+        rig_up(&rig, i);
+    for (uint32_t i = 0; i < LARGE; i++)
+        assert_int_equal(rig_joined(&rig, i), TIDE_OK);
+    map = tide_cluster_view_map(rig.nodes[0].view);
+    for (uint32_t i = 0; i < LARGE; i++)
+        if (tide_cluster_shard_replica_on(&map->control, rig.nodes[i].identity.node) == NULL)
+            plain[count++ % 2] = &rig.nodes[i];
+    assert_int_equal(count, 2);
+    tide_control_set_leadership(plain[0]->control, 1, 5, true);
+    lone_open(&lone, &(const char *){plain[1]->address}, 1);
+    wait_leader(lone.view, 1, plain[0]->identity.node);
+    wait_relayed(&rig, LARGE);
+    tide_control_set_leadership(plain[1]->control, 2, 7, true);
+    tide_control_set_leadership(plain[0]->control, 1, 5, false);
+    wait_leader(lone.view, 2, plain[1]->identity.node);
+    wait_leader(plain[0]->view, 2, plain[1]->identity.node);
+    wait_leader(lone.view, 1, 0);
+
+    /* The next control leader makes up for what happened in between. */
+    down = rig_leader_wait(&rig, plain[0]->index, LONG_MS);
+    rig_down(&rig, index_of(&rig, down));
+    tide_control_set_leadership(plain[1]->control, 2, 7, false);
+    tide_control_set_leadership(plain[0]->control, 3, 2, true);
+    wait_leader(lone.view, 3, plain[0]->identity.node);
+    wait_leader(lone.view, 2, 0);
+    wait_relayed(&rig, LARGE - 1);
+
+    /* Without a control leader, the leaders of shards are still found, and forgotten. */
+    for (uint32_t i = 0; i < map->control.replica_count; i++)
+        rig_down(&rig, index_of(&rig, TIDE_RAFT_NODE_OF(map->control.replicas[i].id)));
+    tide_cluster_view_release(plain[0]->view, map);
+    tide_control_set_leadership(plain[1]->control, 0, 3, true);
+    wait_leader(lone.view, 0, plain[1]->identity.node);
+    rig_down(&rig, plain[0]->index);
+    wait_leader(lone.view, 3, 0);
+    lone_close(&lone);
+    rig_deinit(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -301,6 +400,7 @@ int main(void)
         cmocka_unit_test(test_view__keeps_the_newest_map_for_the_next_start),
         cmocka_unit_test(test_view__a_kept_map_counts_once_its_cluster_has_answered),
         cmocka_unit_test(test_view__follows_whoever_is_left_and_keeps_what_it_knew),
+        cmocka_unit_test(test_view__a_large_cluster_relays_its_leaders),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

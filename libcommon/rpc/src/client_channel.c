@@ -214,6 +214,17 @@ void tide_rpc_channel_wake(struct tide_rpc_channel *channel)
     pthread_mutex_unlock(&channel->lock);
 }
 
+void tide_rpc_channel_disconnect(struct tide_rpc_channel *channel)
+{
+    struct tide__rpc_connection *connection;
+
+    pthread_mutex_lock(&channel->lock);
+    connection = channel->connection;
+    channel->connection = NULL;
+    pthread_mutex_unlock(&channel->lock);
+    connection_unref(connection);
+}
+
 enum tide_err tide__rpc_outgoing_begin(struct tide_rpc_channel *channel, const char *method,
                                        gpr_timespec deadline, struct tide__rpc_outgoing *out)
 {

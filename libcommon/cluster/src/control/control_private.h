@@ -112,6 +112,7 @@ struct tide__watcher {
     struct tide_rpc_stream *stream;
     bool ready;                   /* Its request has come. */
     uint64_t map_version;         /* Version of the map that was sent last. */
+    uint64_t relayed;             /* See tide__cluster_view_relay(). */
     struct tide__process process; /* Its id is 0 if it has not registered. */
     int64_t gone_ms;              /* Once stream is NULL: when it ended, by tide_clock_mono_ms(). */
 };
@@ -214,7 +215,8 @@ void tide__control_join_request(struct tide_control *control, Cluster__JoinReque
 
 TIDE_CHECK_RESULT enum tide_err tide__watch_register(struct tide_control *control,
                                                      struct tide_rpc_server *server);
-/* Sends the newest map to all watchers that lack it. The view calls it for each new map. */
+/* Sends the newest map and relayed leaders to all watchers that lack them. The view calls it after
+ * each change. */
 void tide__watch_map(void *context);
 void tide__watch_alive(struct tide_control *control);
 /* Ends all streams. */

@@ -1,5 +1,6 @@
 /* Serves "/tide.Cluster/Watch": sends every watcher the newest map, and which shards this node
- * leads. Streams are used and closed under watch_lock only, so none is used after its end. */
+ * leads. The control leader of a large cluster also relays what the others lead. Streams are used
+ * and closed under watch_lock only, so none is used after its end. */
 #include "control_private.h"
 
 #include "tide/base/clock.h"
@@ -67,11 +68,35 @@ static void send_leads_locked(struct tide__watcher *watcher)
         tide_rpc_stream_cancel(watcher->stream);
         return;
     }
+    /* With those that it leads no longer, which a relay may have failed to pass on. */
     for (uint32_t i = 0; i <= TIDE_SHARDS_MAX; i++)
-        if (control->leads[i].term > 0 && control->leads[i].leads)
+        if (control->leads[i].term > 0)
             update.leads[update.n_leads++] = &control->leads[i];
     tide__watcher_send_locked(watcher, &update);
     tide_mem_free(update.leads);
+}
+
+static bool has_distributor_locked(const struct tide_control *control)
+{
+    for (const struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
+        if (w->stream != NULL && tide__has_role(w->process.roles, "distributor"))
+            return true;
+    return tide__has_role(tide__cluster_view_process(control->view).roles, "distributor");
+}
+
+/* Sends a keepalive if it is due, or if there are leaders to relay. */
+static void send_keepalive_locked(struct tide__watcher *watcher, bool has_distributor, bool is_due)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    Cluster__WatchResponse update;
+
+    cluster__watch_response__init(&update);
+    update.no_distributor = !has_distributor;
+    if (arena != NULL)
+        tide__cluster_view_relay(watcher->control->view, &watcher->relayed, arena, &update);
+    if (is_due || update.n_relayed_leads > 0)
+        tide__watcher_send_locked(watcher, &update);
+    tide_arena_free(arena);
 }
 
 static void watcher_message(void *context, struct tide_rpc_stream *stream, struct tide_buf *message)
@@ -100,6 +125,7 @@ static void watcher_message(void *context, struct tide_rpc_stream *stream, struc
             watcher->ready = true;
             send_map_locked(watcher, map, &update);
             send_leads_locked(watcher);
+            send_keepalive_locked(watcher, has_distributor_locked(control), false);
         }
         pthread_mutex_unlock(&control->watch_lock);
         tide_buf_deinit(&update);
@@ -168,40 +194,36 @@ void tide__watch_map(void *context)
     struct tide_control *control = context;
     const struct tide_cluster_map *map = tide_cluster_view_map(control->view);
     struct tide_buf update = {0};
+    bool has_distributor;
 
     map_update(map, &update);
     pthread_mutex_lock(&control->watch_lock);
+    has_distributor = has_distributor_locked(control);
     for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
-         watcher = watcher->next)
-        if (watcher->ready)
-            send_map_locked(watcher, map, &update);
+         watcher = watcher->next) {
+        if (!watcher->ready)
+            continue;
+        send_map_locked(watcher, map, &update);
+        send_keepalive_locked(watcher, has_distributor, false);
+    }
     pthread_mutex_unlock(&control->watch_lock);
     tide_buf_deinit(&update);
     tide_cluster_view_release(control->view, map);
 }
 
-static bool has_distributor_locked(const struct tide_control *control)
-{
-    for (const struct tide__watcher *w = control->watchers; w != NULL; w = w->next)
-        if (w->stream != NULL && tide__has_role(w->process.roles, "distributor"))
-            return true;
-    return tide__has_role(tide__cluster_view_process(control->view).roles, "distributor");
-}
-
 void tide__watch_alive(struct tide_control *control)
 {
-    Cluster__WatchResponse alive;
+    bool has_distributor;
 
-    cluster__watch_response__init(&alive);
     pthread_mutex_lock(&control->watch_lock);
-    alive.no_distributor = !has_distributor_locked(control);
-    tide__cluster_view_distributor(control->view, !alive.no_distributor);
+    has_distributor = has_distributor_locked(control);
+    tide__cluster_view_distributor(control->view, has_distributor);
     tide__processes_forget_locked(control, TIDE__FORGET_MS);
     for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
          watcher = watcher->next)
         /* Messages that still wait are a keepalive already. */
         if (watcher->ready && tide_rpc_stream_queued(watcher->stream) == 0)
-            tide__watcher_send_locked(watcher, &alive);
+            send_keepalive_locked(watcher, has_distributor, true);
     pthread_mutex_unlock(&control->watch_lock);
 }
 

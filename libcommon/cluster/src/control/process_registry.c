@@ -1,5 +1,5 @@
-/* The processes that take part in the cluster. Each registers with every ingester that it watches,
- * so the control leader knows all of them. */
+/* The processes that take part in the cluster. Each registers with every ingester that it watches.
+ * All watch the control leader, so it knows all of them. */
 #include "control_private.h"
 
 #include "tide/base/clock.h"

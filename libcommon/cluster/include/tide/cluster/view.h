@@ -1,6 +1,7 @@
 /* A view is what a process of any role knows about the cluster: the newest map, the leader of each
- * shard, and a connection to each ingester. It finds the ingesters through the seeds. Each of them
- * then streams updates to it ("/tide.Cluster/Watch").
+ * shard, and a connection to each ingester. It finds the ingesters through the seeds. In a small
+ * cluster each of them then streams updates to it ("/tide.Cluster/Watch"). In a large one the
+ * control leader relays these, and the view watches only the ingesters that it leaves out.
  *
  * Threads: any. */
 #ifndef TIDE_CLUSTER_VIEW_H
