@@ -121,7 +121,9 @@ def main():
     parser.add_argument("--weeks-series", type=int, default=2000, help="series with old samples, one a minute (default: %(default)s)")
     parser.add_argument("--parts-series", type=int, default=1_000_000, help="series of queries in parts (default: %(default)s)")
     parser.add_argument("--only", action="append",
-                        choices=["cost", "reads", "restart", "ratio", "shards", "replace", "disk", "weeks", "small", "parts"])
+                        choices=["cost", "reads", "restart", "ratio", "shards", "replace", "disk", "weeks", "small", "parts", "nodes"])
+    parser.add_argument("--nodes", type=int, action="append", help="ingesters of `nodes`; may be repeated (default: 3, 6, 12, 24 and 48)")
+    parser.add_argument("--plot", metavar="FILE", help="draw the figures of `nodes`, as SVG")
     parser.add_argument("--rounds", type=int, default=3, help="of `ratio` and `shards` (default: %(default)s)")
     parser.add_argument("--one", metavar="FILE", help="the program of the one process in `ratio`, for example an earlier version")
     options = parser.parse_args()
@@ -130,19 +132,20 @@ def main():
     sys.path.insert(0, ROOT + "/tests/support")
     from cluster import Cluster
     import cluster_blocks
+    import cluster_nodes
     import cluster_parts
     import cluster_ratio
     import cluster_small
 
-    def new_cluster(replication, more="", shards=options.shards):
-        return Cluster(shards=shards, replication=replication, distributors=options.distributors,
+    def new_cluster(replication, more="", shards=options.shards, ingesters=3):
+        return Cluster(ingesters=ingesters, shards=shards, replication=replication, distributors=options.distributors,
                        queriers=options.queriers, checkpoint_threshold="64MiB", more=more)
 
     figures = {"bench": "cluster", "series": options.series, "scrapes": options.scrapes, "shards": options.shards}
     measures = {"cost": measure_cost, "reads": measure_reads, "restart": measure_restart,
                 "ratio": cluster_ratio.measure_ratio, "shards": cluster_ratio.measure_shards, "replace": cluster_blocks.measure_replace,
                 "disk": cluster_blocks.measure_disk, "weeks": cluster_blocks.measure_weeks,
-                "small": cluster_small.measure_small, "parts": cluster_parts.measure_parts}
+                "small": cluster_small.measure_small, "parts": cluster_parts.measure_parts, "nodes": cluster_nodes.measure_nodes}
     for name in options.only or measures:
         for key, value in measures[name](options, new_cluster).items():
             figures[key] = round(value, 3)

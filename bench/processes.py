@@ -19,9 +19,10 @@ def memory_peak_bytes(node):
         return next(int(line.split()[1]) * 1024 for line in f if line.startswith("VmHWM:"))
 
 
-def load(options, node, series, scrapes, *more):
-    command = [options.build + "/tidemark", "bench", "load", "--url", "http://%s:%d/api/v1/write" % (node.host, node.port), "--backdate",
-               "--retry", "--series", str(series), "--scrapes", str(scrapes), "--connections", str(options.connections),
+def load(options, node, series, scrapes, *more, connections=None, start_ms=None):
+    command = [options.build + "/tidemark", "bench", "load", "--url", "http://%s:%d/api/v1/write" % (node.host, node.port),
+               *(["--backdate"] if start_ms is None else ["--start-ms", str(start_ms)]),
+               "--retry", "--series", str(series), "--scrapes", str(scrapes), "--connections", str(connections or options.connections),
                "--per-request", str(options.per_request), *more]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     if done.returncode != 0:

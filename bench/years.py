@@ -3,7 +3,6 @@ import argparse
 import collections
 import contextlib
 import json
-import math
 import os
 import shutil
 import statistics
@@ -15,6 +14,7 @@ import time
 import compare
 import disk
 from long import wait_until_quiet
+from plot import write_plot
 from processes import ROOT
 
 sys.path.insert(0, ROOT + "/tests/support")
@@ -251,25 +251,12 @@ def print_ratios(figures):
                   f"{statistics.geometric_mean(cpu):.1f}; least {wall[worst]:.1f} ({worst})")
 
 
-def write_plot(path, costs):
+def plot_costs(path, costs):
     """Draws the costs of one query against the number of stored series, as SVG. `costs` is {series: (cold, warm)}."""
     panels = {"cold: CPU ms": lambda cold, _: cold.cpu_s * 1e3, "cold: MB read": lambda cold, _: cold.read_bytes / 1e6,
               "cold: MiB of memory": lambda cold, _: cold.memory_bytes / 2**20, "warm: CPU ms": lambda _, warm: warm.cpu_s * 1e3}
-    low, high = math.log(min(costs)), math.log(max(costs))
-    out = [f'<svg xmlns="http://www.w3.org/2000/svg" width="{220 * len(panels)}" height="200" font-family="sans-serif" font-size="11" '
-           'text-anchor="middle">', '<rect width="100%" height="100%" fill="white"/>']
-    for n, (title, value_of) in enumerate(panels.items()):
-        values = {series: value_of(*pair) for series, pair in sorted(costs.items())}
-        points = {series: (round(220 * n + 35 + 150 * (math.log(series) - low) / (high - low)),
-                           round(160 - 110 * value / (max(values.values()) or 1))) for series, value in values.items()}
-        out += [f'<text x="{220 * n + 110}" y="18" font-weight="bold">{title}</text>',
-                f'<path d="M{220 * n + 15} 30V160h190" fill="none" stroke="gray"/>',
-                f'<text x="{220 * n + 110}" y="192">stored series</text>',
-                '<polyline points="%s" fill="none" stroke="steelblue" stroke-width="2"/>' % " ".join("%d,%d" % xy for xy in points.values())]
-        out += [f'<text x="{x}" y="{y - 6}">{values[series]:.2g}</text><text x="{x}" y="175">{series / 1e6:g} M</text>'
-                for series, (x, y) in points.items()]
-    with open(path, "w") as f:
-        f.write("\n".join(out + ["</svg>\n"]))
+    write_plot(path, "stored series", lambda series: f"{series / 1e6:g} M",
+               {title: {series: value_of(*pair) for series, pair in costs.items()} for title, value_of in panels.items()})
 
 
 def parse_options():
@@ -320,7 +307,7 @@ def main():
                 if not failed and figures:
                     by_series[fleet.series] = next(iter(figures.values()))[options.server[0]]
     if options.plot and not failures:
-        write_plot(options.plot, by_series)
+        plot_costs(options.plot, by_series)
     if len(options.load or LOADS) > 1:
         print("\nall loads")
         print_ratios(everything)
