@@ -168,28 +168,21 @@ static void visit(struct tide_compactor *c, struct tide__shard *shard)
 
 /* ---- Threads ---- */
 
-/* Gets the number of shards from the catalog, without holding the lock, because the catalog has its
- * own. Returns when to check again. */
-static int64_t shards_init(struct tide_compactor *c)
+/* Adds the shards that are new. Returns false if there is no memory. */
+static bool shards_add_locked(struct tide_compactor *c, uint32_t count)
 {
-    const uint32_t count = c->env.catalog->shard_count(c->env.catalog->context);
-    struct tide__shard *shards = count == 0 ? NULL : tide_mem_array(count, sizeof(*shards));
+    TIDE_ASSERT(count <= TIDE_SHARDS_MAX);
+    while (c->shard_count < count) {
+        struct tide__shard *shard = tide_mem_new(sizeof(*shard));
 
-    if (shards == NULL)
-        return ERROR_WAIT_MS;
-    for (uint32_t i = 0; i < count; i++)
-        shards[i].number = i;
-    pthread_mutex_lock(&c->lock);
-    if (c->shards == NULL) {
-        c->shards = shards;
-        c->shard_count = count;
-        shards = NULL;
+        if (shard == NULL)
+            return false;
+        shard->number = c->shard_count;
+        c->shards[c->shard_count++] = shard;
         c->changes++;
         pthread_cond_broadcast(&c->changed);
     }
-    pthread_mutex_unlock(&c->lock);
-    tide_mem_free(shards);
-    return 0;
+    return true;
 }
 
 /* Returns whether a check of the shard would find nothing, as the last one did. */
@@ -212,7 +205,7 @@ struct tide__shard *tide__shard_next_locked(struct tide_compactor *c, int64_t no
     }
     next = NULL;
     for (uint32_t i = 0; i < c->shard_count; i++) {
-        struct tide__shard *shard = &c->shards[i];
+        struct tide__shard *shard = c->shards[i];
 
         /* Also those that are due later: else each shard would wake a thread at its own time. */
         if (!shard->busy && is_still_empty(c, shard))
@@ -227,17 +220,22 @@ static int64_t turn(void *context)
 {
     struct tide_compactor *c = context;
     const int64_t now_ms = tide_clock_mono_ms();
+    /* Without the lock, because the catalog has its own. */
+    const uint32_t count = c->env.catalog->shard_count(c->env.catalog->context);
     struct tide__shard *shard;
 
     tide_thread_background_priority();
     pthread_mutex_lock(&c->lock);
+    if (!shards_add_locked(c, count) || c->shard_count == 0) {
+        pthread_mutex_unlock(&c->lock);
+        return ERROR_WAIT_MS;
+    }
     shard = tide__shard_next_locked(c, now_ms);
     if (c->stopping || shard == NULL || shard->next_ms > now_ms) {
         const int64_t wait_ms = c->stopping || shard == NULL ? CHECK_MS : shard->next_ms - now_ms;
-        const bool learn = !c->stopping && c->shard_count == 0;
 
         pthread_mutex_unlock(&c->lock);
-        return learn ? shards_init(c) : wait_ms;
+        return wait_ms;
     }
     TIDE_ASSERT(!shard->busy);
     shard->busy = true;
@@ -271,9 +269,11 @@ static enum tide_err merge_locked(struct tide_compactor *c, uint32_t number, uin
 
     if (c->stopping)
         return tide_diag_err(diag, TIDE_ERR_CANCELED, "the compactor is stopping");
-    if (number >= c->shard_count)
-        return tide_diag_err(diag, TIDE_ERR_BUSY, "the number of shards is not known yet");
-    shard = &c->shards[number];
+    if (number >= c->shard_count) {
+        tide_worker_wake(c->threads);
+        return tide_diag_err(diag, TIDE_ERR_BUSY, "shard %u is not known yet", number);
+    }
+    shard = c->shards[number];
     if (begins && shard->failure != TIDE_OK) /* Another request tries again. */
         shard->merged = shard->requested = 0;
     if (begins) /* The catalog has just responded: this process serves the shard again. */
@@ -456,10 +456,10 @@ void tide_compactor_free(struct tide_compactor *c)
     tide_worker_free(c->threads);
     TIDE_ASSERT(c->merging == 0 && c->disk_bytes == 0);
     for (uint32_t i = 0; i < c->shard_count; i++) {
-        tide__planner_deinit(&c->shards[i].planner);
-        tide__work_deinit(&c->shards[i].work);
+        tide__planner_deinit(&c->shards[i]->planner);
+        tide__work_deinit(&c->shards[i]->work);
+        tide_mem_free(c->shards[i]);
     }
-    tide_mem_free(c->shards);
     tide_file_unlock(c->folder_lock);
     pthread_cond_destroy(&c->changed);
     pthread_mutex_destroy(&c->lock);

@@ -57,8 +57,8 @@ struct tide_compactor {
     pthread_cond_t changed; /* Wakes up calls of tide_compactor_compact_all(). */
     bool stopping;
     uint64_t changes; /* Counts what tide_compactor_compact_all() waits for. */
-    struct tide__shard *shards;
-    uint32_t shard_count;                                                 /* 0 if not known yet. */
+    struct tide__shard *shards[TIDE_SHARDS_MAX];
+    uint32_t shard_count; /* 0 if not known yet. It rises when shards split. */
     struct tide_compactor_failure failures[TIDE_COMPACTOR_FAILURES_KEPT]; /* A ring buffer. */
     uint64_t failure_count;
     unsigned merging;    /* Shards whose jobs are running. At most options.threads. */

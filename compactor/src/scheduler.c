@@ -159,7 +159,7 @@ struct tide__shard *tide__schedule_next_locked(const struct tide_compactor *c)
     uint64_t stored_bytes = 0;
 
     for (uint32_t i = 0; i < c->shard_count; i++) {
-        struct tide__shard *shard = &c->shards[i];
+        struct tide__shard *shard = c->shards[i];
 
         stored_bytes += shard->stored_bytes;
         if (shard->ticket != 0 && (first == NULL || shard->ticket < first->ticket))

@@ -119,8 +119,8 @@ static void waiting_sum_locked(const struct tide_compactor *compactor, uint64_t 
 {
     *merges = *bytes = 0;
     for (uint32_t i = 0; i < compactor->shard_count; i++) {
-        *merges += compactor->shards[i].waiting_merges;
-        *bytes += compactor->shards[i].waiting_bytes;
+        *merges += compactor->shards[i]->waiting_merges;
+        *bytes += compactor->shards[i]->waiting_bytes;
     }
 }
 

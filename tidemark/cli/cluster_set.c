@@ -81,8 +81,8 @@ static void print_change(struct tide_slice key, struct tide_slice before, struct
 
 static void print_all(const struct tide_cluster_map *map)
 {
-    printf("shards=%u\n" REPLICATION "=%u\n%.*s", map->shard_count, map->replication,
-           TIDE_SLICE_ARGS(tide_buf_view(&map->settings)));
+    printf("shards=%u\n" REPLICATION "=%u\n%.*s", map->shard_count - map->split_count,
+           map->replication, TIDE_SLICE_ARGS(tide_buf_view(&map->settings)));
 }
 
 static void print_changes(const struct tide_cluster_map *before,

@@ -354,7 +354,7 @@ uint32_t member_shard_count(const struct member *member)
 static enum tide_err leaders_ready(const struct member *member, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = tide_cluster_view_map(member->view);
-    const uint32_t shards = map->shard_count;
+    const uint32_t shards = tide_cluster_map_settled_count(map);
     uint32_t missing = 0, first = 0;
     bool is_ready;
 

@@ -95,7 +95,7 @@ static bool is_due(const struct tide_signal *signal, const struct held *old, int
 static uint64_t bytes_due(const struct tide_shard *shard)
 {
     const uint32_t shards =
-        atomic_load_explicit(&shard->ingester->shard_count, memory_order_relaxed);
+        atomic_load_explicit(&shard->ingester->local_count, memory_order_relaxed);
 
     return BYTES_DUE / (shards == 0 ? 1 : shards);
 }

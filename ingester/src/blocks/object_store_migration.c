@@ -200,10 +200,12 @@ static enum tide_err count_shard(struct migration *migration, struct pass *pass,
     return pass->err;
 }
 
-/* Returns whether this node leads a shard that is not done. */
+/* Returns whether this node leads a shard that is not done. One that a split has added since the
+ * map was taken waits for the next pass. */
 static bool is_open(const struct migration *migration, const struct tide_shard *shard)
 {
     return shard != NULL && tide__shard_proposes(shard) &&
+           (migration->map == NULL || shard->id < migration->map->shard_count) &&
            atomic_load(&shard->migration.done) != migration->mark;
 }
 

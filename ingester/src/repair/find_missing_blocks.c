@@ -205,13 +205,17 @@ void tide__repair_corrupted(struct repair *repair, uint32_t shard, const char *n
 
 /* ---- Comparing ---- */
 
-bool tide__repair_is_current(const struct tide_shard *shard)
+bool tide__repair_is_current(struct tide_shard *shard)
 {
+    struct shard_state *state = tide__shard_state(shard);
+    /* A shard that a split has made owns nothing until it has its first checkpoint. */
+    const bool has_catalog = tide_keys_count(state->range.keys) > 0;
     struct tide_raft_group_stats stats;
 
+    tide__state_unref(state);
     tide_raft_group_stats(shard->group, &stats);
-    return stats.leader != 0 && !stats.fetching && !stats.lost && stats.stopped_index == 0 &&
-           stats.applied_index + LAG_MAX >= stats.commit_index;
+    return has_catalog && stats.leader != 0 && !stats.fetching && !stats.lost &&
+           stats.stopped_index == 0 && stats.applied_index + LAG_MAX >= stats.commit_index;
 }
 
 /* Finds out which blocks of the shard the folder lacks. */

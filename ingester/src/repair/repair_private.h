@@ -105,7 +105,7 @@ void tide__repair_copy_done(struct repair *repair, uint32_t shard, size_t at, bo
 /* Returns whether the folder has a file of this name and size. */
 bool tide__repair_has(struct tide_objects *folder, const char *name, uint64_t bytes);
 /* Returns whether the replica knows which blocks its shard has. */
-bool tide__repair_is_current(const struct tide_shard *shard);
+bool tide__repair_is_current(struct tide_shard *shard);
 
 /* Appends a file. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__files_add(struct files *files, struct tide_slice name,

@@ -66,6 +66,25 @@ static bool is_cluster(struct tide_slice settings)
                          TIDE_SLICE("cluster"));
 }
 
+/* Adds lists for the shards that are not in the last map. Returns false if there is no memory. */
+static bool repairs_grow(struct repair *repair, uint32_t shard_count)
+{
+    const uint32_t before = repair->map == NULL ? 0 : repair->map->shard_count;
+    struct repair_list *repairs;
+
+    TIDE_ASSERT(shard_count >= before);
+    if (shard_count == before)
+        return true;
+    repairs = tide_mem_realloc(repair->repairs, shard_count * sizeof(*repairs));
+    if (repairs == NULL)
+        return false;
+    /* A node that was down during a split lacks the blocks of the new shard. */
+    for (uint32_t i = before; i < shard_count; i++)
+        repairs[i] = (struct repair_list){.compare_ms = tide_clock_mono_ms()};
+    repair->repairs = repairs;
+    return true;
+}
+
 /* Gets the newest map that this node follows. Returns false if there is none, or if all blocks are
  * in another store. While blocks are copied from one store to another, nothing is compared: the new
  * store lacks many of them. */
@@ -75,15 +94,17 @@ static bool follow_map(struct repair *repair)
     const int64_t soon_ms = tide_clock_mono_ms() + LOOK_SOON_MS;
     bool now, before;
 
+    if (map != NULL && !repairs_grow(repair, map->shard_count)) {
+        tide_cluster_map_free(map); /* The next turn gets it again. */
+        return false;
+    }
     if (map != NULL) {
-        if (repair->repairs == NULL)
-            repair->repairs = tide_mem_array(map->shard_count, sizeof(*repair->repairs));
         tide_cluster_map_free(repair->map);
         repair->map = map;
         memset(repair->silent_ms, 0, sizeof(repair->silent_ms));
         repair->look_ms = repair->look_ms < soon_ms ? repair->look_ms : soon_ms;
     }
-    if (repair->map == NULL || repair->repairs == NULL)
+    if (repair->map == NULL)
         return false;
     now = is_cluster(tide_buf_view(&repair->map->settings));
     atomic_store_explicit(&repair->here, now, memory_order_relaxed);

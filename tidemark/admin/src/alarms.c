@@ -150,7 +150,7 @@ static uint64_t count_without_ruler(const Cluster__Status *known)
 void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts[TIDE_ALARM_COUNT])
 {
     memset(counts, 0, TIDE_ALARM_COUNT * sizeof(counts[0]));
-    for (uint32_t shard = 0; shard < status->map->shard_count; shard++) {
+    for (uint32_t shard = 0; shard < tide_cluster_map_settled_count(status->map); shard++) {
         const struct tide_shard_state state = tide_shard_state(status, shard);
 
         counts[TIDE_ALARM_LOST_QUORUM] += state.leader == 0;

@@ -46,18 +46,21 @@ static bool is_shown(const struct totals *g, struct tide_slice tenant)
 
 static void add(struct sum *sum, const struct tide_block_entry *block)
 {
+    const uint64_t bytes = tide_block_part(block, block->bytes);
+    const uint64_t items = tide_block_part(block, block->samples);
+
     sum->min_ms = sum->blocks == 0 || block->min_ms < sum->min_ms ? block->min_ms : sum->min_ms;
     sum->max_ms = sum->blocks == 0 || block->max_ms > sum->max_ms ? block->max_ms : sum->max_ms;
     sum->blocks++;
-    sum->bytes += block->bytes;
+    sum->bytes += bytes;
     if (block->signal == TIDE_SIGNAL_LOGS) {
-        sum->log_bytes += block->bytes;
-        sum->log_lines += block->samples;
+        sum->log_bytes += bytes;
+        sum->log_lines += items;
     } else if (block->signal == TIDE_SIGNAL_TRACES) {
-        sum->trace_bytes += block->bytes;
-        sum->spans += block->samples;
+        sum->trace_bytes += bytes;
+        sum->spans += items;
     } else if (tide_level_resolution_ms(block->level) == 0) {
-        sum->samples += block->samples;
+        sum->samples += items;
     }
 }
 

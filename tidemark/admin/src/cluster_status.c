@@ -100,7 +100,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     uint32_t under_replicated = 0;
     struct tide_diag problems = {{0}};
 
-    for (uint32_t shard = 0; shard < map->shard_count; shard++) {
+    for (uint32_t shard = 0; shard < tide_cluster_map_settled_count(map); shard++) {
         const struct tide_shard_state state = tide_shard_state(status, shard);
 
         leaderless += state.leader == 0;
@@ -120,6 +120,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     problem_add(&problems, late, "lagging replicas");
     problem_add(&problems, under_replicated, "replicas with missing blocks");
     problem_add(&problems, moving, "shards being moved");
+    problem_add(&problems, map->is_splitting, "shards being split");
     problem_add(&problems, misled, "shards not led by their preferred leader");
     problem_add(&problems, draining, "draining nodes");
     tide_diag_set(diag, "%s", problems.text);
@@ -138,7 +139,7 @@ enum tide_err tide_replicas_ready(const struct tide_cluster_map *map, uint32_t n
     if (in_map == NULL || in_map->state == TIDE_NODE_REMOVED)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                              "is not ready: node %u is decommissioned, stop it", node);
-    for (uint32_t shard = 0; shard < map->shard_count; shard++) {
+    for (uint32_t shard = 0; shard < tide_cluster_map_settled_count(map); shard++) {
         const struct tide_cluster_replica *replica =
             tide_cluster_shard_replica_on(&map->shards[shard], node);
         const Cluster__ShardReport *r = tide_report_find_shard(report, shard);

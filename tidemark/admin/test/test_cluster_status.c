@@ -114,6 +114,26 @@ static void test_cluster_status__of_two_leaders_the_later_one_counts(void **stat
     assert_int_equal(alarm_count(TIDE_ALARM_LOST_QUORUM), 1);
 }
 
+static void test_cluster_status__a_shard_that_is_being_split_off_is_no_alarm(void **state)
+{
+    struct tide_cluster_shard both[2] = {shard, shard};
+    struct tide_diag diag = {{0}};
+
+    (void)state;
+    shard_reports[0].leader = 1;
+    map.shards = both;
+    map.shard_count = 2;
+    map.split_count = 1;
+    map.is_splitting = true;
+    assert_false(tide_alarms_any(&status));
+    assert_int_equal(tide_replicas_ready(&map, 1, &reports[0], NULL), TIDE_OK);
+    assert_false(tide_cluster_is_stable(&status, &diag));
+    assert_string_equal(diag.text, "1 shards being split");
+    map.is_splitting = false;
+    assert_int_equal(alarm_count(TIDE_ALARM_LOST_QUORUM), 1);
+    assert_int_equal(tide_replicas_ready(&map, 1, &reports[0], NULL), TIDE_ERR_UNAVAILABLE);
+}
+
 static void test_cluster_status__deleted_samples_are_for_information(void **state)
 {
     (void)state;
@@ -261,6 +281,8 @@ int main(void)
                                         stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__a_dead_follower_is_a_replica_too_few,
                                         start, stop),
+        cmocka_unit_test_setup_teardown(
+            test_cluster_status__a_shard_that_is_being_split_off_is_no_alarm, start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__of_two_leaders_the_later_one_counts,
                                         start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__rules_need_a_ruler, start, stop),

@@ -126,6 +126,12 @@ TIDE_CHECK_RESULT enum tide_err tide_cluster_map_decode(struct tide_slice bytes,
  * one that is being created. */
 struct tide_routing tide_cluster_map_routing(const struct tide_cluster_map *map,
                                              struct tide_split_table *table);
+/* Returns the number of shards without one that is being split off. That one need not have replicas
+ * or a leader yet. */
+static inline uint32_t tide_cluster_map_settled_count(const struct tide_cluster_map *map)
+{
+    return map->shard_count - map->is_splitting;
+}
 /* Returns the node with this id, NULL if the map does not have it. */
 const struct tide_cluster_node *tide_cluster_map_node(const struct tide_cluster_map *map,
                                                       uint32_t id);
