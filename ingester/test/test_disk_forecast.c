@@ -53,10 +53,11 @@ static double full_in_days(const struct catalog *blocks, struct tide_retention r
                            const struct tide_forecast *others, uint64_t room_bytes)
 {
     const struct shard_settings settings = {.retention = retention};
+    const struct tide_shard_range range = tide_shard_range_initial(0, SHARDS);
     struct blocks_growth growth = {0};
     int64_t in_ms;
 
-    tide__blocks_growth_add(blocks, &settings, SHARDS, &growth);
+    tide__blocks_growth_add(blocks, &settings, &range, SHARDS, &growth);
     in_ms = tide__disk_full_in_ms(others, &growth, room_bytes);
     return in_ms == INT64_MAX ? INFINITY : (double)in_ms / (double)DAY_MS;
 }

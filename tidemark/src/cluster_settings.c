@@ -36,8 +36,10 @@ struct cluster_settings {
     uint8_t cluster_id[16];
     uint64_t version;             /* Version of the cluster map that the settings are from. */
     uint64_t previous_store_mark; /* As in the map. */
-    uint32_t shards, replication;
-    uint32_t differing; /* Settings of given that differ from the cluster's. */
+    uint32_t replication;
+    struct tide_split_table *splits;
+    struct tide_routing routing; /* That of the newest map. */
+    uint32_t differing;          /* Settings of given that differ from the cluster's. */
     struct tide_ingester *ingester;
 };
 
@@ -178,7 +180,8 @@ static struct tide_slice cluster_value(const struct cluster_settings *cluster_se
         return value.ptr == NULL ? unset : value;
     }
     snprintf(room, 16, "%u",
-             key.ptr[0] == 's' ? cluster_settings->shards : cluster_settings->replication);
+             key.ptr[0] == 's' ? cluster_settings->routing.initial_count
+                               : cluster_settings->replication);
     return tide_slice_str(room);
 }
 
@@ -286,7 +289,6 @@ static enum tide_err follow_locked(struct cluster_settings *cluster_settings,
     memcpy(cluster_settings->cluster_id, map->cluster_id, sizeof(cluster_settings->cluster_id));
     cluster_settings->version = map->version;
     cluster_settings->previous_store_mark = map->previous_store_mark;
-    cluster_settings->shards = map->shard_count;
     cluster_settings->replication = map->replication;
     return TIDE_OK;
 }
@@ -314,6 +316,8 @@ void cluster_settings_apply_map(struct cluster_settings *cluster_settings,
     enum tide_err err;
 
     pthread_mutex_lock(&cluster_settings->lock);
+    if (!cluster_settings->owned || map->shard_count > cluster_settings->routing.shard_count)
+        cluster_settings->routing = tide_cluster_map_routing(map, cluster_settings->splits);
     if (has_new_settings_locked(cluster_settings, map)) {
         log_ignored(tide_buf_view(&map->settings));
         err = follow_locked(cluster_settings, map, &diag);
@@ -383,7 +387,7 @@ struct tide_limits *cluster_settings_limits(const struct cluster_settings *clust
     return cluster_settings->limits;
 }
 
-uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tenant,
+uint64_t cluster_settings_tenant_bytes_max(void *context, uint32_t shard, struct tide_slice tenant,
                                            enum tide_signal_id signal)
 {
     struct cluster_settings *cluster_settings = context;
@@ -395,8 +399,12 @@ uint64_t cluster_settings_tenant_bytes_max(void *context, struct tide_slice tena
                                                      cluster_settings->now.retention, tenant),
                                    signal)
                     .bytes_max;
-    if (cluster_settings->shards > 0)
-        bytes_max /= cluster_settings->shards;
+    if (shard < cluster_settings->routing.shard_count) {
+        const struct tide_shard_range range = tide_routing_range(&cluster_settings->routing, shard);
+
+        bytes_max = tide_shard_range_part(&range, tide_tenant_hash(tenant),
+                                          bytes_max / cluster_settings->routing.initial_count);
+    }
     pthread_mutex_unlock(&cluster_settings->lock);
     return bytes_max;
 }
@@ -492,11 +500,13 @@ enum tide_err cluster_settings_new(const struct config *own, struct cluster_sett
     cluster_settings->own = own;
     cluster_settings->now = *own;
     cluster_settings->now_since_ms = tide_clock_mono_ms();
-    cluster_settings->shards = own->shards;
+    cluster_settings->routing = tide_routing_initial(own->shards);
     tide_buf_slice(&cluster_settings->given, tide_buf_view(&own->cluster_settings_given));
     err = tide_buf_ok(&cluster_settings->given);
     if (err == TIDE_OK)
         err = tide_limits_new(&cluster_settings->limits);
+    if (err == TIDE_OK && own->in_cluster)
+        err = tide_split_table_new(&cluster_settings->splits);
     if (err == TIDE_OK && !own->in_cluster)
         err = tide_limits_set(cluster_settings->limits, &own->limits);
     if (own->in_cluster)
@@ -519,6 +529,7 @@ void cluster_settings_free(struct cluster_settings *cluster_settings)
     store_locations_deinit(&cluster_settings->locations);
     tide_objects_close(cluster_settings->objects);
     tide_limits_free(cluster_settings->limits);
+    tide_split_table_free(cluster_settings->splits);
     pthread_mutex_destroy(&cluster_settings->lock);
     pthread_mutex_destroy(&cluster_settings->locations_lock);
     tide_mem_free(cluster_settings);

@@ -228,7 +228,8 @@ static enum tide_err gather(struct quota_demand *needs, struct request *request)
         if (now_ms - need->refused_ms >= FORGET_MS) {
             tide_map_remove(&needs->map, &need->node);
             tide_mem_free(need);
-        } else if (err == TIDE_OK && request->count < ASK_MAX && is_due(need, now_ms)) {
+        } else if (err == TIDE_OK && request->count < ASK_MAX &&
+                   need->shard < request->shard_count && is_due(need, now_ms)) {
             err = add(request, need);
             need->asked_ms = err == TIDE_OK ? now_ms : 0;
         }

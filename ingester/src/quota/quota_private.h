@@ -1,10 +1,11 @@
 /* Series limits that hold exactly for the whole cluster, although each shard decides alone which
  * series it creates.
  *
- * A limit is divided among the shards. At first each shard has an equal part, which is its quota.
- * Series are spread evenly, so nothing else happens until a tenant is close to its limit. Then a
- * shard exceeds its quota. It rejects the series for now, and reports its demand to the leader of
- * shard 0, which rebalances the quotas in a round of two steps:
+ * A limit is divided among the shards that own keys of its tenant. At first the part of each, which
+ * is its quota, follows from the number of these keys. Series are spread evenly over the keys, so
+ * nothing else happens until a tenant is close to its limit. Then a shard exceeds its quota. It
+ * rejects the series for now, and reports its demand to the leader of shard 0, which rebalances the
+ * quotas of the tenant's shards in a round of two steps:
  *
  *   TAKE  Each shard lowers its quota to the series that it has, and reports their number.
  *   GIVE  The rest of the limit goes to the shards that need it.
@@ -14,6 +15,9 @@
  * whichever node fails, and even if two nodes rebalance at the same time: the node that gives has
  * lowered the quotas of all shards before. If nothing is left, the shards are notified, and reject
  * new series as over the limit.
+ *
+ * A split divides each quota between its halves, so their sum stays. A round only gives if each
+ * shard has reported the keys that the round expects of it, so it misses no half.
  *
  * shard/series_quota.c has the replicated quotas of a shard. increase_requests.c knows what the
  * shards of this node need, rebalance.c runs the rounds, and rpc.c connects them. */

@@ -57,7 +57,7 @@ static struct kind kind_of(const struct catalog *blocks, size_t first, size_t en
 
         if (!is_of(entry, &kind))
             continue;
-        kind.bytes += entry->bytes;
+        kind.bytes += tide_block_part(entry, entry->bytes);
         kind.oldest_ms = entry->min_ms < kind.oldest_ms ? entry->min_ms : kind.oldest_ms;
         kind.newest_ms = entry->max_ms > kind.newest_ms ? entry->max_ms : kind.newest_ms;
     }
@@ -80,8 +80,8 @@ static double rate_of(const struct catalog *blocks, size_t first, size_t end,
         const double length_ms = (double)entry->max_ms - (double)entry->min_ms + 1;
 
         if (is_of(entry, kind) && (double)entry->max_ms >= since_ms)
-            bytes +=
-                (double)entry->bytes * fmin(((double)entry->max_ms - since_ms + 1) / length_ms, 1);
+            bytes += (double)tide_block_part(entry, entry->bytes) *
+                     fmin(((double)entry->max_ms - since_ms + 1) / length_ms, 1);
     }
     return bytes / span_ms;
 }
@@ -98,7 +98,8 @@ static double kept_ms(const struct tide_retention *retention, bool rows)
 }
 
 void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
-                             uint32_t shards, struct blocks_growth *sum)
+                             const struct tide_shard_range *range, uint32_t shards,
+                             struct blocks_growth *sum)
 {
     /* Names begin with the tenant, so those of one stand together. */
     for (size_t first = 0, end; first < blocks->count; first = end) {
@@ -113,7 +114,8 @@ void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_se
             const struct tide_retention retention =
                 tide__shard_settings_retention(settings, kind.signal, tenant);
             const double rate = rate_of(blocks, first, end, &kind);
-            const uint64_t bytes_max = retention.bytes_max / shards;
+            const uint64_t bytes_max = tide_shard_range_part(range, tide_tenant_hash(tenant),
+                                                             retention.bytes_max / shards);
             double most = rate * (kept_ms(&retention, kind.rows) + (double)WINDOW_MS);
 
             sum->bytes += kind.bytes;
@@ -160,7 +162,7 @@ static struct blocks_growth blocks_growth(struct tide_ingester *ingester)
                                 &(struct shard_settings){.retention = options->retention,
                                                          .tenants = options->tenants,
                                                          .tenant_count = options->tenant_count},
-                                shards, &sum);
+                                &state->range, ingester->initial_count, &sum);
         pthread_mutex_unlock(&ingester->settings_lock);
         pthread_rwlock_unlock(&state->lock);
         sum.missing += atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);

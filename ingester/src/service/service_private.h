@@ -76,9 +76,11 @@ struct blocks_growth {
     double ending_bytes;  /* … after this many more bytes. */
 };
 
-/* Adds the blocks of one shard. The sizes in settings are for all shards together. */
+/* Adds the blocks of one shard. The sizes in settings are for all shards together, of which
+ * `shards` are initial ones. */
 void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_settings *settings,
-                             uint32_t shards, struct blocks_growth *sum);
+                             const struct tide_shard_range *range, uint32_t shards,
+                             struct blocks_growth *sum);
 /* Returns how long it takes until room_bytes more are in use; INT64_MAX: not in the foreseeable
  * future. */
 int64_t tide__disk_full_in_ms(const struct tide_forecast *others,

@@ -259,7 +259,7 @@ static uint64_t bytes_since(const struct group *group, bool rows, int64_t since_
 
     for (size_t i = 0; i < group->count; i++)
         if (group->list[i]->entry.max_ms >= since_ms && is_member(group, i, rows))
-            bytes += group->list[i]->entry.bytes;
+            bytes += tide_block_part(&group->list[i]->entry, group->list[i]->entry.bytes);
     return bytes;
 }
 
@@ -388,14 +388,16 @@ static struct policy policy_of(const struct group *group, const struct shard_set
     const struct tide_slice tenant = group->list[0]->entry.tenant;
     const struct tide_retention retention =
         tide__shard_settings_retention(settings, group->signal, tenant);
+    uint64_t bytes_max = retention.bytes_max;
     struct policy p = {
         .group = *group,
         .in_time = kept_in_time(&retention, expiry->now_ms),
         .waits = tide__shard_settings_downsampling_wait(settings, group->signal, tenant) > 0};
 
-    p.since = retention.bytes_max == 0
-                  ? p.in_time
-                  : kept_in_size(group, retention.bytes_max, expiry->newest_ms, p.in_time);
+    if (expiry->range != NULL)
+        bytes_max = tide_shard_range_part(expiry->range, tide_tenant_hash(tenant), bytes_max);
+    p.since =
+        bytes_max == 0 ? p.in_time : kept_in_size(group, bytes_max, expiry->newest_ms, p.in_time);
     return p;
 }
 
@@ -457,8 +459,8 @@ static void gone_add(struct expired_blocks *gone, const struct tide_block_entry 
 {
     gone->newest_ms = gone->blocks == 0 ? entry->max_ms : later(gone->newest_ms, entry->max_ms);
     gone->blocks++;
-    gone->samples += entry->samples;
-    gone->bytes += entry->bytes;
+    gone->samples += tide_block_part(entry, entry->samples);
+    gone->bytes += tide_block_part(entry, entry->bytes);
 }
 
 /* Marks the blocks of one tenant that are not kept, and reports them. */

@@ -75,6 +75,8 @@ struct expired_blocks {
 struct expiry {
     int64_t now_ms;    /* Ages are measured from this time. INT64_MIN: nothing is too old. */
     int64_t newest_ms; /* Samples after it are in the future, and make no other block an old one. */
+    const struct tide_shard_range
+        *range; /* Divides size limits. NULL: the shard was never split. */
     /* During a grace period: the settings whose blocks stay, too, unless they are downsampled. */
     const struct shard_settings *previous;
     /* Called once for each tenant, signal and reason with the blocks that were removed. May be

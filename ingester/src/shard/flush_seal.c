@@ -173,10 +173,23 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
     return err;
 }
 
+static bool replaces_shared(const struct catalog *blocks, const Store__Replace *change)
+{
+    for (size_t i = 0; i < change->n_names; i++) {
+        const struct tide_block_entry *entry =
+            tide__catalog_find(blocks, tide_proto_slice(change->names[i]));
+
+        if (entry != NULL && entry->share > 0)
+            return true;
+    }
+    return false;
+}
+
 enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace *change,
                                   enum tide_err *outcome)
 {
     struct shard_state *state = shard->state;
+    const bool was_shared = replaces_shared(&state->blocks, change);
     enum tide_err err = check_blocks(change->with, change->n_with);
 
     if (err != TIDE_OK)
@@ -185,6 +198,9 @@ enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace
     err = tide__catalog_change(&state->blocks, shard->id, change);
     pthread_rwlock_unlock(&state->lock);
     tide__catalog_note_change(shard);
+    /* The size of a shared block's part was an estimate, and the new blocks may be larger. */
+    if (err == TIDE_OK && was_shared && change->n_with > 0)
+        err = tide__grace_suspend_size_limits(state, tide_proto_slice(change->with[0]->tenant));
     if (err == TIDE_OK && change->n_with == 0)
         tide__state_prune(state); /* Compaction may have left nothing of a tenant. */
     if (err == TIDE_ERR_BUSY || err == TIDE_ERR_LIMIT)

@@ -36,7 +36,7 @@ struct quotas {
     /* The limits have changed since the shard was created. From then on each tenant is in the list;
      * others may not have any series yet. */
     bool listed;
-    struct quota **list; /* In the order of their keys. Other keys have an equal part. */
+    struct quota **list; /* In the order of their keys. Others have a default part. */
     size_t count, capacity;
 };
 void tide__quotas_deinit(struct quotas *quotas);
@@ -55,6 +55,10 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_quotas(struct tide_shard *shard,
 struct shard_settings;
 TIDE_CHECK_RESULT enum tide_err tide__quotas_settings_changed(struct tide_shard *shard,
                                                               const struct shard_settings *before);
+
+/* Divides the quotas for tide__limits_split(). Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__quotas_split(struct shard_state *parent,
+                                                   struct shard_state *child);
 
 /* Returns the shard's quotas for the limits in request. For the applier. NULL: no memory. */
 Store__Quotas *tide__quotas_report(const struct tide_shard *shard, const Store__Quotas *request,

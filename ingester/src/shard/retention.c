@@ -153,6 +153,7 @@ void tide__retention_blocks(struct tide_shard *shard)
     struct shard_state *state = shard->state;
     const struct expiry expiry = {.now_ms = state->time.now_ms,
                                   .newest_ms = state->time.newest_ms,
+                                  .range = &state->range,
                                   .previous = state->grace.active ? &state->grace.previous : NULL,
                                   .gone = log_expired,
                                   .context = shard};

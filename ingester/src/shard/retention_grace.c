@@ -2,11 +2,12 @@
  * says how much, and what the previous settings keep stays for another hour. So a wrong setting can
  * be taken back. The hour is counted in the log (log_time_private.h), and the previous settings are
  * in checkpoints: all replicas decide alike, and neither a restart nor the wall clock shortens it.
- */
+ * A split divides size limits, and gets the same hour. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/log.h"
+#include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
 /* ---- What would be deleted ---- */
@@ -64,6 +65,7 @@ static uint64_t find_at_risk(const struct tide_shard *shard, const struct shard_
     struct risk risk = {.shard = shard, .logs = logs};
     struct expiry expiry = {.now_ms = state->time.now_ms + TIDE__TIME_HELD_MS,
                             .newest_ms = state->time.newest_ms,
+                            .range = &state->range,
                             .previous = previous,
                             .gone = risk_add,
                             .context = &risk};
@@ -123,17 +125,20 @@ static void end_locked(struct shard_state *state)
     state->truncated_ms = INT64_MIN;
 }
 
-/* Adds the settings in force to the previous ones. They may have accepted and kept other data than
- * those before the grace period, and that data gets its hour, too. */
-static enum tide_err previous_extend(struct shard_state *state)
+/* Makes the previous settings keep what `settings` keep, too. Without a grace period one begins,
+ * and the caller sets its time. */
+static enum tide_err previous_extend(struct shard_state *state,
+                                     const struct shard_settings *settings)
 {
     struct shard_settings old = state->grace.previous, both;
-    const enum tide_err err = tide__shard_settings_union(&old, &state->settings, &both);
+    const enum tide_err err =
+        tide__shard_settings_union(state->grace.active ? &old : settings, settings, &both);
 
     if (err != TIDE_OK)
         return err;
     pthread_rwlock_wrlock(&state->lock);
     state->grace.previous = both;
+    state->grace.active = true;
     pthread_rwlock_unlock(&state->lock);
     tide__shard_settings_deinit(&old);
     return TIDE_OK;
@@ -189,7 +194,11 @@ static enum tide_err settings_replace(struct tide_shard *shard,
 
 enum tide_err tide__grace_settings_set(struct tide_shard *shard, struct shard_settings *settings)
 {
-    const enum tide_err err = shard->state->grace.active ? previous_extend(shard->state) : TIDE_OK;
+    struct shard_state *state = shard->state;
+    /* The settings in force may have accepted and kept other data than those before the grace
+     * period, and that data gets its hour, too. */
+    const enum tide_err err =
+        state->grace.active ? previous_extend(state, &state->settings) : TIDE_OK;
 
     if (err == TIDE_OK)
         return settings_replace(shard, settings);
@@ -211,6 +220,69 @@ void tide__grace_advance(struct tide_shard *shard)
                  "shard=%u", shard->id);
     }
     report(shard);
+}
+
+/* ---- Splits ---- */
+
+enum tide_err tide__grace_suspend_size_limits(struct shard_state *state, struct tide_slice tenant)
+{
+    struct shard_settings unlimited = state->settings;
+    struct tide_retention own =
+        tide_retention_of(unlimited.tenants, unlimited.tenant_count, unlimited.retention, tenant);
+    struct tide_tenant_retention *tenants;
+    size_t count = 0, i = 0;
+    enum tide_err err;
+
+    if (own.bytes_max == 0 && own.logs.bytes_max == 0 && own.traces.bytes_max == 0)
+        return TIDE_OK;
+    own.bytes_max = own.logs.bytes_max = own.traces.bytes_max = 0;
+    tenants = tide_mem_array(unlimited.tenant_count + 1, sizeof(*tenants));
+    if (tenants == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    while (i < unlimited.tenant_count && tide_slice_cmp(unlimited.tenants[i].tenant, tenant) < 0)
+        tenants[count++] = unlimited.tenants[i++];
+    tenants[count++] = (struct tide_tenant_retention){.tenant = tenant, .retention = own};
+    for (; i < unlimited.tenant_count; i++)
+        if (!tide_slice_eq(unlimited.tenants[i].tenant, tenant))
+            tenants[count++] = unlimited.tenants[i];
+    unlimited.tenants = tenants;
+    unlimited.tenant_count = count;
+    err = previous_extend(state, &unlimited);
+    tide_mem_free(tenants);
+    if (err != TIDE_OK)
+        return err;
+    tide__time_pause(&state->time);
+    state->grace.reported = false;
+    atomic_store_explicit(&state->grace.left_ms, state->time.pause_ms, memory_order_relaxed);
+    return TIDE_OK;
+}
+
+/* Suspends the size limits of the tenants with data in `state` that have keys in `other`, too. */
+static enum tide_err suspend_divided(struct shard_state *state, const struct shard_state *other)
+{
+    struct tide_slice last = {NULL, 0};
+    enum tide_err err = TIDE_OK;
+
+    TIDE__EACH_HEAD (head, state)
+        if (err == TIDE_OK && tide_keys_count(tide__state_keys(other, head->tenant)) > 0)
+            err = tide__grace_suspend_size_limits(state, head->tenant);
+    for (size_t i = 0; err == TIDE_OK && i < state->blocks.count; i++) {
+        const struct tide_slice tenant = tide__catalog_at(&state->blocks, i)->tenant;
+
+        if (!tide_slice_eq(tenant, last) && tide_keys_count(tide__state_keys(other, tenant)) > 0)
+            err = tide__grace_suspend_size_limits(state, tenant);
+        last = tenant;
+    }
+    return err;
+}
+
+enum tide_err tide__limits_split(struct shard_state *parent, struct shard_state *child)
+{
+    enum tide_err err = tide__quotas_split(parent, child);
+
+    if (err == TIDE_OK)
+        err = suspend_divided(parent, child);
+    return err == TIDE_OK ? suspend_divided(child, parent) : err;
 }
 
 /* ---- Metrics ---- */

@@ -188,24 +188,30 @@ static uint32_t limit_of(const struct shard_settings *settings, const struct quo
     return limit_in(&settings->series, key);
 }
 
-/* Returns the quota of a shard that is not in the list: an equal part, or none for tenants that
- * came after a change of limits. */
-static uint32_t part_of(const struct tide_shard *shard, const struct quota_key *key, uint32_t limit)
+/* Returns the quota of a shard that is not in the list: none for tenants that came after a change
+ * of limits. Otherwise the initial shards have equal parts, and splits divide these by the tenant's
+ * keys. The parts add up to the limit exactly. */
+static uint32_t part_of(const struct shard_state *state, const struct quota_key *key,
+                        uint32_t limit)
 {
-    const uint32_t shards = shard->ingester->shard_count;
+    const uint32_t shards = state->ingester->initial_count;
+    const struct tide_key_range initial = state->range.keys,
+                                keys = tide__state_keys(state, key->tenant);
+    uint64_t part;
 
-    TIDE_ASSERT(shard->id < shards);
-    return shard->state->quotas.listed && key->name.len == 0
-               ? 0
-               : limit / shards + (shard->id < limit % shards);
+    if (tide_keys_count(keys) == 0 || (state->quotas.listed && key->name.len == 0))
+        return 0;
+    part = limit / shards + (tide_key_shard(initial.first, shards) < limit % shards);
+    return (uint32_t)(part * ((uint64_t)keys.last + 1 - initial.first) / tide_keys_count(initial) -
+                      part * (keys.first - initial.first) / tide_keys_count(initial));
 }
 
-static uint32_t quota_max(const struct tide_shard *shard, const struct quota_key *key,
+static uint32_t quota_max(const struct shard_state *state, const struct quota_key *key,
                           uint32_t limit)
 {
-    const struct quota *quota = quota_of(&shard->state->quotas, key);
+    const struct quota *quota = quota_of(&state->quotas, key);
 
-    return quota != NULL ? quota->series : part_of(shard, key, limit);
+    return quota != NULL ? quota->series : part_of(state, key, limit);
 }
 
 static uint32_t count_series(const struct shard_state *state, const struct quota_key *key)
@@ -225,7 +231,7 @@ uint32_t tide_shard_quota(const struct tide_shard *shard, struct tide_slice tena
     const struct shard_settings *settings = &shard->state->settings;
     const struct quota_key key = {tenant, label.name, label.value};
     const uint32_t limit = limit_of(settings, &key);
-    const uint32_t max = limit == 0 ? UINT32_MAX : quota_max(shard, &key, limit);
+    const uint32_t max = limit == 0 ? UINT32_MAX : quota_max(shard->state, &key, limit);
 
     return label.name.len > 0 || max < settings->series_max ? max : settings->series_max;
 }
@@ -247,7 +253,7 @@ static enum tide_err set(struct tide_shard *shard, const struct quota_key *key, 
 {
     struct shard_state *state = shard->state;
     struct quota *quota = quota_of(&state->quotas, key);
-    const bool is_part = series == part_of(shard, key, limit_of(&state->settings, key));
+    const bool is_part = series == part_of(state, key, limit_of(&state->settings, key));
     enum tide_err err = TIDE_OK;
 
     pthread_rwlock_wrlock(&state->lock);
@@ -274,11 +280,13 @@ enum tide_err tide__apply_quotas(struct tide_shard *shard, const Store__Quotas *
         const struct quota_key key = tide__quota_key(quotas->quotas[i]);
         const uint32_t limit = limit_of(&state->settings, &key);
         const uint32_t series = quotas->quotas[i]->series;
-        const uint32_t max = quota_max(shard, &key, limit);
+        const uint32_t max = quota_max(state, &key, limit);
         const uint32_t used = count_series(state, &key);
 
         if (limit == 0 || limit != quotas->quotas[i]->series_max)
             continue; /* Other settings are in force here than where the limit is divided. */
+        if (tide_keys_count(tide__state_keys(state, key.tenant)) == 0)
+            continue; /* A split has moved the tenant away. */
         if (gives)
             err = set(shard, &key, max > UINT32_MAX - series ? UINT32_MAX : max + series);
         else if (max < used || max - used > series)
@@ -308,8 +316,10 @@ Store__Quotas *tide__quotas_report(const struct tide_shard *shard, const Store__
 
         tide__quota_message(&key, &quotas[i]);
         quotas[i].series_max = limit_of(&state->settings, &key);
-        quotas[i].series = quota_max(shard, &key, quotas[i].series_max);
+        quotas[i].series = quota_max(state, &key, quotas[i].series_max);
         quotas[i].used = count_series(shard->state, &key);
+        quotas[i].other_keys = tide_keys_count(state->range.keys) -
+                               tide_keys_count(tide__state_keys(state, key.tenant));
         list[i] = &quotas[i];
     }
     return out;
@@ -346,7 +356,7 @@ static enum tide_err settle_tenant(struct tide_shard *shard, struct tide_slice t
     if (limit == 0 || quota_of(&state->quotas, &key) != NULL)
         return TIDE_OK;
     return insert(&state->quotas, &key,
-                  limit == limit_of(before, &key) ? part_of(shard, &key, limit)
+                  limit == limit_of(before, &key) ? part_of(state, &key, limit)
                                                   : count_series(state, &key));
 }
 
@@ -382,4 +392,99 @@ enum tide_err tide__quotas_settings_changed(struct tide_shard *shard,
     if (shard->ingester->limits_changed != NULL)
         shard->ingester->limits_changed(shard->ingester, shard->id);
     return err;
+}
+
+/* ---- Splits ---- */
+
+struct halves {
+    struct shard_state *parent, *child;
+    struct tide_slice tenant; /* The one whose labels are being visited. */
+    enum tide_err err;
+};
+
+/* Divides a quota between the halves: each gets what it uses, and a part of the rest by its keys.
+ */
+static void divide(const struct halves *halves, const struct quota_key *key, uint32_t quota,
+                   uint32_t *parent, uint32_t *child)
+{
+    const uint64_t parent_keys = tide_keys_count(tide__state_keys(halves->parent, key->tenant));
+    const uint64_t child_keys = tide_keys_count(tide__state_keys(halves->child, key->tenant));
+    uint64_t used, spare, child_spare;
+
+    *parent = count_series(halves->parent, key);
+    *child = count_series(halves->child, key);
+    used = (uint64_t)*parent + *child;
+    spare = quota > used ? quota - used : 0;
+    child_spare = child_keys == 0 ? 0 : spare * child_keys / (parent_keys + child_keys);
+    *parent += (uint32_t)(spare - child_spare);
+    *child += (uint32_t)child_spare;
+}
+
+/* Lists the quota of a label if a half has more series than its part. Otherwise the other half
+ * could fill its own part, and the two would exceed the limit. */
+static void list_if_uneven(void *context, struct tide_label label)
+{
+    struct halves *halves = context;
+    const struct quota_key key = {halves->tenant, label.name, label.value};
+    const uint32_t limit = limit_of(&halves->parent->settings, &key);
+    uint32_t parent = part_of(halves->parent, &key, limit),
+             child = part_of(halves->child, &key, limit);
+
+    if (halves->err != TIDE_OK || limit == 0 || quota_of(&halves->parent->quotas, &key) != NULL ||
+        (count_series(halves->parent, &key) <= parent &&
+         count_series(halves->child, &key) <= child))
+        return;
+    divide(halves, &key, parent + child, &parent, &child);
+    halves->err = insert(&halves->parent->quotas, &key, parent);
+    if (halves->err == TIDE_OK)
+        halves->err = insert(&halves->child->quotas, &key, child);
+}
+
+/* Does that for all limits of the tenants in `state` that also have keys in `other`. */
+static void list_uneven(struct halves *halves, const struct shard_state *state,
+                        const struct shard_state *other)
+{
+    TIDE__EACH_HEAD (head, state) {
+        enum tide_err err = TIDE_OK;
+
+        if (head->signal->count_series == NULL ||
+            tide_keys_count(tide__state_keys(other, head->tenant)) == 0)
+            continue;
+        halves->tenant = head->tenant;
+        list_if_uneven(halves, (struct tide_label){0});
+        if (head->signal->each_limited_label != NULL &&
+            tide_limits_find(&state->settings.series, head->tenant)->series_per_metric_max != 0)
+            err = head->signal->each_limited_label(head->data, list_if_uneven, halves);
+        halves->err = halves->err != TIDE_OK ? halves->err : err;
+    }
+}
+
+static void remove_other_tenants(struct shard_state *state)
+{
+    struct quotas *quotas = &state->quotas;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < quotas->count; i++)
+        if (tide_keys_count(tide__state_keys(state, quotas->list[i]->key.tenant)) > 0)
+            quotas->list[kept++] = quotas->list[i];
+        else
+            tide_mem_free(quotas->list[i]);
+    quotas->count = kept;
+}
+
+enum tide_err tide__quotas_split(struct shard_state *parent, struct shard_state *child)
+{
+    struct halves halves = {.parent = parent, .child = child};
+
+    TIDE_ASSERT(parent->quotas.count == child->quotas.count);
+    for (size_t i = 0; i < parent->quotas.count; i++) {
+        struct quota *quota = parent->quotas.list[i];
+
+        divide(&halves, &quota->key, quota->series, &quota->series, &child->quotas.list[i]->series);
+    }
+    list_uneven(&halves, parent, child);
+    list_uneven(&halves, child, parent);
+    remove_other_tenants(parent);
+    remove_other_tenants(child);
+    return halves.err;
 }

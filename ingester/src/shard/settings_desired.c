@@ -90,8 +90,8 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
     if (tide_format() >= TIDE_FORMAT_SERIES_LIMITS)
         settings.series = options->limits;
     else
-        settings.series_max = series_max_before(options, ingester->shard_count);
-    tide__shard_settings_write(&settings, ingester->shard_count, out);
+        settings.series_max = series_max_before(options, ingester->initial_count);
+    tide__shard_settings_write(&settings, ingester->initial_count, out);
     pthread_mutex_unlock(&ingester->settings_lock);
 }
 

@@ -43,7 +43,7 @@ int64_t tide__selector_time(const struct tenant_selectors *selectors, uint64_t h
 uint64_t tide__selectors_hash(const struct selector_table *table);
 
 struct shard_settings {
-    struct tide_retention retention; /* For all other tenants. Sizes are for this shard. */
+    struct tide_retention retention; /* For all other tenants. Sizes: of an initial shard. */
     uint32_t tenants_max;
     uint32_t series_max; /* Limit for one tenant in this shard. */
     /* The limits of series in all shards together: see quota_private.h. Others are not set. */

@@ -596,6 +596,15 @@ TIDE_CHECK_RESULT enum tide_err tide__grace_settings_set(struct tide_shard *shar
                                                          struct shard_settings *settings);
 /* Ends the grace period if its time is over. For the applier, after the time has advanced. */
 void tide__grace_advance(struct tide_shard *shard);
+/* Begins a grace period in which the size limits of a tenant delete nothing, if it has any. For the
+ * applier. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__grace_suspend_size_limits(struct shard_state *state,
+                                                                struct tide_slice tenant);
+/* Divides the series quotas between the two states that a split makes, and suspends the size limits
+ * of a tenant that is in both. They have their own ranges, heads and catalogs, and otherwise equal
+ * content. No other thread knows them yet. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__limits_split(struct shard_state *parent,
+                                                   struct shard_state *child);
 /* Appends the metrics of the grace periods of all shards. */
 void tide__grace_print(struct tide_ingester *ingester, struct tide_buf *out);
 

@@ -55,6 +55,19 @@ struct tide_key_range tide_shard_range_keys(const struct tide_shard_range *range
                                 (uint32_t)(range->last < last ? range->last : last)});
 }
 
+uint64_t tide_shard_range_part(const struct tide_shard_range *range, uint32_t tenant_hash,
+                               uint64_t amount)
+{
+    const uint64_t keys = tide_keys_count(tide_shard_range_keys(range, tenant_hash));
+    const uint64_t all = tide_keys_count(range->keys);
+    uint64_t part;
+
+    if (keys == all || amount == 0)
+        return amount;
+    part = amount / all * keys + amount % all * keys / all;
+    return part > 0 ? part : 1;
+}
+
 /* ---- The table ---- */
 
 enum tide_err tide_split_table_new(struct tide_split_table **out)

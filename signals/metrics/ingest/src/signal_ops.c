@@ -100,6 +100,29 @@ static uint32_t count_series(void *head, struct tide_label label)
                                : tide_head_pair_count(tenant->head, label.name, label.value);
 }
 
+struct label_visitor {
+    void (*visit)(void *context, struct tide_label label);
+    void *context;
+};
+
+static bool visit_pair(void *context, const union tide_source_response *response)
+{
+    const struct label_visitor *visitor = context;
+
+    visitor->visit(visitor->context, response->pair.pair);
+    return true;
+}
+
+static enum tide_err each_metric(void *head, void (*visit)(void *context, struct tide_label label),
+                                 void *context)
+{
+    const struct tenant *tenant = head;
+    struct label_visitor visitor = {visit, context};
+
+    return tide_head_count_pairs(tenant->head, TIDE_SLICE(TIDE_LABEL_METRIC),
+                                 (struct tide_response_sink){&visitor, visit_pair});
+}
+
 static void invalidate(void *head, int64_t min_ms, int64_t max_ms)
 {
     tide_head_mark_changed(((struct tenant *)head)->head, min_ms, max_ms);
@@ -141,6 +164,7 @@ const struct tide_signal tide_metrics_signal = {
     .is_empty = is_empty,
     .count_before = count_before,
     .count_series = count_series,
+    .each_limited_label = each_metric,
     .invalidate = invalidate,
     .digest = tide__tenant_digest,
     .split = tide__tenant_split,

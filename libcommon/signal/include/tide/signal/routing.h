@@ -85,6 +85,10 @@ struct tide_shard_range tide_shard_range_initial(uint32_t shard, uint32_t initia
 /* Returns the keys of a tenant that are in the range. There may be none. */
 struct tide_key_range tide_shard_range_keys(const struct tide_shard_range *range,
                                             uint32_t tenant_hash);
+/* Returns the shard's part of an amount that its initial shard had for a tenant, by the tenant's
+ * keys. It is at least 1, unless the amount is 0. */
+uint64_t tide_shard_range_part(const struct tide_shard_range *range, uint32_t tenant_hash,
+                               uint64_t amount);
 
 /* ---- The splits of a store ---- */
 

@@ -189,6 +189,11 @@ struct tide_signal {
     /* Returns the number of series with a label, or of all series if its name is empty. Limits on
      * series count these. Optional. */
     uint32_t (*count_series)(void *head, struct tide_label label);
+    /* Calls visit with each label whose series have a limit of their own, in any order. It may
+     * call count_series. Errors: TIDE_ERR_NO_MEMORY. Optional. */
+    enum tide_err (*each_limited_label)(void *head,
+                                        void (*visit)(void *context, struct tide_label label),
+                                        void *context);
     /* Invalidates cached query results of a time range, because blocks or tombstones have changed.
      * Optional. */
     void (*invalidate)(void *head, int64_t min_ms, int64_t max_ms);
