@@ -58,6 +58,7 @@ use = egg:swift#tempauth
 user_test_tester = testing .admin
 [filter:slo]
 use = egg:swift#slo
+rate_limit_segments_per_sec = 0
 [app:proxy-server]
 use = egg:swift#proxy
 account_autocreate = true
