@@ -937,7 +937,12 @@ void tide__group_persisted(struct tide__group *group, const struct tide__op *op,
         snapshot_persisted(group, op);
         break;
     case TIDE__OP_INSTALL:
-        install_persisted(group, op);
+        if (group->bootstrapping && op->snapshot == group->snapshot) {
+            group->bootstrapping = false;
+            follow(group);
+        } else {
+            install_persisted(group, op);
+        }
         break;
     case TIDE__OP_DESTROY:
     default:

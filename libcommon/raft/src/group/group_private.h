@@ -89,6 +89,7 @@ struct tide__stored {
     struct tide__mark *marks;        /* Sorted; the first mark is at `first`. */
     size_t mark_count;
     size_t mark_capacity;
+    bool is_new; /* The snapshot is the first state of a new group, and is not in the log yet. */
 };
 
 void tide__stored_deinit(struct tide__stored *stored);

@@ -1,5 +1,5 @@
 /* Opens a group: converts its durable state to libraft's. A new group begins with its
- * configuration as first entry. A single voter first raises its term. */
+ * configuration as first entry, or with a snapshot. A single voter first raises its term. */
 #include "libraft_patches_private.h"
 
 #include "tide/base/assert.h"
@@ -85,6 +85,32 @@ static enum tide_err bootstrap_persist(struct tide__group *group, const struct t
     group->hooks.persist(group->hooks.context, op);
     group->after_seq = op->seq;
     return TIDE_OK;
+}
+
+/* Writes the snapshot with which a new group begins. Messages wait until it is durable. */
+static enum tide_err first_snapshot_persist(struct tide__group *group)
+{
+    struct tide__op *op = tide__op_new(group, TIDE__OP_INSTALL, 0);
+
+    if (op == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    op->snapshot = tide__snapshot_ref(group->snapshot);
+    group->bootstrapping = true;
+    group->hooks.persist(group->hooks.context, op);
+    group->after_seq = op->seq;
+    return TIDE_OK;
+}
+
+/* Writers wait for the first leader of such a group, so its voters do not wait for an election
+ * timeout. They campaign one after another, a tenth of it apart. */
+static void campaign_soon(struct tide__group *group, const struct tide__members *members)
+{
+    struct raft *raft = &group->raft;
+    const struct tide__member *own = tide__members_find(members, raft->id);
+
+    if (own != NULL && raft->state == RAFT_FOLLOWER)
+        raft->follower_state.randomized_election_timeout =
+            raft->election_timeout / 10 * (unsigned)(own - members->list) + 1;
 }
 
 /* Creates one record per entry, as libraft requires. libraft then keeps only one per
@@ -181,7 +207,7 @@ static enum tide_err open_all(struct tide__group *group, const struct tide__stor
         group->applied = stored->snapshot->index;
     }
     group->cache_first = stored->last + 1;
-    term = stored->term;
+    term = stored->is_new && stored->term == 0 ? 1 : stored->term;
     vote = stored->vote;
     err = tide__confs_reset(group, stored->snapshot);
     if (err == TIDE_OK)
@@ -203,7 +229,13 @@ static enum tide_err open_all(struct tide__group *group, const struct tide__stor
         if (err != TIDE_OK)
             return err;
     }
-    return open_start(group, stored, term, vote);
+    if (stored->is_new)
+        err = first_snapshot_persist(group);
+    if (err == TIDE_OK)
+        err = open_start(group, stored, term, vote);
+    if (err == TIDE_OK && stored->is_new && stored_members(stored, &members))
+        campaign_soon(group, &members);
+    return err;
 }
 
 enum tide_err tide__group_open(const struct tide__group_options *options,

@@ -95,7 +95,8 @@ struct tide__group {
     struct tide__snapshot *snapshot; /* The last durable snapshot, or NULL. */
     bool installing;
     bool taking;
-    bool bootstrapping; /* The first entry is not durable yet, although libraft assumes so. */
+    bool bootstrapping; /* The first entry or snapshot is not durable yet, although libraft assumes
+                           so. */
 
     uint64_t after_seq; /* Messages wait until this operation is durable. */
     struct tide__cut *cuts;

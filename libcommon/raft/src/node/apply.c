@@ -2,7 +2,7 @@
  * A damaged entry is skipped. All replicas have the same bytes and do the same checks, so all of
  * them skip it. An intact entry that this program cannot apply was written by a newer version: the
  * group stops before it and gives up leadership, and a newer version continues from there. While
- * memory is short, no entry is begun. */
+ * memory is short or the application has paused, no entry is begun. */
 #include "node_private.h"
 
 #include "tide/base/assert.h"
@@ -117,7 +117,8 @@ bool tide__apply_entry(void *context, uint64_t index, const struct tide__entry *
     TIDE_ASSERT(index == group->applied + 1);
     if (atomic_load_explicit(&group->stopped_index, memory_order_relaxed) != 0)
         return false;
-    group->starved = !tide_mem_is_available();
+    group->starved = !tide_mem_is_available() ||
+                     (group->app.paused != NULL && group->app.paused(group->app.context));
     if (group->starved)
         return false;
     if (entry->type == TIDE__ENTRY_COMMAND)

@@ -229,6 +229,10 @@ static void call_run(struct tide__loop *loop, struct tide__call *call)
         break;
     case TIDE__CALL_RUN:
         call->fn(call->context, group->applied);
+        if (group->starved) { /* The application may have ended its pause. */
+            group->starved = false;
+            tide__replica_after_step(group);
+        }
         break;
     case TIDE__CALL_CHECKPOINT:
         err = tide__replica_checkpoint(group, call);

@@ -148,10 +148,10 @@ struct tide_raft_group {
     bool attached;                      /* Belongs to its loop, which frees it. */
     bool dead;                          /* The core has called `dead`. */
     bool has_work;                      /* Committed entries are waiting to be applied. */
-    bool starved;                       /* These entries are also waiting for memory. */
-    bool abstains;                      /* tide__group_abstain() has been called. */
-    bool ticks;                         /* In the loop's list of groups that tick. */
-    bool idles;                         /* The group needs no ticks. */
+    bool starved;  /* These entries are waiting for memory or the application. */
+    bool abstains; /* tide__group_abstain() has been called. */
+    bool ticks;    /* In the loop's list of groups that tick. */
+    bool idles;    /* The group needs no ticks. */
     bool applied_some;
     bool peer_reader_used; /* The reader was used since the last tick. */
     bool reopens;          /* Will be opened again although the log itself is working. */

@@ -56,6 +56,9 @@ struct tide_raft_app {
      * first of them is applied; false has the same effect as an error of apply. NULL if all items
      * can be applied. */
     bool (*readable)(void *context, struct tide_slice item);
+    /* Returns whether the next entry must wait. The replica goes on replicating and voting, and
+     * asks again at each tick and after tide_raft_group_call(). May be NULL. */
+    bool (*paused)(void *context);
     /* Called for an entry that is damaged, which all replicas detect and skip. The application may
      * store it elsewhere. bytes is borrowed. May be NULL. */
     void (*skipped)(void *context, uint64_t index, struct tide_slice bytes);
@@ -86,7 +89,11 @@ struct tide_raft_app {
     void (*quiescent)(void *context, bool quiescent);
 };
 
-/* Options for opening a group. voters matters only if the log does not have the group yet. */
+/* The index of the checkpoint with which a new group may begin. */
+#define TIDE_RAFT_FIRST_CHECKPOINT 1u
+
+/* Options for opening a group. voters and manifest matter only if the log does not have the group
+ * yet. */
 struct tide_raft_group_options {
     uint32_t id;      /* 0 to 2^20. */
     uint64_t replica; /* The replica on this node; 0 in a single process. */
@@ -94,6 +101,10 @@ struct tide_raft_group_options {
      * adds it. */
     const uint64_t *voters;
     uint32_t voter_count;
+    /* Unless it is empty, the initial voters begin with this checkpoint, and hold an election at
+     * once. All must have the same state in it. One that lacks the state is opened without voters,
+     * and fetches it. */
+    struct tide_slice manifest;
     struct tide_raft_app app;
 };
 
