@@ -18,7 +18,7 @@ from waiting import TIMEOUT_S
 SLOW_DISK = os.environ.get("SLOW_DISK", "build/release/tests/libslow_disk.so")
 CONFIG = """
 http: {admin: on, shutdown_delay: 0s}  # With namespaces, requests come from other addresses.
-shards: %(shards)d
+%(shards)s
 storage: {checkpoint_threshold: %(checkpoint_threshold)s, min_free_disk_space: 16MiB}
 cluster:
   seeds: [%(seeds)s]
@@ -149,7 +149,7 @@ class Cluster:
         self.tls, self.disk_mib, self.mounts = tls, disk_mib, []
         self.env = {"LD_PRELOAD": os.path.abspath(SLOW_DISK)} if slow_disk else {}
         self.clocks = clocks
-        self.options = {"shards": shards, "replication": replication, "checkpoint_threshold": checkpoint_threshold,
+        self.options = {"shards": "shards: %d" % shards if shards else "", "replication": replication, "checkpoint_threshold": checkpoint_threshold,
                         "more": more.replace("GATEWAY", self.network.subnet + "254" if network else "127.0.0.1") + (self.tls_lines() if tls else "")}
         self.nodes, self.seeds = {}, []
         places = [("i%d" % (n + 1), "ingester") for n in range(ingesters)]

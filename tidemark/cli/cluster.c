@@ -37,6 +37,7 @@ static const char usage_text[] =
     "  move SHARD FROM TO       Move a replica of a shard from one node to another.\n"
     "  transfer-leader SHARD NODE\n"
     "                           Make a node the preferred leader of a shard.\n"
+    "  split SHARD              Split a shard in two, while it serves.\n"
     "  digest [SHARD…]          Compare hashes of all replicas. Exits with 3 if they differ.\n"
     "NODE is a number from status, or the HOST:PORT that the node advertises.\n"
     "\n"
@@ -172,6 +173,11 @@ static bool is_command_done(const struct tide_cluster_command *order,
                replica != NULL && replica->state == TIDE_REPLICA_VOTER;
     case TIDE_CLUSTER_LEAD:
         return tide_shard_state(status, order->shard).leader == order->node;
+    case TIDE_CLUSTER_SPLIT: {
+        const uint32_t child = tide_cluster_map_child(map, order->shard, order->shard_count);
+
+        return child != 0 && child < map->shard_count - map->is_splitting;
+    }
     case TIDE_CLUSTER_SET:
     case TIDE_CLUSTER_MARK:
         return true; /* The new map has the settings already. */
@@ -315,6 +321,24 @@ static int run_lead(struct cli *cli)
 
     if (cli->arg_count != 2 || !number_arg(cli, 0, &order.shard) || !node_arg(cli, 1, &order.node))
         return options_failure("cluster", "expected: transfer-leader SHARD NODE");
+    return run_commands(cli, &order, 1);
+}
+
+static int run_split(struct cli *cli)
+{
+    struct tide_cluster_command order = {.what = TIDE_CLUSTER_SPLIT};
+    struct tide_cluster_status status = {0};
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (cli->arg_count != 1 || !number_arg(cli, 0, &order.shard))
+        return options_failure("cluster", "expected: split SHARD");
+    /* The view may have an older map than the control leader. */
+    err = tide_cluster_status(cli->view, ASK_MS, &status, &diag);
+    if (err != TIDE_OK)
+        return failure(err, &diag);
+    order.shard_count = status.map->shard_count;
+    tide_cluster_status_deinit(&status);
     return run_commands(cli, &order, 1);
 }
 
@@ -472,7 +496,7 @@ int cluster_cli(int argc, char **argv)
                     {"activate", run_activate}, {"decommission", run_decommission},
                     {"move", run_move},         {"transfer-leader", run_lead},
                     {"digest", run_digest},     {"set", run_set},
-                    {"recover", run_recover}};
+                    {"recover", run_recover},   {"split", run_split}};
     struct cli cli = {.timeout_ms = 600000};
     struct tide_diag diag = {{0}};
     int (*command)(struct cli * cli) = NULL;
@@ -485,8 +509,9 @@ int cluster_cli(int argc, char **argv)
         if (strcmp(argv[1], commands[i].name) == 0)
             command = commands[i].run;
     if (command == NULL)
-        return options_failure("cluster", "expected a command: status, set, drain, activate, "
-                                          "decommission, recover, move, transfer-leader or digest");
+        return options_failure("cluster",
+                               "expected a command: status, set, drain, activate, "
+                               "decommission, recover, move, split, transfer-leader or digest");
     tide_log_setup(TIDE_LOG_ERROR, TIDE_LOG_LOGFMT);
     status = configure(argc - 1, argv + 1, &cli);
     if (status == EXIT_DONE) {

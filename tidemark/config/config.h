@@ -119,7 +119,7 @@ struct config {
     /* These are only meaningful if in_cluster is set. */
     struct config_strings seeds;
     const char *rpc_listen, *advertise, *zone, *join_token_file;
-    uint32_t replication, stream_port, moves_max, node_moves_max;
+    uint32_t replication, stream_port, moves_max, node_moves_max, split_series;
     int64_t dead_after_ms;
     struct config_tls tls;
 

@@ -645,6 +645,10 @@ static const struct config_key keys[] = {
      .help = "An ingester's replicas are replaced after it has been unreachable for this long. 0 "
              "means never.",
      .also_known_as = "dead_after"},
+    {"cluster.split_series", CONFIG_INTEGER, AT(split_series), "0", 0,
+     .help = "A shard with more in-memory series is split. Shards are also split until they fill "
+             "all ingesters. 0 turns both off.",
+     .max = 10000000},
     {"cluster.max_concurrent_moves", CONFIG_INTEGER, AT(moves_max), "8", CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of shards whose replicas are moved at a time.",
      .max = 256, .also_known_as = "moves_max"},

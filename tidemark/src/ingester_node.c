@@ -232,22 +232,23 @@ static void answered(void *context)
 static enum tide_err make_control(struct node *self, struct tide_diag *diag)
 {
     const struct config *c = self->config;
-    const struct tide_control_options options = {
-        .view = self->view,
-        .env = self->env,
-        .data_dir = c->data_dir,
-        .advertise = c->advertise,
-        .zone = c->zone,
-        .seeds = c->seeds.items,
-        .seed_count = (uint32_t)c->seeds.count,
-        .shard_count = c->shards,
-        .replication = c->replication,
-        .settings = tide_buf_view(&c->cluster_settings),
-        .validate_settings = settle,
-        .placement = {.moves_max = c->moves_max, .node_moves_max = c->node_moves_max},
-        .dead_after_ms = c->dead_after_ms,
-        .report = report,
-        .context = self};
+    const struct tide_control_options options = {.view = self->view,
+                                                 .env = self->env,
+                                                 .data_dir = c->data_dir,
+                                                 .advertise = c->advertise,
+                                                 .zone = c->zone,
+                                                 .seeds = c->seeds.items,
+                                                 .seed_count = (uint32_t)c->seeds.count,
+                                                 .shard_count = c->shards,
+                                                 .replication = c->replication,
+                                                 .settings = tide_buf_view(&c->cluster_settings),
+                                                 .validate_settings = settle,
+                                                 .placement = {.moves_max = c->moves_max,
+                                                               .node_moves_max = c->node_moves_max,
+                                                               .split_series = c->split_series},
+                                                 .dead_after_ms = c->dead_after_ms,
+                                                 .report = report,
+                                                 .context = self};
 
     return tide_control_new(&options, &self->control, diag);
 }

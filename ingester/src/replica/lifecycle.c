@@ -19,7 +19,7 @@
 /* Pause after a failure. Each failure is logged. */
 #define RETRY_MS 2000
 
-enum work { WORK_NONE, WORK_CHECK, WORK_OPEN, WORK_DESTROY };
+enum work { WORK_NONE, WORK_CHECK, WORK_OPEN, WORK_DESTROY, WORK_FORGET };
 
 /* ---- What is to be done ---- */
 
@@ -42,15 +42,29 @@ static enum tide_replica_state wanted_state(const struct slot *slot, uint64_t re
     return TIDE_REPLICA_JOINING;
 }
 
+static bool is_initial(const struct slot *slot, uint64_t replica)
+{
+    for (uint32_t i = 0; i < slot->initial_count; i++)
+        if (slot->initial[i] == replica)
+            return true;
+    return false;
+}
+
 /* Returns what has to be done at a place. stale: the map is outdated, so no replica is added or
  * destroyed. */
 static enum work work_of(const struct slot *slot, bool stale, uint64_t *replica)
 {
     *replica = wanted(slot);
+    if (slot->first_state != NULL && (slot->open || !is_initial(slot, *replica)))
+        return WORK_FORGET;
+    /* Without the first state, a replica could vote, but none might ever be able to lead. */
+    if (slot->awaits_split && slot->first_state == NULL && slot->checked && slot->held == 0)
+        return WORK_NONE;
     if (!slot->checked) {
         /* This is the usual case at a start. If the log has another replica, opening this one fails
          * and says so. */
-        return slot->wanted_count == 1 && !stale && slot->states[0] == TIDE_REPLICA_INITIAL
+        return slot->wanted_count == 1 && !stale && !slot->awaits_split &&
+                       slot->first_state == NULL && slot->states[0] == TIDE_REPLICA_INITIAL
                    ? WORK_OPEN
                    : WORK_CHECK;
     }
@@ -88,21 +102,50 @@ static enum tide_err replica_check(struct tide_ingester *ingester, uint32_t id, 
     return TIDE_OK;
 }
 
+/* Stores the first state of a new shard like a checkpoint that was fetched, and appends its
+ * manifest. */
+static enum tide_err first_state_save(struct tide_shard *shard, struct shard_state *state,
+                                      struct tide_buf *out, struct tide_diag *diag)
+{
+    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    char path[4096];
+    enum tide_err err;
+
+    tide__fetched_path(shard, TIDE_RAFT_FIRST_CHECKPOINT, path, sizeof(path));
+    err =
+        tide__checkpoint_save(state, shard->id, TIDE_RAFT_FIRST_CHECKPOINT, path, &manifest, diag);
+    if (err != TIDE_OK)
+        return err;
+    shard->prepared = tide__state_ref(state);
+    shard->prepared_index = TIDE_RAFT_FIRST_CHECKPOINT;
+    shard->prepared_crc = manifest.crc;
+    tide_proto_write(&manifest, out);
+    return tide_buf_ok(out);
+}
+
 static enum tide_err group_open(struct tide_shard *shard, const struct slot *slot,
                                 struct tide_diag *diag)
 {
     struct tide_raft_group_options options = {
         .id = shard->id + 1, .replica = shard->replica, .app = tide__shard_app(shard)};
+    struct tide_buf manifest = {0};
+    enum tide_err err = TIDE_OK;
 
     options.app.fetch = tide__shard_fetch;
     options.app.leadership = tide__shard_leadership;
-    for (uint32_t i = 0; i < slot->initial_count; i++) {
-        if (slot->initial[i] != shard->replica)
-            continue;
+    if (slot->first_state != NULL && slot->held == 0)
+        err = first_state_save(shard, slot->first_state, &manifest, diag);
+    /* A shard from a split never begins empty. Without its first state, a replica fetches it. */
+    if (is_initial(slot, shard->replica) &&
+        (shard->id < shard->ingester->initial_count || manifest.len > 0)) {
         options.voters = slot->initial;
         options.voter_count = slot->initial_count;
+        options.manifest = tide_buf_view(&manifest);
     }
-    return tide_raft_group_open(shard->ingester->node, &options, &shard->group, diag);
+    if (err == TIDE_OK)
+        err = tide_raft_group_open(shard->ingester->node, &options, &shard->group, diag);
+    tide_buf_deinit(&manifest);
+    return err;
 }
 
 static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, uint64_t replica,
@@ -152,6 +195,7 @@ static enum tide_err replica_open(struct tide_ingester *ingester, uint32_t id, u
     }
     slot->open = true;
     tide__shard_register(shard);
+    tide_worker_wake(ingester->splitter); /* The replica may have applied a split already. */
     tide_log(TIDE_LOG_INFO, "ingester", "opened a replica", "shard=%u replica=%u index=%llu", id,
              (uint32_t)replica, (unsigned long long)stats.applied_index);
     return TIDE_OK;
@@ -284,6 +328,7 @@ static void work(struct tide_ingester *ingester, uint32_t id, enum work what, ui
     case WORK_DESTROY:
         err = replica_destroy(ingester, id, replica, slot, &diag);
         break;
+    case WORK_FORGET:
     case WORK_NONE:
     default:
         break;
@@ -345,8 +390,12 @@ static int64_t open_or_destroy(void *context)
     slot = &replicas->slots[id];
     slot->busy = true;
     copy = *slot;
+    if (what == WORK_FORGET)
+        slot->first_state = NULL;
     pthread_mutex_unlock(&replicas->lock);
     work(ingester, id, what, replica, &copy);
+    if (what == WORK_FORGET)
+        tide__state_unref(copy.first_state);
     if (copy.open)
         tide_worker_wake(replicas->fetchers); /* The replica may have requested a checkpoint before
                                                  it could be used. */
@@ -390,8 +439,10 @@ enum tide_err tide__replicas_start(struct tide_ingester *ingester)
     const uint32_t workers = ingester->options.loop_threads + 1;
     enum tide_err err;
 
-    /* The fetchers must exist first, because the other workers wake them. */
-    err = tide_worker_new(tide__fetch_turn, ingester, TIDE__FETCHERS, &replicas->fetchers);
+    /* These must exist first, because the other workers wake them. */
+    err = tide__splits_start(ingester);
+    if (err == TIDE_OK)
+        err = tide_worker_new(tide__fetch_turn, ingester, TIDE__FETCHERS, &replicas->fetchers);
     if (err == TIDE_OK)
         err = tide_worker_new(open_or_destroy, ingester,
                               workers < TIDE__WORKERS_MAX ? workers : TIDE__WORKERS_MAX,
@@ -408,6 +459,7 @@ void tide__replicas_stop(struct tide_ingester *ingester)
     if (replicas == NULL)
         return;
     tide_worker_stop(replicas->reconciler);
+    tide__splits_stop(ingester);
     tide_worker_stop(replicas->openers);
     pthread_mutex_lock(&replicas->fetch_lock);
     replicas->fetch_stopping = true;
@@ -427,8 +479,11 @@ void tide__replicas_free(struct tide_ingester *ingester)
     tide_worker_free(replicas->reconciler);
     tide_worker_free(replicas->openers);
     tide_worker_free(replicas->fetchers);
-    for (uint32_t i = 0; replicas->slots != NULL && i < atomic_load(&ingester->shard_count); i++)
+    tide__splits_free(ingester);
+    for (uint32_t i = 0; replicas->slots != NULL && i < TIDE_SHARDS_MAX; i++) {
         tide__shard_free(replicas->slots[i].dying);
+        tide__state_unref(replicas->slots[i].first_state);
+    }
     tide_cluster_map_free(replicas->newest);
     tide_cluster_map_free(replicas->map);
     tide_mem_free(replicas->slots);

@@ -55,10 +55,8 @@ static void slot_set(struct slot *slot, const struct tide_cluster_shard *shard, 
     tide__slot_note_unknown(slot);
 }
 
-/* Makes the slots for the first map, which says how many shards there are. Sets *out to NULL if
- * the slots exist already. */
-static enum tide_err slots_make(struct tide_ingester *ingester, const struct tide_cluster_map *map,
-                                struct slot **out)
+/* Makes the slots for the first map. Sets *out to NULL if they exist already. */
+static enum tide_err slots_make(struct tide_ingester *ingester, struct slot **out)
 {
     struct replicas *replicas = ingester->replicas;
 
@@ -66,9 +64,9 @@ static enum tide_err slots_make(struct tide_ingester *ingester, const struct tid
     if (replicas->slots != NULL)
         return TIDE_OK;
     if (replicas->transfers == NULL)
-        replicas->transfers = tide_mem_array(map->shard_count, sizeof(*replicas->transfers));
+        replicas->transfers = tide_mem_array(TIDE_SHARDS_MAX, sizeof(*replicas->transfers));
     if (replicas->transfers != NULL)
-        *out = tide_mem_array(map->shard_count, sizeof(**out));
+        *out = tide_mem_array(TIDE_SHARDS_MAX, sizeof(**out));
     return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
@@ -83,8 +81,9 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
 {
     struct replicas *replicas = ingester->replicas;
     bool stale = map->version < replicas->seen_version;
+    struct tide_routing routing;
     struct slot *first;
-    enum tide_err err = slots_make(ingester, map, &first);
+    enum tide_err err = slots_make(ingester, &first);
 
     if (err != TIDE_OK)
         return err;
@@ -96,19 +95,24 @@ static enum tide_err map_adopt(struct tide_ingester *ingester, const struct tide
     }
     pthread_mutex_lock(&replicas->lock);
     TIDE_ASSERT(map->version >= replicas->map_version);
-    TIDE_ASSERT(first != NULL || map->shard_count == atomic_load(&ingester->shard_count));
+    TIDE_ASSERT(map->shard_count >= atomic_load(&ingester->shard_count));
+    routing = tide_cluster_map_routing(map, ingester->splits);
     if (first != NULL) {
         replicas->slots = first;
-        ingester->initial_count = tide_cluster_map_routing(map, ingester->splits).initial_count;
-        atomic_store(&ingester->shard_count, map->shard_count);
+        ingester->initial_count = routing.initial_count;
     }
-    for (uint32_t i = 0; i < map->shard_count; i++)
+    atomic_store(&ingester->shard_count, map->shard_count);
+    atomic_store(&ingester->complete_count, map->shard_count - map->is_splitting);
+    for (uint32_t i = 0; i < map->shard_count; i++) {
+        replicas->slots[i].awaits_split = map->is_splitting && i == map->shard_count - 1;
         slot_set(&replicas->slots[i], &map->shards[i], replicas->cluster.node,
                  stale ? UINT32_MAX : map->next_replica);
+    }
     replicas->stale = stale;
     replicas->map_version = map->version;
     pthread_mutex_unlock(&replicas->lock);
     tide_worker_wake(replicas->openers);
+    tide_worker_wake(replicas->splits.proposer);
     return err;
 }
 
@@ -118,7 +122,7 @@ static bool map_fits(const struct tide_ingester *ingester, const struct tide_clu
 
     return map->shard_count > 0 && map->shard_count <= TIDE_SHARDS_MAX &&
            map->identity_seed == ingester->identity_seed &&
-           (shard_count == 0 || map->shard_count == shard_count);
+           (shard_count == 0 || map->shard_count - map->split_count == ingester->initial_count);
 }
 
 void tide_ingester_map_set(struct tide_ingester *ingester, const struct tide_cluster_map *map)
@@ -306,6 +310,7 @@ static void map_take(struct tide_ingester *ingester, struct tide_cluster_map *ma
 {
     struct replicas *replicas = ingester->replicas;
     const bool newer = map != NULL && map_fits(ingester, map) &&
+                       map->shard_count >= atomic_load(&ingester->shard_count) &&
                        (replicas->map == NULL || map->version > replicas->map->version);
 
     if (newer) {

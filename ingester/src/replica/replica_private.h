@@ -18,6 +18,10 @@ struct slot {
     uint32_t next_replica; /* The map knows only replicas with lower numbers. */
     uint64_t unknown;      /* A replica here that a map did not know; 0: there was none. */
     uint64_t lost;         /* See tide__slot_lost(). */
+    /* For a shard that a split has created: its first state, from the replica of its parent on this
+     * node. NULL: that has not been split yet, or the state is no longer needed. */
+    struct shard_state *first_state;
+    bool awaits_split; /* The map says that the split is not complete. */
     bool open;
     bool busy;                /* A worker is opening or destroying a replica. */
     struct tide_shard *dying; /* No longer used, but not destroyed yet; or NULL. */
@@ -41,6 +45,16 @@ struct transfer {
     uint32_t tries;   /* Consecutive. */
 };
 
+/* The leader's part of splits. */
+struct splits {
+    struct tide_worker *proposer;
+    /* For the proposer alone: the hashes of the names of the blocks that it has copied for a new
+     * shard, so that a retry copies only the others. */
+    uint32_t copied_for;
+    uint64_t *copied;
+    size_t copied_count, copied_capacity;
+};
+
 #define TIDE__WORKERS_MAX 16u
 #define TIDE__FETCHERS 2u
 
@@ -52,7 +66,7 @@ struct replicas {
     bool stale;           /* The map is older than another one that this node has followed. */
     struct tide_cluster_map *newest; /* The next map to follow; or NULL. */
     uint64_t map_version;            /* Version of the map that is followed; 0: none. */
-    struct slot *slots;              /* One for each shard; NULL before the first map. */
+    struct slot *slots;              /* TIDE_SHARDS_MAX of them; NULL before the first map. */
     struct tide_cluster_map *map;    /* The map that is followed. Only the reconciler changes
                                         it, and reads it without the lock. */
 
@@ -74,6 +88,7 @@ struct replicas {
     struct tide_worker *reconciler; /* Applies new maps, and transfers leadership. */
     struct tide_worker *openers;    /* Open and destroy replicas. */
     struct tide_worker *fetchers;   /* Fetch checkpoints of other replicas. */
+    struct splits splits;
 };
 
 /* ---- standalone_open.c ---- */
@@ -97,6 +112,13 @@ TIDE_CHECK_RESULT enum tide_err tide__replicas_start(struct tide_ingester *inges
  * allowed. */
 void tide__replicas_stop(struct tide_ingester *ingester);
 void tide__replicas_free(struct tide_ingester *ingester);
+
+/* ---- split.c ---- */
+
+/* Start, stop and free the threads that split shards. */
+TIDE_CHECK_RESULT enum tide_err tide__splits_start(struct tide_ingester *ingester);
+void tide__splits_stop(struct tide_ingester *ingester);
+void tide__splits_free(struct tide_ingester *ingester);
 
 /* ---- membership.c ---- */
 

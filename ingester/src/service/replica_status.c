@@ -1,6 +1,7 @@
 /* Reports on replicas, and serves requests of other nodes about them. */
 #include "service_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_limit.h"
@@ -11,7 +12,25 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+/* The rate of writes is an average over at least this time, so that a burst splits no shard. */
+#define WRITE_RATE_MS 30000
+
 /* ---- Reports ---- */
+
+static uint64_t write_rate(struct tide_shard *shard)
+{
+    const uint64_t bytes = atomic_load_explicit(&shard->written_bytes, memory_order_relaxed);
+    const int64_t now_ms = tide_clock_mono_ms(), passed_ms = now_ms - shard->write_rate.at_ms;
+
+    if (shard->write_rate.at_ms != 0 && passed_ms < WRITE_RATE_MS)
+        return shard->write_rate.per_second;
+    if (shard->write_rate.at_ms != 0)
+        shard->write_rate.per_second =
+            (bytes - shard->write_rate.bytes) * 1000 / (uint64_t)passed_ms;
+    shard->write_rate.at_ms = now_ms;
+    shard->write_rate.bytes = bytes;
+    return shard->write_rate.per_second;
+}
 
 /* Adds what the shard has in memory, and on the disk. */
 static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
@@ -26,6 +45,13 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
         state->blocks.bytes > out->blocks_under_replicated_bytes)
         out->disk_bytes = state->blocks.bytes - out->blocks_under_replicated_bytes;
     pthread_rwlock_unlock(&state->lock);
+    /* A follower that catches up applies faster than clients write. */
+    if (!out->leads || shard->write_rate.epoch != state->routing_epoch)
+        shard->write_rate = (struct write_rate){.epoch = state->routing_epoch};
+    if (out->leads) {
+        out->split_position = tide__split_position(state);
+        out->write_bytes_per_second = write_rate(shard);
+    }
     tide__state_unref(state);
     pthread_mutex_lock(&shard->files_lock);
     out->disk_bytes += out->log_bytes + shard->checkpoint_bytes;

@@ -16,7 +16,7 @@ enum tide_err tide__write_check(const struct tide_ingester *ingester, struct wri
                                 struct tide_diag *diag)
 {
     const struct tide_slice push = tide_buf_view(&write->bytes);
-    const struct tide_key_range *keys = &write->summary.keys;
+    const struct tide_routing routing = tide_ingester_routing(ingester);
     enum tide_err err;
 
     if (write->is_checked)
@@ -32,9 +32,9 @@ enum tide_err tide__write_check(const struct tide_ingester *ingester, struct wri
         return err;
     if (tide_tenant_check("push", write->summary.tenant, diag) != TIDE_OK)
         return TIDE_ERR_CORRUPT;
-    if (keys->first <= keys->last &&
-        (tide_key_shard(keys->first, ingester->shard_count) != write->shard ||
-         tide_key_shard(keys->last, ingester->shard_count) != write->shard))
+    /* Whether the shard still owns the keys is decided when the push is applied. */
+    if (write->shard < routing.shard_count &&
+        !tide_keys_contain(tide_routing_range(&routing, write->shard).keys, write->summary.keys))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the push has a series of another shard");
     write->is_checked = true;
     return TIDE_OK;

@@ -79,6 +79,8 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, struct
         return err;
     if (apply->tenant.len == 0)
         apply->result.err = TIDE_ERR_INVALID;
+    else if (!tide__state_owns(shard->state, apply->tenant, apply->keys))
+        apply->result.err = TIDE_ERR_STALE_ROUTING;
     if (apply->result.err == TIDE_ERR_BUSY)
         tide__defer_rejected(shard->state);
     if (apply->result.err == TIDE_OK)
@@ -95,6 +97,8 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, struct
         return err;
     TIDE_ASSERT(apply->result.err == TIDE_OK); /* Only `decode` may reject a whole push. */
     apply->result.index = index;
+    atomic_fetch_add_explicit(&head->written_bytes, apply->push.len, memory_order_relaxed);
+    atomic_fetch_add_explicit(&shard->written_bytes, apply->push.len, memory_order_relaxed);
     tide_metric_add(&applied_pushes, 1);
     return TIDE_OK;
 }
@@ -107,11 +111,16 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
     struct tide_shard *shard = context;
     const uint8_t kind = item.len == 0 ? 0 : item.ptr[0];
     struct tide_apply apply = {.push = item,
+                               .keys = TIDE_KEYS_NONE,
                                .no_new_series = kind == TIDE__ITEM_NO_NEW_SERIES,
                                .has_client = token != NULL};
     enum tide_err err;
 
     TIDE_ASSERT(index >= shard->state->next_index); /* Else it is applied twice. */
+    if (tide__state_is_retired(shard->state)) { /* The item follows a split in the same entry. */
+        tide__proposal_done(token, index, &(struct tide_push_result){.err = TIDE_ERR_UNAVAILABLE});
+        return TIDE_OK;
+    }
     shard->state->next_index = index;
     if (apply.no_new_series)
         apply.push = (struct tide_slice){item.ptr + 1, item.len - 1};
@@ -127,6 +136,14 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
     return err;
 }
 
+/* Implements tide_raft_app.paused. */
+static bool shard_paused(void *context)
+{
+    const struct tide_shard *shard = context;
+
+    return tide__state_is_retired(shard->state);
+}
+
 /* Implements tide_raft_app.failed. */
 static void shard_failed(void *context, void *token, enum tide_err err)
 {
@@ -140,6 +157,7 @@ struct tide_raft_app tide__shard_app(struct tide_shard *shard)
     return (struct tide_raft_app){.context = shard,
                                   .apply = shard_apply,
                                   .readable = tide__item_readable,
+                                  .paused = shard_paused,
                                   .skipped = tide__entry_skipped,
                                   .restore = tide__checkpoint_restore,
                                   .failed = shard_failed,

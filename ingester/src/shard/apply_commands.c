@@ -138,6 +138,8 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_CLOCK:
     case TIDE__ITEM_NEXT:
         return apply_clock(shard, message);
+    case TIDE__ITEM_SPLIT:
+        return tide__apply_split(shard, message, outcome);
     case TIDE__ITEM_PUT:
         return tide__apply_put(shard, index, message, outcome);
     default:

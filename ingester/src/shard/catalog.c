@@ -698,6 +698,14 @@ void tide__catalog_deinit(struct catalog *blocks)
     *blocks = (struct catalog){0};
 }
 
+void tide__catalog_clear_blocks(struct catalog *blocks, uint32_t shard)
+{
+    while (blocks->count > 0)
+        block_free(blocks, blocks->list[--blocks->count]);
+    for (size_t i = 0; i < blocks->tombstone_count; i++)
+        blocks->tombstones[i]->tombstone.shard = shard;
+}
+
 bool tide__catalog_filter_has(const struct catalog_filter *filter, enum tide_signal_id signal,
                               struct tide_slice tenant)
 {

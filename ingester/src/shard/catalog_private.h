@@ -41,6 +41,10 @@ struct catalog {
 };
 void tide__catalog_deinit(struct catalog *blocks);
 
+/* Removes all blocks but no tombstone, and gives the tombstones to a shard. For a state that nobody
+ * reads yet. */
+void tide__catalog_clear_blocks(struct catalog *blocks, uint32_t shard);
+
 /* Returns the index for the next change, which is higher than all before. */
 uint64_t tide__catalog_next_index(struct catalog *blocks);
 /* Adds a copy of the entry. Errors: TIDE_ERR_NO_MEMORY; TIDE_ERR_EXISTS, there is a block with this

@@ -34,7 +34,7 @@ struct frozen_head {
 
 struct frozen_shard {
     struct tide_shard *shard;
-    struct shard_state *state; /* Kept while it is frozen. */
+    struct shard_state *state; /* Kept while it is frozen. NULL: no checkpoint may be taken. */
     struct frozen_head *heads;
     size_t count;
     uint64_t index;
@@ -116,19 +116,15 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     tide_arena_free(arena);
 }
 
-/* Runs on the group's loop thread, between two applies. */
-static void freeze(void *context, uint64_t applied)
+static void freeze_state(struct frozen_shard *frozen, struct shard_state *state, uint32_t shard,
+                         uint64_t applied)
 {
-    struct frozen_shard *frozen = context;
-    struct shard_state *state = tide__state_ref(frozen->shard->state);
-    const int64_t start_ns = tide_clock_mono_ns();
-
     TIDE_ASSERT(applied + 1 >= state->next_index); /* Else the log would be cut too late. */
-    frozen->state = state;
+    frozen->state = tide__state_ref(state);
     frozen->index = applied;
     tide_buf_slice(&frozen->header, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC));
     tide_buf_u32(&frozen->header, TIDE__CHECKPOINT_VERSION);
-    tide__state_write(state, frozen->shard->id, applied, &frozen->header);
+    tide__state_write(state, shard, applied, &frozen->header);
     tide_buf_uvarint(&frozen->header, state->head_count);
     frozen->err = tide_buf_ok(&frozen->header);
     frozen->heads = tide_mem_array(state->head_count, sizeof(*frozen->heads));
@@ -141,6 +137,20 @@ static void freeze(void *context, uint64_t applied)
         frozen->err = head->signal->freeze(head->data, &frozen->heads[frozen->count++].data);
     }
     TIDE_ASSERT(frozen->err != TIDE_OK || frozen->count == state->head_count);
+}
+
+/* Runs on the group's loop thread, between two applies. */
+static void freeze(void *context, uint64_t applied)
+{
+    struct frozen_shard *frozen = context;
+    struct tide_shard *shard = frozen->shard;
+    const uint32_t epoch = shard->state->routing_epoch;
+    const int64_t start_ns = tide_clock_mono_ns();
+
+    /* Until a split is complete, only the log before it has the data of the new shard. */
+    if (epoch > 0 && epoch >= shard->ingester->complete_count)
+        return;
+    freeze_state(frozen, shard->state, shard->id, applied);
     tide_metric_observe(&freeze_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
 }
 
@@ -163,13 +173,36 @@ static enum tide_err write_head(struct tide_file_writer *writer, const struct fr
     return err == TIDE_OK ? head->signal->checkpoint_write(frozen->data, writer, diag) : err;
 }
 
-static enum tide_err write_file(const struct frozen_shard *frozen, struct tide_file_writer *writer,
-                                struct tide_diag *diag)
+static enum tide_err write_file(const struct frozen_shard *frozen, const char *path,
+                                Store__Manifest *manifest, struct tide_diag *diag)
 {
-    enum tide_err err = tide_file_writer_add(writer, tide_buf_view(&frozen->header), diag);
+    struct tide_file_writer *writer;
+    enum tide_err err = tide_file_writer_begin(path, &writer, diag);
 
+    if (err != TIDE_OK)
+        return err;
+    err = tide_file_writer_add(writer, tide_buf_view(&frozen->header), diag);
     for (size_t i = 0; err == TIDE_OK && i < frozen->count; i++)
         err = write_head(writer, &frozen->heads[i], diag);
+    if (err != TIDE_OK) {
+        tide_file_writer_abort(writer);
+        return err;
+    }
+    manifest->bytes = tide_file_writer_bytes(writer);
+    manifest->crc = tide_file_writer_crc(writer);
+    return tide_file_writer_commit(writer, diag);
+}
+
+enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard, uint64_t index,
+                                    const char *path, Store__Manifest *manifest,
+                                    struct tide_diag *diag)
+{
+    struct frozen_shard frozen = {.shard = NULL};
+    enum tide_err err;
+
+    freeze_state(&frozen, state, shard, index);
+    err = frozen.err == TIDE_OK ? write_file(&frozen, path, manifest, diag) : frozen.err;
+    frozen_free(&frozen);
     return err;
 }
 
@@ -221,7 +254,6 @@ static enum tide_err adopt(struct tide_shard *shard, uint64_t index,
 static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
                           struct tide_diag *diag)
 {
-    struct tide_file_writer *writer;
     Store__Manifest manifest = STORE__MANIFEST__INIT;
     char path[4096];
     bool taken;
@@ -232,22 +264,12 @@ static enum tide_err take(struct tide_shard *shard, struct frozen_shard *frozen,
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "freezing shard %u: %s", shard->id, tide_err_text(err));
     pthread_mutex_lock(&shard->files_lock);
-    taken = frozen->index == shard->checkpoint_index;
+    taken = frozen->state == NULL || frozen->index == shard->checkpoint_index;
     pthread_mutex_unlock(&shard->files_lock);
     if (taken)
         return TIDE_OK; /* The log has no new entries since the last checkpoint. */
     checkpoint_path(shard, frozen->index, path, sizeof(path));
-    err = tide_file_writer_begin(path, &writer, diag);
-    if (err != TIDE_OK)
-        return err;
-    err = write_file(frozen, writer, diag);
-    if (err != TIDE_OK) {
-        tide_file_writer_abort(writer);
-        return err;
-    }
-    manifest.bytes = tide_file_writer_bytes(writer);
-    manifest.crc = tide_file_writer_crc(writer);
-    err = tide_file_writer_commit(writer, diag);
+    err = write_file(frozen, path, &manifest, diag);
     if (err == TIDE_OK)
         err = adopt(shard, frozen->index, &manifest);
     if (err != TIDE_OK) {
@@ -268,6 +290,8 @@ enum tide_err tide__checkpoint_take(struct tide_shard *shard, struct tide_diag *
     const int64_t start_ns = tide_clock_mono_ns();
     enum tide_err err = take(shard, &frozen, diag);
 
+    if (err == TIDE_OK && frozen.state == NULL)
+        return TIDE_OK;
     frozen_free(&frozen);
     tide_metric_add(err == TIDE_OK ? &checkpoints : &checkpoint_failures, 1);
     tide_metric_observe(&checkpoint_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);

@@ -157,15 +157,13 @@ static void mark_heads_with_blocks(struct shard_state *state)
     }
 }
 
-static void head_remove(struct shard_state *state, struct head *head, uint32_t refs)
+void tide__state_head_remove(struct shard_state *state, struct head *head)
 {
     struct head **link = &state->heads[head->bucket];
 
     TIDE_ASSERT(state->tenant_counts[head->signal->id] > 0);
     while (*link != head)
         link = &(*link)->next;
-    if (head->ref_base + refs > state->ref_bases[head->bucket])
-        state->ref_bases[head->bucket] = head->ref_base + refs;
     pthread_rwlock_wrlock(&state->lock);
     *link = head->next;
     state->head_count--;
@@ -192,7 +190,10 @@ void tide__state_prune(struct shard_state *state)
             !head->signal->is_empty(head->data, keeps_metadata[head->signal->id]))
             continue;
         refs = tide__state_head_usage(head).refs;
-        if (refs <= TIDE__REF_BASE_MAX - head->ref_base)
-            head_remove(state, head, refs);
+        if (refs > TIDE__REF_BASE_MAX - head->ref_base)
+            continue;
+        if (head->ref_base + refs > state->ref_bases[head->bucket])
+            state->ref_bases[head->bucket] = head->ref_base + refs;
+        tide__state_head_remove(state, head);
     }
 }

@@ -18,6 +18,7 @@ void tide__kv_deinit(struct kv *kv)
     for (size_t i = 0; i < kv->count; i++)
         tide_mem_free(kv->list[i]);
     tide_mem_free(kv->list);
+    *kv = (struct kv){0};
 }
 
 /* Returns the index of the first KV entry whose key is not below this one. */

@@ -42,6 +42,8 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
     case TIDE__ITEM_DELETE_ATTACHMENTS:
     case TIDE__ITEM_DELETE_BLOCKS:
         return &store__deletion__descriptor;
+    case TIDE__ITEM_SPLIT:
+        return &store__split__descriptor;
     case TIDE__ITEM_PUT:
         return &store__put__descriptor;
     default:

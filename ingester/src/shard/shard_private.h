@@ -34,6 +34,8 @@ struct head {
     uint32_t bucket;
     struct head *next; /* In its bucket. */
     bool has_blocks;   /* For tide__state_prune(). */
+    _Atomic uint64_t
+        written_bytes; /* Of the pushes applied in this process. Relaxed: a statistic. */
 };
 
 /* A flush that has begun; see flush_seal.c. */
@@ -72,10 +74,13 @@ struct shard_state {
      * order it. */
     _Atomic uint64_t epoch;
 
-    /* What the shard owns, and its epoch (tide/signal/routing.h). They never change: a split gives
-     * the shard a new state. */
+    /* What the shard owns, and its epoch (tide/signal/routing.h). A split gives the shard a new
+     * state. In the old one, it sets the two fields below and then TIDE__EPOCH_RETIRED, which no
+     * request has. */
     struct tide_shard_range range;
-    uint32_t routing_epoch;
+    _Atomic uint32_t routing_epoch;
+    uint32_t split_shard;
+    uint64_t split_position;
     uint64_t split_blocks_last; /* blocks.last after the split that made this state; 0: none did. */
 
     pthread_rwlock_t lock; /* Level 3 in docs/LOCKS.md. The applier writes, readers read. */
@@ -108,6 +113,14 @@ struct shard_state {
     _Atomic int64_t full_before_ms[TIDE_SIGNALS];
 };
 
+#define TIDE__EPOCH_RETIRED UINT32_MAX
+
+/* Returns whether the state has been split, and will never change again. */
+static inline bool tide__state_is_retired(const struct shard_state *state)
+{
+    return state->routing_epoch == TIDE__EPOCH_RETIRED;
+}
+
 #define TIDE__CHECKPOINT_NAME_BYTES 64u
 
 /* A manifest takes 16 bytes; newer programs may write more into it. */
@@ -134,6 +147,13 @@ struct flush_timing {
     struct flush_wait wait;
 };
 
+/* The last measurement of the bytes that a leader has applied. */
+struct write_rate {
+    uint32_t epoch; /* The routing epoch in which it was taken. */
+    int64_t at_ms;  /* By tide_clock_mono_ms(); 0: never. */
+    uint64_t bytes, per_second;
+};
+
 /* One replica of a shard, on this node. */
 struct tide_shard {
     struct tide_ingester *ingester;
@@ -158,6 +178,9 @@ struct tide_shard {
     _Atomic int64_t clock_offset_ms;
     /* For each bulk signal: how many more bytes the others have proposed lately. Relaxed. */
     _Atomic uint64_t bulk_credits[TIDE_SIGNALS];
+
+    _Atomic uint64_t written_bytes; /* Of the pushes applied in this process. Relaxed. */
+    struct write_rate write_rate;   /* For reports alone. */
 
     /* While the object store is being changed, for reports. Marks are those of the previous store.
      */
@@ -282,6 +305,8 @@ struct tide_ingester {
     _Atomic uint32_t shard_count;
     uint32_t initial_count;
     struct tide_split_table *splits; /* NULL without a cluster. */
+    _Atomic uint32_t complete_count; /* shard_count without a shard that is being split off. */
+    struct tide_worker *splitter;    /* Replaces retired states. NULL without a cluster. */
     _Atomic uint32_t local_count;    /* The shards that are here. Relaxed: a hint. */
     struct changes changes;
     struct replicas *replicas;   /* NULL: no cluster. */
@@ -410,6 +435,9 @@ TIDE_CHECK_RESULT enum tide_err tide__state_new(const struct tide_ingester *inge
                                                 struct shard_state **out);
 /* Returns the keys of a tenant that the shard owns. There may be none. */
 struct tide_key_range tide__state_keys(const struct shard_state *state, struct tide_slice tenant);
+/* Returns whether the shard owns some keys of a tenant, and all of `keys`. */
+bool tide__state_owns(const struct shard_state *state, struct tide_slice tenant,
+                      struct tide_key_range keys);
 struct shard_state *tide__state_ref(struct shard_state *state);
 void tide__state_unref(struct shard_state *state); /* NULL is allowed. */
 /* ---- head_table.c ---- */
@@ -417,6 +445,9 @@ void tide__state_unref(struct shard_state *state); /* NULL is allowed. */
 /* Removes the heads that have nothing left, so that they no longer count towards the limit on
  * tenants. For the applier, after it may have removed the last items of a head. */
 void tide__state_prune(struct shard_state *state);
+/* Removes a head. A later one of its tenant could repeat its references, unless ref_bases is
+ * raised. */
+void tide__state_head_remove(struct shard_state *state, struct head *head);
 /* Adds a head for a tenant that has none of this signal: an empty one, or the one in a checkpoint.
  * The caller checks limits. Errors: those of tide_signal.head_new and .checkpoint_read. */
 TIDE_CHECK_RESULT enum tide_err tide__state_head_new(struct shard_state *state,
@@ -534,8 +565,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_TENANT_SETTINGS 0x8cu    /* Settings, with limits of series */
 #define TIDE__ITEM_QUOTAS 0x8du             /* Quotas */
 #define TIDE__ITEM_LOGS_SETTINGS 0x8eu      /* Settings, also with the retention of logs */
+#define TIDE__ITEM_SPLIT 0x8fu              /* Split */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_LOGS_SETTINGS
+#define TIDE__ITEM_LAST TIDE__ITEM_SPLIT
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
@@ -668,6 +700,25 @@ TIDE_CHECK_RESULT enum tide_err tide__apply_publish(struct tide_shard *shard,
 TIDE_CHECK_RESULT enum tide_err
 tide__apply_replace(struct tide_shard *shard, const Store__Replace *change, enum tide_err *outcome);
 
+/* ---- split.c ---- */
+
+/* Returns the position that divides the shard's data most evenly without cutting a small tenant;
+ * 0: there is none. Threads: any. */
+uint64_t tide__split_position(struct shard_state *state);
+/* Gives sink, which may be NULL, the blocks that have keys from a position on, and returns the hash
+ * of their names. For the applier, or under state->lock. */
+uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
+                            const struct tide_catalog_sink *sink);
+/* Retires the state. *outcome: TIDE_ERR_BUSY if other blocks were copied than are needed now.
+ * Errors: as tide__item_apply(). */
+TIDE_CHECK_RESULT enum tide_err
+tide__apply_split(struct tide_shard *shard, const Store__Split *split, enum tide_err *outcome);
+/* Turns two copies of the retired state of a shard into its next state, and the first one of the
+ * new shard. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide__split_divide(const struct shard_state *whole, uint32_t shard,
+                                                   struct shard_state *lower,
+                                                   struct shard_state *upper);
+
 /* ---- kv.c ---- */
 
 /* Applies an item that writes a KV entry. *outcome: TIDE_ERR_BUSY if it has changed; TIDE_ERR_LIMIT
@@ -713,8 +764,13 @@ bool tide__readers_gone(struct readers *readers, uint64_t epoch);
  * length. Equal states give equal bytes. The applier. */
 void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t index,
                        struct tide_buf *out);
-/* Writes a checkpoint of the shard's state at its applied index and drops the log before it. Under
- * ingester->lock. */
+/* Writes a checkpoint file of a state that does not change meanwhile, and fills its manifest. */
+TIDE_CHECK_RESULT enum tide_err tide__checkpoint_save(struct shard_state *state, uint32_t shard,
+                                                      uint64_t index, const char *path,
+                                                      Store__Manifest *manifest,
+                                                      struct tide_diag *diag);
+/* Writes a checkpoint of the shard's state at its applied index and drops the log before it. Does
+ * nothing while the shard is being split. Under ingester->lock. */
 TIDE_CHECK_RESULT enum tide_err tide__checkpoint_take(struct tide_shard *shard,
                                                       struct tide_diag *diag);
 

@@ -50,6 +50,14 @@ struct tide_key_range tide__state_keys(const struct shard_state *state, struct t
     return tide_shard_range_keys(&state->range, tide_tenant_hash(tenant));
 }
 
+bool tide__state_owns(const struct shard_state *state, struct tide_slice tenant,
+                      struct tide_key_range keys)
+{
+    const struct tide_key_range owned = tide__state_keys(state, tenant);
+
+    return tide_keys_count(owned) > 0 && tide_keys_contain(owned, keys);
+}
+
 struct shard_state *tide__state_ref(struct shard_state *state)
 {
     /* Relaxed: the caller has a reference already, or holds the lock of the pointer. */

@@ -78,11 +78,11 @@ enum tide_err tide__cluster_map_new(uint32_t node_count, uint32_t shard_count,
 }
 
 enum tide_err tide__cluster_map_copy_room(const struct tide_cluster_map *map, uint32_t extra_nodes,
-                                          struct tide_cluster_map **out)
+                                          uint32_t extra_shards, struct tide_cluster_map **out)
 {
     struct tide_cluster_map *copy, fields;
-    enum tide_err err =
-        tide__cluster_map_new(map->node_count + extra_nodes, map->shard_count, &copy);
+    enum tide_err err = tide__cluster_map_new(map->node_count + extra_nodes,
+                                              map->shard_count + extra_shards, &copy);
 
     if (err != TIDE_OK)
         return err;
@@ -111,7 +111,7 @@ enum tide_err tide__cluster_map_copy_room(const struct tide_cluster_map *map, ui
 enum tide_err tide_cluster_map_copy(const struct tide_cluster_map *map,
                                     struct tide_cluster_map **out)
 {
-    return tide__cluster_map_copy_room(map, 0, out);
+    return tide__cluster_map_copy_room(map, 0, 0, out);
 }
 
 const struct tide_cluster_map *tide__cluster_map_ref(const struct tide_cluster_map *map)
@@ -541,6 +541,14 @@ enum tide_err tide_cluster_map_decode(struct tide_slice bytes, struct tide_clust
 }
 
 /* ---- Finding things ---- */
+
+uint32_t tide_cluster_map_child(const struct tide_cluster_map *map, uint32_t parent, uint32_t from)
+{
+    for (uint32_t i = map->shard_count - map->split_count; i < map->shard_count; i++)
+        if (i >= from && map->shards[i].split.parent == parent)
+            return i;
+    return 0;
+}
 
 struct tide_routing tide_cluster_map_routing(const struct tide_cluster_map *map,
                                              struct tide_split_table *table)

@@ -7,10 +7,12 @@
 /* Makes a map with this many nodes and shards, all zero. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__cluster_map_new(uint32_t node_count, uint32_t shard_count,
                                                       struct tide_cluster_map **out);
-/* Copies a map and leaves room for extra_nodes more nodes at its end. Errors: TIDE_ERR_NO_MEMORY.
+/* Copies a map and leaves room for more nodes and shards, which are all zero. Errors:
+ * TIDE_ERR_NO_MEMORY.
  */
 TIDE_CHECK_RESULT enum tide_err tide__cluster_map_copy_room(const struct tide_cluster_map *map,
                                                             uint32_t extra_nodes,
+                                                            uint32_t extra_shards,
                                                             struct tide_cluster_map **out);
 /* Adds a holder of a shared map and returns it. Each holder calls tide_cluster_map_free(). */
 const struct tide_cluster_map *tide__cluster_map_ref(const struct tide_cluster_map *map);

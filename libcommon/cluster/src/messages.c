@@ -4,7 +4,7 @@
 
 #define ID_BYTES 16u
 
-_Static_assert((int)TIDE_CLUSTER_MARK == CLUSTER__COMMAND__WHAT__MARK, "the same numbers");
+_Static_assert((int)TIDE_CLUSTER_SPLIT == CLUSTER__COMMAND__WHAT__SPLIT, "the same numbers");
 
 static bool is_text(const char *text, size_t room)
 {
@@ -34,6 +34,7 @@ void tide__command_write(const struct tide_cluster_command *command, struct tide
     cluster__command__init(&message);
     message.what = (Cluster__Command__What)command->what;
     message.node = command->node;
+    message.shard_count = command->shard_count;
     message.to_node = command->to_node;
     message.shard = command->shard;
     message.force = command->force;
@@ -48,12 +49,13 @@ bool tide__command_read(const Cluster__Command *message, struct tide_cluster_com
     *out = (struct tide_cluster_command){.what = (enum tide_cluster_command_type)message->what,
                                          .node = message->node,
                                          .to_node = message->to_node,
+                                         .shard_count = message->shard_count,
                                          .shard = message->shard,
                                          .force = message->force,
                                          .replication = message->replication,
                                          .mark = message->mark,
                                          .settings = tide_proto_slice(message->settings)};
-    return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__MARK &&
+    return (unsigned)message->what <= CLUSTER__COMMAND__WHAT__SPLIT &&
            tide_settings_valid(out->settings);
 }
 

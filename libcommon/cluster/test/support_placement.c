@@ -420,7 +420,7 @@ uint32_t model_join(struct model *model, const char *zone)
     struct tide_cluster_node *node;
 
     assert_true(model->map->next_node < MODEL_NODES_MAX);
-    assert_int_equal(tide__cluster_map_copy_room(model->map, 1, &next), TIDE_OK);
+    assert_int_equal(tide__cluster_map_copy_room(model->map, 1, 0, &next), TIDE_OK);
     node = &next->nodes[next->node_count++];
     node->id = next->next_node++;
     snprintf(node->address, sizeof(node->address), "node-%u:1", node->id);

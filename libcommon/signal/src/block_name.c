@@ -84,6 +84,21 @@ bool tide_block_name_shard(const char *name, uint32_t *shard)
     return true;
 }
 
+bool tide_block_name_in_shard(struct tide_slice name, uint32_t shard, struct tide_block_name *out)
+{
+    struct tide_block_name from;
+    const char *tenant_end;
+    uint32_t old;
+
+    snprintf(from.text, sizeof(from.text), "%.*s", TIDE_SLICE_ARGS(name));
+    if (!tide_block_name_shard(from.text, &old))
+        return false;
+    tenant_end = strchr(from.text, '/');
+    return snprintf(out->text, sizeof(out->text), "%.*s/%" PRIu32 "%s",
+                    (int)(tenant_end - from.text), from.text, shard,
+                    strchr(tenant_end + 1, '/')) < (int)sizeof(out->text);
+}
+
 uint32_t tide_block_name_signal(const char *name)
 {
     const size_t len = strlen(name), end = strlen(END);

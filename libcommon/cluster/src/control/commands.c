@@ -79,6 +79,8 @@ static enum tide_err move(struct tide_cluster_map *map, const struct tide_cluste
 
     if (command->shard >= map->shard_count)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", command->shard);
+    if (tide_cluster_map_is_splitting(map, command->shard))
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u is being split", command->shard);
     if (to == NULL)
         return unknown_node(command->to_node, diag);
     shard = &map->shards[command->shard];
@@ -371,7 +373,7 @@ enum tide_err tide__join_apply(const struct tide_cluster_map *map, const Cluster
                              "the cluster uses format level %u, but this node supports only up to "
                              "%u: start Tidemark %s or a later one",
                              map->format.level, join->level, map->format_program);
-    err = tide__cluster_map_copy_room(map, 1, &next);
+    err = tide__cluster_map_copy_room(map, 1, 0, &next);
     if (err != TIDE_OK)
         return err;
     for (uint32_t i = 0; i < next->node_count; i++)

@@ -40,6 +40,23 @@ TIDE_GAUGE(moving_shards, "tide_cluster_moving_shards", "",
 
 /* ---- Requests ---- */
 
+static enum tide_err split(struct tide_control *control, const struct tide_cluster_command *command,
+                           const struct tide_cluster_map *map, struct tide_cluster_map **out,
+                           struct tide_diag *diag)
+{
+    struct tide_placement_node known[TIDE_CLUSTER_NODES_MAX];
+    struct tide__shared_report *kept[TIDE_CLUSTER_NODES_MAX];
+    int64_t ms_ago[TIDE_CLUSTER_NODES_MAX];
+    enum tide_err err;
+
+    if (tide_cluster_map_child(map, command->shard, command->shard_count) != 0)
+        return TIDE_OK; /* The same command came twice. */
+    (void)tide__reports_known(control, map, known, kept, ms_ago);
+    err = tide_placement_split(map, known, map->node_count, command->shard, out, diag);
+    tide__reports_release(control, kept, map->node_count);
+    return err;
+}
+
 static enum tide_err job_apply(struct tide_control *control, const struct tide__job *job,
                                const struct tide_cluster_map *map, uint32_t *node,
                                struct tide_cluster_map **out, struct tide_diag *diag)
@@ -48,6 +65,8 @@ static enum tide_err job_apply(struct tide_control *control, const struct tide__
         if (job->command.force && tide__control_is_new_leader(control))
             return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                                  "the control leader does not know yet which nodes are alive");
+        if (job->command.what == TIDE_CLUSTER_SPLIT)
+            return split(control, &job->command, map, out, diag);
         if (job->command.what == TIDE_CLUSTER_SET)
             return tide__settings_apply(map, &job->command, control->validate_settings,
                                         control->context, out, diag);
@@ -234,7 +253,9 @@ static int64_t step(struct tide_control *control)
     err = is_stable ? TIDE_OK : tide__map_renew(map, term, &next);
     if (is_known && !is_stable && err == TIDE_OK && next == NULL) {
         count(map, known);
-        err = tide_placement_step(map, known, map->node_count, &control->placement, &next);
+        err = tide_placement_split_step(map, known, map->node_count, &control->placement, &next);
+        if (err == TIDE_OK && next == NULL)
+            err = tide_placement_step(map, known, map->node_count, &control->placement, &next);
         if (err == TIDE_OK && next == NULL)
             err = tide__format_decide(control, map, &next);
         if (err == TIDE_OK && next == NULL)
@@ -248,6 +269,9 @@ static int64_t step(struct tide_control *control)
     if (err == TIDE_OK && next != NULL) {
         tide_metric_add(&steps_total, 1);
         tide__format_decided(control, map, next);
+        if (map->is_splitting && !next->is_splitting)
+            tide_log(TIDE_LOG_INFO, "cluster", "split a shard", "shard=%u new_shard=%u",
+                     next->shards[next->shard_count - 1].split.parent, next->shard_count - 1);
         if (map->previous_store_mark != 0 && next->previous_store_mark == 0)
             tide_log(TIDE_LOG_INFO, "cluster",
                      "object store migration complete; the previous store is no longer used",

@@ -377,7 +377,8 @@ static void leaders_init(struct tide__placement *p, const struct tide_placement_
             const Cluster__ShardReport *shard = report->shards[j];
             struct tide__placement_leader *leader;
 
-            if (!shard->leads ||
+            /* No replica is moved without a leader's report, and none may be during a split. */
+            if (!shard->leads || tide_cluster_map_is_splitting(p->map, shard->shard) ||
                 (shard->shard >= p->map->shard_count && shard->shard != TIDE_CLUSTER_CONTROL))
                 continue;
             leader = &p->leaders[shard->shard == TIDE_CLUSTER_CONTROL ? p->map->shard_count

@@ -48,6 +48,7 @@ enum tide_err tide_push_head_decode(void *context, struct tide_apply *apply)
     if (!applier->format->read(apply->push, &applier->push))
         return TIDE_ERR_CORRUPT;
     apply->tenant = applier->push.tenant;
+    apply->keys = applier->push.keys;
     return TIDE_OK;
 }
 

@@ -95,6 +95,8 @@ void tide__ingest_collect(void *context, struct tide_buf *out);                 
 
 /* ---- push_validation.c ---- */
 
+/* Returns the range of the keys of the new series in a push. */
+struct tide_key_range tide__push_keys(const struct tide_push *push);
 enum tide_err tide__push_check(void *context, struct tide_slice bytes,
                                struct tide_push_summary *out, struct tide_diag *diag); /* check */
 

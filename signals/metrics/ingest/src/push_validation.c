@@ -41,22 +41,33 @@ static enum tide_err check_rule_range(const struct tide_push *push, struct tide_
     return TIDE_OK;
 }
 
+struct tide_key_range tide__push_keys(const struct tide_push *push)
+{
+    struct tide_key_range keys = {UINT32_MAX, 0};
+
+    for (uint32_t i = 0; i < push->series_count; i++) {
+        const uint32_t key = (uint32_t)(push->series[i].identity.hi >> 32);
+
+        keys.first = key < keys.first ? key : keys.first;
+        keys.last = key > keys.last ? key : keys.last;
+    }
+    return keys;
+}
+
 /* A series with a wrong identity would not be found, or replace another one. */
 static enum tide_err check_series(const struct ingest *ingest, const struct tide_push *push,
                                   struct tide_key_range *keys, struct tide_diag *diag)
 {
     for (uint32_t i = 0; i < push->series_count; i++) {
         const struct tide_push_series *series = &push->series[i];
-        const uint32_t key = (uint32_t)(series->identity.hi >> 32);
 
         if (!tide_push_labels_are_valid(series->labels))
             return broken(diag, "has invalid labels");
         if (!tide_hash128_eq(series->identity, tide_labels_identity(push->tenant, series->labels,
                                                                     ingest->identity_seed)))
             return broken(diag, "has a series whose identity does not match its labels");
-        keys->first = key < keys->first ? key : keys->first;
-        keys->last = key > keys->last ? key : keys->last;
     }
+    *keys = tide__push_keys(push);
     return TIDE_OK;
 }
 

@@ -33,14 +33,15 @@ enum tide_cluster_command_type {
                                   set. */
     TIDE_CLUSTER_MOVE,         /* Moves the replica of shard from node to to_node. */
     TIDE_CLUSTER_LEAD,         /* Makes node the preferred leader of shard. */
-    TIDE_CLUSTER_SET, /* Changes settings and replication. With force it also forgets which object
-                         store is in use, and the previous one, and abandons the blocks in them. */
-    TIDE_CLUSTER_MARK /* Records the identity of the object store, unless the map has one.
-                       */
+    TIDE_CLUSTER_SET,  /* Changes settings and replication. With force it also forgets which object
+                          store is in use, and the previous one, and abandons the blocks in them. */
+    TIDE_CLUSTER_MARK, /* Records the identity of the object store, unless the map has one. */
+    TIDE_CLUSTER_SPLIT /* Splits shard, unless that was done since the map had shard_count shards.
+                        */
 };
 struct tide_cluster_command {
     enum tide_cluster_command_type what;
-    uint32_t node, to_node, shard;
+    uint32_t node, to_node, shard, shard_count;
     bool force;
     uint32_t replication; /* 0: no change. */
     uint64_t mark;        /* Not 0. */

@@ -122,6 +122,16 @@ void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf
 TIDE_CHECK_RESULT enum tide_err tide_cluster_map_decode(struct tide_slice bytes,
                                                         struct tide_cluster_map **out,
                                                         struct tide_diag *diag);
+/* Returns whether a shard is being split, or is the new half. Its replicas must stay where they
+ * are.
+ */
+static inline bool tide_cluster_map_is_splitting(const struct tide_cluster_map *map, uint32_t shard)
+{
+    return map->is_splitting && (shard == map->shard_count - 1 ||
+                                 shard == map->shards[map->shard_count - 1].split.parent);
+}
+/* Returns the first shard from `from` on that was split from `parent`; 0: there is none. */
+uint32_t tide_cluster_map_child(const struct tide_cluster_map *map, uint32_t parent, uint32_t from);
 /* Adds the splits of the map to a table, and returns the routing with all of its shards, including
  * one that is being created. */
 struct tide_routing tide_cluster_map_routing(const struct tide_cluster_map *map,

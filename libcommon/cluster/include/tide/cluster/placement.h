@@ -16,6 +16,8 @@
 struct tide_placement_options {
     uint32_t moves_max; /* How many shards of the cluster may have a joining replica at a time. */
     uint32_t node_moves_max; /* How many replicas may join on one node at a time. */
+    uint32_t
+        split_series; /* A shard with more series is split. 0: no shard is split automatically. */
 };
 
 /* The state of a node, as the control leader knows it. */
@@ -39,5 +41,21 @@ TIDE_CHECK_RESULT enum tide_err tide_placement_step(const struct tide_cluster_ma
                                                     uint32_t node_count,
                                                     const struct tide_placement_options *options,
                                                     struct tide_cluster_map **out);
+
+/* Makes the next map, which begins to split a shard at the position that its leader has reported.
+ * Errors with diag: TIDE_ERR_UNAVAILABLE, not now; TIDE_ERR_NOT_FOUND, TIDE_ERR_INVALID,
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide_placement_split(const struct tide_cluster_map *map,
+                                                     const struct tide_placement_node *nodes,
+                                                     uint32_t node_count, uint32_t shard,
+                                                     struct tide_cluster_map **out,
+                                                     struct tide_diag *diag);
+/* Like tide_placement_step(), but ends a split whose new shard has a leader, or begins to split a
+ * shard that has too many series, or more series or writes than the share of one node. */
+TIDE_CHECK_RESULT enum tide_err
+tide_placement_split_step(const struct tide_cluster_map *map,
+                          const struct tide_placement_node *nodes, uint32_t node_count,
+                          const struct tide_placement_options *options,
+                          struct tide_cluster_map **out);
 
 #endif

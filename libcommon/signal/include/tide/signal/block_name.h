@@ -32,6 +32,10 @@ TIDE_CHECK_RESULT enum tide_err tide_block_name_new(const struct tide_block_entr
  * TENANT/SHARD/….block is one. */
 bool tide_block_name_shard(const char *name, uint32_t *shard);
 
+/* Creates the name that a block gets in another shard. Returns false if `name` is not that of a
+ * block. */
+bool tide_block_name_in_shard(struct tide_slice name, uint32_t shard, struct tide_block_name *out);
+
 /* Returns the id of the signal in the name of a block. It may be unknown to this program. */
 uint32_t tide_block_name_signal(const char *name);
 

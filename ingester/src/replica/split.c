@@ -1,0 +1,276 @@
+/* Carries out the split that the cluster map has begun (docs/design/cluster.md). The leader of the
+ * parent copies the blocks for the new shard and proposes the entry. Each replica that has applied
+ * it builds the two new states (shard/split.c), and passes one to the opener of the new shard.
+ *
+ * None of this is durable. The parent takes no checkpoint until a quorum of the new shard has its
+ * first state on disk, so a replica that restarts applies the entry again. */
+#include "replica_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/base/hash.h"
+#include "tide/base/log.h"
+#include "tide/base/mem.h"
+#include "tide/base/metrics.h"
+
+#include <stdlib.h>
+#include <unistd.h>
+
+/* While the map has a split, this node looks so often whether it has to propose it. */
+#define POLL_MS 100
+/* Pause after a failure. Each failure is logged. */
+#define RETRY_MS 2000
+
+TIDE_HISTOGRAM_SECONDS(split_seconds, "tide_ingester_split_duration_seconds", "",
+                       "Time for which a split of a shard has paused a replica.");
+
+/* ---- The leader ---- */
+
+struct names {
+    struct tide_buf text; /* Each name is followed by a NUL. */
+    struct splits *splits;
+};
+
+static int by_value(const void *a, const void *b)
+{
+    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
+
+    return x < y ? -1 : x > y;
+}
+
+/* Implements tide_catalog_sink.block. */
+static void note_uncopied(void *context, const struct tide_block_entry *block)
+{
+    struct names *names = context;
+    const struct splits *splits = names->splits;
+    const uint64_t hash = tide_hash64(block->name, 0);
+
+    if (splits->copied_count > 0 &&
+        bsearch(&hash, splits->copied, splits->copied_count, sizeof(hash), by_value) != NULL)
+        return;
+    tide_buf_slice(&names->text, block->name);
+    tide_buf_byte(&names->text, 0);
+}
+
+static enum tide_err copy_block(struct tide_ingester *ingester, const char *name, uint32_t child,
+                                struct tide_diag *diag)
+{
+    struct splits *splits = &ingester->replicas->splits;
+    struct tide_block_name copy;
+    enum tide_err err = tide_mem_grow((void **)&splits->copied, &splits->copied_capacity,
+                                      splits->copied_count + 1, sizeof(*splits->copied));
+
+    if (!tide_block_name_in_shard(tide_slice_str(name), child, &copy))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s is not the name of a block", name);
+    if (ingester->options.objects == NULL)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "this node has no block store");
+    if (err == TIDE_OK)
+        err = tide_objects_copy(ingester->options.objects, name, copy.text, diag);
+    if (err == TIDE_OK)
+        splits->copied[splits->copied_count++] = tide_hash64(tide_slice_str(name), 0);
+    return err;
+}
+
+static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *state,
+                                 Store__Split *split, struct tide_diag *diag)
+{
+    struct splits *splits = &shard->ingester->replicas->splits;
+    struct names names = {.splits = splits};
+    enum tide_err err;
+
+    if (splits->copied_for != split->shard)
+        splits->copied_count = 0;
+    splits->copied_for = split->shard;
+    if (splits->copied_count > 1)
+        qsort(splits->copied, splits->copied_count, sizeof(*splits->copied), by_value);
+    pthread_rwlock_rdlock(&state->lock);
+    split->blocks_hash = tide__split_blocks(
+        state, split->position, &(struct tide_catalog_sink){&names, note_uncopied, NULL});
+    pthread_rwlock_unlock(&state->lock);
+    err = tide_buf_ok(&names.text);
+    for (size_t at = 0; err == TIDE_OK && at < names.text.len;) {
+        const char *name = (const char *)names.text.ptr + at;
+
+        at += strlen(name) + 1;
+        err = tide_worker_stopping(splits->proposer) || !tide__shard_proposes(shard)
+                  ? TIDE_ERR_NOT_LEADER
+                  : copy_block(shard->ingester, name, split->shard, diag);
+    }
+    tide_buf_deinit(&names.text);
+    return err;
+}
+
+/* Errors: TIDE_ERR_BUSY, the blocks have changed meanwhile; those of the store and of the log. */
+static enum tide_err propose(struct tide_shard *shard, Store__Split *split, struct tide_diag *diag)
+{
+    struct shard_state *state = tide__shard_state(shard);
+    struct tide_buf item = {0};
+    enum tide_err err = TIDE_OK;
+
+    if (tide__shard_proposes(shard) && state->routing_epoch < split->shard) {
+        pthread_rwlock_rdlock(&shard->ingester->publish_lock);
+        err = copy_blocks(shard, state, split, diag);
+        if (err == TIDE_OK) {
+            tide__item_write(TIDE__ITEM_SPLIT, split, &item);
+            err = tide__shard_propose_wait(shard, &item, NULL);
+        }
+        pthread_rwlock_unlock(&shard->ingester->publish_lock);
+    }
+    tide__state_unref(state);
+    return err;
+}
+
+static int64_t propose_turn(void *context)
+{
+    struct tide_ingester *ingester = context;
+    struct replicas *replicas = ingester->replicas;
+    Store__Split split = STORE__SPLIT__INIT;
+    struct tide_diag diag = {{0}};
+    struct tide_shard *shard;
+    uint32_t parent = 0;
+    enum tide_err err;
+
+    pthread_mutex_lock(&replicas->lock);
+    if (replicas->map != NULL && replicas->map->is_splitting && !replicas->stale) {
+        split.shard = replicas->map->shard_count - 1;
+        split.position = replicas->map->shards[split.shard].split.position;
+        parent = replicas->map->shards[split.shard].split.parent;
+    }
+    pthread_mutex_unlock(&replicas->lock);
+    if (split.shard == 0)
+        return TIDE_WORKER_IDLE;
+    shard = tide__shard_use(ingester, parent);
+    if (shard == NULL)
+        return POLL_MS;
+    err = propose(shard, &split, &diag);
+    tide__shard_release(shard);
+    if (err == TIDE_OK || err == TIDE_ERR_BUSY || err == TIDE_ERR_NOT_LEADER)
+        return POLL_MS;
+    tide_log(TIDE_LOG_WARN, "ingester", "failed to split a shard; retrying", "shard=%u error=%s",
+             parent, diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    return RETRY_MS;
+}
+
+/* ---- Each replica ---- */
+
+struct halves {
+    struct tide_shard *shard;
+    struct shard_state *whole, *lower, *upper;
+};
+
+/* Runs on the loop thread. A checkpoint of another replica may have replaced the state. */
+static void install_lower(void *context, uint64_t applied)
+{
+    struct halves *halves = context;
+
+    (void)applied;
+    if (halves->shard->state == halves->whole)
+        tide__shard_state_set(halves->shard, tide__state_ref(halves->lower));
+}
+
+static void pass_upper(const struct halves *halves)
+{
+    struct replicas *replicas = halves->shard->ingester->replicas;
+    struct slot *slot = &replicas->slots[halves->whole->split_shard];
+
+    pthread_mutex_lock(&replicas->lock);
+    if (slot->first_state == NULL)
+        slot->first_state = tide__state_ref(halves->upper);
+    pthread_mutex_unlock(&replicas->lock);
+    tide_worker_wake(replicas->openers);
+}
+
+/* Copies the state twice through a file, which is how heads can be copied. */
+static enum tide_err halves_build(struct halves *halves, struct tide_diag *diag)
+{
+    const struct tide_shard *shard = halves->shard;
+    const uint64_t index = halves->whole->next_index;
+    Store__Manifest manifest = STORE__MANIFEST__INIT;
+    char path[4096];
+    enum tide_err err;
+
+    tide__shard_path(shard, TIDE__FETCHED_PREFIX "split", path, sizeof(path));
+    err = tide__checkpoint_save(halves->whole, shard->id, index, path, &manifest, diag);
+    if (err == TIDE_OK)
+        err = tide__checkpoint_read(shard, index, &manifest, path, &halves->lower, diag);
+    if (err == TIDE_OK)
+        err = tide__checkpoint_read(shard, index, &manifest, path, &halves->upper, diag);
+    unlink(path);
+    return err == TIDE_OK
+               ? tide__split_divide(halves->whole, shard->id, halves->lower, halves->upper)
+               : err;
+}
+
+/* Returns false if the replica is still paused. */
+static bool split_replica(struct tide_shard *shard)
+{
+    const int64_t start_ns = tide_clock_mono_ns();
+    struct halves halves = {.shard = shard, .whole = tide__shard_state(shard)};
+    struct tide_diag diag = {{0}};
+    enum tide_err err;
+
+    if (!tide__state_is_retired(halves.whole)) {
+        tide__state_unref(halves.whole);
+        return true;
+    }
+    err = halves_build(&halves, &diag);
+    if (err == TIDE_OK) {
+        pass_upper(&halves);
+        err = tide_raft_group_call(shard->group, install_lower, &halves);
+    }
+    if (err == TIDE_OK) {
+        const double seconds = (double)(tide_clock_mono_ns() - start_ns) / 1e9;
+
+        tide__shard_changed(shard);
+        tide_metric_observe(&split_seconds, seconds);
+        tide_log(TIDE_LOG_INFO, "ingester", "split a replica", "shard=%u new_shard=%u seconds=%.3f",
+                 shard->id, halves.whole->split_shard, seconds);
+    } else {
+        tide_log(TIDE_LOG_ERROR, "ingester", "failed to split a replica; retrying",
+                 "shard=%u error=%s", shard->id,
+                 diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+    }
+    tide__state_unref(halves.upper);
+    tide__state_unref(halves.lower);
+    tide__state_unref(halves.whole);
+    return err == TIDE_OK;
+}
+
+static int64_t split_turn(void *context)
+{
+    struct tide_ingester *ingester = context;
+    bool done = true;
+
+    for (uint32_t i = 0; i < ingester->shard_count; i++) {
+        struct tide_shard *shard = tide__shard_use(ingester, i);
+
+        if (shard == NULL)
+            continue;
+        done = split_replica(shard) && done;
+        tide__shard_release(shard);
+    }
+    return done ? TIDE_WORKER_IDLE : RETRY_MS;
+}
+
+/* ---- Life ---- */
+
+enum tide_err tide__splits_start(struct tide_ingester *ingester)
+{
+    const enum tide_err err = tide_worker_new(split_turn, ingester, 1, &ingester->splitter);
+
+    return err == TIDE_OK
+               ? tide_worker_new(propose_turn, ingester, 1, &ingester->replicas->splits.proposer)
+               : err;
+}
+
+void tide__splits_stop(struct tide_ingester *ingester)
+{
+    tide_worker_stop(ingester->replicas->splits.proposer);
+    tide_worker_stop(ingester->splitter);
+}
+
+void tide__splits_free(struct tide_ingester *ingester)
+{
+    tide_worker_free(ingester->replicas->splits.proposer);
+    tide_worker_free(ingester->splitter);
+    tide_mem_free(ingester->replicas->splits.copied);
+}

@@ -1,0 +1,258 @@
+/* The replicated part of a split (tide/signal/routing.h).
+ *
+ * At a SPLIT entry, the state of the shard is retired: it is not changed or read any more, and the
+ * replica applies nothing until another thread has built two new states from it (replica/split.c).
+ * One replaces it, and the other is the first state of the new shard. The loop thread stays free
+ * meanwhile, so the group keeps its leader and goes on replicating.
+ *
+ * No object is listed by two shards. Before the leader proposes the entry, it gives each block that
+ * the new shard needs a second name. A block with data of both shards is marked as shared in both
+ * catalogs, and readers see only the keys of their own. */
+#include "shard_private.h"
+
+#include "tide/base/hash.h"
+#include "tide/base/mem.h"
+
+#include <stdlib.h>
+
+/* A tenant is cut only if it has at least one part in this many of the weight of the shard. */
+#define CUT_TENANT_PART 4u
+/* A range with fewer keys of a tenant is not cut any more. This bounds the number of splits that a
+ * single hot series or stream can cause. */
+#define CUT_KEYS_MIN (UINT64_C(1) << 21)
+
+/* ---- Where to split ---- */
+
+struct tenant_weight {
+    uint32_t hash;
+    uint64_t weight;
+};
+
+static int by_hash(const void *a, const void *b)
+{
+    const struct tenant_weight *x = a, *y = b;
+
+    return x->hash < y->hash ? -1 : x->hash > y->hash;
+}
+
+/* Returns the weights of the tenants, sorted by hash, or NULL if there is no memory. The bytes
+ * written count, too, because the heads of logs and traces are empty after each flush. */
+static struct tenant_weight *weights_new(struct shard_state *state, size_t *count, uint64_t *total)
+{
+    struct tenant_weight *list;
+    size_t heads = 0;
+
+    pthread_rwlock_rdlock(&state->lock);
+    list = tide_mem_array(state->head_count, sizeof(*list));
+    TIDE__EACH_HEAD (head, state) {
+        const struct tide_head_usage usage = tide__state_head_usage(head);
+
+        if (list != NULL)
+            list[heads++] = (struct tenant_weight){
+                tide_tenant_hash(head->tenant),
+                1 + usage.bytes + atomic_load_explicit(&head->written_bytes, memory_order_relaxed)};
+    }
+    pthread_rwlock_unlock(&state->lock);
+    if (heads > 1)
+        qsort(list, heads, sizeof(*list), by_hash);
+    *count = 0;
+    *total = 0;
+    for (size_t i = 0; i < heads; i++) {
+        *total += list[i].weight;
+        if (*count > 0 && list[*count - 1].hash == list[i].hash)
+            list[*count - 1].weight += list[i].weight;
+        else
+            list[(*count)++] = list[i];
+    }
+    return list;
+}
+
+/* Returns the position that leaves `lacking` of a tenant's weight below it; 0: there is none. */
+static uint64_t position_in(const struct tide_shard_range *range, struct tenant_weight tenant,
+                            uint64_t lacking, uint64_t total)
+{
+    const struct tide_key_range keys = tide_shard_range_keys(range, tenant.hash);
+    const uint64_t count = tide_keys_count(keys), slack = total / (2 * CUT_TENANT_PART);
+
+    /* No tenant is cut to gain little: that would cost it a second head and set of blocks. */
+    if (lacking <= slack && 2 * lacking <= tenant.weight)
+        return tide_position(tenant.hash, 0);
+    if (tenant.weight - lacking <= slack)
+        return tide_position(tenant.hash, UINT32_MAX) + 1;
+    if (count < CUT_KEYS_MIN)
+        return 0;
+    return tide_position(tenant.hash, keys.first + (uint32_t)((double)count * (double)lacking /
+                                                              (double)tenant.weight));
+}
+
+uint64_t tide__split_position(struct shard_state *state)
+{
+    const struct tide_shard_range *range = &state->range;
+    uint64_t total, below = 0, position = range->first + (range->last - range->first) / 2;
+    size_t count, median = 0;
+    struct tenant_weight *list = weights_new(state, &count, &total);
+
+    if (list == NULL)
+        return 0;
+    for (; median + 1 < count && below + list[median].weight <= total / 2; median++)
+        below += list[median].weight;
+    if (count > 0)
+        position = position_in(range, list[median], total / 2 - below, total);
+    tide_mem_free(list);
+    return position > range->first && position <= range->last && !tide__state_is_retired(state)
+               ? position
+               : 0;
+}
+
+/* ---- The blocks of the new shard ---- */
+
+static struct tide_shard_range half_range(const struct shard_state *state, uint64_t position,
+                                          bool upper)
+{
+    struct tide_shard_range range = state->range;
+
+    if (upper)
+        range.first = position;
+    else
+        range.last = position - 1;
+    return range;
+}
+
+/* Returns the keys that a block may have in a range. */
+static struct tide_key_range block_keys_in(const struct tide_block_entry *entry,
+                                           const struct tide_shard_range *range)
+{
+    return tide_keys_intersect(tide_block_keys(entry),
+                               tide_shard_range_keys(range, tide_tenant_hash(entry->tenant)));
+}
+
+uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
+                            const struct tide_catalog_sink *sink)
+{
+    const struct tide_shard_range upper = half_range(state, position, true);
+    uint64_t hash = 0;
+
+    for (size_t i = 0; i < state->blocks.count; i++) {
+        const struct tide_block_entry *entry = tide__catalog_at(&state->blocks, i);
+
+        if (tide_keys_count(block_keys_in(entry, &upper)) == 0)
+            continue;
+        hash += tide_hash64(entry->name, 0);
+        if (sink != NULL)
+            sink->block(sink->context, entry);
+    }
+    return hash;
+}
+
+/* ---- The entry ---- */
+
+enum tide_err tide__apply_split(struct tide_shard *shard, const Store__Split *split,
+                                enum tide_err *outcome)
+{
+    struct shard_state *state = shard->state;
+    enum tide_err err;
+
+    if (split->shard <= state->routing_epoch)
+        return TIDE_OK; /* A leader has proposed it again. */
+    if (split->shard <= shard->id || split->shard >= TIDE_SHARDS_MAX ||
+        split->position <= state->range.first || split->position > state->range.last ||
+        shard->ingester->replicas == NULL) {
+        *outcome = TIDE_ERR_INVALID;
+        return TIDE_OK;
+    }
+    if (split->blocks_hash != tide__split_blocks(state, split->position, NULL)) {
+        *outcome = TIDE_ERR_BUSY;
+        return TIDE_OK;
+    }
+    /* The blocks of a flush that is under way would have the data of both shards. */
+    err = tide__apply_seal(shard, state->next_index,
+                           &(Store__Seal){.cut_ms = INT64_MIN, .signal = state->seal.signal});
+    if (err != TIDE_OK)
+        return err;
+    state->split_shard = split->shard;
+    state->split_position = split->position;
+    state->routing_epoch = TIDE__EPOCH_RETIRED;
+    tide_worker_wake(shard->ingester->splitter);
+    return TIDE_OK;
+}
+
+/* ---- The halves ---- */
+
+static enum tide_err keep_heads(struct shard_state *half, const struct shard_state *whole,
+                                bool upper)
+{
+    enum tide_err err = TIDE_OK;
+
+    for (struct head *head = tide__state_head_next(half, NULL), *next;
+         head != NULL && err == TIDE_OK; head = next) {
+        const uint64_t kept = tide_keys_count(tide__state_keys(half, head->tenant));
+
+        next = tide__state_head_next(half, head);
+        if (kept == 0)
+            tide__state_head_remove(half, head);
+        else if (kept < tide_keys_count(tide__state_keys(whole, head->tenant)))
+            err = head->signal->split(head->data, (uint32_t)whole->split_position, upper);
+    }
+    return err;
+}
+
+static enum tide_err keep_block(struct shard_state *half, const struct shard_state *whole,
+                                uint32_t shard, struct tide_block_entry entry)
+{
+    const struct tide_key_range keys = block_keys_in(&entry, &half->range);
+    const uint64_t kept = tide_keys_count(keys),
+                   before = tide_keys_count(block_keys_in(&entry, &whole->range));
+    struct tide_block_name name;
+
+    if (kept == 0)
+        return TIDE_OK;
+    if (kept < before) {
+        const uint64_t share =
+            (entry.share == 0 ? TIDE_BLOCK_SHARE_WHOLE : entry.share) * kept / before;
+
+        entry.share = share == 0 ? 1 : (uint32_t)share;
+        entry.keys = keys;
+    }
+    if (shard != entry.shard) {
+        if (!tide_block_name_in_shard(entry.name, shard, &name))
+            return TIDE_ERR_CORRUPT;
+        entry.name = tide_slice_str(name.text);
+        entry.shard = shard;
+    }
+    return tide__catalog_add(&half->blocks, &entry);
+}
+
+static enum tide_err keep_blocks(struct shard_state *half, const struct shard_state *whole,
+                                 uint32_t shard)
+{
+    enum tide_err err = TIDE_OK;
+
+    tide__catalog_clear_blocks(&half->blocks, shard);
+    for (size_t i = 0; err == TIDE_OK && i < whole->blocks.count; i++)
+        err = keep_block(half, whole, shard, *tide__catalog_at(&whole->blocks, i));
+    tide__tombstones_expire(&half->blocks);
+    half->split_blocks_last = tide__catalog_next_index(&half->blocks);
+    return err;
+}
+
+enum tide_err tide__split_divide(const struct shard_state *whole, uint32_t shard,
+                                 struct shard_state *lower, struct shard_state *upper)
+{
+    enum tide_err err;
+
+    lower->range = half_range(whole, whole->split_position, false);
+    lower->routing_epoch = whole->split_shard;
+    upper->range = half_range(whole, whole->split_position, true);
+    upper->routing_epoch = 0;
+    upper->next_index = TIDE_RAFT_FIRST_CHECKPOINT + 1;
+    tide__kv_deinit(&upper->kv); /* The KV store stays in the initial shards. */
+
+    err = keep_heads(lower, whole, false);
+    if (err == TIDE_OK)
+        err = keep_heads(upper, whole, true);
+    if (err == TIDE_OK)
+        err = keep_blocks(lower, whole, shard);
+    if (err == TIDE_OK)
+        err = keep_blocks(upper, whole, whole->split_shard);
+    return err;
+}

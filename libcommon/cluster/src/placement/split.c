@@ -1,0 +1,247 @@
+/* Decides which shard is split, and begins and ends the split in the cluster map. The leader of the
+ * shard does the rest (docs/design/cluster.md). */
+#include "tide/cluster/placement.h"
+
+#include "map_private.h"
+#include "placement_private.h"
+
+#include "tide/base/mem.h"
+
+/* Smaller shards are not split to fill more nodes: each shard costs log entries and blocks. */
+#define SPREAD_SERIES_MIN 4000u
+#define SPREAD_BYTES_PER_SECOND_MIN (UINT64_C(1) << 20)
+/* Load moves among shards, and they are never merged. So filling nodes ends at this many shards for
+ * each of them. */
+#define SPREAD_SHARDS_PER_NODE_MAX 4u
+/* By how much a shard may exceed the share of one node. Shards of equal size differ a little. */
+#define SPREAD_TOLERANCE 1.15
+
+/* The reports of the nodes that are alive. */
+struct reports {
+    const struct tide_cluster_map *map;
+    const struct tide_placement_node *nodes;
+    uint32_t count;
+};
+
+static const Cluster__Report *report_of(const struct reports *reports, uint64_t replica)
+{
+    for (uint32_t i = 0; i < reports->count; i++)
+        if (reports->nodes[i].id == TIDE_RAFT_NODE_OF(replica) && reports->nodes[i].alive)
+            return reports->nodes[i].report;
+    return NULL;
+}
+
+/* Returns the report of the leader of a shard, or NULL. */
+static const Cluster__ShardReport *leader_of(const struct reports *reports, uint32_t number)
+{
+    const struct tide_cluster_shard *shard = &reports->map->shards[number];
+    const Cluster__ShardReport *leader = NULL;
+
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const Cluster__ShardReport *one =
+            tide_report_find_shard(report_of(reports, shard->replicas[i].id), number);
+
+        if (one != NULL && one->leads && (leader == NULL || one->term > leader->term))
+            leader = one;
+    }
+    return leader;
+}
+
+/* A replica cannot be replaced during a split, so one begins only if nothing is likely to hold it
+ * up. Returns why a shard cannot be split now, or NULL. */
+static const char *obstacle(const struct reports *reports, uint32_t number)
+{
+    const struct tide_cluster_map *map = reports->map;
+    const struct tide_cluster_shard *shard = &map->shards[number];
+    const Cluster__ShardReport *leader = leader_of(reports, number);
+
+    if (map->is_splitting)
+        return "another split is under way";
+    if (map->previous_store_mark != 0)
+        return "the object store is being changed";
+    if (leader == NULL)
+        return "it has no leader";
+    if (!leader->settled || leader->n_members != shard->replica_count)
+        return "its replicas are changing";
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const struct tide_cluster_replica *replica = &shard->replicas[i];
+        const Cluster__Report *node = report_of(reports, replica->id);
+        const Cluster__ShardReport *own = tide_report_find_shard(node, number);
+
+        if (replica->state != TIDE_REPLICA_VOTER || replica->replaced)
+            return "its replicas are changing";
+        if (own == NULL || own->lost || own->stopped || own->fetching)
+            return "one of its replicas is unavailable";
+        if (node->write_failure[0] != 0 || node->store_failure[0] != 0)
+            return "one of its nodes cannot write";
+        if (own->blocks_under_replicated > 0 || node->blocks_missing > 0)
+            return "blocks are missing on one of its nodes";
+        /* An older report may describe the shard before its last split. */
+        if (own == leader && node->map_version != map->version)
+            return "its leader has not reported on the current cluster map yet";
+    }
+    return NULL;
+}
+
+/* Gets the range of a shard. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err range_of(const struct tide_cluster_map *map, uint32_t shard,
+                              struct tide_shard_range *out)
+{
+    struct tide_split_table *table;
+    const enum tide_err err = tide_split_table_new(&table);
+
+    if (err == TIDE_OK) {
+        const struct tide_routing routing = tide_cluster_map_routing(map, table);
+
+        *out = tide_routing_range(&routing, shard);
+    }
+    tide_split_table_free(table);
+    return err;
+}
+
+/* The new shard begins on the nodes of its parent, which have its data. */
+static void child_init(struct tide_cluster_map *map, struct tide_split split)
+{
+    const struct tide_cluster_shard *parent = &map->shards[split.parent];
+    struct tide_cluster_shard *child = &map->shards[map->shard_count++];
+
+    child->split = split;
+    child->copyset = parent->copyset;
+    child->replica_count = child->initial_count = parent->replica_count;
+    for (uint32_t i = 0; i < parent->replica_count; i++) {
+        child->initial[i] =
+            TIDE_RAFT_REPLICA(TIDE_RAFT_NODE_OF(parent->replicas[i].id), map->next_replica++);
+        child->replicas[i] =
+            (struct tide_cluster_replica){.id = child->initial[i], .state = TIDE_REPLICA_INITIAL};
+    }
+    map->split_count++;
+    map->is_splitting = true;
+}
+
+enum tide_err tide_placement_split(const struct tide_cluster_map *map,
+                                   const struct tide_placement_node *nodes, uint32_t node_count,
+                                   uint32_t shard, struct tide_cluster_map **out,
+                                   struct tide_diag *diag)
+{
+    const struct reports reports = {map, nodes, node_count};
+    struct tide_split split = {.parent = shard};
+    struct tide_shard_range range;
+    const char *why;
+    enum tide_err err;
+
+    if (shard >= map->shard_count)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", shard);
+    if (map->format.level < TIDE_FORMAT_SPLITS)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "splits need format level %u, but the cluster still uses level %u",
+                             TIDE_FORMAT_SPLITS, map->format.level);
+    if (map->shard_count >= TIDE_SHARDS_MAX ||
+        map->next_replica > UINT32_MAX - TIDE_CLUSTER_REPLICAS_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "a cluster has at most %u shards",
+                             TIDE_SHARDS_MAX);
+    why = obstacle(&reports, shard);
+    if (why != NULL)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u cannot be split now: %s", shard,
+                             why);
+    split.position = leader_of(&reports, shard)->split_position;
+    err = range_of(map, shard, &range);
+    if (err == TIDE_OK && (split.position <= range.first || split.position > range.last))
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "the range of shard %u is too small to split",
+                             shard);
+    if (err == TIDE_OK)
+        err = tide__cluster_map_copy_room(map, 0, 1, out);
+    if (err != TIDE_OK)
+        return err;
+    child_init(*out, split);
+    (*out)->version++;
+    return TIDE_OK;
+}
+
+/* ---- Automatic splits ---- */
+
+/* The sizes from which a shard is split. */
+struct thresholds {
+    double series, bytes_per_second;
+};
+
+/* Returns the size above which a shard has more than the share of one node. */
+static double spread_threshold(double total, uint32_t nodes, double least)
+{
+    const double share = total / nodes * SPREAD_TOLERANCE;
+
+    return share > least ? share : least;
+}
+
+static struct thresholds thresholds_of(const struct reports *reports, uint32_t series_max)
+{
+    const struct tide_cluster_map *map = reports->map;
+    struct thresholds total = {0, 0}, out = {series_max, (double)UINT64_MAX};
+    uint32_t active = 0;
+
+    for (uint32_t i = 0; i < map->node_count; i++)
+        active += map->nodes[i].state == TIDE_NODE_ACTIVE;
+    if (map->shard_count >= active * SPREAD_SHARDS_PER_NODE_MAX)
+        return out;
+    for (uint32_t s = 0; s < map->shard_count; s++) {
+        const Cluster__ShardReport *leader = leader_of(reports, s);
+
+        if (leader == NULL)
+            return out; /* The totals are not known. */
+        total.series += (double)leader->series;
+        total.bytes_per_second += (double)leader->write_bytes_per_second;
+    }
+    total.series = spread_threshold(total.series, active, SPREAD_SERIES_MIN);
+    out.series = total.series < out.series ? total.series : out.series;
+    out.bytes_per_second =
+        spread_threshold(total.bytes_per_second, active, (double)SPREAD_BYTES_PER_SECOND_MIN);
+    return out;
+}
+
+/* Returns the shard that exceeds a threshold most and can be split; UINT32_MAX: there is none. */
+static uint32_t largest(const struct reports *reports, struct thresholds thresholds)
+{
+    uint32_t best = UINT32_MAX;
+    double best_excess = 1;
+
+    for (uint32_t s = 0; s < reports->map->shard_count; s++) {
+        const Cluster__ShardReport *leader = leader_of(reports, s);
+        double excess, by_load;
+
+        if (leader == NULL || leader->split_position == 0)
+            continue;
+        excess = (double)leader->series / thresholds.series;
+        by_load = (double)leader->write_bytes_per_second / thresholds.bytes_per_second;
+        excess = by_load > excess ? by_load : excess;
+        if (excess > best_excess && obstacle(reports, s) == NULL) {
+            best = s;
+            best_excess = excess;
+        }
+    }
+    return best;
+}
+
+enum tide_err tide_placement_split_step(const struct tide_cluster_map *map,
+                                        const struct tide_placement_node *nodes,
+                                        uint32_t node_count,
+                                        const struct tide_placement_options *options,
+                                        struct tide_cluster_map **out)
+{
+    const struct reports reports = {map, nodes, node_count};
+    enum tide_err err = TIDE_OK;
+
+    *out = NULL;
+    if (map->is_splitting && leader_of(&reports, map->shard_count - 1) != NULL) {
+        /* It has committed an entry, so a quorum has its first state on disk. */
+        err = tide_cluster_map_copy(map, out);
+        if (err == TIDE_OK) {
+            (*out)->is_splitting = false;
+            (*out)->version++;
+        }
+    } else if (!map->is_splitting && options->split_series > 0) {
+        const uint32_t shard = largest(&reports, thresholds_of(&reports, options->split_series));
+
+        if (shard != UINT32_MAX)
+            err = tide_placement_split(map, nodes, node_count, shard, out, NULL);
+    }
+    return err == TIDE_ERR_NO_MEMORY ? err : TIDE_OK;
+}
