@@ -267,8 +267,7 @@ static enum tide_err restore_bytes(struct store *store, uint32_t id, uint64_t in
  * index. */
 static struct tide_buf some_checkpoint(struct store *store, uint32_t *id, uint64_t *index)
 {
-    const struct tide_metadata metadata = {TIDE_SLICE("x"), TIDE_KIND_GAUGE, TIDE_SLICE("Help."),
-                                           TIDE_SLICE("")};
+    struct tide_metadata metadata = {.kind = TIDE_KIND_GAUGE, .help = TIDE_SLICE("Help.")};
     const struct tide_exemplar exemplar = {{NULL, 0}, 1000, tide_value_bits(5)};
     struct tide_buf bytes = {0};
     struct request request;
@@ -282,7 +281,8 @@ static struct tide_buf some_checkpoint(struct store *store, uint32_t *id, uint64
     tide_push_add_sample(&request.builders[*id], ref, 1000, tide_value_bits(1));
     tide_push_add_sample(&request.builders[*id], ref, 10, tide_value_bits(2));
     tide_push_add_exemplar(&request.builders[*id], ref, &exemplar);
-    tide_push_add_metadata(&request.builders[*id], &metadata);
+    metadata.metric = request_metric_of(&request, *id);
+    request_metadata(&request, &metadata);
     request_send(&request, 1000, &out);
     assert_int_equal(out.err, TIDE_OK);
     request_deinit(&request);

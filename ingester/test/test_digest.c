@@ -50,7 +50,7 @@ static void fill(struct store *store, int64_t from_ms)
         }
         ref = request_series(&request, "x", 3, &shard);
         tide_push_add_exemplar(&request.builders[shard], ref, &exemplar);
-        tide_push_add_metadata(&request.builders[shard], &metadata);
+        request_metadata(&request, &metadata);
         request_send(&request, from_ms + 200 * MINUTE_MS, &out);
         assert_int_equal(out.err, TIDE_OK);
         request_deinit(&request);
@@ -109,8 +109,7 @@ static void test_digest__of_a_replay_is_that_of_the_first_time(void **state)
 
 static void test_digest__each_kind_of_content_counts(void **state)
 {
-    const struct tide_metadata metadata = {TIDE_SLICE("x"), TIDE_KIND_GAUGE, TIDE_SLICE("Help."),
-                                           TIDE_SLICE("")};
+    struct tide_metadata metadata = {.kind = TIDE_KIND_GAUGE, .help = TIDE_SLICE("Help.")};
     const struct tide_exemplar exemplar = {{NULL, 0}, 1000, tide_value_bits(5)};
     struct store *store = *state;
     struct tide_hash128 seen[8];
@@ -123,6 +122,7 @@ static void test_digest__each_kind_of_content_counts(void **state)
     store_clock_set(store, 5000);
     request_init(&request, store, "a");
     (void)request_series(&request, "x", 1, &shard); /* For its shard. */
+    metadata.metric = request_metric_of(&request, shard);
     seen[count++] = digest_of(store, shard);
     for (int kind = 0; kind < 6; kind++) {
         struct tide_push_builder *builder = &request.builders[shard];

@@ -852,7 +852,7 @@ static void test_ingester__exemplars_and_metadata_come_back_after_a_restart(void
     ref = request_series(&request, "x", 1, &shard);
     for (size_t i = 0; i < 3; i++)
         tide_push_add_exemplar(&request.builders[shard], ref, &exemplars[i]);
-    tide_push_add_metadata(&request.builders[shard], &metadata);
+    request_metadata(&request, &metadata);
     request_send(&request, 1000, &out);
     assert_int_equal(out.err, TIDE_OK);
     assert_int_equal(out.exemplar_reject_count, 1); /* The last is older than the one before. */
@@ -872,8 +872,8 @@ static void test_ingester__exemplars_and_metadata_come_back_after_a_restart(void
 /* A metric's metadata is in one shard, and the tenant's samples may all be in others. */
 static void test_ingester__metadata_alone_stays_when_others_leave(void **state)
 {
-    const struct tide_metadata metadata = {TIDE_SLICE("x"), TIDE_KIND_COUNTER,
-                                           TIDE_SLICE("How many."), TIDE_SLICE("things")};
+    struct tide_metadata metadata = {
+        .kind = TIDE_KIND_COUNTER, .help = TIDE_SLICE("How many."), .unit = TIDE_SLICE("things")};
     const struct tide_tombstone all = {
         .tenant = TIDE_SLICE("b"), .min_ms = INT64_MIN, .max_ms = INT64_MAX};
     struct store *store = *state;
@@ -885,7 +885,8 @@ static void test_ingester__metadata_alone_stays_when_others_leave(void **state)
     store_open(store);
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++) {
         request_init(&request, store, "a");
-        tide_push_add_metadata(&request.builders[shard], &metadata);
+        metadata.metric = request_metric_of(&request, shard);
+        request_metadata(&request, &metadata);
         request_send(&request, 1000, &out);
         assert_int_equal(out.err, TIDE_OK);
         request_deinit(&request);
@@ -897,7 +898,7 @@ static void test_ingester__metadata_alone_stays_when_others_leave(void **state)
     assert_string_equal(read_all(store, "b", "x"), "");
     text = read_side(store, 0);
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++) {
-        const char *line = strstr((const char *)text.ptr, "x counter How many. things\n");
+        const char *line = strstr((const char *)text.ptr, " counter How many. things\n");
 
         assert_non_null(line);
         *(char *)(uintptr_t)line = '-';

@@ -34,7 +34,7 @@ static enum tide_err streams_check(struct tide_blockfile *block, uint64_t identi
         if (err != TIDE_OK)
             break;
         identity = tide_labels_identity(block->entry.tenant, labels, identity_seed);
-        if (key != (uint32_t)(identity.hi >> 32))
+        if (key != tide_identity_key(identity))
             err = tide_diag_err(diag, TIDE_ERR_INVALID, "the block was made for another store");
         *keys = tide_keys_extend(*keys, key);
     }

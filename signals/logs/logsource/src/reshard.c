@@ -58,7 +58,7 @@ static enum tide_err batch_route(void *context, uint32_t old_key,
     struct resharding *r = context;
     const struct tide_hash128 identity =
         tide_labels_identity(r->job->tenant, batch->stream, r->job->sharding.identity_seed);
-    const uint32_t key = (uint32_t)(identity.hi >> 32);
+    const uint32_t key = tide_identity_key(identity);
     const uint32_t i = tide_tenant_routing_find(&r->routing, key) - r->first;
     enum tide_err err;
 

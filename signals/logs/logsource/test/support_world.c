@@ -239,10 +239,10 @@ void world_push(struct world *world, const struct record *records, size_t count)
         packed.len = 0;
         tide_labels_pack(labels, &packed);
         stream->labels = tide_arena_copy(arena, tide_buf_view(&packed));
-        stream->key = (uint32_t)(identity.hi >> 32) & world->key_mask;
+        stream->key = tide_identity_key(identity) & world->key_mask;
         /* Encoding ignores the count, so it can hold the shard. */
         stream->count = tide_routing_shard(&world->sharding.routing, tide_tenant_hash(TENANT),
-                                           (uint32_t)(identity.hi >> 32));
+                                           tide_identity_key(identity));
     }
     for (uint32_t shard = 0; shard < world->sharding.routing.shard_count; shard++)
         shard_push(world, shard, records, count, streams);

@@ -45,7 +45,7 @@ static enum tide_err check_series(struct tide_block *block, uint64_t identity_se
            (err = tide_block_cursor_next(cursor, &labels, &series, diag)) == TIDE_OK) {
         const struct tide_hash128 identity = tide_labels_identity(tenant, labels, identity_seed);
 
-        if (series.key != (uint32_t)(identity.hi >> 32))
+        if (series.key != tide_identity_key(identity))
             err = tide_diag_err(diag, TIDE_ERR_INVALID, "the block was made for another store");
         *keys = tide_keys_extend(*keys, series.key);
     }

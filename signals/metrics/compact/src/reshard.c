@@ -113,7 +113,7 @@ static enum tide_err write_shards(struct resharding *r, uint32_t first, struct t
     while (err == TIDE_OK && (err = tide_block_merge_next(merge, &labels, &key, diag)) == TIDE_OK) {
         const struct tide_hash128 identity =
             tide_labels_identity(r->job->tenant, labels, sharding->identity_seed);
-        const uint32_t nth = tide_tenant_routing_find(&r->routing, (uint32_t)(identity.hi >> 32));
+        const uint32_t nth = tide_tenant_routing_find(&r->routing, tide_identity_key(identity));
 
         if (nth - first < PARTS_MAX)
             err = series_copy(r, merge, labels, identity, nth, diag);

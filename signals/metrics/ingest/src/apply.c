@@ -86,7 +86,7 @@ enum tide_err tide__decode(void *context, struct tide_apply *apply)
         tide_shard_bounds(applier->shard, TIDE_SIGNAL_METRICS, push->tenant, push->now_ms);
     applier->has_client = apply->has_client;
     apply->tenant = push->tenant;
-    apply->keys = tide__push_keys(push);
+    apply->keys = tide__push_keys(applier->ingest, push);
     apply->is_backfill = is_backfill(push, bounds->backfill_ms);
 
     if (bounds->clock_is_behind && has_between(push, bounds->newest_ms, SENSIBLE_MS_MAX))

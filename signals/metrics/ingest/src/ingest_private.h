@@ -95,8 +95,11 @@ void tide__ingest_collect(void *context, struct tide_buf *out);                 
 
 /* ---- push_validation.c ---- */
 
-/* Returns the range of the keys of the new series in a push. */
-struct tide_key_range tide__push_keys(const struct tide_push *push);
+/* Returns the key of a metric's metadata: that of a series with only this name. */
+uint32_t tide__metadata_key(const struct ingest *ingest, struct tide_slice tenant,
+                            struct tide_slice metric);
+/* Returns the keys that a push states: those of its new series and of its metadata. */
+struct tide_key_range tide__push_keys(const struct ingest *ingest, const struct tide_push *push);
 enum tide_err tide__push_check(void *context, struct tide_slice bytes,
                                struct tide_push_summary *out, struct tide_diag *diag); /* check */
 

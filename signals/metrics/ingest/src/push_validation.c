@@ -3,6 +3,27 @@
  * what else could stop a replica or a flush. */
 #include "ingest_private.h"
 
+uint32_t tide__metadata_key(const struct ingest *ingest, struct tide_slice tenant,
+                            struct tide_slice metric)
+{
+    const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), metric};
+
+    return tide_identity_key(
+        tide_labels_identity(tenant, (struct tide_labels){&name, 1}, ingest->identity_seed));
+}
+
+struct tide_key_range tide__push_keys(const struct ingest *ingest, const struct tide_push *push)
+{
+    struct tide_key_range keys = TIDE_KEYS_NONE;
+
+    for (uint32_t i = 0; i < push->series_count; i++)
+        keys = tide_keys_extend(keys, tide_identity_key(push->series[i].identity));
+    for (uint32_t i = 0; i < push->metadata_count; i++)
+        keys = tide_keys_extend(keys,
+                                tide__metadata_key(ingest, push->tenant, push->metadata[i].metric));
+    return keys;
+}
+
 static enum tide_err broken(struct tide_diag *diag, const char *what)
 {
     return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the push %s", what);
@@ -41,22 +62,9 @@ static enum tide_err check_rule_range(const struct tide_push *push, struct tide_
     return TIDE_OK;
 }
 
-struct tide_key_range tide__push_keys(const struct tide_push *push)
-{
-    struct tide_key_range keys = {UINT32_MAX, 0};
-
-    for (uint32_t i = 0; i < push->series_count; i++) {
-        const uint32_t key = (uint32_t)(push->series[i].identity.hi >> 32);
-
-        keys.first = key < keys.first ? key : keys.first;
-        keys.last = key > keys.last ? key : keys.last;
-    }
-    return keys;
-}
-
 /* A series with a wrong identity would not be found, or replace another one. */
 static enum tide_err check_series(const struct ingest *ingest, const struct tide_push *push,
-                                  struct tide_key_range *keys, struct tide_diag *diag)
+                                  struct tide_diag *diag)
 {
     for (uint32_t i = 0; i < push->series_count; i++) {
         const struct tide_push_series *series = &push->series[i];
@@ -67,7 +75,6 @@ static enum tide_err check_series(const struct ingest *ingest, const struct tide
                                                                     ingest->identity_seed)))
             return broken(diag, "has a series whose identity does not match its labels");
     }
-    *keys = tide__push_keys(push);
     return TIDE_OK;
 }
 
@@ -101,13 +108,13 @@ enum tide_err tide__push_check(void *context, struct tide_slice bytes,
         err = broken(diag, "cannot be decoded");
     if (err == TIDE_OK) {
         *out = (struct tide_push_summary){.tenant = push.tenant,
-                                          .keys = {UINT32_MAX, 0},
+                                          .keys = tide__push_keys(context, &push),
                                           .min_ms = INT64_MAX,
                                           .max_ms = INT64_MIN,
                                           .clock_ms = push.now_ms};
         add_times(push.times_ms, push.sample_count, out);
         add_times(push.histogram_times_ms, push.histogram_count, out);
-        err = check_series(context, &push, &out->keys, diag);
+        err = check_series(context, &push, diag);
     }
     if (err == TIDE_OK)
         err = check_ha_replicas(&push, diag);

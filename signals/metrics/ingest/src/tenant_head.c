@@ -90,7 +90,7 @@ static bool owns_series(void *context, struct tide_labels series)
     const struct tide_hash128 identity =
         tide_labels_identity(tenant->name, series, tenant->ingest->identity_seed);
 
-    return tide_keys_have(tenant->keys, (uint32_t)(identity.hi >> 32));
+    return tide_keys_have(tenant->keys, tide_identity_key(identity));
 }
 
 /* Removes the series of other shards, also those without samples, so that their references are
@@ -127,12 +127,11 @@ static enum tide_err keep_exemplars(struct tenant *tenant)
     return err;
 }
 
-/* Metadata has the key of a series that has only its metric's name. */
-static bool owns_metadata(void *tenant, struct tide_slice metric)
+static bool owns_metadata(void *context, struct tide_slice metric)
 {
-    const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), metric};
+    const struct tenant *tenant = context;
 
-    return owns_series(tenant, (struct tide_labels){&name, 1});
+    return tide_keys_have(tenant->keys, tide__metadata_key(tenant->ingest, tenant->name, metric));
 }
 
 enum tide_err tide__tenant_split(void *head, uint32_t key, bool upper)

@@ -184,6 +184,30 @@ uint32_t request_series(struct request *request, const char *name, int n, uint32
     return tide_push_add_series(&request->builders[*shard], identity, labels) | TIDE_PUSH_NEW;
 }
 
+static uint32_t metadata_shard(const struct request *request, struct tide_slice metric)
+{
+    return tide_key_shard(
+        tide__metadata_key(tide_ingester_context(request->store->ingester, TIDE_SIGNAL_METRICS),
+                           tide_slice_str(request->tenant), metric),
+        STORE_SHARDS);
+}
+
+void request_metadata(struct request *request, const struct tide_metadata *metadata)
+{
+    tide_push_add_metadata(&request->builders[metadata_shard(request, metadata->metric)], metadata);
+}
+
+struct tide_slice request_metric_of(const struct request *request, uint32_t shard)
+{
+    static char name[16];
+
+    for (unsigned n = 0;; n++) {
+        snprintf(name, sizeof(name), "m%u", n);
+        if (metadata_shard(request, tide_slice_str(name)) == shard)
+            return tide_slice_str(name);
+    }
+}
+
 void request_sample(struct request *request, const char *name, int n, int64_t ts_ms, double value)
 {
     uint32_t shard;

@@ -67,6 +67,10 @@ void request_init(struct request *request, struct store *store, const char *tena
 /* Adds a new series {__name__="name", n="n"}. Returns the reference for its samples, and sets
  * *shard. */
 uint32_t request_series(struct request *request, const char *name, int n, uint32_t *shard);
+/* Adds metadata to the push for its shard. */
+void request_metadata(struct request *request, const struct tide_metadata *metadata);
+/* Returns the name of a metric whose metadata belongs to a shard. Valid until the next call. */
+struct tide_slice request_metric_of(const struct request *request, uint32_t shard);
 /* One sample of such a series. */
 void request_sample(struct request *request, const char *name, int n, int64_t ts_ms, double value);
 /* One histogram of it, with a bucket. */

@@ -203,6 +203,30 @@ static void test_signal__a_head_is_split_at_a_key(void **state)
     tide__state_unref(whole);
 }
 
+/* Otherwise a sender that does not know of a split would leave it in the wrong half. */
+static void test_signal__a_push_states_the_key_of_its_metadata(void **state)
+{
+    struct store *store = *state;
+    struct tide_metadata metadata = {.kind = TIDE_KIND_GAUGE};
+    struct tide_push_summary summary;
+    struct tide_buf push = {0};
+    struct request request;
+
+    store_open(store);
+    request_init(&request, store, "t");
+    metadata.metric = request_metric_of(&request, 1);
+    request_metadata(&request, &metadata);
+    assert_int_equal(tide_push_encode(&request.builders[1], TIDE_SLICE("t"), 0, &push), TIDE_OK);
+    assert_int_equal(
+        tide_metrics_signal.check(tide_ingester_context(store->ingester, TIDE_SIGNAL_METRICS),
+                                  tide_buf_view(&push), &summary, NULL),
+        TIDE_OK);
+    assert_int_equal(tide_keys_count(summary.keys), 1);
+    assert_int_equal(tide_key_shard(summary.keys.first, STORE_SHARDS), 1);
+    tide_buf_deinit(&push);
+    request_deinit(&request);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -210,6 +234,8 @@ int main(void)
                                         flush_teardown),
         cmocka_unit_test_setup_teardown(test_signal__a_head_is_split_at_a_key, store_setup,
                                         store_teardown),
+        cmocka_unit_test_setup_teardown(test_signal__a_push_states_the_key_of_its_metadata,
+                                        store_setup, store_teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);
