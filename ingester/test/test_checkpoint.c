@@ -207,7 +207,8 @@ static void bench_shard_init(struct bench_shard *b, struct store *store, uint32_
 {
     *b = (struct bench_shard){.ingester = {.options = store->options,
                                            .data_dir = store->dir,
-                                           .shard_count = STORE_SHARDS}};
+                                           .shard_count = STORE_SHARDS,
+                                           .initial_count = STORE_SHARDS}};
     assert_int_equal(tide__signals_open(&b->ingester), TIDE_OK);
     assert_int_equal(tide__shard_new(&b->ingester, id, &b->shard), TIDE_OK);
 }
