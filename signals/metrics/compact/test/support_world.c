@@ -273,6 +273,14 @@ static enum tide_err fake_replace(void *context, uint32_t shard, const Store__Re
     if (step())
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "planted");
     pthread_mutex_lock(&f->lock);
+    if (f->awaits_rival) {
+        f->awaits_rival = false;
+        while (entry_find(f, tide_proto_slice(change->names[0])) != NULL) {
+            pthread_mutex_unlock(&f->lock);
+            tide_clock_sleep_ms(1);
+            pthread_mutex_lock(&f->lock);
+        }
+    }
     err = replace_locked(f, change);
     f->replaced += err == TIDE_OK;
     f->refused += err != TIDE_OK;

@@ -50,6 +50,7 @@ struct fake_catalog {
     uint32_t not_led;      /* A shard that another compactor owns; SHARDS: none. */
     uint64_t not_led_asks; /* Calls for its blocks. */
     uint64_t replaced, refused;
+    bool awaits_rival; /* The next change waits until another one has replaced its blocks. */
 };
 
 struct world {

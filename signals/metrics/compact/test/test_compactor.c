@@ -299,6 +299,7 @@ static void test_compactor__shares_work_without_harm(void **state)
 
     (void)state;
     world_bring_some(w, 60);
+    w->shared->awaits_rival = true;
     for (size_t i = 0; i < 4; i++) {
         char temp[16];
 
