@@ -73,7 +73,9 @@ static void store(uint32_t shard, struct tide_slice bytes)
         struct tide_labels labels;
 
         assert_int_equal(tide_labels_unpack(&packed, arena, &labels), TIDE_OK);
-        assert_int_equal(tide_shard_of(tide_labels_identity(TENANT, labels, SEED), SHARDS), shard);
+        assert_int_equal(
+            tide_key_shard(tide_identity_key(tide_labels_identity(TENANT, labels, SEED)), SHARDS),
+            shard);
         assert_int_equal(tide_key_shard(stream.key, SHARDS), shard);
         assert_int_equal(tide_logs_decoder_batch(decoder, i, labels, 0, INT64_MAX, &batch, NULL),
                          TIDE_OK);

@@ -95,7 +95,8 @@ static void check_push(const struct tide__staged_push *push)
     for (uint32_t i = 0; i < got.sample_count; i++)
         assert_int_equal(got.bits[i], push->items[i]);
     for (uint32_t i = 0; i < got.series_count; i++)
-        assert_int_equal(tide_shard_of(got.series[i].identity, SHARDS), push->shard);
+        assert_int_equal(tide_key_shard(tide_identity_key(got.series[i].identity), SHARDS),
+                         push->shard);
     tide_arena_free(arena);
 }
 

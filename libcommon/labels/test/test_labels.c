@@ -145,30 +145,6 @@ static void test_labels__identity_reads_every_byte_of_a_long_set(void **state)
     }
 }
 
-static void check_shards(uint32_t count)
-{
-    uint32_t seen[64] = {0};
-    uint64_t seed = 5;
-
-    for (int i = 0; i < 10000; i++) {
-        struct tide_hash128 id = {random_next(&seed), 0};
-
-        assert_true(tide_shard_of(id, count) < count);
-        seen[tide_shard_of(id, count)]++;
-    }
-    for (uint32_t i = 0; i < count; i++)
-        assert_true(seen[i] > 10000 / count / 2);
-}
-
-static void test_labels__shards_are_even(void **state)
-{
-    (void)state;
-    check_shards(1);
-    check_shards(4);
-    check_shards(7);
-    check_shards(64);
-}
-
 static void check_print(const char *expected, const struct tide_label *pairs, size_t count)
 {
     struct tide_buf out = {0};
@@ -300,7 +276,6 @@ int main(void)
         cmocka_unit_test(test_labels__sort_orders_any_list),
         cmocka_unit_test(test_labels__identity_depends_on_every_part),
         cmocka_unit_test(test_labels__identity_reads_every_byte_of_a_long_set),
-        cmocka_unit_test(test_labels__shards_are_even),
         cmocka_unit_test(test_labels__print_as_promql),
         cmocka_unit_test(test_labels__pack_and_unpack_are_inverse),
         cmocka_unit_test(test_labels__unpack_refuses_what_pack_cannot_make),

@@ -180,7 +180,7 @@ uint32_t request_series(struct request *request, const char *name, int n, uint32
     pairs[1].value = tide_slice_str(number);
     identity = tide_labels_identity(tide_slice_str(request->tenant), labels,
                                     tide_ingester_identity_seed(request->store->ingester));
-    *shard = tide_shard_of(identity, STORE_SHARDS);
+    *shard = tide_key_shard(tide_identity_key(identity), STORE_SHARDS);
     return tide_push_add_series(&request->builders[*shard], identity, labels) | TIDE_PUSH_NEW;
 }
 

@@ -38,7 +38,8 @@ void cluster_write(struct cluster *c, int n, int64_t ts_ms, int count)
     for (int i = 0; i < count; i++)
         tide_push_add_sample(&builder, ref, ts_ms + i, noise((uint64_t)n << 32 | (uint32_t)i));
     assert_int_equal(tide_push_encode(&builder, TIDE_SLICE("a"), ts_ms, &item), TIDE_OK);
-    cluster_push(c, tide_shard_of(identity, CLUSTER_SHARDS), tide_buf_view(&item));
+    cluster_push(c, tide_key_shard(tide_identity_key(identity), CLUSTER_SHARDS),
+                 tide_buf_view(&item));
     tide_push_builder_deinit(&builder);
     tide_buf_deinit(&item);
 }

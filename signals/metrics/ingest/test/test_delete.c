@@ -161,7 +161,8 @@ static void write_text(struct request *request, const char *text)
     const struct tide_hash128 identity =
         tide_labels_identity(tide_slice_str(request->tenant), labels,
                              tide_ingester_identity_seed(request->store->ingester));
-    struct tide_push_builder *builder = &request->builders[tide_shard_of(identity, STORE_SHARDS)];
+    struct tide_push_builder *builder =
+        &request->builders[tide_key_shard(tide_identity_key(identity), STORE_SHARDS)];
     const uint32_t ref = tide_push_add_series(builder, identity, labels) | TIDE_PUSH_NEW;
 
     tide_push_add_sample(builder, ref, 1000, tide_value_bits(1));

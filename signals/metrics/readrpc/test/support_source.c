@@ -403,8 +403,9 @@ void fake_source_init(struct fake_source *fake, size_t series_count, uint32_t sh
         snprintf(s->text[1], sizeof(s->text[1]), "10.0.0.%u:9100", s->number);
         snprintf(s->text[2], sizeof(s->text[2]), "job-%u", s->number % 3);
         series_pairs(s);
-        s->shard = tide_shard_of(tide_labels_identity(TIDE_SLICE("team"), labels_of(s), FAKE_SEED),
-                                 shard_count);
+        s->shard = tide_key_shard(
+            tide_identity_key(tide_labels_identity(TIDE_SLICE("team"), labels_of(s), FAKE_SEED)),
+            shard_count);
     }
     qsort(fake->series, series_count, sizeof(*fake->series), series_order);
     for (size_t i = 0; i < series_count; i++)

@@ -42,10 +42,6 @@ static inline uint32_t tide_identity_key(struct tide_hash128 identity)
 {
     return (uint32_t)(identity.hi >> 32);
 }
-static inline uint32_t tide_shard_of(struct tide_hash128 identity, uint32_t shard_count)
-{
-    return (uint32_t)(((identity.hi >> 32) * shard_count) >> 32);
-}
 
 /* Returns a hash of a label set that is the same for the same seed everywhere: the sum of
  * tide_label_fingerprint() over all pairs. It can be computed without the other labels, one pair at
