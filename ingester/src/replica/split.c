@@ -182,14 +182,16 @@ static void pass_upper(const struct halves *halves)
 /* Copies the state twice through a file, which is how heads can be copied. */
 static enum tide_err halves_build(struct halves *halves, struct tide_diag *diag)
 {
-    const struct tide_shard *shard = halves->shard;
+    struct tide_shard *shard = halves->shard;
     const uint64_t index = halves->whole->next_index;
     Store__Manifest manifest = STORE__MANIFEST__INIT;
     char path[4096];
     enum tide_err err;
 
     tide__shard_path(shard, TIDE__FETCHED_PREFIX "split", path, sizeof(path));
+    pthread_mutex_lock(&shard->freeze_lock); /* A checkpoint may have begun before the split. */
     err = tide__checkpoint_save(halves->whole, shard->id, index, path, &manifest, diag);
+    pthread_mutex_unlock(&shard->freeze_lock);
     if (err == TIDE_OK)
         err = tide__checkpoint_read(shard, index, &manifest, path, &halves->lower, diag);
     if (err == TIDE_OK)

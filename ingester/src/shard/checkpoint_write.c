@@ -288,11 +288,14 @@ enum tide_err tide__checkpoint_take(struct tide_shard *shard, struct tide_diag *
 {
     struct frozen_shard frozen = {.shard = shard};
     const int64_t start_ns = tide_clock_mono_ns();
-    enum tide_err err = take(shard, &frozen, diag);
+    enum tide_err err;
 
-    if (err == TIDE_OK && frozen.state == NULL)
-        return TIDE_OK;
+    pthread_mutex_lock(&shard->freeze_lock);
+    err = take(shard, &frozen, diag);
     frozen_free(&frozen);
+    pthread_mutex_unlock(&shard->freeze_lock);
+    if (err == TIDE_OK && frozen.index == 0)
+        return TIDE_OK;
     tide_metric_add(err == TIDE_OK ? &checkpoints : &checkpoint_failures, 1);
     tide_metric_observe(&checkpoint_seconds, (double)(tide_clock_mono_ns() - start_ns) / 1e9);
     if (err == TIDE_OK)

@@ -19,6 +19,7 @@ enum tide_err tide__shard_new(struct tide_ingester *ingester, uint32_t id, struc
     atomic_init(&shard->clock_offset_ms, INT64_MIN);
     atomic_init(&shard->blocks_changed, true);
     pthread_mutex_init(&shard->state_lock, NULL);
+    pthread_mutex_init(&shard->freeze_lock, NULL);
     pthread_mutex_init(&shard->files_lock, NULL);
     pthread_mutex_init(&shard->weigh_lock, NULL);
     err = tide__state_new(ingester, &shard->state);
@@ -47,6 +48,7 @@ void tide__shard_free(struct tide_shard *shard)
     tide__state_unref(shard->state);
     tide__state_unref(shard->prepared);
     pthread_mutex_destroy(&shard->state_lock);
+    pthread_mutex_destroy(&shard->freeze_lock);
     pthread_mutex_destroy(&shard->files_lock);
     pthread_mutex_destroy(&shard->weigh_lock);
     for (size_t i = 0; i < TIDE_SIGNALS; i++)

@@ -217,6 +217,8 @@ struct tide_shard {
     void *appliers[TIDE_SIGNALS];
     uint64_t client_index; /* Index of the push that is applied; 0: no client waits for it. */
 
+    pthread_mutex_t freeze_lock; /* Level 1. Held while heads are frozen: each has one snapshot. */
+
     pthread_mutex_t files_lock; /* Level 2. Guards the fields up to the blank line. */
     uint64_t checkpoint_index;  /* Index of the last checkpoint; 0: none. */
     uint64_t checkpoint_bytes;  /* Size of its file. */
