@@ -38,7 +38,7 @@ static void set_computed_defaults(struct config *c)
     for (const struct config_value *value = c->values->first; value != NULL; value = value->next)
         if (tide_slice_starts(tide_slice_str(value->key->name), TIDE_SLICE("cluster.")))
             c->in_cluster = true;
-    c->shards = c->in_cluster ? 16 : 4;
+    c->shards = c->in_cluster ? 1 : 4;
     c->http_drain_ms = c->in_cluster ? 2000 : 0;
     c->query_concurrent_max = cores() * 2;
     c->query_threads = cores();

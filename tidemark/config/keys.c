@@ -80,9 +80,9 @@ static const struct config_key keys[] = {
      .flag = "--target", .also_known_as = "role"},
     {"shards", CONFIG_INTEGER, AT(shards), NULL,
      CONFIG_CLUSTER_WIDE | CONFIG_MAP_FIELD | CONFIG_ZERO_IS_DEFAULT,
-     .help = "The number of shards. It is fixed when the data directory or the cluster is created. "
-             "Use at least as many as the cluster will ever have ingesters.",
-     .max = 1024, .default_help = "4; 16 in a cluster"},
+     .help = "The number of shards with which a data directory or a cluster is created. A cluster "
+             "splits its shards as it grows.",
+     .max = 1024, .default_help = "4; 1 in a cluster"},
     {NULL, CONFIG_STRING, AT(defaults.name), NULL, CONFIG_REQUIRED,
      .help = "The tenant ID, as in the `X-Scope-OrgID` header.",
      .tenant = "name"},
@@ -645,7 +645,7 @@ static const struct config_key keys[] = {
      .help = "An ingester's replicas are replaced after it has been unreachable for this long. 0 "
              "means never.",
      .also_known_as = "dead_after"},
-    {"cluster.split_series", CONFIG_INTEGER, AT(split_series), "0", 0,
+    {"cluster.split_series", CONFIG_INTEGER, AT(split_series), "500000", 0,
      .help = "A shard with more in-memory series is split. Shards are also split until they fill "
              "all ingesters. 0 turns both off.",
      .max = 10000000},
