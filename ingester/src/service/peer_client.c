@@ -99,48 +99,80 @@ static enum tide_err read_quotas(struct tide_ingester *ingester, struct tide_clu
                                "shard %u has no reachable leader", first);
 }
 
+/* Returns the requests for the shards of the quota's tenant. The list is NULL without memory. */
+static struct tide_quotas looks_new(const struct tide_routing *routing, Store__Quota **quota,
+                                    struct tide_arena *arena)
+{
+    uint32_t *shards = tide_arena_new_array(arena, routing->shard_count, sizeof(*shards));
+    const uint32_t tenant = tide_tenant_hash(tide_proto_slice((*quota)->tenant));
+    const uint32_t count = shards == NULL ? 0 : tide_routing_tenant_shards(routing, tenant, shards);
+    Store__Quotas *messages = tide_arena_new_array(arena, count, sizeof(*messages));
+    Store__Quotas **list = tide_arena_new_array(arena, count, sizeof(Store__Quotas *));
+
+    if (shards == NULL || messages == NULL || list == NULL)
+        return (struct tide_quotas){NULL, 0};
+    for (uint32_t i = 0; i < count; i++) {
+        store__quotas__init(&messages[i]);
+        messages[i].step = STORE__QUOTAS__STEP__LOOK;
+        messages[i].shard = shards[i];
+        messages[i].quotas = quota;
+        messages[i].n_quotas = 1;
+        list[i] = &messages[i];
+    }
+    return (struct tide_quotas){list, count};
+}
+
+/* Removes the request that a response is for. Errors: TIDE_ERR_CORRUPT; TIDE_ERR_UNAVAILABLE, the
+ * shard has other keys of the tenant than in the routing. */
+static enum tide_err look_finish(const struct tide_routing *routing, struct tide_quotas *left,
+                                 const Store__Quotas *response, struct tide_diag *diag)
+{
+    struct tide_shard_range range;
+    struct tide_key_range keys;
+    size_t at = 0;
+
+    while (at < left->count && left->list[at]->shard != response->shard)
+        at++;
+    if (at == left->count || response->n_quotas != 1)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid quota response");
+    range = tide_routing_range(routing, response->shard);
+    keys = tide_shard_range_keys(
+        &range, tide_tenant_hash(tide_proto_slice(left->list[at]->quotas[0]->tenant)));
+    if (response->quotas[0]->other_keys != tide_keys_count(range.keys) - tide_keys_count(keys))
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u is being split",
+                             response->shard);
+    left->list[at] = left->list[--left->count];
+    return TIDE_OK;
+}
+
 enum tide_err tide_shards_quota_used(struct tide_ingester *ingester, struct tide_cluster_view *view,
                                      Store__Quota *quota, struct tide_arena *arena,
                                      uint64_t *series, bool *in_force, struct tide_diag *diag)
 {
-    const uint32_t shards =
-        ingester != NULL ? ingester->shard_count
-                         : tide_shard_client_count(&(struct tide_shard_client){.view = view});
-    Store__Quotas *messages = tide_arena_new_array(arena, shards + 1, sizeof(*messages));
-    struct tide_quotas left = {tide_arena_new_array(arena, shards + 1, sizeof(Store__Quotas *)), 0};
-    enum tide_err err = messages == NULL || left.list == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    const struct tide_routing routing =
+        ingester != NULL ? tide_ingester_routing(ingester) : tide_cluster_view_routing(view);
+    struct tide_quotas left;
+    enum tide_err err;
 
     *series = 0;
     *in_force = true;
-    for (uint32_t s = 0; err == TIDE_OK && s < shards; s++) {
-        store__quotas__init(&messages[s]);
-        messages[s].step = STORE__QUOTAS__STEP__LOOK;
-        messages[s].shard = s;
-        messages[s].quotas = &quota;
-        messages[s].n_quotas = 1;
-        left.list[left.count++] = &messages[s];
-    }
+    if (routing.shard_count == 0)
+        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "there is no cluster map yet");
+    left = looks_new(&routing, &quota, arena);
+    err = left.list == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     while (err == TIDE_OK && left.count > 0) {
-        struct tide_quotas response_quotas = {.count = 0};
-        size_t kept = 0;
+        struct tide_quotas responses = {.count = 0};
 
-        err = read_quotas(ingester, view, &left, arena, &response_quotas, diag);
-        for (size_t i = 0; err == TIDE_OK && i < response_quotas.count; i++) {
-            if (response_quotas.list[i]->shard >= shards || response_quotas.list[i]->n_quotas != 1)
-                return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid quota response");
-            /* A shard whose leader changes may respond twice. */
-            if (messages[response_quotas.list[i]->shard].n_quotas == 1)
-                *series += response_quotas.list[i]->quotas[0]->used;
-            *in_force =
-                *in_force && response_quotas.list[i]->quotas[0]->series_max == quota->series_max;
-            messages[response_quotas.list[i]->shard].n_quotas = 0;
-        }
-        for (size_t i = 0; i < left.count; i++)
-            if (left.list[i]->n_quotas > 0)
-                left.list[kept++] = left.list[i];
-        if (err == TIDE_OK && kept == left.count)
+        err = read_quotas(ingester, view, &left, arena, &responses, diag);
+        if (err == TIDE_OK && responses.count == 0)
             err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid quota response");
-        left.count = kept;
+        for (size_t i = 0; err == TIDE_OK && i < responses.count; i++) {
+            err = look_finish(&routing, &left, responses.list[i], diag);
+            if (err != TIDE_OK)
+                break;
+            *series += responses.list[i]->quotas[0]->used;
+            *in_force = *in_force && responses.list[i]->quotas[0]->series_max == quota->series_max;
+        }
     }
     return err;
 }

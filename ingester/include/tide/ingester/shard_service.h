@@ -62,11 +62,12 @@ TIDE_CHECK_RESULT enum tide_err tide_shard_quotas(struct tide_cluster_view *view
                                                   struct tide_quotas *answer,
                                                   struct tide_diag *diag);
 
-/* Adds up the series of all shards that count towards a limit (store.Quota). The shards are those
- * of ingester, or of the cluster if that is NULL.
+/* Adds up the series in the shards of a tenant that count towards a limit (store.Quota). They are
+ * shards of ingester, or of the cluster if that is NULL.
  *
  * in_force  Set to whether all shards enforce quota->series_max already.
- * Errors:   with diag: TIDE_ERR_UNAVAILABLE, a shard has no leader; TIDE_ERR_NO_MEMORY. */
+ * Errors:   with diag: TIDE_ERR_UNAVAILABLE, a shard has no leader or is being split;
+ *           TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_shards_quota_used(struct tide_ingester *ingester,
                                                        struct tide_cluster_view *view,
                                                        struct Store__Quota *quota,
