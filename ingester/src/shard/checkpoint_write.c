@@ -105,9 +105,10 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
         message.range = &range;
     message.n_ref_bases = TIDE__HEAD_BUCKETS;
     message.ref_bases = (uint32_t *)(uintptr_t)state->ref_bases;
-    if (state->quotas.round != 0 || state->quotas.listed)
+    if (state->quotas.round != 0 || state->quotas.listed || state->quotas.count > 0) {
         message.quotas = arena == NULL ? NULL : tide__quotas_to_message(&state->quotas, arena);
-    told = told && (message.quotas != NULL || (state->quotas.round == 0 && !state->quotas.listed));
+        told = told && message.quotas != NULL;
+    }
     tide_proto_write_sized(&message, out);
     tide__catalog_list(&state->blocks, &sink);
     tide_buf_bytes(out, tide_buf_view(&catalog));

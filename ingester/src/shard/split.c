@@ -254,5 +254,5 @@ enum tide_err tide__split_divide(const struct shard_state *whole, uint32_t shard
         err = keep_blocks(lower, whole, shard);
     if (err == TIDE_OK)
         err = keep_blocks(upper, whole, whole->split_shard);
-    return err;
+    return err == TIDE_OK ? tide__limits_split(lower, upper) : err;
 }

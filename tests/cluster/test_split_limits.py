@@ -1,0 +1,160 @@
+"""Splits of shards change neither what the limits of a tenant allow, nor which blocks the object stores keep."""
+import glob
+import os
+import shutil
+import tempfile
+import time
+import unittest
+
+from cluster import Cluster
+from moving import Refusing
+from object_store import Server
+from tidemark import v1_series
+from waiting import answered, wait_until
+
+HOUR_MS = 3600 * 1000
+NOW_MS = int(time.time() * 1000)
+SERIES = 200
+
+
+class SplitTest(unittest.TestCase):
+    def start(self, more=""):
+        self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1, more=more)
+        self.enterContext(self.cluster)
+        self.cluster.wait_settled()
+        self.node = self.cluster.nodes["a1"]
+        self.written = 0
+
+    def begin_split(self, shard):
+        """The command is refused while a replica still copies blocks, or has not reported yet."""
+        count = len(self.cluster.leaders())
+        wait_until(lambda: len(self.cluster.leaders()) > count or self.cluster.cli("split", str(shard), check=False)[0] == 0)
+        wait_until(lambda: len(self.cluster.leaders()) > count)
+
+    def split(self, shard):
+        self.begin_split(shard)
+        self.cluster.wait_settled()
+
+    def post(self, path):
+        reply = answered(lambda: self.node.request("POST", "/api/v1/admin/" + path))
+        self.assertEqual(reply.status, 204, reply)
+
+    def write(self, days_ago):
+        times = [NOW_MS - days_ago * 24 * HOUR_MS - n * 1000 for n in range(5, 0, -1)]
+        body = b"".join(v1_series({"__name__": "x", "s": str(s)}, [(at, float(s)) for at in times]) for s in range(SERIES))
+        self.assertEqual(answered(lambda: self.node.write(body)).status, 204)
+        self.written += SERIES * len(times)
+
+    def expect_all(self):
+        reply = answered(lambda: self.node.get("/api/v1/query", query="sum(count_over_time(x[100d]))", time=NOW_MS / 1000, cache="false"))
+        self.assertEqual(reply.status, 200, reply)
+        self.assertEqual(int(reply.json()["data"]["result"][0]["value"][1]), self.written)
+
+    def offer(self, tenant, metric, count):
+        """Writes so many series until each is stored or rejected for good. Returns how many the metric has."""
+        body = b"".join(v1_series({"__name__": metric, "n": str(n)}, [(NOW_MS, 1.0)]) for n in range(count))
+        self.assertIn(answered(lambda: self.node.write(body, tenant=tenant)).status, (204, 400))
+        return self.count(tenant, metric)
+
+    def count(self, tenant, metric):
+        return int(self.node.query("count(%s) or vector(0)" % metric, NOW_MS / 1000, tenant=tenant)[0]["value"][1])
+
+    def usage(self, tenant):
+        items = answered(lambda: self.node.get("/api/v1/status/limits", tenant=tenant)).json()["data"]
+        return next(item for item in items if item["limit"] == "max_global_series_per_user")
+
+    def blocks(self):
+        return wait_until(lambda: [data for data in [self.node.get("/api/v1/status/blocks").json()["data"]] if not data["unreachableShards"]])[0]
+
+
+class SeriesLimits(SplitTest):
+    def test_limits_stay_exact(self):
+        self.start("limits: {max_global_series_per_user: 1000, max_global_series_per_metric: 100}\n")
+        metrics = ["m%d" % n for n in range(9)]
+        for metric in metrics:
+            self.assertEqual(self.offer("large", metric, 100), 100)
+        for shard in (0, 1):
+            self.split(shard)
+        # No half of a full metric may fill what would be its equal part.
+        self.assertEqual([self.offer("large", metric, 200) for metric in metrics], [100] * len(metrics))
+        self.assertEqual(self.offer("large", "a", 60), 60)
+        self.assertEqual(self.offer("large", "b", 90), 40)
+        self.split(0)
+        self.assertEqual(self.offer("large", "c", 50), 0)
+        self.assertEqual(self.usage("large")["used"], 1000)
+        # A tenant in one shard of four has its whole limit there, and need not ask for quota.
+        body = b"".join(v1_series({"__name__": "m%d" % (n % 10), "n": str(n)}, [(NOW_MS, 1.0)]) for n in range(1000))
+        self.assertEqual(self.node.write(body, tenant="small").status, 204)
+        self.assertEqual(self.offer("small", "a", 10), 0)
+        self.cluster.compare_digests()
+
+
+class Blocks(SplitTest):
+    def copies(self):
+        return sum(node.metrics()['tide_object_operations_total{operation="copy",outcome="ok"}'] for node in self.cluster.ingesters)
+
+    def test_a_node_that_missed_the_links_gets_the_blocks_and_a_size_limit_waits(self):
+        self.start("retention_size: 1GiB\n")
+        for days_ago in (60, 30):
+            self.write(days_ago)
+            self.post("compact?wait=true")
+        self.write(0)
+        absent = self.cluster.nodes["a3"]
+        with Refusing(absent.data_dir + "/blocks"):
+            self.begin_split(0)
+            wait_until(lambda: absent.metrics()["tide_ingester_blocks_under_replicated"] >= 2)
+            self.expect_all()
+        self.assertGreater(absent.metrics()["tide_ingester_retention_grace_seconds"], 3000)
+        self.cluster.wait_settled()
+        self.post("compact?wait=true")
+
+        def names(node):
+            return {os.path.relpath(path, node.data_dir) for path in glob.glob(node.data_dir + "/blocks/*/1/*.block")}
+
+        wait_until(lambda: len(names(absent)) >= 3 and names(self.node) <= names(absent), lambda: (names(self.node), names(absent)))
+        self.assertEqual(self.blocks()["samples"], self.written)
+        self.expect_all()
+        self.cluster.compare_digests()
+
+    def test_a_migration_to_s3_begins_during_a_split_that_is_held_up(self):
+        server, folder = Server(), tempfile.mkdtemp(prefix="tidemark-stores-")
+        self.addCleanup(server.close)
+        self.addCleanup(shutil.rmtree, folder, True)
+        self.start("blocks: {store: %s, s3: {access_key_id: 'test:tester', secret_access_key: testing}}\n" % folder)
+        self.write(60)
+        self.post("compact?wait=true")
+        self.write(30)
+        # The migration copies nothing while these directories are in the way.
+        obstacles = [node.data_dir + "/archive/copied.tmp" for node in self.cluster.ingesters]
+        for path in obstacles:
+            os.makedirs(path)
+        with Refusing(folder):
+            self.begin_split(0)
+            wait_until(lambda: any("failed to split a shard" in node.whole_log() for node in self.cluster.ingesters))
+            self.assertEqual([node.get("/-/ready").status for node in self.cluster.ingesters], [200] * 3)
+            # After a change of limits, a new tenant needs a round of quotas. The new shard has no leader that could answer it.
+            self.cluster.cli("set", "limits.max_global_series_per_user=300")
+            wait_until(lambda: (self.usage("new")["max"], self.usage("new")["applied"]) == (300, True))
+            self.assertEqual([self.offer(tenant, "y", 400) for tenant in ("a", "b", "c")], [300] * 3)
+            self.cluster.cli("set", "blocks.store=s3://blocks/split", "blocks.s3.endpoint=http://127.0.0.1:%d" % server.port)
+        self.cluster.wait_settled()
+        self.assertNotEqual(glob.glob(folder + "/*/1/*.block"), [])
+        self.expect_all()
+        for path in obstacles:
+            os.rmdir(path)
+        self.post("compact?wait=true")
+        wait_until(lambda: "storeMigration" not in self.cluster.status())
+        shutil.rmtree(folder)
+        self.write(0)
+        before = self.copies()
+        self.split(1)
+        self.assertGreater(self.copies(), before)
+        self.expect_all()
+        self.assertEqual([self.count(tenant, "y") for tenant in ("a", "b", "c")], [300] * 3)
+        self.post("compact?wait=true")
+        self.assertEqual(self.blocks()["samples"], self.written)
+        self.expect_all()
+
+
+if __name__ == "__main__":
+    unittest.main()
