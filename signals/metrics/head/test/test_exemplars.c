@@ -404,6 +404,26 @@ static void test_exemplars__survive_each_failed_allocation(void **state)
     }
 }
 
+static bool is_not_2(void *context, struct tide_labels series)
+{
+    (void)context;
+    return !tide_slice_eq(tide_labels_get(series, TIDE_SLICE("n")), TIDE_SLICE("2"));
+}
+
+static void test_exemplars__a_smaller_copy_has_the_newest_of_its_series(void **state)
+{
+    struct fixture *f = *state;
+    struct tide_exemplars *all = f->store;
+
+    for (int64_t ts_ms = 1; ts_ms <= 3; ts_ms++)
+        for (uint32_t n = 1; n <= 3; n++)
+            assert_int_equal(add(all, n, "t", ts_ms, 0), TIDE_OK);
+    assert_int_equal(tide_exemplars_new(3, &f->store), TIDE_OK);
+    assert_int_equal(tide_exemplars_copy(all, is_not_2, NULL, f->store), TIDE_OK);
+    assert_string_equal(kept(f, INT64_MIN, INT64_MAX), "1@3=0/t 3@2=0/t 3@3=0/t ");
+    tide_exemplars_free(all);
+}
+
 #define TEST(name) cmocka_unit_test_setup_teardown(name, setup, teardown)
 
 int main(void)
@@ -413,6 +433,7 @@ int main(void)
         TEST(test_exemplars__refuse_what_is_not_newer),
         TEST(test_exemplars__refuse_long_labels),
         TEST(test_exemplars__are_deleted_by_series_and_time),
+        TEST(test_exemplars__a_smaller_copy_has_the_newest_of_its_series),
         TEST(test_exemplars__share_the_texts_of_labels),
         cmocka_unit_test(test_exemplars__agree_with_a_list),
         TEST(test_exemplars__come_back_from_a_checkpoint),
