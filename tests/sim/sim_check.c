@@ -8,6 +8,7 @@
 #include "sim.h"
 
 #include "tide/base/mem.h"
+#include "tide/raft/node.h"
 
 #define LAG_MAX 200 /* Commands that a replica may be behind at the end. */
 
@@ -34,6 +35,8 @@ void sim_check_applied(struct sim_replica *replica, uint64_t index, const struct
                   (unsigned long long)canon->value);
         sim_unsafe(sim, replica, "two replicas applied different entries at one index");
     }
+    if (index <= TIDE_RAFT_FIRST_CHECKPOINT && sim_split_is_child(replica))
+        sim_unsafe(sim, replica, "the new group began without its first state");
     if (value != 0 && value <= sim->command_count) {
         struct sim_command *command = &sim->commands[value - 1];
 
@@ -89,7 +92,7 @@ void sim_check_restored(struct sim_replica *replica, uint64_t index)
 {
     struct sim *sim = replica->sim;
     uint32_t group = replica->group;
-    size_t at = 0;
+    size_t at = sim_split_check_inherited(replica);
 
     for (uint64_t i = 1; i <= index && i < sim->canon_count[group]; i++) {
         uint64_t value = sim->canon[group][i].value;
@@ -281,6 +284,8 @@ unsigned sim_check_end(struct sim *sim)
             result |= SIM_STUCK;
         } else {
             result |= check_acked(sim, leader) | check_members(sim, leader);
+            if (result != 0)
+                trace_states(sim, group);
         }
     }
     if (sim->options.quiescent && !sim->options.members && sim->quiescent == 0) {

@@ -93,6 +93,11 @@ struct tide__stored {
 };
 
 void tide__stored_deinit(struct tide__stored *stored);
+/* Makes the snapshot with which a new group begins. Returns NULL if there is no memory. */
+struct tide__snapshot *tide__snapshot_first(const struct tide__members *voters,
+                                            struct tide_slice manifest);
+/* Lets a group begin with such a snapshot, unless that is NULL or the log has a state already. */
+void tide__stored_begin(struct tide__stored *stored, struct tide__snapshot *first);
 
 /* ---- Operations that must become durable ---- */
 

@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/raft/node.h"
 
 /* Long enough to fetch the data of a snapshot. */
 #define INSTALL_TIMEOUT_MS 600000
@@ -85,6 +86,29 @@ static enum tide_err bootstrap_persist(struct tide__group *group, const struct t
     group->hooks.persist(group->hooks.context, op);
     group->after_seq = op->seq;
     return TIDE_OK;
+}
+
+struct tide__snapshot *tide__snapshot_first(const struct tide__members *voters,
+                                            struct tide_slice manifest)
+{
+    struct tide__snapshot *snapshot = NULL;
+    struct tide_buf conf = {0};
+
+    if (tide__conf_encode(voters, &conf) == TIDE_OK)
+        snapshot = tide__snapshot_new(TIDE_RAFT_FIRST_CHECKPOINT, 1, TIDE_RAFT_FIRST_CHECKPOINT,
+                                      tide_buf_view(&conf), manifest);
+    tide_buf_deinit(&conf);
+    return snapshot;
+}
+
+void tide__stored_begin(struct tide__stored *stored, struct tide__snapshot *first)
+{
+    if (first == NULL || stored->last > 0 || stored->snapshot != NULL)
+        return;
+    stored->snapshot = tide__snapshot_ref(first);
+    stored->first = first->index + 1;
+    stored->last = first->index;
+    stored->is_new = true;
 }
 
 /* Writes the snapshot with which a new group begins. Messages wait until it is durable. */

@@ -184,24 +184,6 @@ static uint64_t stored_replica(const struct tide__stored *stored)
     return stored->replica != 0 ? stored->replica : TIDE__REPLICA_ALONE;
 }
 
-/* Makes the state of a new group that begins with a checkpoint. */
-static enum tide_err stored_from_checkpoint(struct tide_raft_group *group,
-                                            struct tide_slice manifest, struct tide__stored *out)
-{
-    struct tide_buf conf = {0};
-
-    if (tide__conf_encode(&group->voters, &conf) == TIDE_OK)
-        out->snapshot =
-            tide__snapshot_new(TIDE_RAFT_FIRST_CHECKPOINT, 1, TIDE_RAFT_FIRST_CHECKPOINT,
-                               tide_buf_view(&conf), manifest);
-    tide_buf_deinit(&conf);
-    out->first = TIDE_RAFT_FIRST_CHECKPOINT + 1;
-    out->last = TIDE_RAFT_FIRST_CHECKPOINT;
-    out->is_new = true;
-    group->voters.count = 0; /* If the log fails, the group must not begin again without it. */
-    return out->snapshot == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-}
-
 enum tide_err tide_raft_group_open(struct tide_raft_node *node,
                                    const struct tide_raft_group_options *options,
                                    struct tide_raft_group **out, struct tide_diag *diag)
@@ -233,10 +215,14 @@ enum tide_err tide_raft_group_open(struct tide_raft_node *node,
                             (unsigned long long)group->replica);
         goto fail;
     }
-    if (options->manifest.len > 0 && stored.last == 0 && stored.snapshot == NULL)
-        err = stored_from_checkpoint(group, options->manifest, &stored);
-    if (err != TIDE_OK)
-        goto fail;
+    if (options->manifest.len > 0) {
+        group->first_snapshot = tide__snapshot_first(&group->voters, options->manifest);
+        if (group->first_snapshot == NULL) {
+            err = TIDE_ERR_NO_MEMORY;
+            goto fail;
+        }
+    }
+    tide__stored_begin(&stored, group->first_snapshot);
     if (stored.snapshot != NULL) {
         group->applied = stored.snapshot->index;
         group->counted_from = group->applied + 1;

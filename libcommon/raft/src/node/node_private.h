@@ -77,6 +77,7 @@ struct tide_raft_group {
     uint64_t replica;
     /* The first voters. If count is 0, the group waits for a leader. */
     struct tide__members voters;
+    struct tide__snapshot *first_snapshot; /* What they begin with; NULL: an empty log. */
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. */
     pthread_cond_t changed;

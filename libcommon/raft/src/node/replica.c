@@ -566,6 +566,7 @@ void tide__replica_reopen(struct tide_raft_group *group)
     group->generation = tide__wal_generation(node->wal);
     err = tide__wal_load(node->wal, group->generation, group->id, &stored, &diag);
     if (err == TIDE_OK) {
+        tide__stored_begin(&stored, group->first_snapshot);
         err = tide__replica_start(group, &stored, &diag);
         tide__stored_deinit(&stored);
     }
@@ -589,6 +590,7 @@ void tide__replica_free(struct tide_raft_group *group)
 {
     pthread_mutex_destroy(&group->lock);
     pthread_cond_destroy(&group->changed);
+    tide__snapshot_unref(group->first_snapshot);
     tide_mem_free(group->waiting);
     tide_mem_free(group->taken);
     tide_mem_free(group->pending);

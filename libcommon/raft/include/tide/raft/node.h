@@ -89,8 +89,9 @@ struct tide_raft_app {
     void (*quiescent)(void *context, bool quiescent);
 };
 
-/* The index of the checkpoint with which a new group may begin. */
-#define TIDE_RAFT_FIRST_CHECKPOINT 1u
+/* The index of the checkpoint with which a new group may begin. If it were 1, libraft would never
+ * send it to an empty replica. */
+#define TIDE_RAFT_FIRST_CHECKPOINT 2u
 
 /* Options for opening a group. voters and manifest matter only if the log does not have the group
  * yet. */
