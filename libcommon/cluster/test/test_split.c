@@ -1,0 +1,175 @@
+/* Which shards are split, and what a split does to the map. */
+#include "map_private.h"
+
+#include "tide/cluster/placement.h"
+
+#include "cluster.pb-c.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdio.h>
+
+#include <cmocka.h>
+
+#define NODES_MAX 24u
+#define SHARDS_MAX 128u
+
+/* A cluster with one tenant, whose series and writes are spread evenly over its keys. */
+static struct {
+    struct tide_cluster_map *map;
+    uint64_t series, bytes_per_second;
+    struct tide_placement_node nodes[NODES_MAX];
+    Cluster__Report reports[NODES_MAX];
+    Cluster__ShardReport shards[NODES_MAX][SHARDS_MAX], *lists[NODES_MAX][SHARDS_MAX];
+} c;
+
+static const struct tide_placement_options options = {8, 2, 500000};
+
+static void report_shard(const struct tide_routing *routing, uint32_t number)
+{
+    struct tide_cluster_shard *shard = &c.map->shards[number];
+    const struct tide_shard_range range = tide_routing_range(routing, number);
+    const struct tide_key_range keys = tide_shard_range_keys(&range, 7);
+
+    for (uint32_t i = 0; i < shard->replica_count; i++) {
+        const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[i].id) - 1;
+        Cluster__ShardReport *report = &c.shards[node][number];
+
+        shard->replicas[i].state = TIDE_REPLICA_VOTER;
+        cluster__shard_report__init(report);
+        report->shard = number;
+        report->replica = shard->replicas[i].id;
+        report->leads = report->settled = i == 0;
+        report->n_members = shard->replica_count;
+        report->series = c.series * tide_keys_count(keys) >> 32;
+        report->write_bytes_per_second = c.bytes_per_second * tide_keys_count(keys) >> 32;
+        report->split_position =
+            tide_position(7, keys.first + (uint32_t)(tide_keys_count(keys) / 2));
+        c.lists[node][c.reports[node].n_shards++] = report;
+    }
+    shard->initial_count = 0;
+}
+
+static void report(void)
+{
+    struct tide_split_table *table;
+    struct tide_routing routing;
+
+    assert_int_equal(tide_split_table_new(&table), TIDE_OK);
+    routing = tide_cluster_map_routing(c.map, table);
+    for (uint32_t i = 0; i < c.map->node_count; i++) {
+        cluster__report__init(&c.reports[i]);
+        c.reports[i].map_version = c.map->version;
+        c.reports[i].shards = c.lists[i];
+        c.nodes[i] = (struct tide_placement_node){i + 1, .alive = true, .report = &c.reports[i]};
+    }
+    for (uint32_t s = 0; s < c.map->shard_count; s++)
+        report_shard(&routing, s);
+    tide_split_table_free(table);
+}
+
+static void begin(uint32_t node_count, uint64_t series, uint64_t bytes_per_second)
+{
+    struct tide_cluster_node nodes[NODES_MAX] = {{0}};
+
+    for (uint32_t i = 0; i < node_count; i++) {
+        nodes[i].id = i + 1;
+        (void)snprintf(nodes[i].address, sizeof(nodes[i].address), "node-%u:9095", i);
+    }
+    tide_cluster_map_free(c.map);
+    assert_int_equal(tide_placement_initial(nodes, node_count, 1, 3, (uint8_t[16]){1}, 1, &c.map),
+                     TIDE_OK);
+    c.map->format.level = TIDE_FORMAT_SPLITS;
+    c.series = series;
+    c.bytes_per_second = bytes_per_second;
+    report();
+}
+
+/* Returns whether the map has changed. */
+static bool step(void)
+{
+    struct tide_cluster_map *next;
+
+    assert_int_equal(tide_placement_split_step(c.map, c.nodes, c.map->node_count, &options, &next),
+                     TIDE_OK);
+    if (next == NULL)
+        return false;
+    assert_int_equal(tide__cluster_map_check(next, NULL), TIDE_OK);
+    assert_true(tide__cluster_map_follows(c.map, next));
+    tide_cluster_map_free(c.map);
+    c.map = next;
+    return true;
+}
+
+static uint32_t shards_for(uint32_t node_count, uint64_t series, uint64_t bytes_per_second)
+{
+    begin(node_count, series, bytes_per_second);
+    while (step()) {
+        assert_true(c.map->shard_count <= SHARDS_MAX);
+        report();
+    }
+    assert_false(c.map->is_splitting);
+    return c.map->shard_count;
+}
+
+static void shards_follow_size_load_and_nodes(void **state)
+{
+    (void)state;
+    assert_int_equal(shards_for(24, 3000, 1000), 1);
+    assert_int_equal(shards_for(3, 100000, 1000), 4);
+    assert_int_equal(shards_for(16, 100000, 1000), 16);
+    assert_int_equal(shards_for(24, 100000, 1000), 32);
+    assert_int_equal(shards_for(3, 20000000, 1000), 64);
+    assert_int_equal(shards_for(6, 0, 50000000), 8);
+}
+
+static void a_split_ends_when_the_new_shard_has_a_leader(void **state)
+{
+    (void)state;
+    begin(3, 100000, 0);
+    assert_true(step());
+    assert_true(tide_cluster_map_is_splitting(c.map, 0) && tide_cluster_map_is_splitting(c.map, 1));
+    assert_false(step());
+    report();
+    assert_true(step());
+    assert_false(c.map->is_splitting);
+    assert_false(step()); /* The reports may be from before the split. */
+}
+
+static void assert_refused(enum tide_err err, const char *why)
+{
+    struct tide_cluster_map *next = NULL;
+    struct tide_diag diag = {""};
+
+    assert_false(step());
+    assert_int_equal(tide_placement_split(c.map, c.nodes, 3, 0, &next, &diag), err);
+    assert_non_null(strstr(diag.text, why));
+    begin(3, 100000, 0);
+}
+
+static void only_a_healthy_shard_is_split(void **state)
+{
+    (void)state;
+    begin(3, 100000, 0);
+    c.nodes[TIDE_RAFT_NODE_OF(c.map->shards[0].replicas[1].id) - 1].alive = false;
+    assert_refused(TIDE_ERR_UNAVAILABLE, "unavailable");
+    c.shards[1][0].blocks_under_replicated = 1;
+    assert_refused(TIDE_ERR_UNAVAILABLE, "blocks are missing");
+    c.map->shards[0].replicas[2].replaced = true;
+    assert_refused(TIDE_ERR_UNAVAILABLE, "changing");
+    c.map->format.level = TIDE_FORMAT_SPLITS - 1;
+    assert_refused(TIDE_ERR_INVALID, "format level");
+    for (size_t i = 0; i < 3; i++)
+        c.shards[i][0].split_position = 0;
+    assert_refused(TIDE_ERR_INVALID, "too small");
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(shards_follow_size_load_and_nodes),
+        cmocka_unit_test(a_split_ends_when_the_new_shard_has_a_leader),
+        cmocka_unit_test(only_a_healthy_shard_is_split)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
