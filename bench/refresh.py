@@ -35,14 +35,15 @@ def panels():
 
 
 class Dashboard:
-    def __init__(self, node, **parameters):
-        self.node, self.parameters = node, parameters
+    def __init__(self, node, processes=None, **parameters):
+        """The CPU time is that of `processes`, by default of the node that gets the queries."""
+        self.node, self.processes, self.parameters = node, processes or [node], parameters
         self.cpu_s, self.bodies = 0.0, []
 
     def refresh(self, end_s):
         """Runs all panels for the hour before end_s."""
         start_s = end_s - (STEPS - 1) * INTERVAL_S
-        before = cpu_s(self.node)
+        before = sum(map(cpu_s, self.processes))
         self.bodies = []
         for query in panels():
             reply = self.node.get("/api/v1/query_range", query=query, start=str(start_s), end=str(end_s), step=str(INTERVAL_S),
@@ -50,7 +51,7 @@ class Dashboard:
             if reply.status != 200 or not reply.json()["data"]["result"]:
                 sys.exit("refresh: a panel has no result: " + query)
             self.bodies.append(reply.body)
-        self.cpu_s += cpu_s(self.node) - before
+        self.cpu_s += sum(map(cpu_s, self.processes)) - before
 
 
 def measure(options):
@@ -82,10 +83,35 @@ def measure(options):
             "cpu_ratio": round(reused.cpu_s / fresh.cpu_s, 3)}
 
 
+def measure_cluster(options):
+    """Compares one process with a cluster that has the same samples. They take turns, because the speed of a machine varies."""
+    from cluster import Cluster
+    from tidemark import Tidemark
+
+    start_ms = (int(time.time()) // INTERVAL_S - HISTORY) * INTERVAL_S * 1000
+    with Tidemark() as node, Cluster(options.ingesters, 1, 1, shards=options.shards, checkpoint_threshold="256MiB") as cluster:
+        for writer in (node, cluster.distributors[0]):
+            load(options, writer, options.series, HISTORY, "--start-ms", str(start_ms))
+        cluster.wait_settled()
+        one, many = Dashboard(node, nocache="1"), Dashboard(cluster.queriers[0], list(cluster.nodes.values()), nocache="1")
+        for i in range(options.refreshes + 1):
+            for dashboard in (one, many):
+                dashboard.refresh(start_ms // 1000 + HISTORY * INTERVAL_S)
+            if one.bodies != many.bodies:
+                sys.exit("refresh: the cluster's response differs from that of one process")
+            if i == 0:
+                one.cpu_s = many.cpu_s = 0.0
+    return {"bench": "refresh_cluster", "series": options.series, "ingesters": options.ingesters, "shards": options.shards,
+            "one_cpu_ms_per_refresh": round(1000 * one.cpu_s / options.refreshes, 1),
+            "cluster_cpu_ms_per_refresh": round(1000 * many.cpu_s / options.refreshes, 1), "cpu_ratio": round(many.cpu_s / one.cpu_s, 2)}
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--series", type=int, default=20000)
     parser.add_argument("--refreshes", type=int, default=20)
+    parser.add_argument("--ingesters", type=int, default=0, help="compare one process with a cluster of this size, without earlier results")
+    parser.add_argument("--shards", type=int, default=16, help="of the cluster")
     parser.add_argument("--per-request", type=int, default=2000, help="samples in one request")
     parser.add_argument("--connections", type=int, default=4)
     parser.add_argument("--build", default="build/release/bin", help="where tidemark is")
@@ -93,7 +119,7 @@ def main():
     options.build = os.path.abspath(options.build)
     os.environ.setdefault("TIDEMARK", options.build + "/tidemark")
     sys.path.insert(0, ROOT + "/tests/support")
-    print(json.dumps(measure(options)))
+    print(json.dumps(measure_cluster(options) if options.ingesters else measure(options)))
 
 
 if __name__ == "__main__":

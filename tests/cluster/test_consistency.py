@@ -78,7 +78,7 @@ class Consistency(unittest.TestCase):
             self.assertEqual(self.sum(step, consistency="any", token=token), SERIES * step)
             self.assertEqual(self.sum(step, {"X-Tidemark-Consistency": "any", "X-Tidemark-Token": token}), SERIES * step)
 
-    def test_a_paused_node_delays_only_strong_queries(self):
+    def test_others_answer_for_a_paused_node(self):
         token = self.write(100)
         self.cluster.compare_digests()  # Then every replica has applied the write.
         victim = self.a_leader()
@@ -103,13 +103,21 @@ class Consistency(unittest.TestCase):
             self.assertEqual(reply.status, 200, reply)
             return reply.json()["data"]["result"]
 
+        def its_ingester():
+            """The text of a query selects its ingester. Long before the samples it is cheap."""
+            def served():
+                return {node: node.metrics()["tide_shardrpc_reads_served_total"] for node in self.cluster.ingesters}
+            before = served()
+            ask(-100_000)
+            return next(node for node, count in served().items() if count > before[node])
+
         def wins():
             return self.querier.metrics()["tide_shardrpc_reads_hedged_won_total"]
 
         results, before, deadline = [], wins(), time.monotonic() + TIMEOUT_S
         while wins() == before:
             self.assertLess(time.monotonic(), deadline, "no second try was needed")
-            with Slowed(self.a_leader()):  # On a busy machine, the slow node may have lost its shards.
+            with Slowed(its_ingester()):  # It changes when the slow node fails a probe.
                 results.append(ask(len(results)))
         self.assertEqual(results, [ask(n) for n in range(len(results))])
         self.assertGreaterEqual(float(results[0][0]["value"][1]), SERIES * 150)

@@ -20,7 +20,7 @@ class Reuse(Reusing, unittest.TestCase):
             self.compare_answers()
             reused = sum(node.metrics()["tide_promql_cache_hit_steps_total"] for node in self.cluster.ingesters)
             print("%d steps used again" % reused)
-        self.assertGreater(reused, 2000)  # By all together: one that leads no shard has none.
+        self.assertGreater(reused, 2000)  # By all together: each query has its own ingester.
 
 
 if __name__ == "__main__":

@@ -46,7 +46,7 @@ sim_ablation(8192 1 100)
 sim_ablation(16384 1 100 --members 1)
 sim_ablation(32768 1 100 --quiesce 1 --members 0)
 
-# Patches 1, 2, 512, 2048, 65536, 131072, 524288 and 1048576 as scripts: random runs show them rarely or never.
+# Patches 1, 2, 512, 2048, 65536, 131072, 524288, 1048576 and 2097152 as scripts: random runs show them rarely or never.
 add_executable(sim_test_patches test_patches.c)
 target_link_libraries(sim_test_patches PRIVATE tide_sim cmocka)
 add_test(NAME sim/patches COMMAND sim_test_patches)

@@ -196,8 +196,6 @@ static bool postpone(struct sim *sim, const struct sim_event *event)
 
 static void load(struct sim *sim)
 {
-    for (uint32_t group = 0; group < sim->options.groups; group++)
-        sim_vote(sim, group);
     for (uint32_t node = 0; node < sim->node_count; node++) {
         for (uint32_t group = 0; group < sim->options.groups; group++) {
             struct sim_replica *replica = &sim->replicas[node][group];
@@ -344,8 +342,7 @@ unsigned sim_run(uint64_t seed, const struct sim_options *options)
         printf(
             "seed %llu: voters %u groups %u voters_min %u reorder %d members %d disk errors %d: "
             "commands %zu acked %llu elections %llu crashes %llu log failures %llu installs %llu "
-            "reopens %llu changes %llu transfers %llu read back %llu reads %llu of %llu polls %llu "
-            "of %llu rests %llu:"
+            "reopens %llu changes %llu transfers %llu read back %llu reads %llu of %llu rests %llu:"
             "%s%s%s%s%s%s\n",
             (unsigned long long)seed, options->voters, options->groups, options->voters_min,
             options->reorder, options->members, options->disk_errors, sim->command_count,
@@ -354,8 +351,7 @@ unsigned sim_run(uint64_t seed, const struct sim_options *options)
             (unsigned long long)sim->installs, (unsigned long long)sim->reopens,
             (unsigned long long)sim->changes, (unsigned long long)sim->transfers,
             (unsigned long long)sim->loads, (unsigned long long)sim->reads,
-            (unsigned long long)sim->reads_asked, (unsigned long long)sim->polls_proven,
-            (unsigned long long)sim->polls_asked, (unsigned long long)sim->quiescent,
+            (unsigned long long)sim->reads_asked, (unsigned long long)sim->quiescent,
             result == 0 ? " well" : "", (result & SIM_UNSAFE) != 0 ? " UNSAFE" : "",
             (result & SIM_LOST) != 0 ? " LOST" : "", (result & SIM_STUCK) != 0 ? " STUCK" : "",
             (result & SIM_WEDGED) != 0 ? " WEDGED" : "", (result & SIM_STALE) != 0 ? " STALE" : "");

@@ -79,14 +79,6 @@ struct sim_read {
     uint64_t acked_index; /* The last one acknowledged when it began. */
 };
 
-/* A request to all replicas of a group, each of which answers at another time. */
-struct sim_poll {
-    uint64_t acked_index; /* The last one acknowledged when it was asked. */
-    struct tide_raft_read_vote votes[SIM_NODES_MAX];
-    uint64_t applied[SIM_NODES_MAX]; /* The state in each response. */
-    size_t count;
-};
-
 struct sim_held {
     struct tide__message message; /* Owns references to its payloads and snapshot. */
     uint32_t group;
@@ -173,8 +165,7 @@ struct sim {
     size_t canon_count[SIM_GROUPS_MAX], canon_capacity[SIM_GROUPS_MAX];
     size_t canon_commands[SIM_GROUPS_MAX];
     uint64_t acked_index[SIM_GROUPS_MAX]; /* The last one acknowledged. */
-    struct sim_poll polls[SIM_GROUPS_MAX];
-    uint64_t *leaders[SIM_GROUPS_MAX]; /* Node + 1 by term. */
+    uint64_t *leaders[SIM_GROUPS_MAX];    /* Node + 1 by term. */
     size_t leader_capacity[SIM_GROUPS_MAX];
     struct sim_command *commands; /* By value - 1. */
     size_t command_count, command_capacity;
@@ -182,7 +173,7 @@ struct sim {
     unsigned unsafe;
 
     uint64_t elections, crashes, installs, reopens, changes, transfers, log_failures, acks, loads;
-    uint64_t reads_asked, reads, votes_asked, polls_asked, polls_proven, stalls, quiescent;
+    uint64_t reads_asked, reads, stalls, quiescent;
 };
 
 uint64_t sim_random(struct sim *sim, uint64_t below);
@@ -224,7 +215,6 @@ void sim_reopen(struct sim_replica *replica);
 void sim_maybe_snapshot(struct sim_replica *replica);
 void sim_submit(struct sim *sim, struct sim_replica *replica);
 void sim_read(struct sim *sim, struct sim_replica *replica);
-void sim_vote(struct sim *sim, uint32_t group);
 
 /* sim_quiescence.c */
 uint64_t sim_heard(void *context, uint64_t replica);
@@ -262,7 +252,6 @@ void sim_heal(struct sim *sim);
 void sim_check_applied(struct sim_replica *replica, uint64_t index, const struct tide__entry *entry,
                        uint64_t value);
 void sim_check_read(struct sim_replica *replica, struct sim_read *read, enum tide_err err);
-void sim_check_poll(struct sim *sim, uint32_t group);
 void sim_check_restored(struct sim_replica *replica, uint64_t index);
 void sim_check_leader(struct sim_replica *replica);
 /* Returns the replica that leads with the highest term, or NULL. */

@@ -69,25 +69,6 @@ void sim_check_read(struct sim_replica *replica, struct sim_read *read, enum tid
     tide_mem_free(read);
 }
 
-/* The same holds for a response that is proven by votes. */
-void sim_check_poll(struct sim *sim, uint32_t group)
-{
-    const struct sim_poll *poll = &sim->polls[group];
-
-    sim->polls_asked++;
-    for (size_t i = 0; i < poll->count; i++) {
-        if (!tide_raft_read_votes_confirm_leader(poll->votes, poll->count, &poll->votes[i]))
-            continue;
-        sim->polls_proven++;
-        if (poll->applied[i] < poll->acked_index) {
-            sim->unsafe |= SIM_STALE;
-            sim_trace(sim, &sim->replicas[poll->votes[i].replica - 1][group],
-                      "STALE: an answer proven by votes has index %llu, acknowledged was %llu",
-                      (unsigned long long)poll->applied[i], (unsigned long long)poll->acked_index);
-        }
-    }
-}
-
 void sim_check_restored(struct sim_replica *replica, uint64_t index)
 {
     struct sim *sim = replica->sim;

@@ -143,28 +143,6 @@ void sim_read(struct sim *sim, struct sim_replica *replica)
     tide__group_read(replica->core, list, sim->now_ms);
 }
 
-/* Lets one replica answer the request that was asked of the group, or asks the next request. */
-void sim_vote(struct sim *sim, uint32_t group)
-{
-    struct sim_poll *poll = &sim->polls[group];
-    /* Not sim_random(): the seeds that are known to show a fault would show it no longer. */
-    const uint64_t random = (++sim->votes_asked * 0x9e3779b97f4a7c15u) >> 32;
-    const struct sim_replica *replica = &sim->replicas[random % sim->node_count][group];
-
-    if (poll->count == SIM_NODES_MAX || random / 64 % 6 == 0) {
-        sim_check_poll(sim, group);
-        *poll = (struct sim_poll){.acked_index = sim->acked_index[group]};
-    }
-    if (replica->core == NULL || replica->dead || sim_is_halted(sim, replica->node))
-        return;
-    for (size_t i = 0; i < poll->count; i++)
-        if (poll->votes[i].replica == replica->node + 1)
-            return;
-    poll->votes[poll->count].replica = replica->node + 1;
-    tide__group_read_vote(replica->core, &poll->votes[poll->count]);
-    poll->applied[poll->count++] = replica->applied;
-}
-
 static void hook_state(void *context)
 {
     sim_check_leader(context);

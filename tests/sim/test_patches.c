@@ -740,6 +740,37 @@ static void test_patch_probe__repeats_no_entries_to_a_member_that_is_down(void *
     assert_int_equal(probe_script(TIDE__PATCHES_ALL), 0);
 }
 
+/* A follower reads right after a write, and no time passes. Returns the result of the read. */
+static enum tide_err send_commit_script(unsigned patches)
+{
+    struct lab *lab = lab_new();
+    struct tide__read read = {.anywhere = true, .until_ms = UINT64_MAX};
+    struct tide__members members;
+    enum tide_err err;
+
+    members_of(&members, 3);
+    for (uint64_t id = 1; id <= 3; id++)
+        lab_open(lab, id, patches, NULL, &members);
+    lab_links(lab, "123");
+    lab_elect(lab, 1);
+    lab_heartbeats(lab, 1);
+    assert_true(commits_at_once(lab, 1));
+    lab->read_err = TIDE_ERR_BUSY;
+    tide__group_read(lab->replicas[2].core, &read, lab->now_ms);
+    lab_pump(lab);
+    err = lab->read_err;
+    lab_free(lab);
+    return err;
+}
+
+static void test_patch_send_commit__lets_no_read_wait_for_a_heartbeat(void **state)
+{
+    (void)state;
+    assert_int_equal(send_commit_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_SEND_COMMIT),
+                     TIDE_ERR_BUSY);
+    assert_int_equal(send_commit_script(TIDE__PATCHES_ALL), TIDE_OK);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -752,6 +783,7 @@ int main(void)
         cmocka_unit_test(test_patch_stuck__brings_all_members_up_to_date),
         cmocka_unit_test(test_patch_heartbeat__lets_no_write_wait_after_a_pause),
         cmocka_unit_test(test_patch_probe__repeats_no_entries_to_a_member_that_is_down),
+        cmocka_unit_test(test_patch_send_commit__lets_no_read_wait_for_a_heartbeat),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

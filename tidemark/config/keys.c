@@ -633,8 +633,8 @@ static const struct config_key keys[] = {
      .help = "The address at which other processes reach this ingester.",
      .flag = "--advertise", .default_help = "`cluster.listen`, if it has a host"},
     {"cluster.zone", CONFIG_STRING, AT(zone), "", CONFIG_MAY_BE_EMPTY,
-     .help = "The availability zone of this ingester. The replicas of a shard are spread over "
-             "zones.",
+     .help = "The availability zone of this process. The replicas of a shard are spread over "
+             "zones, and queriers and rulers prefer those in their own.",
      .max = TIDE_CLUSTER_ZONE_BYTES - 1, .flag = "--zone",
      .also_known_as = "instance_availability_zone"},
     {"cluster.replication_factor", CONFIG_INTEGER, AT(replication), "3",

@@ -110,6 +110,7 @@ static enum tide_err open_view(struct member *member, struct tide_diag *diag)
                                              .seed_count = (uint32_t)c->seeds.count,
                                              .roles = c->role_names,
                                              .address = address,
+                                             .zone = c->zone,
                                              .dir = c->data_dir,
                                              .changed = changed,
                                              .context = member};

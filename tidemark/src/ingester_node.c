@@ -253,15 +253,6 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
     return tide_control_new(&options, &self->control, diag);
 }
 
-static void report_votes(void *context, struct tide_raft_read_vote_sink sink)
-{
-    const struct node *self = context;
-    struct tide_ingester *ingester = tide_ingester_readiness_get(&self->readiness);
-
-    if (ingester != NULL)
-        tide_ingester_votes(ingester, sink);
-}
-
 /* Sets up what evaluates the parts of queries over this node's shards. */
 static enum tide_err open_readers(struct node *self)
 {
@@ -288,8 +279,6 @@ static enum tide_err serve(struct node *self, struct tide_diag *diag)
                                           pushdown_source(self->pushdown)},
         .services[TIDE_SIGNAL_LOGS] = {&tide_logs_read_ops, &self->logs},
         .services[TIDE_SIGNAL_TRACES] = {&tide_traces_read_ops, &self->traces},
-        .votes = report_votes,
-        .votes_context = self,
         .threads = 4 * self->config->query_threads};
     struct tide_rpc_server *server;
     enum tide_err err = tide_rpc_server_new(self->env, &self->server);

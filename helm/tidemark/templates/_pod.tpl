@@ -90,14 +90,16 @@ spec:
         {{- end }}
         {{- if eq $role "ingester" }}
         - --advertise=$(POD_NAME).{{ $name }}-ingester:9095
+        {{- end }}
+        {{- if has $role (list "ingester" "querier") }}
         - --zone=$(ZONE)
         {{- end }}
         {{- if $hasDashboards }}
         - --set=dashboards.directory=/etc/tidemark/dashboards
         {{- end }}
-      {{- if or $root.Values.env (eq $role "ingester") }}
+      {{- if or $root.Values.env (has $role (list "ingester" "querier")) }}
       env:
-        {{- if eq $role "ingester" }}
+        {{- if has $role (list "ingester" "querier") }}
         - name: POD_NAME
           valueFrom: {fieldRef: {fieldPath: metadata.name}}
         # Kubernetes copies this label from the node since version 1.35. Before, it is empty.

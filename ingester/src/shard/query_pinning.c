@@ -12,6 +12,8 @@
 /* Limit for one proof, which takes a round of messages, whatever the deadline of the query: after
  * it the caller looks for another leader. */
 #define PROOF_TIMEOUT_MS 5000
+/* The same for a follower, which also has to catch up. After it the caller tries the leader. */
+#define FOLLOWER_TIMEOUT_MS 200
 /* How long a query waits here for the writes of its token, in all shards together. After that the
  * query tries another replica. */
 #define TOKEN_WAIT_MS 200
@@ -39,6 +41,7 @@ struct confirmation {
     struct confirmations *confirmations;
     uint32_t id;
     struct tide_shard *shard; /* NULL: not here. */
+    int64_t begun_ns;         /* When the proof began; 0: none was needed. */
     enum tide_err err;
 };
 
@@ -58,6 +61,8 @@ static void proven(void *context, enum tide_err err, uint64_t applied)
     struct confirmations *confirmations = confirmation->confirmations;
 
     (void)applied;
+    if (err == TIDE_OK && confirmation->begun_ns != 0)
+        atomic_store(&confirmation->shard->confirmed_ns, confirmation->begun_ns);
     pthread_mutex_lock(&confirmations->lock);
     confirmation->err = err;
     TIDE_ASSERT(confirmations->waiting > 0); /* Each shard responds once. */
@@ -67,9 +72,33 @@ static void proven(void *context, enum tide_err err, uint64_t applied)
     pthread_mutex_unlock(&confirmations->lock);
 }
 
+/* Returns whether the replica has been confirmed since the read arrived, for it or for another. */
+static bool is_confirmed(const struct tide_shard *shard, const struct tide_query_limits *limits)
+{
+    return limits != NULL && limits->anywhere && limits->received_mono_ns != 0 &&
+           atomic_load(&shard->confirmed_ns) > limits->received_mono_ns;
+}
+
+static void start_proof(struct confirmation *confirmation, const struct tide_query_limits *limits,
+                        int64_t timeout_ms)
+{
+    struct tide_shard *shard = confirmation->shard;
+
+    if (shard == NULL || is_confirmed(shard, limits)) {
+        proven(confirmation, shard == NULL ? TIDE_ERR_NOT_LEADER : TIDE_OK, 0);
+        return;
+    }
+    if (limits != NULL && limits->anywhere && timeout_ms > FOLLOWER_TIMEOUT_MS &&
+        !atomic_load_explicit(&shard->leads, memory_order_relaxed))
+        timeout_ms = FOLLOWER_TIMEOUT_MS;
+    confirmation->begun_ns = tide_clock_mono_ns();
+    tide_raft_read(shard->group, limits != NULL && limits->anywhere, timeout_ms, proven,
+                   confirmation);
+}
+
 /* Starts all proofs and waits for them, for timeout_ms at most. */
-static void ask(struct tide_ingester *ingester, struct confirmations *confirmations, bool anywhere,
-                int64_t timeout_ms)
+static void ask(struct tide_ingester *ingester, struct confirmations *confirmations,
+                const struct tide_query_limits *limits, int64_t timeout_ms)
 {
     pthread_mutex_init(&confirmations->lock, NULL);
     pthread_cond_init(&confirmations->all, NULL);
@@ -78,10 +107,7 @@ static void ask(struct tide_ingester *ingester, struct confirmations *confirmati
         struct confirmation *confirmation = &confirmations->list[i];
 
         confirmation->shard = tide__shard_use(ingester, confirmation->id);
-        if (confirmation->shard != NULL)
-            tide_raft_read(confirmation->shard->group, anywhere, timeout_ms, proven, confirmation);
-        else
-            proven(confirmation, TIDE_ERR_NOT_LEADER, 0);
+        start_proof(confirmation, limits, timeout_ms);
     }
     pthread_mutex_lock(&confirmations->lock);
     while (confirmations->waiting > 0)
@@ -106,7 +132,7 @@ static enum tide_err not_answered(const struct confirmation *confirmation,
 {
     const char *detail = confirmation->err == TIDE_ERR_NOT_LEADER
                              ? "not led by this node"
-                             : "failed to confirm that this node is the leader";
+                             : "failed to confirm with a quorum that this replica is up to date";
 
     return missing(confirmation->id, confirmation->err, detail, limits, diag);
 }
@@ -163,14 +189,14 @@ static enum tide_err pin_confirmed(struct tide_ingester *ingester,
         for (size_t i = 0; i < count; i++)
             confirmations.list[i] =
                 (struct confirmation){.confirmations = &confirmations, .id = shard_of(select, i)};
-        ask(ingester, &confirmations, limits != NULL && limits->anywhere, timeout_ms);
+        ask(ingester, &confirmations, limits, timeout_ms);
         err = take(&confirmations, limits, out, diag);
     }
     tide_mem_free(confirmations.list);
     return err;
 }
 
-/* Does the same without a proof: the caller has one, or there is no cluster, so that no other node
+/* Does the same without a proof: there is no cluster, so no other node
  * can lead. All samples acknowledged here have been applied. */
 static enum tide_err pin_local(struct tide_ingester *ingester,
                                const struct tide_pin_request *select, size_t count,
@@ -186,8 +212,7 @@ static enum tide_err pin_local(struct tide_ingester *ingester,
             err = missing(shard_of(select, i), TIDE_ERR_NOT_LEADER, "not here", limits, diag);
             continue;
         }
-        /* In a cluster another replica may go on, else it is read up to there. */
-        if (ingester->replicas != NULL || !tide__shard_has_stopped(shard))
+        if (!tide__shard_has_stopped(shard))
             pin_add(out, shard);
         else
             err = missing(shard->id, TIDE_ERR_NEWER, /* Retrying does not help. */
@@ -346,7 +371,7 @@ enum tide_err tide_ingester_pin(struct tide_ingester *ingester,
     out->pins = tide_mem_array(count, sizeof(*out->pins));
     if (out->pins == NULL)
         err = TIDE_ERR_NO_MEMORY;
-    else if (ingester->replicas == NULL || (limits != NULL && limits->proven))
+    else if (ingester->replicas == NULL)
         err = pin_local(ingester, select, count, limits, out, diag);
     else if (limits != NULL && limits->read_consistency != NULL &&
              limits->read_consistency->consistency != TIDE_CONSISTENCY_STRONG)
@@ -443,24 +468,4 @@ void tide_pinned_list(const struct tide_pinned *pinned, size_t i, struct tide_sl
     err = tide__catalog_read_end(&state->blocks, &filter, sink, &read);
     pthread_rwlock_unlock(&state->lock);
     TIDE_ASSERT(err == TIDE_OK); /* Nothing has changed in between. */
-}
-
-/* ---- Votes ---- */
-
-void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_read_vote_sink sink)
-{
-    const uint32_t count = atomic_load(&ingester->shard_count);
-
-    for (uint32_t i = 0; i < count; i++) {
-        struct tide_shard *shard = tide__shard_use(ingester, i);
-        struct tide_raft_read_vote vote;
-
-        if (shard == NULL)
-            continue;
-        if (tide_raft_group_read_vote(shard->group, &vote)) {
-            vote.group = i;
-            sink.take(sink.context, &vote);
-        }
-        tide__shard_release(shard);
-    }
 }

@@ -169,6 +169,9 @@ struct tide_shard {
     /* The checkpoint that is being fetched is no longer needed. Relaxed. */
     _Atomic bool fetch_stop;
     _Atomic uint64_t term; /* The term when the leader last changed. Relaxed. */
+    /* The replica has applied all that was acknowledged before this time of tide_clock_mono_ns().
+     */
+    _Atomic int64_t confirmed_ns;
     /* Its list of blocks has changed since the repair worker last looked. Relaxed, like the next
      * three, which say how much is missing on this node and how much of that no node has. */
     _Atomic bool blocks_changed;

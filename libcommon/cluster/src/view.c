@@ -44,6 +44,8 @@
 #define LOST_TICKS (10000 / TICK_MS)
 /* How long to wait before a map that could not be saved is saved again. */
 #define SAVE_RETRY_MS 1000
+/* A node that hangs delays reads by a quarter of a second once in this time. */
+#define SUSPECT_MS 5000
 #define PATH_BYTES 4096
 #define LEADERS (TIDE_SHARDS_MAX + 1u)
 
@@ -87,6 +89,9 @@ struct tide_cluster_view {
     char **seeds;
     uint32_t seed_count;
     struct tide__process process; /* This one. Without differing and has_rules. */
+    char zone[TIDE_CLUSTER_ZONE_BYTES];
+    /* Until when the nodes with this remainder of their id are suspect. Relaxed: only a hint. */
+    _Atomic int64_t suspect_until_ms[TIDE_CLUSTER_NODES_MAX];
     struct tide__request_handler answerer;
     struct tide_worker *worker;
     int64_t tick_at_ms; /* Used by the worker only: when it may look after the streams again. */
@@ -557,6 +562,25 @@ struct tide_rpc_channel *tide_cluster_view_channel(struct tide_cluster_view *vie
     channel = channel_locked(view, node);
     pthread_mutex_unlock(&view->lock);
     return channel;
+}
+
+void tide_cluster_view_suspect(struct tide_cluster_view *view, uint32_t node)
+{
+    atomic_store_explicit(&view->suspect_until_ms[node % TIDE_CLUSTER_NODES_MAX],
+                          tide_clock_mono_ms() + SUSPECT_MS, memory_order_relaxed);
+}
+
+bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node)
+{
+    const int64_t until_ms = atomic_load_explicit(
+        &view->suspect_until_ms[node % TIDE_CLUSTER_NODES_MAX], memory_order_relaxed);
+
+    return until_ms != 0 && tide_clock_mono_ms() < until_ms;
+}
+
+const char *tide_cluster_view_zone(const struct tide_cluster_view *view)
+{
+    return view->zone;
 }
 
 bool tide_cluster_view_address(struct tide_cluster_view *view, uint32_t node,
@@ -1089,6 +1113,7 @@ enum tide_err tide_cluster_view_new(const struct tide_cluster_view_options *opti
     tide_metric_register(&map_version);
     tide_metric_register(&watched);
     tide_metric_register(&leaderless);
+    snprintf(view->zone, sizeof(view->zone), "%s", options->zone == NULL ? "" : options->zone);
     view->changed = options->changed;
     view->context = options->context;
     pthread_mutex_init(&view->lock, NULL);

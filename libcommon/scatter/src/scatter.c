@@ -62,8 +62,9 @@ static enum tide_err gather_from_cluster(struct gather *gather)
                                       .shard_count = gather->job.shard_count,
                                       .key = scatter->key,
                                       .query = scatter->query,
+                                      .leaders_only = scatter->leaders_only,
                                       /* Shards differ in size, so a slow node need not be ill. */
-                                      .leaders_only = true,
+                                      .no_hedging = true,
                                       .context = gather,
                                       .diag = gather->job.diag};
     const enum tide_err err = tide_read_fanout_run(&fanout);

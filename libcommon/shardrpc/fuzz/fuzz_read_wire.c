@@ -53,15 +53,12 @@ static void check_response(struct tide_slice bytes, struct tide_arena *arena)
     enum tide_err err;
     const Read__Response *response =
         tide_proto_read(&read__response__descriptor, bytes, arena, &err);
-    struct tide_raft_read_vote vote;
 
     (void)tide__read_part_of(tide__read_responses_of(bytes).rest);
     if (response == NULL)
         check_err(err);
     else if (response->part_case == READ__RESPONSE__PART_CATALOG)
         check_catalog(tide_proto_slice(response->catalog));
-    else if (response->part_case == READ__RESPONSE__PART_VOTE)
-        (void)tide__read_vote_of(response->vote, &vote);
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

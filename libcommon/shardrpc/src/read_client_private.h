@@ -1,5 +1,4 @@
-/* The client of "/tide.Read/Stream": calls to single nodes (read_node_request.c), and their votes.
- */
+/* The client of "/tide.Read/Stream": calls to single nodes (read_node_request.c). */
 #ifndef TIDE_SHARDRPC_READ_CLIENT_PRIVATE_H
 #define TIDE_SHARDRPC_READ_CLIENT_PRIVATE_H
 
@@ -7,8 +6,6 @@
 
 #include <pthread.h>
 #include <stddef.h>
-
-/* ---- One node ---- */
 
 /* A session lives until the caller has left and all streams are closed. */
 struct tide_read_session {
@@ -32,14 +29,16 @@ struct tide_read_call {
     struct tide_rpc_channel *channel;
     struct tide_rpc_stream *stream; /* NULL once it is closed. */
     int64_t probed_ms;              /* When the node was last probed for liveness. */
+    int64_t heard_ms;               /* When the request was sent, or the last message came. */
     int64_t begun_ms, done_ms;      /* When the request was sent, and when the response ended. */
     uint32_t node;
     uint32_t *shards; /* In ascending order. */
     size_t shard_count;
-    bool opened;       /* The whole index of a cursor has arrived. */
-    bool over;         /* The stream is closed. */
-    bool is_abandoned; /* Its shards are requested from other nodes. */
-    bool has_voted;    /* The node has not proven its leadership; the votes of all nodes may. */
+    bool opened;                    /* The whole index of a cursor has arrived. */
+    bool over;                      /* The stream is closed. */
+    bool is_abandoned;              /* Its shards are requested from other nodes. */
+    bool is_silent;                 /* The node has not responded to the last liveness probe. */
+    bool is_lagging;                /* It has not responded to that in good time. */
     struct tide_read_call *primary; /* The slow call that this one hedges, or NULL. */
     bool is_hedged;                 /* Other calls request its shards, too. */
     bool loses;                     /* The other side of the hedge has responded first. */
@@ -57,28 +56,11 @@ TIDE_CHECK_RESULT enum tide_err tide__read_call_open(const struct tide_read_fano
                                                      uint32_t node,
                                                      struct tide__read_call_options options,
                                                      struct tide_read_call **out);
-/* Abandons the call unless the node responds to a liveness probe soon. Does nothing if it was
- * probed less than a second ago. */
+/* Sends a liveness probe to the node, unless it was probed less than a second ago. Releases the
+ * lock meanwhile. */
 void tide__read_call_probe_locked(struct tide_read_call *call);
 /* Ends the call, even while the node is responding. */
 void tide__read_call_release(struct tide_read_call *call);
 void tide__read_messages_free(struct tide__read_message *first);
-
-/* ---- Votes (read_quorum_check.c) ---- */
-
-struct tide__read_votes {
-    struct tide_raft_read_vote *list;
-    size_t count, capacity;
-};
-/* Returns whether a quorum of the shard's voters is on these nodes. */
-bool tide__read_votes_suffice(const struct tide_cluster_shard *shard, const uint32_t *nodes,
-                              size_t count);
-/* Adds the votes at the start of a response. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__read_votes_take(struct tide__read_votes *votes,
-                                                      struct tide_read_call *call);
-/* Returns whether the node led all shards of the call when it got the request: either the votes
- * show it, or the node has proven it itself. */
-bool tide__read_votes_prove(const struct tide__read_votes *votes,
-                            const struct tide_read_call *call);
 
 #endif

@@ -1,5 +1,5 @@
-/* Sends one request to each node that leads some of the wanted shards. Shards without a response
- * are retried while there is time. */
+/* Sends one request to each of the nodes that are chosen for the wanted shards. Shards without a
+ * response are retried while there is time. */
 #include "read_round_private.h"
 
 #include "error_codes_private.h"
@@ -15,18 +15,15 @@
 #include <stdio.h>
 
 #define RETRY_MS_MAX 5000
-/* A node that hangs does not close its connection. After this time without a message, the caller
- * checks whether another node leads its shards by now. */
-#define SUSPECT_MS 250
-/* If any replica may serve the read, a node that has sent nothing for so long gets a liveness
- * check. Other nodes take over from one that fails it. */
+/* A node that hangs does not close its connection. One that has sent nothing for this time gets
+ * liveness probes, and other nodes take over if it fails one. */
 #define PROBE_MS 50
 
 TIDE_COUNTER(calls_sent, "tide_shardrpc_reads_sent_total", "",
              "Selections and other reads sent to other processes.");
-TIDE_COUNTER(
-    shards_retried, "tide_shardrpc_read_shards_retried_total", "",
-    "Shard reads retried because the leader was missing or changed, or the connection broke.");
+TIDE_COUNTER(shards_retried, "tide_shardrpc_read_shards_retried_total", "",
+             "Shard reads retried because a replica was unreachable or could not confirm that it "
+             "is up to date.");
 
 static struct tide__read_shard *wanted_of(struct tide__read_round *round, uint32_t shard)
 {
@@ -56,7 +53,8 @@ static bool is_retryable(enum tide_err err)
 
 /* ---- Sending requests ---- */
 
-/* Puts the pending shards that node leads into round->shards, and returns their number. */
+/* Puts the pending shards that were chosen for node into round->shards, and returns their number.
+ */
 static size_t gather(struct tide__read_round *round, uint32_t node)
 {
     size_t count = 0;
@@ -67,6 +65,7 @@ static size_t gather(struct tide__read_round *round, uint32_t node)
         if (wanted->answered || wanted->asked || wanted->node != node)
             continue;
         wanted->asked = true;
+        wanted->tried |= wanted->replica_bit;
         wanted->answered = true; /* mark_missing() takes it back. */
         round->shards[count++] = wanted->shard;
     }
@@ -121,8 +120,7 @@ enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node, siz
                                              .keys = keys,
                                              .shard_count = count,
                                              .memory_bytes_max = memory_share(round),
-                                             .votes = round->by_votes && primary == NULL,
-                                             .anywhere = primary != NULL},
+                                             .anywhere = !fan->leaders_only},
             &call);
     tide_mem_free(keys);
     if (err != TIDE_OK)
@@ -146,7 +144,7 @@ static enum tide_err send_to_node(struct tide__read_round *round, uint32_t node,
         return err;
     for (size_t i = 0; i < count; i++)
         mark_missing(wanted_of(round, round->shards[i]), TIDE_ERR_UNAVAILABLE,
-                     TIDE_SLICE("its leader cannot be reached"));
+                     TIDE_SLICE("its node cannot be reached"));
     return TIDE_OK;
 }
 
@@ -185,6 +183,8 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
         local->limits.budget = fan->limits->budget;
         local->limits.read_consistency = fan->limits->read_consistency;
     }
+    local->limits.anywhere = !fan->leaders_only;
+    local->limits.received_mono_ns = tide_clock_mono_ns();
     local->limits.missing = on_local_missing;
     local->limits.missing_context = round;
     err = fan->handler->run_local(fan->context, local, &diag);
@@ -236,24 +236,10 @@ static enum tide_err send_all(struct tide__read_round *round)
 
 /* ---- Responses ---- */
 
-/* Returns whether one of the call's shards has another leader now. */
-static bool leader_changed(struct tide__read_round *round, const struct tide_read_call *call)
-{
-    for (size_t i = 0; i < call->shard_count; i++) {
-        const uint32_t leader = tide_cluster_view_leader(round->fan->view, call->shards[i], NULL);
-
-        if (leader != 0 && leader != call->node)
-            return true;
-    }
-    return false;
-}
-
 static enum tide_err wait_all(struct tide__read_round *round)
 {
     struct tide_read_fanout *fan = round->fan;
-    const int64_t start_ms = tide_clock_mono_ms();
     enum tide_err err = TIDE_OK;
-    int64_t waited_ms;
 
     pthread_mutex_lock(&fan->session->lock);
     for (size_t i = round->first_call; err == TIDE_OK && i < fan->call_count;) {
@@ -263,19 +249,17 @@ static enum tide_err wait_all(struct tide__read_round *round)
             i++;
             continue;
         }
+        if (call->is_silent && !tide__read_is_last_resort(round, call->node)) {
+            call->is_abandoned = true;
+            continue;
+        }
         if (tide__read_is_slow_locked(round, call)) {
             pthread_mutex_unlock(&fan->session->lock);
             err = tide__read_hedge(round, call);
             pthread_mutex_lock(&fan->session->lock);
             continue;
         }
-        waited_ms = tide_clock_mono_ms() - start_ms;
-        if (call->first == NULL && !call->is_abandoned && waited_ms > SUSPECT_MS &&
-            !tide__read_any_replica(fan) && leader_changed(round, call)) {
-            call->is_abandoned = true;
-            continue;
-        }
-        if (call->first == NULL && waited_ms > PROBE_MS && tide__read_any_replica(fan))
+        if (tide_clock_mono_ms() - call->heard_ms > PROBE_MS)
             tide__read_call_probe_locked(call);
         tide_read_session_wait_locked(fan->session);
         if (fan->limits != NULL)
@@ -296,8 +280,6 @@ static enum tide_err take_response(struct tide__read_round *round, struct tide_s
 
     if (part == READ__RESPONSE__PART__NOT_SET)
         return fan->handler->result(fan->context, bytes, arena);
-    if (part == READ__RESPONSE__PART_VOTE) /* See take_votes(). */
-        return TIDE_OK;
     response = tide_proto_read(&read__response__descriptor, bytes, arena, &err);
     if (response == NULL)
         return err;
@@ -377,39 +359,20 @@ static bool has_answered(struct tide_read_call *call, enum tide_err *err)
     return ok;
 }
 
-/* Gathers the votes of this round. They count only for its responses. */
-static enum tide_err take_votes(struct tide__read_round *round)
-{
-    const struct tide_read_fanout *fan = round->fan;
-    enum tide_err err = TIDE_OK, why;
-
-    round->votes.count = 0;
-    for (size_t i = round->first_call; round->by_votes && err == TIDE_OK && i < fan->call_count;
-         i++)
-        if (has_answered(fan->calls[i], &why))
-            err = tide__read_votes_take(&round->votes, fan->calls[i]);
-    return err;
-}
-
 /* Reads the responses of this round. Calls that failed are released. */
 static enum tide_err take_responses(struct tide__read_round *round)
 {
     struct tide_read_fanout *fan = round->fan;
     size_t kept = round->first_call;
-    enum tide_err err = take_votes(round);
+    enum tide_err err = TIDE_OK;
 
     for (size_t i = round->first_call; i < fan->call_count; i++) {
         struct tide_read_call *call = fan->calls[i];
         enum tide_err call_err;
-        bool ok = has_answered(call, &call_err);
+        const bool ok = has_answered(call, &call_err);
 
-        if (ok && !tide__read_votes_prove(&round->votes, call)) {
-            ok = false;
+        if (!ok && retry_sequentially(round, call_err))
             call_err = TIDE_ERR_UNAVAILABLE;
-            round->unproven = round->goes_on = true;
-        } else if (!ok && retry_sequentially(round, call_err)) {
-            call_err = TIDE_ERR_UNAVAILABLE;
-        }
         if (ok && err == TIDE_OK)
             err = take_call(round, call);
         if (ok) {
@@ -552,7 +515,6 @@ enum tide_err tide_read_fanout_run(struct tide_read_fanout *fan)
         err = run_rounds(&round);
     if (err == TIDE_OK && fan->handler->index != NULL)
         err = tide__read_ranges_set(&round);
-    tide_mem_free(round.votes.list);
     tide_mem_free(round.wanted);
     tide_mem_free(round.shards);
     return err;

@@ -1,6 +1,6 @@
-/* Hedged reads. If a node takes much longer than the others, its shards are requested from other
- * replicas, too. They need not lead: each proves that it has everything that was acknowledged. The
- * first call continues, and the side that responds first wins. */
+/* Hedged reads. If a node takes much longer than the others, or responds late to a liveness probe,
+ * its shards are requested from other replicas, too. The first call continues, and the side that
+ * responds first wins. */
 #include "read_round_private.h"
 
 #include "lz4_compression_private.h"
@@ -8,6 +8,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/raft/node.h"
 
 /* A node is slow if it takes this many times as long as another one for each shard, and this much
  * longer. So a hedged read costs little compared with the first, and short queries have none. */
@@ -31,9 +32,10 @@ bool tide__read_is_slow_locked(const struct tide__read_round *round,
     const int64_t now_ms = tide_clock_mono_ms();
     int64_t usual_ms = -1;
 
-    if (call->primary != NULL || call->is_hedged || tide__read_any_replica(fan) ||
-        fan->leaders_only)
+    if (call->primary != NULL || call->is_hedged || fan->leaders_only || fan->no_hedging)
         return false;
+    if (call->is_lagging)
+        return true;
     for (size_t i = round->first_call; i < fan->call_count; i++) {
         const struct tide_read_call *other = fan->calls[i];
         const int64_t ms = (other->done_ms - other->begun_ms) * (int64_t)call->shard_count /
@@ -164,7 +166,7 @@ bool tide__read_is_done_locked(struct tide__read_round *round, const struct tide
 
     if (call->primary != NULL) /* Its first try decides. */
         return true;
-    if (!call->is_hedged || is_good(call))
+    if (!call->is_hedged || call->is_abandoned || is_good(call))
         return done;
     for (size_t i = round->first_call; i < fan->call_count; i++) {
         const struct tide_read_call *hedge = fan->calls[i];
@@ -221,6 +223,8 @@ void tide__read_hedges_resolve(struct tide__read_round *round)
             continue;
         first->loses = hedge_wins(round, first);
         tide_metric_add(&hedge_successes, first->loses);
+        if (first->loses)
+            tide_cluster_view_suspect(fan->view, first->node);
         for (size_t k = round->first_call; k < fan->call_count; k++)
             if (fan->calls[k]->primary == first)
                 fan->calls[k]->loses = !first->loses;

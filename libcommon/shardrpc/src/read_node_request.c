@@ -17,6 +17,8 @@
 #define TIMEOUT_MS_DEFAULT 3600000
 #define PROBE_EVERY_MS 1000
 #define PROBE_TIMEOUT_MS 200
+/* A probe waits for no query, so a node that takes longer than this hardly gets to run. */
+#define PROBE_LATE_MS 100
 
 /* ---- Sessions ---- */
 
@@ -164,6 +166,8 @@ static void on_message(void *context, struct tide_rpc_stream *stream, struct tid
     enum tide_err err;
 
     pthread_mutex_lock(&call->session->lock);
+    call->heard_ms = tide_clock_mono_ms();
+    call->is_silent = call->is_lagging = false;
     if (call->err != TIDE_OK) /* A message was lost, so later ones must not complete the call. */
         err = call->err;
     else if (bytes->len == 0 || bytes->ptr[0] != TIDE__READ_PAGE)
@@ -208,8 +212,9 @@ static void probed(void *context, enum tide_err err, const char *detail, struct 
     (void)response;
     pthread_mutex_lock(&call->session->lock);
     /* Any response shows that it is alive. Old versions do not know the method. */
-    if ((err == TIDE_ERR_TIMEOUT || err == TIDE_ERR_UNAVAILABLE) && call->first == NULL) {
-        call->is_abandoned = true;
+    if (call->heard_ms < call->probed_ms) {
+        call->is_silent = err == TIDE_ERR_TIMEOUT || err == TIDE_ERR_UNAVAILABLE;
+        call->is_lagging = tide_clock_mono_ms() - call->probed_ms > PROBE_LATE_MS;
         pthread_cond_broadcast(&call->session->moved);
     }
     call_unlock_unref(call);
@@ -269,7 +274,7 @@ enum tide_err tide__read_call_open(const struct tide_read_fanout *fanout,
     call->channel = channel;
     call->node = node;
     call->refs = 2; /* The caller's and the stream's. */
-    call->begun_ms = tide_clock_mono_ms();
+    call->begun_ms = call->heard_ms = tide_clock_mono_ms();
     pthread_mutex_lock(&session->lock);
     if (err == TIDE_OK)
         err = tide_rpc_stream_open(channel, "/tide.Read/Stream", timeout_ms, &handler, call,

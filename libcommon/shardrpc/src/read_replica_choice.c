@@ -1,77 +1,90 @@
 /* Chooses the replica that serves each shard in a round of a read. */
 #include "read_round_private.h"
 
+#include "tide/raft/node.h"
+
 #include <stdatomic.h>
 
-/* The nodes that a round sends requests to: the first `count` items of round->shards. */
-static bool is_chosen(const struct tide__read_round *round, size_t count, uint32_t node)
+/* The nodes that a round sends requests to: the first round->node_count items of round->shards. */
+static bool is_chosen(const struct tide__read_round *round, uint32_t node)
 {
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; i < round->node_count; i++)
         if (round->shards[i] == node)
             return true;
     return false;
 }
 
-static bool may_response(const struct tide_cluster_replica *replica)
+static bool is_in_zone(const struct tide_cluster_map *map, uint32_t node, const char *zone)
 {
-    return replica->state == TIDE_REPLICA_VOTER || replica->state == TIDE_REPLICA_INITIAL;
+    const struct tide_cluster_node *in_map =
+        zone[0] == '\0' ? NULL : tide_cluster_map_node(map, node);
+
+    return in_map != NULL && strcmp(in_map->zone, zone) == 0;
 }
 
-/* Returns the position of a replica that was not tried yet; replica_count: there is none. A node
- * that gets a request anyway comes first, then the leader if another replica has failed, and then
- * the others in turn. */
-static uint32_t untried(const struct tide__read_round *round, size_t chosen,
-                        const struct tide__read_shard *wanted,
-                        const struct tide_cluster_shard *shard, uint32_t turn)
+/* Returns a higher number for a better node. Each criterion outweighs all later ones. The leader
+ * waits for no other replica to catch up, so it is preferred once something has failed. */
+static unsigned rank_of(const struct tide__read_round *round, const struct tide_cluster_map *map,
+                        const struct tide__read_shard *wanted, uint32_t node)
 {
-    const uint32_t leader =
-        wanted->tried == 0 ? 0 : tide_cluster_view_leader(round->fan->view, wanted->shard, NULL);
-    uint32_t best = shard->replica_count;
-    unsigned best_rank = 0;
+    struct tide_cluster_view *view = round->fan->view;
+    const bool is_suspect = tide_cluster_view_is_suspect(view, node);
+    unsigned rank = is_suspect ? 0 : 8;
 
-    for (uint32_t k = 0; k < shard->replica_count; k++) {
-        const uint32_t at = (turn + k) % shard->replica_count;
-        const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[at].id);
-        const unsigned rank = node == leader ? 3 : is_chosen(round, chosen, node) ? 2 : 1;
-
-        if ((wanted->tried >> at & 1) != 0 || !may_response(&shard->replicas[at]) ||
-            rank <= best_rank)
-            continue;
-        best = at;
-        best_rank = rank;
-    }
-    return best;
+    if ((is_suspect || wanted->why != TIDE_OK) &&
+        tide_cluster_view_leader(view, wanted->shard, NULL) == node)
+        rank += 4;
+    if (is_in_zone(map, node, tide_cluster_view_zone(view)))
+        rank += 2;
+    return rank + is_chosen(round, node);
 }
 
-static uint32_t choose_replica(const struct tide__read_round *round, size_t chosen,
-                               struct tide__read_shard *wanted,
-                               const struct tide_cluster_shard *shard, uint32_t turn)
+/* Returns the bits of the replicas that may serve the read and were not tried yet. */
+static unsigned untried(const struct tide_cluster_map *map, const struct tide__read_shard *wanted)
 {
-    uint32_t at = untried(round, chosen, wanted, shard, turn);
+    const struct tide_cluster_shard *shard = &map->shards[wanted->shard];
+    unsigned bits = 0;
 
-    if (at == shard->replica_count) { /* All have failed: begin again. */
+    for (uint32_t i = 0; i < shard->replica_count; i++)
+        if (shard->replicas[i].state == TIDE_REPLICA_VOTER ||
+            shard->replicas[i].state == TIDE_REPLICA_INITIAL)
+            bits |= 1u << i;
+    return bits & ~wanted->tried;
+}
+
+/* Chooses the best replica that was not tried yet. `turn` decides among equal ones. */
+static void choose_replica(const struct tide__read_round *round, const struct tide_cluster_map *map,
+                           struct tide__read_shard *wanted, uint32_t turn)
+{
+    const struct tide_cluster_shard *shard = &map->shards[wanted->shard];
+    unsigned candidates, best_rank = 0;
+
+    if (untried(map, wanted) == 0) /* All have failed: begin again. */
         wanted->tried = 0;
-        at = untried(round, chosen, wanted, shard, turn);
+    candidates = untried(map, wanted);
+    for (uint32_t k = 0; k < shard->replica_count; k++) {
+        const uint32_t at = (turn % shard->replica_count + k) % shard->replica_count;
+        const uint32_t node = TIDE_RAFT_NODE_OF(shard->replicas[at].id);
+        const unsigned rank =
+            (candidates >> at & 1) == 0 ? 0 : 1 + rank_of(round, map, wanted, node);
+
+        if (rank <= best_rank)
+            continue;
+        best_rank = rank;
+        wanted->node = node;
+        wanted->replica_bit = 1u << at;
     }
-    if (at == shard->replica_count)
-        return 0;
-    wanted->tried |= 1u << at;
-    return TIDE_RAFT_NODE_OF(shard->replicas[at].id);
 }
 
-static bool votes_suffice(const struct tide__read_round *round, size_t chosen,
-                          const struct tide_cluster_map *map)
+/* Makes this and later reads avoid the nodes that have failed in the last round. Those that only
+ * needed more memory, or know of a split, have not. */
+static void suspect_failed(const struct tide__read_round *round)
 {
-    const uint32_t here = round->fan->local_node;
-
-    for (size_t i = 0; i < round->wanted_count; i++) {
-        const struct tide__read_shard *wanted = &round->wanted[i];
-
-        if (!wanted->answered && wanted->node != 0 && wanted->node != here &&
-            !tide__read_votes_suffice(&map->shards[wanted->shard], round->shards, chosen))
-            return false;
-    }
-    return true;
+    for (size_t i = 0; !round->fan->leaders_only && !round->sequential && i < round->wanted_count;
+         i++)
+        if (round->wanted[i].asked && !round->wanted[i].answered &&
+            round->wanted[i].why != TIDE_ERR_STALE_ROUTING)
+            tide_cluster_view_suspect(round->fan->view, round->wanted[i].node);
 }
 
 void tide__read_choose_replicas(struct tide__read_round *round)
@@ -79,29 +92,26 @@ void tide__read_choose_replicas(struct tide__read_round *round)
     static atomic_uint turns; /* Relaxed: any number will do. */
     const struct tide_read_fanout *fan = round->fan;
     const struct tide_cluster_map *map = tide_cluster_view_map(fan->view);
-    const bool any = map != NULL && tide__read_any_replica(round->fan);
-    const uint32_t turn = any ? atomic_fetch_add_explicit(&turns, 1, memory_order_relaxed) : 0;
-    size_t chosen = 0;
-    bool here = false;
+    const uint32_t turn = fan->affinity != 0
+                              ? (uint32_t)fan->affinity
+                              : atomic_fetch_add_explicit(&turns, 1, memory_order_relaxed);
 
+    suspect_failed(round);
+    round->node_count = 0;
     for (size_t i = 0; i < round->wanted_count; i++) {
         struct tide__read_shard *wanted = &round->wanted[i];
 
         wanted->asked = false;
         if (wanted->answered)
             continue;
-        wanted->node =
-            any ? choose_replica(round, chosen, wanted, &map->shards[wanted->shard], turn)
-                : tide_cluster_view_leader(fan->view, wanted->shard, NULL);
-        here = here || (wanted->node != 0 && wanted->node == fan->local_node);
-        if (wanted->node != 0 && wanted->node != fan->local_node &&
-            !is_chosen(round, chosen, wanted->node))
-            round->shards[chosen++] = wanted->node;
+        wanted->node = 0;
+        if (fan->leaders_only)
+            wanted->node = tide_cluster_view_leader(fan->view, wanted->shard, NULL);
+        else if (map != NULL)
+            choose_replica(round, map, wanted, turn);
+        if (wanted->node != 0 && !is_chosen(round, wanted->node))
+            round->shards[round->node_count++] = wanted->node;
     }
-    round->node_count = chosen + here;
-    round->by_votes = !any && !round->unproven && !round->sequential && map != NULL &&
-                      votes_suffice(round, chosen, map);
-    round->unproven = false;
     if (map != NULL)
         tide_cluster_view_release(fan->view, map);
 }
@@ -114,10 +124,26 @@ bool tide__read_has_untried_replica(const struct tide__read_round *round)
 
     for (size_t i = 0; map != NULL && !found && i < round->wanted_count; i++) {
         const struct tide__read_shard *wanted = &round->wanted[i];
-        const struct tide_cluster_shard *shard = &map->shards[wanted->shard];
 
-        found = !wanted->answered && wanted->tried != 0 &&
-                untried(round, 0, wanted, shard, 0) < shard->replica_count;
+        found = !wanted->answered && wanted->tried != 0 && untried(map, wanted) != 0;
+    }
+    if (map != NULL)
+        tide_cluster_view_release(view, map);
+    return found;
+}
+
+bool tide__read_is_last_resort(const struct tide__read_round *round, uint32_t node)
+{
+    struct tide_cluster_view *view = round->fan->view;
+    const struct tide_cluster_map *map = tide_cluster_view_map(view);
+    bool found = false;
+
+    for (size_t i = 0; map != NULL && !found && i < round->wanted_count; i++) {
+        const struct tide__read_shard *wanted = &round->wanted[i];
+
+        found = wanted->asked && wanted->node == node &&
+                (round->fan->leaders_only || wanted->why != TIDE_OK || untried(map, wanted) == 0) &&
+                tide_cluster_view_leader(view, wanted->shard, NULL) == node;
     }
     if (map != NULL)
         tide_cluster_view_release(view, map);

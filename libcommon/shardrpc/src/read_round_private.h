@@ -8,11 +8,11 @@ struct tide__read_shard {
     uint32_t shard;
     struct tide_key_range keys; /* Of the tenant. */
     uint32_t node;              /* The node that gets the request in this round; 0: none. */
-    unsigned tried; /* Bits of its replicas in the map that were tried, if any of them may serve the
-                       read. */
+    unsigned tried;             /* Bits of its replicas in the map that have got a request. */
+    unsigned replica_bit;       /* That of the replica on `node`. */
     bool answered;
     bool asked;        /* In this round. */
-    enum tide_err why; /* Why it got no response. */
+    enum tide_err why; /* Why it got no response; TIDE_OK: it has not failed yet. */
     char detail[128];
 };
 
@@ -25,31 +25,21 @@ struct tide__read_round {
     size_t first_call;        /* Calls before it belong to earlier rounds. */
     int64_t until_ms;         /* No round begins after it. */
     bool waited_long;         /* There was time enough for a lost ingester to come back. */
-    bool by_votes;     /* Leadership is confirmed by the read votes of the nodes, not by each node
-                          itself. */
-    bool unproven;     /* They did not suffice. */
-    size_t node_count; /* Nodes that get a request in this round. */
+    size_t node_count;        /* Nodes that get a request in this round. */
     /* A node needed more than its part of the query's memory. From then on the nodes are queried
      * one at a time, and each may use all that is left. */
     bool sequential;
     bool goes_on; /* The next round need not wait. */
-    struct tide__read_votes votes;
 };
 
-/* Returns whether any replica may serve the read, and not only the leader of a shard. */
-static inline bool tide__read_any_replica(const struct tide_read_fanout *fan)
-{
-    return fan->limits != NULL && fan->limits->read_consistency != NULL &&
-           fan->limits->read_consistency->consistency != TIDE_CONSISTENCY_STRONG;
-}
-
-/* Chooses the node that gets the request for each pending shard, and whether votes can prove that
- * these nodes lead. If any replica may serve the read, queries take turns among the nodes, and each
- * uses as few of them as possible. */
+/* Chooses the node that gets the request for each pending shard. Overwrites round->shards. */
 void tide__read_choose_replicas(struct tide__read_round *round);
-/* Returns whether an pending shard has a replica that was not tried yet, so that there is no need
+/* Returns whether a pending shard has a replica that was not tried yet, so that there is no need
  * to wait. */
 bool tide__read_has_untried_replica(const struct tide__read_round *round);
+/* Returns whether a node of this round leads one of its shards, which has failed before or has no
+ * other replica. The read then waits for it, even if it seems to hang. */
+bool tide__read_is_last_resort(const struct tide__read_round *round, uint32_t node);
 
 /* Requests the first count shards of round->shards from a node. primary: a slow call for the same
  * shards, or NULL. Errors: TIDE_ERR_UNAVAILABLE, the node cannot be reached; TIDE_ERR_NO_MEMORY. */

@@ -92,14 +92,15 @@ enum tide_err tide__read_route(struct tide__read_round *round)
     const struct tide_read_fanout *fan = round->fan;
     const struct tide_routing routing = tide_cluster_view_routing(fan->view);
     const struct tide_read_consistency *consistency =
-        tide__read_any_replica(fan) ? fan->limits->read_consistency : NULL;
+        fan->limits != NULL ? fan->limits->read_consistency : NULL;
     size_t kept = 0;
     enum tide_err err;
 
     if (routing.shard_count == 0)
         return tide_diag_err(fan->diag, TIDE_ERR_UNAVAILABLE, "no cluster map is known");
     /* A replica of the parent that has not applied the split would respond without the write. */
-    if (consistency != NULL && consistency->after_count > 0 &&
+    if (consistency != NULL && consistency->consistency != TIDE_CONSISTENCY_STRONG &&
+        consistency->after_count > 0 &&
         consistency->after[consistency->after_count - 1].shard >= routing.shard_count)
         return tide_diag_err(fan->diag, TIDE_ERR_UNAVAILABLE,
                              "shard %u of the consistency token is not known here yet",

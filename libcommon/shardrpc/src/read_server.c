@@ -167,11 +167,6 @@ static void on_missing(void *context, uint32_t shard, enum tide_err why, const c
     tide__read_missing_write(shard, why, detail, &((struct responses *)context)->message);
 }
 
-static void on_vote(void *context, const struct tide_raft_read_vote *vote)
-{
-    tide__read_vote_write(vote, &((struct responses *)context)->message);
-}
-
 /* Implements tide_read_request.flush. */
 static enum tide_err responses_flush(void *context)
 {
@@ -300,11 +295,6 @@ static enum tide_err signal_open(struct responses *responses, const Read__Reques
     call->ops = options->services[request->signal].ops;
     call->limits.anywhere = request->anywhere;
     tide_buf_byte(&responses->message, TIDE__READ_RESPONSES);
-    if (request->votes && options->votes != NULL) /* Before the source looks at its data. */
-        options->votes(options->votes_context,
-                       (struct tide_raft_read_vote_sink){responses, on_vote});
-    /* Without any vote, the client assumes that the source has proven its leadership. */
-    call->limits.proven = responses->message.len > 1;
     call->limits.missing = on_missing;
     call->limits.missing_context = responses;
     err = call->ops->open(options->services[request->signal].source, &read, &call->cursor, diag);
@@ -337,7 +327,7 @@ static enum tide_err run_open(struct call *call, struct tide_slice message, stru
     err = signal_open(&responses, request, message, diag);
     if (err == TIDE_OK && call->cursor.state == NULL)
         err = responses_send(&responses, true);
-    else if (err == TIDE_OK && call->limits.proven && call->cursor.count <= SMALL_ENTRIES)
+    else if (err == TIDE_OK && call->cursor.count <= SMALL_ENTRIES)
         err = send_small(&responses);
     else if (err == TIDE_OK)
         err = send_index(&responses);
@@ -519,6 +509,7 @@ static void *on_open(void *context, struct tide_rpc_stream *stream,
         return NULL;
     call->server = server;
     call->stream = stream;
+    call->limits.received_mono_ns = tide_clock_mono_ns();
     pthread_mutex_init(&call->lock, NULL);
     pthread_cond_init(&call->drained, NULL);
     tide_metric_add(&calls_open, 1);

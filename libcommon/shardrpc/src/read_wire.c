@@ -48,7 +48,6 @@ enum tide_err tide__read_request_write(const struct tide_read_fanout *fanout,
     request.catalog = fanout->catalog != NULL;
     request.timeout_ms = options->timeout_ms;
     request.memory_bytes_max = options->memory_bytes_max;
-    request.votes = options->votes;
     request.anywhere = options->anywhere;
     request.n_trace = tide_trace_is_recorded(from) ? 3 : 0;
     request.trace = trace;
@@ -125,8 +124,8 @@ enum tide_err tide__read_expected(const Read__Request *request, struct tide_aren
 
 Read__Response__PartCase tide__read_part_of(struct tide_slice message)
 {
-    static const Read__Response__PartCase parts[] = {
-        READ__RESPONSE__PART_MISSING, READ__RESPONSE__PART_CATALOG, READ__RESPONSE__PART_VOTE};
+    static const Read__Response__PartCase parts[] = {READ__RESPONSE__PART_MISSING,
+                                                     READ__RESPONSE__PART_CATALOG};
 
     for (size_t i = 0; message.len > 0 && i < sizeof(parts) / sizeof(parts[0]); i++)
         if (message.ptr[0] == TIDE_WIRE_TAG((unsigned)parts[i], TIDE_WIRE_BYTES))
@@ -166,33 +165,4 @@ void tide__read_catalog_write(struct tide_slice catalog, struct tide_buf *out)
     response.part_case = READ__RESPONSE__PART_CATALOG;
     response.catalog = tide_proto_bytes(catalog);
     tide_proto_write_sized(&response, out);
-}
-
-void tide__read_vote_write(const struct tide_raft_read_vote *vote, struct tide_buf *out)
-{
-    Read__Response response = READ__RESPONSE__INIT;
-    Read__Vote message = READ__VOTE__INIT;
-
-    response.part_case = READ__RESPONSE__PART_VOTE;
-    response.vote = &message;
-    message.shard = vote->group;
-    message.replica = vote->replica;
-    message.term = vote->term;
-    message.n_voters = vote->leads ? vote->voter_count : 0;
-    message.voters = (uint64_t *)(uintptr_t)vote->voters;
-    tide_proto_write_sized(&response, out);
-}
-
-bool tide__read_vote_of(const Read__Vote *from, struct tide_raft_read_vote *out)
-{
-    *out = (struct tide_raft_read_vote){.group = from->shard,
-                                        .replica = from->replica,
-                                        .term = from->term,
-                                        .leads = from->n_voters > 0};
-    if (from->n_voters > TIDE_RAFT_MEMBERS_MAX)
-        return false;
-    out->voter_count = (uint32_t)from->n_voters;
-    for (uint32_t i = 0; i < out->voter_count; i++)
-        out->voters[i] = from->voters[i];
-    return true;
 }

@@ -3,7 +3,6 @@
 #define TIDE_SHARDRPC_READ_WIRE_PRIVATE_H
 
 #include "tide/proto/proto.h"
-#include "tide/raft/read_vote.h"
 #include "tide/shardrpc/read_client.h"
 
 #include "read.pb-c.h"
@@ -15,7 +14,7 @@ enum tide__read_kind {
     TIDE__READ_INDEX,      /* The next part of a cursor's index. */
     TIDE__READ_OPENED,     /* Nothing follows: the index is complete. */
     TIDE__READ_PAGE,
-    /* RESPONSES after their total length, and the whole index. Only for clients that want votes. */
+    /* RESPONSES after their total length, and the whole index. */
     TIDE__READ_SMALL
 };
 
@@ -26,7 +25,6 @@ struct tide__read_call_options {
     size_t shard_count;
     uint64_t timeout_ms;
     uint64_t memory_bytes_max; /* The node's share of the query's memory. 0: no limit. */
-    bool votes;                /* The node adds its votes instead of proving its leadership. */
     bool anywhere;             /* The node need not be the leader. */
 };
 /* Appends a read.Request. Errors: TIDE_ERR_NO_MEMORY. */
@@ -56,8 +54,5 @@ struct tide_reader tide__read_responses_of(struct tide_slice message);
 void tide__read_missing_write(uint32_t shard, enum tide_err why, const char *detail,
                               struct tide_buf *out);
 void tide__read_catalog_write(struct tide_slice catalog, struct tide_buf *out);
-void tide__read_vote_write(const struct tide_raft_read_vote *vote, struct tide_buf *out);
-/* Returns false if the vote has too many voters. */
-bool tide__read_vote_of(const Read__Vote *from, struct tide_raft_read_vote *out);
 
 #endif

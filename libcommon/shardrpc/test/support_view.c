@@ -138,6 +138,22 @@ bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shar
     return false;
 }
 
+void tide_cluster_view_suspect(struct tide_cluster_view *view, uint32_t node)
+{
+    atomic_fetch_or(&view->suspects, 1u << node);
+}
+
+bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node)
+{
+    return (atomic_load(&view->suspects) >> node & 1) != 0;
+}
+
+const char *tide_cluster_view_zone(const struct tide_cluster_view *view)
+{
+    (void)view;
+    return "";
+}
+
 struct tide_rpc_channel *tide_cluster_view_channel(struct tide_cluster_view *view, uint32_t node)
 {
     struct tide_rpc_channel *channel;

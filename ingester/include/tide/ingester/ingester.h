@@ -5,7 +5,7 @@
 #define TIDE_INGESTER_INGESTER_H
 
 #include "tide/object/object.h"
-#include "tide/raft/read_vote.h"
+#include "tide/raft/node.h"
 #include "tide/signal/query_limits.h"
 #include "tide/signal/signal.h"
 #include "tide/tenant/limits.h"
@@ -187,8 +187,6 @@ TIDE_CHECK_RESULT enum tide_err tide_ingester_store_mark(const struct tide_inges
 /* Returns the sink for the pushes of all signals, which lives as long as the ingester. In a cluster
  * it fails with TIDE_ERR_NOT_LEADER for a shard that another node leads. Threads: any. */
 const struct tide_push_sink *tide_ingester_sink(const struct tide_ingester *ingester);
-/* Passes the read votes of all replicas on this node to sink, with the shard's number as group. */
-void tide_ingester_votes(struct tide_ingester *ingester, struct tide_raft_read_vote_sink sink);
 /* Returns TIDE_OK if writes are accepted, else the reason why they are rejected. Cheap. */
 enum tide_err tide_ingester_health(const struct tide_ingester *ingester);
 /* Returns how many shards have stopped, because their logs need a newer version of Tidemark. */

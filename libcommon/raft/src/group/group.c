@@ -244,10 +244,12 @@ static void send_message(struct tide__group *group, const struct raft_message *f
                 loaded[loaded_count++] = message.entries[filled].payload;
         }
     }
-    if (complete)
+    if (complete) {
+        tide__patch_note_commit(group, &message);
         group->hooks.send(
             group->hooks.context, &message,
             tide__patch_enabled(group, TIDE__PATCH_SYNC_BEFORE_SEND) ? group->after_seq : 0);
+    }
     for (uint32_t i = 0; i < loaded_count; i++)
         tide__payload_unref(loaded[i]);
     tide_mem_free(loaded);
@@ -497,6 +499,7 @@ static void follow(struct tide__group *group)
             applied = true;
             (void)apply_some(group);
         } else {
+            tide__patch_send_commit(group);
             tide__reads_work(group, false);
             return;
         }
@@ -1040,20 +1043,6 @@ void tide__group_members(const struct tide__group *group, struct tide__members *
         out->list[i].id = conf->servers[i].id;
         out->list[i].role = (enum tide__role)conf->servers[i].role;
     }
-}
-
-void tide__group_read_vote(const struct tide__group *group, struct tide_raft_read_vote *out)
-{
-    const struct raft *raft = &group->raft;
-
-    out->term = raft->current_term;
-    out->leads =
-        raft->state == RAFT_LEADER && tide__group_term_of(group, group->applied) == out->term;
-    out->voter_count = 0;
-    for (unsigned i = 0; out->leads && i < raft->configuration.n; i++)
-        if (raft->configuration.servers[i].role == RAFT_VOTER &&
-            out->voter_count < TIDE_RAFT_MEMBERS_MAX)
-            out->voters[out->voter_count++] = raft->configuration.servers[i].id;
 }
 
 uint64_t tide__group_match(const struct tide__group *group, uint64_t replica)

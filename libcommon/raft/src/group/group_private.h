@@ -9,7 +9,7 @@
 
 #include "entry_payload_private.h"
 
-#include "tide/raft/read_vote.h"
+#include "tide/raft/node.h"
 
 struct tide__group;
 
@@ -231,7 +231,7 @@ struct tide__group_hooks {
 };
 
 /* All patches of libraft_patches_private.h. */
-#define TIDE__PATCHES_ALL 2097151u
+#define TIDE__PATCHES_ALL 4194303u
 
 struct tide__group_options {
     struct tide__group_hooks hooks;
@@ -344,8 +344,6 @@ struct tide__group_status {
 void tide__group_status(const struct tide__group *group, struct tide__group_status *out);
 /* Gets the current members. */
 void tide__group_members(const struct tide__group *group, struct tide__members *out);
-/* Gets the vote of this replica: its term, whether it leads, and the voters. */
-void tide__group_read_vote(const struct tide__group *group, struct tide_raft_read_vote *out);
 /* Returns the term of an entry in the log, or of the last one in the snapshot; otherwise 0. */
 uint64_t tide__group_term_of(const struct tide__group *group, uint64_t index);
 /* Returns the highest entry that a member is known to have; 0 if this replica does not lead. */

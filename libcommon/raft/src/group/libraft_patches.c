@@ -214,6 +214,39 @@ void tide__patch_limit_probe(struct tide__group *group, struct tide__message *me
     peer->unanswered_index = message->log_index + 1;
 }
 
+void tide__patch_note_commit(struct tide__group *group, const struct tide__message *message)
+{
+    const uint64_t last = message->log_index + message->entry_count;
+
+    if (message->type == TIDE__APPEND)
+        tide__group_peer(group, message->to)->sent_commit =
+            message->commit < last ? message->commit : last;
+}
+
+void tide__patch_send_commit(struct tide__group *group)
+{
+    if (!tide__patch_enabled(group, TIDE__PATCH_SEND_COMMIT) || group->raft.state != RAFT_LEADER)
+        return;
+    for (uint32_t i = 0; i < group->peer_count; i++) {
+        struct tide__peer *peer = &group->peers[i];
+        struct tide__message message = {.type = TIDE__APPEND,
+                                        .from = group->raft.id,
+                                        .to = peer->id,
+                                        .term = group->raft.current_term,
+                                        .commit = group->raft.commit_index};
+
+        if (peer->read_index <= peer->sent_commit || message.commit <= peer->sent_commit)
+            continue;
+        /* It follows an entry that the member is known to have, so it is not refused. */
+        message.log_index = tide__group_match(group, peer->id);
+        message.log_term = tide__group_term_of(group, message.log_index);
+        if (message.log_index < message.commit)
+            continue;
+        peer->sent_commit = message.commit;
+        group->hooks.send(group->hooks.context, &message, group->after_seq);
+    }
+}
+
 void tide__patch_retry_with_pre_vote(struct tide__group *group)
 {
     if (!tide__patch_enabled(group, TIDE__PATCH_RETRY) || group->raft.state != RAFT_CANDIDATE)

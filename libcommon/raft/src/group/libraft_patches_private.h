@@ -69,6 +69,10 @@
  * that the loop thread misses the heartbeats of all its groups. */
 #define TIDE__PATCH_PROBE 1048576u
 
+/* A follower that waits to serve a read is told at once that its entries are committed. libraft
+ * tells it with the next entries or the next heartbeat, up to a tenth of a second later. */
+#define TIDE__PATCH_SEND_COMMIT 2097152u
+
 /* Reads: a leader asks a majority for its term before it serves the read. */
 #define TIDE__PATCH_READ_ROUND 4096u
 /* Reads: a leader serves them only after an entry of its own term is committed. Before that, its
@@ -85,6 +89,11 @@ static inline bool tide__patch_enabled(const struct tide__group *group, unsigned
 {
     return (group->patches & patch) != 0;
 }
+
+/* Notes the commit index in a message that is about to be sent. */
+void tide__patch_note_commit(struct tide__group *group, const struct tide__message *message);
+/* Sends an empty append to each member whose read waits for the commit index. */
+void tide__patch_send_commit(struct tide__group *group);
 
 /* Patches for a received message, which is a copy whose first entries may be removed. */
 bool tide__patch_drops_append(const struct tide__group *group, const struct tide__message *message);

@@ -210,6 +210,10 @@ void tide__reads_receive(struct tide__group *group, const struct tide__message *
     if (message->type == TIDE__READ_REQUEST) {
         /* No need to wait until the term is durable: a higher term can only refuse. */
         group->hooks.send(group->hooks.context, &answer, 0);
+        if (message->with_index && group->raft.state == RAFT_LEADER) {
+            tide__group_peer(group, message->from)->read_index = answer.log_index;
+            tide__patch_send_commit(group);
+        }
         return;
     }
     if (reads->confirming == NULL || message->round != reads->round ||

@@ -45,6 +45,8 @@ struct tide__peer {
                       reached it. */
     uint64_t goal_ms;
     uint64_t quiesce_ms;  /* When it last accepted to quiesce. */
+    uint64_t read_index;  /* Last index of this log when the member last began a read. */
+    uint64_t sent_commit; /* What the last append has told it to be committed. */
     uint32_t low_answers; /* Last responses with a lower index than it had acknowledged. */
 };
 

@@ -89,7 +89,6 @@ struct tide_raft_group {
     enum tide_err fetched_err;
     enum tide_err failed; /* Why the group is unusable, or TIDE_OK. */
     bool ready;
-    struct tide_raft_read_vote vote; /* For other threads. Term 0: the group is closed. */
 
     /* Statistics and limits. Relaxed, because they order nothing. */
     atomic_uint_fast64_t queue_bytes;
@@ -318,10 +317,6 @@ TIDE_CHECK_RESULT enum tide_err tide__replica_log_end(const struct tide_raft_gro
 /* Implements tide_raft_recover(). */
 TIDE_CHECK_RESULT enum tide_err tide__replica_recover(struct tide_raft_group *group,
                                                       const struct tide_raft_log_end *end);
-
-/* read_quorum.c; called on the loop thread */
-/* Publishes the vote of this replica if it has changed. */
-void tide__read_vote_publish(struct tide_raft_group *group);
 
 /* proposals.c; called on the loop thread */
 /* Returns whether an entry was proposed by this process and its tokens have not been used yet. If

@@ -116,8 +116,6 @@ static void hook_send(void *context, const struct tide__message *message, uint64
 
     if (message->to == group->replica)
         return;
-    if (group->core != NULL) /* While the group is being opened, it has no vote. */
-        tide__read_vote_publish(group);
     tide__outbox_send(group->loop, group->id, message, after_seq);
 }
 
@@ -335,7 +333,6 @@ void tide__replica_close(struct tide_raft_group *group, enum tide_err err)
     group->closes = false;
     group->core = NULL;
     group->heard_ms = 0;
-    tide__read_vote_publish(group);
     tide__quiesce_update(group, &closed);
     group->has_work = false;
     group->ticket++; /* The result of a fetch in progress will be ignored. */
@@ -457,7 +454,6 @@ void tide__replica_after_step(struct tide_raft_group *group)
     }
     notify_leadership(group, status.state == TIDE__LEADER && group->applied_term == status.term,
                       status.term, status.leader);
-    tide__read_vote_publish(group);
     tide__quiesce_update(group, &status);
     if (group->heard_ms != 0 && group->applied >= group->heard_commit) {
         atomic_store_explicit(&group->complete_ms, group->heard_ms, memory_order_relaxed);

@@ -41,16 +41,19 @@ enum tide_err tide__fetch_records(struct tide__query *query, const struct tide__
     sent.is_federated = tide_slice_find(query->tenant, TIDE_SLICE("|")) != SIZE_MAX;
     err = options->view == NULL ? TIDE_OK : tide__request_write(&sent, &message);
     if (err == TIDE_OK)
-        err = tide_scatter_run(&(struct tide_scatter){.job = {.tenant = query->tenant,
-                                                              .limits = query->limits,
-                                                              .sink = {take_record, &fetch},
-                                                              .diag = query->diag},
-                                                      .runner = {tide__log_job_run, &task},
-                                                      .view = options->view,
-                                                      .local_node = options->local_node,
-                                                      .has_local = options->local.source != NULL,
-                                                      .signal = TIDE_SIGNAL_LOGS,
-                                                      .query = tide_buf_view(&message)});
+        err =
+            tide_scatter_run(&(struct tide_scatter){.job = {.tenant = query->tenant,
+                                                            .limits = query->limits,
+                                                            .sink = {take_record, &fetch},
+                                                            .diag = query->diag},
+                                                    .runner = {tide__log_job_run, &task},
+                                                    .view = options->view,
+                                                    .local_node = options->local_node,
+                                                    .has_local = options->local.source != NULL,
+                                                    /* A tail goes by the clocks of its replicas. */
+                                                    .leaders_only = sent.is_tail,
+                                                    .signal = TIDE_SIGNAL_LOGS,
+                                                    .query = tide_buf_view(&message)});
     tide_buf_deinit(&message);
     return err;
 }

@@ -255,7 +255,6 @@ static enum tide_err check_shards(struct fake_source *fake, const struct tide_se
     if (err == TIDE_OK)
         err = tide_query_charge(limits, -bytes);
 
-    atomic_fetch_add(&fake->proven, limits->proven);
     atomic_fetch_add(&fake->anywhere, limits->anywhere);
     while (err == TIDE_OK && atomic_load(&fake->blocks)) {
         sleep_ms(2);

@@ -28,8 +28,7 @@ struct fake_source {
     _Atomic uint64_t selects;
     _Atomic uint64_t asks;        /* Requests other than selections. */
     _Atomic uint64_t needs_bytes; /* Memory that each selection and request needs temporarily. */
-    _Atomic uint64_t proven; /* Selections and requests that came with a leadership confirmation. */
-    _Atomic uint64_t anywhere; /* Requests that any replica may serve. */
+    _Atomic uint64_t anywhere;    /* Requests that any replica may serve. */
     _Atomic uint64_t reads;
 };
 

@@ -14,6 +14,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/raft/node.h"
 
 #include <stdio.h>
 
@@ -25,9 +26,6 @@ static size_t series_count = SERIES; /* Of the nodes that are started next. */
 /* ---- A cluster of two nodes, and the same data here ---- */
 
 struct node {
-    uint32_t id;
-    struct tide_cluster_view *view;
-    _Atomic uint64_t term; /* Its votes have this term; 0: it does not vote. */
     struct tide_rpc_env *env;
     struct tide_rpc_server *rpc;
     struct tide_read_server *server;
@@ -42,36 +40,14 @@ struct cluster {
     const struct tide_source *source;
 };
 
-static void node_votes(void *context, struct tide_raft_read_vote_sink sink)
-{
-    struct node *node = context;
-    struct tide_raft_read_vote vote = {
-        .replica = TIDE_RAFT_REPLICA(node->id, 1),
-        .term = atomic_load(&node->term),
-        .voter_count = 2,
-        .voters = {TIDE_RAFT_REPLICA(1, 1), TIDE_RAFT_REPLICA(2, 1)},
-    };
-
-    for (uint32_t i = 0; vote.term != 0 && i < SHARDS; i++) {
-        vote.group = i;
-        vote.leads = tide_cluster_view_leader(node->view, i, NULL) == node->id;
-        sink.take(sink.context, &vote);
-    }
-}
-
 static void node_start(struct node *node, struct tide_cluster_view *view, uint32_t id)
 {
     const struct tide_read_server_options options = {
         .services[TIDE_SIGNAL_METRICS] = {&tide_metrics_read_ops, &node->fake.source},
-        .votes = node_votes,
-        .votes_context = node,
         .threads = 2};
     const struct tide_rpc_options rpc_options = {0};
     struct tide_diag diag = {{0}};
 
-    node->id = id;
-    node->view = view;
-    atomic_store(&node->term, 5);
     fake_source_init(&node->fake, series_count, SHARDS);
     assert_int_equal(tide_rpc_env_new(&rpc_options, &node->env, &diag), TIDE_OK);
     assert_int_equal(tide_rpc_server_new(node->env, &node->rpc), TIDE_OK);
@@ -91,7 +67,18 @@ static void node_stop(struct node *node)
     node->rpc = NULL;
 }
 
-/* Shards with an even number are led by node 1, the others by node 2; some by us when local. */
+/* Gives a shard one replica, or two if `follower` is not 0. */
+static void place(struct cluster *c, uint32_t shard, uint32_t leader, uint32_t follower)
+{
+    struct tide_cluster_shard *in_map = &c->view->map.shards[shard];
+
+    in_map->replica_count = follower == 0 ? 1 : 2;
+    in_map->replicas[0].id = TIDE_RAFT_REPLICA(leader, 1);
+    in_map->replicas[1].id = TIDE_RAFT_REPLICA(follower, 1);
+    fake_view_lead(c->view, shard, leader);
+}
+
+/* Shards with an even number are on node 1, the others on node 2; some are here when local. */
 static void cluster_start(struct cluster *c, bool local)
 {
     struct tide_cluster_source_options options = {.local_node = 0};
@@ -102,7 +89,7 @@ static void cluster_start(struct cluster *c, bool local)
     node_start(&c->nodes[1], c->view, 2);
     fake_source_init(&c->here, SERIES, SHARDS);
     for (uint32_t i = 0; i < SHARDS; i++)
-        fake_view_lead(c->view, i, local && i % 3 == 2 ? 3 : 1 + i % 2);
+        place(c, i, local && i % 3 == 2 ? 3 : 1 + i % 2, 0);
     options.view = c->view;
     if (local) {
         options.local = &c->here.source;
@@ -112,20 +99,18 @@ static void cluster_start(struct cluster *c, bool local)
     c->source = tide_cluster_source(c->remote);
 }
 
-/* Leaves the shards that a node leads only its replica. Otherwise they are requested from the other
- * node, too, if this one is late by a quarter of a second. */
-static void forbid_hedges_for(struct cluster *c, uint32_t node)
+/* Gives the shards of a node a follower on the other one. */
+static void replicate(struct cluster *c, uint32_t node)
 {
-    for (uint32_t i = node - 1; i < SHARDS; i += 2) {
-        c->view->map.shards[i].replica_count = 1;
-        c->view->map.shards[i].replicas[0].id = TIDE_RAFT_REPLICA(node, 1);
-    }
+    for (uint32_t i = node - 1; i < SHARDS; i += 2)
+        place(c, i, node, 3 - node);
 }
 
-static void forbid_hedges(struct cluster *c)
+/* Gives the shards of node 1 a follower on node 2, which reads do not try first. */
+static void replicate_as_reserve(struct cluster *c)
 {
-    forbid_hedges_for(c, 1);
-    forbid_hedges_for(c, 2);
+    replicate(c, 1);
+    tide_cluster_view_suspect(c->view, 2);
 }
 
 static void cluster_stop(struct cluster *c)
@@ -278,7 +263,6 @@ static void test_cluster_source__several_readers_share_a_selection(void **state)
 
     (void)state;
     cluster_start(&c, false);
-    forbid_hedges(&c);
     assert_int_equal(c.source->select(c.source->context, &select, &limits, &there, &diag), TIDE_OK);
     assert_int_equal(c.here.source.select(c.here.source.context, &select, &limits, &here, &diag),
                      TIDE_OK);
@@ -488,57 +472,40 @@ static void test_cluster_source__matchers_and_shards_travel(void **state)
 
 /* ---- Leaders that move, nodes that fail ---- */
 
-struct mover {
-    struct cluster *c;
-    int64_t after_ms;
-};
-
-/* Node 1 leads nothing, then node 2 leads all. */
-static void *move_leaders(void *context)
-{
-    struct mover *mover = context;
-
-    sleep_ms(mover->after_ms);
-    fake_view_lead_all(mover->c->view, 2);
-    return NULL;
-}
-
-static void check_moves(bool hangs)
+/* Node 1 cannot serve one of its shards, or is gone. */
+static void check_retry(bool is_gone)
 {
     struct cluster c;
-    struct mover mover = {&c, 300};
     struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 60000};
     const struct tide_select select = select_all();
     struct tide_series_set *set;
     struct tide_diag diag = {{0}};
-    pthread_t thread;
 
     cluster_start(&c, false);
-    if (hangs)
-        atomic_store(&c.nodes[0].fake.blocks, true);
+    replicate_as_reserve(&c);
+    if (is_gone)
+        node_stop(&c.nodes[0]);
     else
-        fake_source_lead_all(&c.nodes[0].fake, false);
-    assert_int_equal(pthread_create(&thread, NULL, move_leaders, &mover), 0);
+        atomic_store(&c.nodes[0].fake.leads[2], false);
     assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
-    pthread_join(thread, NULL);
     assert_int_equal(set->count, SERIES);
     assert_string_equal(diag.text, "");
+    assert_true(tide_cluster_view_is_suspect(c.view, 1));
     same_reads(set, set, 500);
     set->ops->free(set);
-    atomic_store(&c.nodes[0].fake.blocks, false);
     cluster_stop(&c);
 }
 
-static void test_cluster_source__follows_leaders_inside_a_call(void **state)
+static void test_cluster_source__a_missing_shard_is_read_from_another_replica(void **state)
 {
     (void)state;
-    check_moves(false);
+    check_retry(false);
 }
 
-static void test_cluster_source__a_node_that_hangs_is_left(void **state)
+static void test_cluster_source__a_node_that_is_gone_is_left(void **state)
 {
     (void)state;
-    check_moves(true);
+    check_retry(true);
 }
 
 /* A slow node continues after its shards were requested from another node. */
@@ -546,7 +513,7 @@ static void *hurry_when_helped(void *context)
 {
     struct cluster *c = context;
 
-    while (atomic_load(&c->nodes[1].fake.anywhere) == 0)
+    while (atomic_load(&c->nodes[1].fake.anywhere) < 2)
         sleep_ms(1);
     atomic_store(&c->nodes[0].fake.blocks, false);
     return NULL;
@@ -563,7 +530,7 @@ static void check_second_try(bool complete)
     pthread_t thread;
 
     cluster_start(&c, false);
-    forbid_hedges_for(&c, 2);
+    replicate_as_reserve(&c);
     atomic_store(&c.nodes[0].fake.blocks, true);
     for (uint32_t shard = 0; !complete && shard < SHARDS; shard += 2)
         atomic_store(&c.nodes[1].fake.leads[shard], false);
@@ -573,8 +540,8 @@ static void check_second_try(bool complete)
     assert_int_equal(c.here.source.select(c.here.source.context, &select, &limits, &here, &diag),
                      TIDE_OK);
     assert_int_equal(there->count, SERIES);
-    assert_int_equal(atomic_load(&c.nodes[1].fake.anywhere), 1);
-    assert_int_equal(atomic_load(&c.nodes[0].fake.anywhere), 0);
+    assert_int_equal(atomic_load(&c.nodes[1].fake.anywhere), 2);
+    assert_int_equal(atomic_load(&c.nodes[0].fake.anywhere), 1);
     assert_int_equal(atomic_load(&c.nodes[0].fake.blocks), complete);
     same_reads(there, here, 500);
     there->ops->free(there);
@@ -599,19 +566,18 @@ static void test_cluster_source__a_slow_node_responses_if_the_others_cannot(void
 
 /* Node 1 hangs, and no other node has all of its shards. Without them the result would be wrong,
  * and it may still come. */
-static void check_waits(uint32_t replicas, uint32_t other)
+static void check_waits(uint32_t follower)
 {
     struct cluster c;
     struct tide_query_limits limits = {.deadline_mono_ms = tide_clock_mono_ms() + 1000};
     const struct tide_select select = select_all();
-    struct tide_cluster_shard *last;
     struct tide_series_set *set;
     struct tide_diag diag = {{0}};
 
     cluster_start(&c, false);
-    last = &c.view->map.shards[SHARDS - 2];
-    last->replica_count = replicas;
-    last->replicas[1].id = TIDE_RAFT_REPLICA(other, 1);
+    replicate_as_reserve(&c);
+    tide_cluster_view_suspect(c.view, 3);
+    place(&c, SHARDS - 2, 1, follower);
     atomic_store(&c.nodes[0].fake.blocks, true);
     assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag),
                      TIDE_ERR_TIMEOUT);
@@ -622,13 +588,13 @@ static void check_waits(uint32_t replicas, uint32_t other)
 static void test_cluster_source__waits_if_a_shard_has_one_replica(void **state)
 {
     (void)state;
-    check_waits(1, 2);
+    check_waits(0);
 }
 
 static void test_cluster_source__waits_if_another_replica_cannot_be_asked(void **state)
 {
     (void)state;
-    check_waits(2, 3);
+    check_waits(3);
 }
 
 static void test_cluster_source__the_shard_that_cannot_response_is_named(void **state)
@@ -675,7 +641,7 @@ static void test_cluster_source__goes_on_without_shards_when_it_may(void **state
     (void)state;
     cluster_start(&c, false);
     node_stop(&c.nodes[0]);
-    fake_view_lead(c.view, 3, 0);
+    atomic_store(&c.nodes[1].fake.leads[3], false);
     assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(missing, 0x5d); /* 0, 2, 4, 6 and 3. */
     assert_in_range(set->count, SERIES / 4, SERIES / 2);
@@ -695,7 +661,6 @@ static void test_cluster_source__a_node_that_dies_later_fails_reads(void **state
 
     (void)state;
     cluster_start(&c, false);
-    forbid_hedges(&c);
     assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(set->ops->read(set, 0, SERIES, 0, 1000000, &batch), TIDE_OK);
     node_stop(&c.nodes[0]);
@@ -749,7 +714,6 @@ static void test_cluster_source__a_client_that_goes_frees_its_set(void **state)
 
     (void)state;
     cluster_start(&c, false);
-    forbid_hedges(&c);
     assert_int_equal(c.source->select(c.source->context, &select, &limits, &set, &diag), TIDE_OK);
     assert_int_equal(atomic_load(&c.nodes[0].fake.sets), 1);
     set->ops->free(set);
@@ -794,47 +758,6 @@ static void test_cluster_source__limits_travel(void **state)
     cluster_stop(&c);
 }
 
-static void select_by_votes(struct cluster *c, uint64_t selects, uint64_t proven)
-{
-    struct tide_query_limits limits = {0};
-    const struct tide_select select = select_all();
-    struct tide_series_set *set;
-    struct tide_diag diag = {{0}};
-
-    atomic_store(&c->nodes[0].fake.selects, 0);
-    atomic_store(&c->nodes[0].fake.proven, 0);
-    assert_int_equal(c->source->select(c->source->context, &select, &limits, &set, &diag), TIDE_OK);
-    assert_int_equal(set->count, SERIES);
-    set->ops->free(set);
-    assert_int_equal(atomic_load(&c->nodes[0].fake.selects), selects);
-    assert_int_equal(atomic_load(&c->nodes[0].fake.proven), proven);
-}
-
-static void test_cluster_source__votes_prove_who_leads(void **state)
-{
-    struct cluster c;
-
-    (void)state;
-    cluster_start(&c, false);
-    forbid_hedges(&c);
-    select_by_votes(&c, 1, 1);
-    /* Node 2 has heard of a newer leader, so node 1 has to prove itself. */
-    atomic_store(&c.nodes[1].term, 6);
-    select_by_votes(&c, 2, 1);
-    /* So it must if one of the nodes has no vote. */
-    atomic_store(&c.nodes[1].term, 0);
-    select_by_votes(&c, 2, 1);
-    /* Without any vote of its own, node 1 does not rely on votes. */
-    atomic_store(&c.nodes[1].term, 5);
-    atomic_store(&c.nodes[0].term, 0);
-    select_by_votes(&c, 1, 0);
-    atomic_store(&c.nodes[0].term, 5);
-    /* If node 1 leads everything, the other one gets no request, and there is no majority. */
-    fake_view_lead_all(c.view, 1);
-    select_by_votes(&c, 1, 0);
-    cluster_stop(&c);
-}
-
 /* Requests all labels, and returns the number of requests that the nodes received. */
 static uint64_t ask_labels(struct cluster *c, struct tide_query_limits *limits, enum tide_err err)
 {
@@ -857,10 +780,6 @@ static void test_cluster_source__nodes_share_the_memory_of_a_query(void **state)
 
     (void)state;
     cluster_start(&c, false);
-    forbid_hedges(&c);
-    /* A node that fails has no vote, and here the other one alone is no majority. */
-    atomic_store(&c.nodes[0].term, 0);
-    atomic_store(&c.nodes[1].term, 0);
     atomic_store(&c.nodes[0].fake.needs_bytes, 40 << 20);
     atomic_store(&c.nodes[1].fake.needs_bytes, 40 << 20);
     assert_int_equal(ask_labels(&c, &limits, TIDE_OK), 2);
@@ -875,21 +794,25 @@ static void test_cluster_source__nodes_share_the_memory_of_a_query(void **state)
 /* Returns whether the nodes of a new cluster get just the requests that are needed. */
 static bool asks_any_replica_once(void)
 {
-    const struct tide_read_consistency read_consistency = {.consistency = TIDE_CONSISTENCY_ANY};
-    struct tide_query_limits limits = {.read_consistency = &read_consistency};
+    struct tide_query_limits limits = {0};
     struct cluster c;
     bool ok = true;
 
     series_count = 10;
     cluster_start(&c, false);
     series_count = SERIES;
+    replicate(&c, 1);
+    replicate(&c, 2);
     /* One node responds for all shards, and the next query goes to the other one. */
     for (int i = 0; i < 4; i++)
         ok = ok && ask_labels(&c, &limits, TIDE_OK) == 1;
     ok = ok && atomic_load(&c.nodes[0].fake.asks) == 2;
-    /* If one is behind or gone, the other one responds at once. */
+    /* If one is behind, the other one responds at once, and gets the next queries. */
     fake_source_lead_all(&c.nodes[1].fake, false);
-    ok = ok && ask_labels(&c, &limits, TIDE_OK) + ask_labels(&c, &limits, TIDE_OK) == 3;
+    for (int i = 0; i < 6; i++)
+        (void)ask_labels(&c, &limits, TIDE_OK);
+    ok = ok && atomic_load(&c.nodes[0].fake.asks) == 8 && atomic_load(&c.nodes[1].fake.asks) == 3;
+    atomic_store(&c.view->suspects, 0);
     node_stop(&c.nodes[1]);
     for (int i = 0; i < 4; i++)
         ok = ok && ask_labels(&c, &limits, TIDE_OK) == 1;
@@ -897,7 +820,7 @@ static bool asks_any_replica_once(void)
     return ok;
 }
 
-static void test_cluster_source__any_replica_responses_if_it_may(void **state)
+static void test_cluster_source__one_replica_responds_for_all_shards(void **state)
 {
     (void)state;
     /* A node that is slow to respond is probed, and a late probe counts as failed. */
@@ -917,17 +840,19 @@ static void *unblock_soon(void *context)
 
 static void test_cluster_source__a_follower_may_take_its_time(void **state)
 {
-    const struct tide_read_consistency read_consistency = {.consistency = TIDE_CONSISTENCY_ANY};
-    struct tide_query_limits limits = {.read_consistency = &read_consistency};
+    struct tide_query_limits limits = {0};
     struct cluster c;
     uint64_t asks = 0;
 
     (void)state;
     cluster_start(&c, false);
+    replicate(&c, 1);
+    replicate(&c, 2);
     /* On a busy machine a probe may be late, and then the other node correctly gets the request. */
     for (int tries = 0; tries < 20 && asks != 1; tries++) {
         pthread_t thread;
 
+        atomic_store(&c.view->suspects, 0);
         atomic_store(&c.nodes[0].fake.blocks, true);
         atomic_store(&c.nodes[1].fake.blocks, true);
         assert_int_equal(pthread_create(&thread, NULL, unblock_soon, &c), 0);
@@ -1064,8 +989,8 @@ int main(void)
         cmocka_unit_test(test_cluster_source__several_readers_share_a_selection),
         cmocka_unit_test(test_cluster_source__a_selection_takes_another_order_within_its_shards),
         cmocka_unit_test(test_cluster_source__matchers_and_shards_travel),
-        cmocka_unit_test(test_cluster_source__follows_leaders_inside_a_call),
-        cmocka_unit_test(test_cluster_source__a_node_that_hangs_is_left),
+        cmocka_unit_test(test_cluster_source__a_missing_shard_is_read_from_another_replica),
+        cmocka_unit_test(test_cluster_source__a_node_that_is_gone_is_left),
         cmocka_unit_test(test_cluster_source__other_replicas_response_for_a_slow_node),
         cmocka_unit_test(test_cluster_source__a_slow_node_responses_if_the_others_cannot),
         cmocka_unit_test(test_cluster_source__waits_if_a_shard_has_one_replica),
@@ -1076,9 +1001,8 @@ int main(void)
         cmocka_unit_test(test_cluster_source__a_canceled_call_ends_on_both_sides),
         cmocka_unit_test(test_cluster_source__a_client_that_goes_frees_its_set),
         cmocka_unit_test(test_cluster_source__limits_travel),
-        cmocka_unit_test(test_cluster_source__votes_prove_who_leads),
         cmocka_unit_test(test_cluster_source__nodes_share_the_memory_of_a_query),
-        cmocka_unit_test(test_cluster_source__any_replica_responses_if_it_may),
+        cmocka_unit_test(test_cluster_source__one_replica_responds_for_all_shards),
         cmocka_unit_test(test_cluster_source__a_follower_may_take_its_time),
         cmocka_unit_test(test_cluster_source__responses_are_as_in_one_process),
         cmocka_unit_test(test_cluster_source__a_sink_may_stop),

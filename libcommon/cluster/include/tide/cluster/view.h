@@ -21,6 +21,7 @@ struct tide_cluster_view_options {
      * not listed, and format levels do not wait for it. */
     const char *roles;
     const char *address; /* HOST:PORT. Both are copied. */
+    const char *zone;    /* The availability zone of this process. Copied; may be NULL. */
     const char *dir; /* Keeps the last map for the next start, in case no seed responds by then but
                         another ingester does. NULL: no map is kept. */
     /* Called on the thread of the view when the map or the leader of a shard has changed. Several
@@ -68,6 +69,13 @@ void tide_cluster_view_set_leadership(struct tide_cluster_view *view, uint32_t s
 bool tide_cluster_view_lost_quorum(struct tide_cluster_view *view, uint32_t shard);
 /* Returns whether this process has heard from any ingester within the last few seconds. */
 bool tide_cluster_view_connected(struct tide_cluster_view *view);
+
+/* Records that a node has failed to serve a read. It is suspect for the next seconds, in which
+ * reads prefer other replicas. */
+void tide_cluster_view_suspect(struct tide_cluster_view *view, uint32_t node);
+bool tide_cluster_view_is_suspect(struct tide_cluster_view *view, uint32_t node);
+/* Returns the availability zone of this process; "": it has none. */
+const char *tide_cluster_view_zone(const struct tide_cluster_view *view);
 
 /* Gets the last time of about two seconds or more in which no ingester had a distributor, by
  * tide_clock_mono_ms(). While it lasts, its end advances once a second. Returns false if there was

@@ -57,12 +57,13 @@ struct tide_scatter {
     struct tide_cluster_view *view; /* NULL: there is no cluster, and the rest is not used. */
     uint32_t local_node;            /* The node of this process, or 0. */
     bool has_local;                 /* The runner reads the shards of that node. */
+    bool leaders_only;              /* No other replica may run the job. */
     enum tide_signal_id signal;
     const uint32_t *key;     /* Unless it is NULL, only the shard that owns this key is read. */
     struct tide_slice query; /* The signal's fields of a read.Request, encoded. */
 };
 
-/* Runs a job for each tenant, in this process or on the leaders of its shards. The sink gets the
+/* Runs a job for each tenant, in this process or on a replica of each shard. The sink gets the
  * records in the calling thread. Errors: those of tide_job_execute() and tide_read_fanout_run(). */
 TIDE_CHECK_RESULT enum tide_err tide_scatter_run(const struct tide_scatter *scatter);
 

@@ -1,9 +1,10 @@
 /* Fans a read out to the shards of a tenant. The signal encodes the query and decodes the
  * responses; tide/signal/read_ops.h explains results, cursors, indexes and pages.
  *
- * Each node gets one request for all shards that it leads. The nodes respond with their votes,
- * which prove that the others are still leaders. If the votes do not suffice, the request is
- * repeated, and each node proves its leadership itself. Shards without a response are retried for
+ * A read goes to few nodes, and each gets one request for all shards that it serves. Any voter may
+ * serve a shard; it confirms by itself that it is up to date. Nodes in the zone of this process are
+ * preferred, and those that have failed lately are avoided. Shards without a response are retried
+ * at other replicas for
  * half of the time until the deadline, at most 5 s. Then the read continues without them if
  * limits->missing is set. Otherwise it fails with TIDE_ERR_UNAVAILABLE or TIDE_ERR_NOT_LEADER, and
  * diag names the shard. If a node is lost later, requests for its pages fail. */
@@ -70,8 +71,12 @@ struct tide_read_fanout {
     const uint32_t *key;     /* Unless it is NULL, only the shard that owns this key is read. */
     struct tide_slice query; /* The signal's fields of a read.Request, encoded. */
     const struct tide_catalog_sink *catalog; /* Receives the blocks of the shards. May be NULL. */
-    bool leaders_only;                       /* A slow leader is not hedged with other replicas. */
-    void *context;                           /* For the handler. */
+    /* Reads with the same affinity go to the same replicas, whose caches know them. 0: reads take
+     * turns among the replicas. */
+    uint64_t affinity;
+    bool leaders_only; /* No other replica may serve the read. */
+    bool no_hedging;   /* The shards of a slow node are not requested from other replicas, too. */
+    void *context;     /* For the handler. */
     struct tide_diag *diag;
 
     /* The nodes that have responded. Zero at first. The structure may be moved after the run. */

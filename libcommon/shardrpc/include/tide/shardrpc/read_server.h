@@ -1,10 +1,9 @@
-/* Serves reads by other processes. It handles streams, fairness between tenants, limits and proofs
- * of leadership. The signal of a request produces the data (tide/signal/read_ops.h). Protocol:
+/* Serves reads by other processes. It handles streams, fairness between tenants and limits.
+ * The signal of a request produces the data (tide/signal/read_ops.h). Protocol:
  * docs/format/read-rpc.md. */
 #ifndef TIDE_SHARDRPC_READ_SERVER_H
 #define TIDE_SHARDRPC_READ_SERVER_H
 
-#include "tide/raft/read_vote.h"
 #include "tide/rpc/rpc.h"
 #include "tide/signal/read_ops.h"
 
@@ -17,10 +16,6 @@ struct tide_read_service {
 
 struct tide_read_server_options {
     struct tide_read_service services[TIDE_SIGNALS];
-    /* Passes the votes of all replicas of this process to sink, with the shard as the group. NULL:
-     * the source always proves its leadership itself. */
-    void (*votes)(void *context, struct tide_raft_read_vote_sink sink);
-    void *votes_context;
     uint32_t threads;          /* 0: one for each core. Up to 1024 requests wait for them. */
     uint64_t memory_bytes_max; /* Limit for all clients together. 0: 1 GiB. */
 };

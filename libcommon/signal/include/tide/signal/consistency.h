@@ -17,7 +17,7 @@
 #define TIDE_TOKEN_BYTES_MAX (8 + (size_t)TIDE_TOKEN_POSITIONS_MAX * 19)
 
 enum tide_consistency {
-    TIDE_CONSISTENCY_STRONG, /* The leader serves the read, which sees all acknowledged writes. */
+    TIDE_CONSISTENCY_STRONG, /* The read sees all acknowledged writes. */
     /* Any replica that was up to date within staleness_ms_max serves the read. */
     TIDE_CONSISTENCY_BOUNDED,
     TIDE_CONSISTENCY_ANY /* Any replica serves the read. */

@@ -60,12 +60,12 @@ struct tide_query_limits {
     const struct tide_read_consistency *read_consistency;
     /* A replica that has other keys than these is unavailable, with TIDE_ERR_STALE_ROUTING. */
     struct tide_query_shards expected;
-    /* Set if the caller confirms the leadership of the shards by read votes
-     * (tide/raft/read_vote.h). Sources then skip their own leadership check. */
-    bool proven;
     /* Any replica may serve the read, after it has confirmed that it has all acknowledged
      * writes. */
     bool anywhere;
+    /* For such a read: when it reached this process, by tide_clock_mono_ns(). A confirmation that
+     * began later is not repeated. 0: each selection has its own. */
+    int64_t received_mono_ns;
     /* Set if the query fails because a shard will not be available soon. The query is then not
      * retried. */
     _Atomic bool shard_lost;

@@ -230,6 +230,14 @@ static bool take_response(void *context, const union tide_source_response *respo
     return a->err == TIDE_OK;
 }
 
+/* Returns a number that is the same for each refresh of a panel, on all queriers. So the replicas
+ * that have its results in their caches evaluate it again, and other panels go to other replicas.
+ */
+static uint64_t affinity_of(const struct tide__eval *eval)
+{
+    return tide_hash64(eval->query.text, tide_hash64(eval->tenant, 0));
+}
+
 static enum tide_err send_request(struct exchange *a)
 {
     struct tide__eval *eval = a->eval;
@@ -267,7 +275,9 @@ static enum tide_err send_request(struct exchange *a)
             &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
                                           .select = {.tenant = eval->tenant},
                                           .name = tide_buf_view(&text),
-                                          .columns = true},
+                                          .columns = true,
+                                          .affinity =
+                                              request.params.no_cache ? 0 : affinity_of(eval)},
             eval->limits, (struct tide_response_sink){a, take_response}, &diag);
     tide_buf_deinit(&text);
     tide__node_leave(eval, before);

@@ -13,9 +13,9 @@
 extern const struct tide_signal tide_logs_signal;
 
 /* Returns the source of the heads and blocks of an ingester that has the logs signal. It lives as
- * long as the ingester. In a cluster it confirms the leadership of each shard before it reads it,
- * and fails with TIDE_ERR_NOT_LEADER for a shard that another node leads. Entries that are past
- * their retention are left out. Threads: any. */
+ * long as the ingester. In a cluster it confirms that each replica is up to date before it reads
+ * it, and fails like tide_ingester_pin() if one is not. Entries that are past their retention are
+ * left out. Threads: any. */
 const struct tide_logs_source *tide_logs_ingester_source(const struct tide_ingester *ingester);
 /* Returns a source that fails with TIDE_ERR_UNAVAILABLE until the ingester is ready, and then
  * passes all calls to tide_logs_ingester_source(). It borrows `readiness`. */

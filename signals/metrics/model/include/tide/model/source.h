@@ -236,6 +236,8 @@ struct tide_source_request {
     /* A label name, a metric name, an encoded pushdown request, or empty. */
     struct tide_slice name;
     bool columns; /* The caller accepts partial results in columnar form. Older queriers do not. */
+    /* In a cluster, requests with the same affinity go to the same replicas. 0: to any. */
+    uint64_t affinity;
 };
 
 /* Statistics of one tenant. */
