@@ -1,9 +1,9 @@
 #include "cluster_member.h"
 
 #include "ingester_node.h"
+#include "standalone_conversion.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
-#include "tide/ingester/data_dir.h"
 #include "tide/object/migration.h"
 #include "tide/peerstore/peerstore.h"
 #include "tide/readrpc/readrpc.h"
@@ -105,21 +105,18 @@ static enum tide_err open_view(struct member *member, struct tide_diag *diag)
 {
     char address[TIDE_CLUSTER_ADDRESS_BYTES];
     const struct config *c = member->config;
-    const struct tide_rpc_options rpc = config_rpc(c);
-    struct tide_cluster_view_options view = {.seeds = c->seeds.items,
-                                             .seed_count = (uint32_t)c->seeds.count,
-                                             .roles = c->role_names,
-                                             .address = address,
-                                             .zone = c->zone,
-                                             .dir = c->data_dir,
-                                             .changed = changed,
-                                             .context = member};
-    enum tide_err err = tide_rpc_env_new(&rpc, &member->env, diag);
+    const struct tide_cluster_view_options view = {.env = member->env,
+                                                   .seeds = c->seeds.items,
+                                                   .seed_count = (uint32_t)c->seeds.count,
+                                                   .roles = c->role_names,
+                                                   .address = address,
+                                                   .zone = c->zone,
+                                                   .dir = c->data_dir,
+                                                   .changed = changed,
+                                                   .context = member};
+    enum tide_err err;
 
     member_address_write(c->advertise != NULL ? c->advertise : c->http_listen, address);
-    view.env = member->env;
-    if (err != TIDE_OK)
-        return err;
     pthread_mutex_lock(&member->lock);
     err = tide_cluster_view_new(&view, &member->view, diag);
     pthread_mutex_unlock(&member->lock);
@@ -234,19 +231,20 @@ enum tide_err member_open(const struct config *config, struct cluster_settings *
                           const _Atomic bool *stop, struct member **out, struct tide_diag *diag)
 {
     const bool is_ingester = (config->roles & CONFIG_ROLE_INGESTER) != 0;
-    struct member *member;
-    enum tide_err err =
-        is_ingester ? tide_ingester_check_member_dir(config->data_dir, diag) : TIDE_OK;
+    const struct tide_rpc_options rpc = config_rpc(config);
+    struct member *member = tide_mem_new(sizeof(*member));
+    enum tide_err err;
 
-    if (err != TIDE_OK)
-        return err;
-    member = tide_mem_new(sizeof(*member));
     if (member == NULL)
         return TIDE_ERR_NO_MEMORY;
     member->config = config;
     member->cluster_settings = cluster_settings;
     pthread_mutex_init(&member->lock, NULL);
-    err = open_view(member, diag);
+    err = tide_rpc_env_new(&rpc, &member->env, diag);
+    if (err == TIDE_OK && is_ingester)
+        err = standalone_convert(config, member->env, stop, diag);
+    if (err == TIDE_OK)
+        err = open_view(member, diag);
     if (err == TIDE_OK)
         err = open_blocks(member, diag);
     if (err == TIDE_OK && is_ingester)

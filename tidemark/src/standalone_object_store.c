@@ -157,3 +157,14 @@ enum tide_err store_standalone_migrated(const char *data_dir, struct store_locat
     tide_buf_deinit(&locations->previous);
     return save(data_dir, locations, diag);
 }
+
+enum tide_err store_standalone_check_settled(const char *data_dir, struct tide_diag *diag)
+{
+    struct store_locations locations = {{0}, {0}};
+    enum tide_err err = load(data_dir, &locations, diag);
+
+    if (err == TIDE_OK && locations.previous.len > 0)
+        err = tide_diag_err(diag, TIDE_ERR_INVALID, "its block store migration is not complete");
+    store_locations_deinit(&locations);
+    return err;
+}

@@ -26,5 +26,8 @@ TIDE_CHECK_RESULT enum tide_err store_standalone_select(const struct config *con
 TIDE_CHECK_RESULT enum tide_err store_standalone_migrated(const char *data_dir,
                                                           struct store_locations *locations,
                                                           struct tide_diag *diag);
+/* Checks that no migration is under way. Errors with diag: TIDE_ERR_INVALID; those of files. */
+TIDE_CHECK_RESULT enum tide_err store_standalone_check_settled(const char *data_dir,
+                                                               struct tide_diag *diag);
 
 #endif

@@ -4,7 +4,9 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/mem.h"
 #include "tide/base/random.h"
+#include "tide/cluster/map.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,14 +14,14 @@
 
 /* ---- One file ---- */
 
-enum tide_err tide__text_write(const struct tide_ingester *ingester, const char *name,
-                               const char *lines, struct tide_diag *diag)
+enum tide_err tide__text_write(const char *dir, const char *name, const char *lines,
+                               struct tide_diag *diag)
 {
     struct tide_buf text = {0};
     char path[4096];
     enum tide_err err;
 
-    snprintf(path, sizeof(path), "%s/%s", ingester->data_dir, name);
+    snprintf(path, sizeof(path), "%s/%s", dir, name);
     tide_buf_printf(&text, "tidemark-%s 1\n%s", name, lines);
     err = tide_file_save_checksummed(path, &text, diag);
     TIDE_ASSERT(text.len < TIDE__TEXT_BYTES);
@@ -27,8 +29,8 @@ enum tide_err tide__text_write(const struct tide_ingester *ingester, const char 
     return err;
 }
 
-static enum tide_err text_read(const char *dir, const char *name, char lines[TIDE__TEXT_BYTES],
-                               struct tide_diag *diag)
+enum tide_err tide__text_read(const char *dir, const char *name, char lines[TIDE__TEXT_BYTES],
+                              struct tide_diag *diag)
 {
     struct tide_buf text = {0};
     struct tide_diag cause = {{0}};
@@ -50,12 +52,6 @@ static enum tide_err text_read(const char *dir, const char *name, char lines[TID
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
-enum tide_err tide__text_read(const struct tide_ingester *ingester, const char *name,
-                              char lines[TIDE__TEXT_BYTES], struct tide_diag *diag)
-{
-    return text_read(ingester->data_dir, name, lines, diag);
-}
-
 /* Returns whether the directory has a log. */
 static bool has_log(const char *dir)
 {
@@ -67,10 +63,20 @@ static bool has_log(const char *dir)
 
 /* ---- What may never change about the directory ---- */
 
+/* number: the node of a member, or the shard count of a standalone process. */
+static enum tide_err store_write(const char *dir, bool is_member, uint32_t number, uint64_t seed,
+                                 struct tide_diag *diag)
+{
+    char lines[100];
+
+    snprintf(lines, sizeof(lines), "%s %u\nidentity-seed %016llx\n", is_member ? "node" : "shards",
+             number, (unsigned long long)seed);
+    return tide__text_write(dir, "store", lines, diag);
+}
+
 static enum tide_err store_make(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_ingester_cluster *cluster = ingester->options.cluster;
-    char lines[100];
     enum tide_err err = TIDE_OK;
 
     if (cluster != NULL)
@@ -79,26 +85,22 @@ static enum tide_err store_make(struct tide_ingester *ingester, struct tide_diag
         err = tide_random_bytes(&ingester->identity_seed, sizeof(ingester->identity_seed), diag);
     if (err != TIDE_OK)
         return err;
-    snprintf(lines, sizeof(lines), "%s %u\nidentity-seed %016llx\n",
-             cluster == NULL ? "shards" : "node",
-             cluster == NULL ? ingester->options.shard_count : cluster->node,
-             (unsigned long long)ingester->identity_seed);
-    return tide__text_write(ingester, "store", lines, diag);
+    return store_write(ingester->data_dir, cluster != NULL,
+                       cluster == NULL ? ingester->options.shard_count : cluster->node,
+                       ingester->identity_seed, diag);
 }
 
 /* The content of the file `store`. */
 struct store_file {
-    bool exists;
+    bool exists, is_member;
     unsigned number; /* The node of a member, or the shard count of a standalone process. */
     unsigned long long seed;
 };
 
-/* Reads the file, and checks that it was made by the same kind of process. */
-static enum tide_err store_read(const char *dir, bool is_member, struct store_file *out,
-                                struct tide_diag *diag)
+static enum tide_err store_read(const char *dir, struct store_file *out, struct tide_diag *diag)
 {
     char lines[TIDE__TEXT_BYTES], key[8];
-    enum tide_err err = text_read(dir, "store", lines, diag);
+    enum tide_err err = tide__text_read(dir, "store", lines, diag);
 
     if (err != TIDE_OK)
         return err;
@@ -112,22 +114,12 @@ static enum tide_err store_read(const char *dir, bool is_member, struct store_fi
     /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
     if (sscanf(lines, "%7s %10u\nidentity-seed %16llx\n", key, &out->number, &out->seed) != 3)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/store: the identity seed is missing", dir);
-    if (strcmp(key, is_member ? "node" : "shards") != 0)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             is_member
-                                 ? "%s/store: the directory belongs to a standalone process, and "
-                                   "this is a member of a cluster: use an empty directory"
-                                 : "%s/store: the directory belongs to a member of a cluster, and "
-                                   "this process has no cluster",
+    out->is_member = strcmp(key, "node") == 0;
+    if (!out->is_member &&
+        (strcmp(key, "shards") != 0 || out->number == 0 || out->number > TIDE_SHARDS_MAX))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/store: the number of shards is missing",
                              dir);
     return TIDE_OK;
-}
-
-enum tide_err tide_ingester_check_member_dir(const char *dir, struct tide_diag *diag)
-{
-    struct store_file file;
-
-    return store_read(dir, true, &file, diag);
 }
 
 enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_diag *diag)
@@ -136,12 +128,20 @@ enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_di
     const uint32_t expected = cluster == NULL ? ingester->options.shard_count : cluster->node;
     const char *dir = ingester->data_dir;
     struct store_file file = {0};
-    enum tide_err err = store_read(dir, cluster != NULL, &file, diag);
+    enum tide_err err = store_read(dir, &file, diag);
 
     if (err != TIDE_OK)
         return err;
     if (!file.exists)
         return store_make(ingester, diag);
+    if (file.is_member != (cluster != NULL))
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             file.is_member
+                                 ? "%s/store: the directory belongs to a member of a cluster, and "
+                                   "this process has no cluster"
+                                 : "%s/store: the directory belongs to a standalone process, and "
+                                   "this is a member of a cluster",
+                             dir);
     if (cluster == NULL && file.number != expected)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "%s/store: the store was made with %u shards and cannot be opened "
@@ -158,20 +158,24 @@ enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_di
 
 /* ---- The ownership marker of the object store ---- */
 
-enum tide_err tide_ingester_store_mark(const struct tide_ingester *ingester, uint64_t *mark,
-                                       struct tide_diag *diag)
+static enum tide_err store_mark_read(const char *dir, uint64_t *mark, struct tide_diag *diag)
 {
     unsigned long long value = 0;
     char lines[TIDE__TEXT_BYTES];
-    enum tide_err err = tide__text_read(ingester, "blocks-mark", lines, diag);
+    enum tide_err err = tide__text_read(dir, "blocks-mark", lines, diag);
 
     /* NOLINTNEXTLINE(cert-err34-c): as above. */
     if (err == TIDE_OK && lines[0] != '\0' &&
         (sscanf(lines, "mark %16llx\n", &value) != 1 || value == 0))
-        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/blocks-mark: the mark is missing",
-                            ingester->data_dir);
+        err = tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/blocks-mark: the mark is missing", dir);
     *mark = value;
     return err;
+}
+
+enum tide_err tide_ingester_store_mark(const struct tide_ingester *ingester, uint64_t *mark,
+                                       struct tide_diag *diag)
+{
+    return store_mark_read(ingester->data_dir, mark, diag);
 }
 
 enum tide_err tide__store_mark_write(const struct tide_ingester *ingester, uint64_t mark,
@@ -180,7 +184,50 @@ enum tide_err tide__store_mark_write(const struct tide_ingester *ingester, uint6
     char lines[32];
 
     snprintf(lines, sizeof(lines), "mark %016llx\n", (unsigned long long)mark);
-    return tide__text_write(ingester, "blocks-mark", lines, diag);
+    return tide__text_write(ingester->data_dir, "blocks-mark", lines, diag);
+}
+
+/* ---- From a standalone process to a cluster ---- */
+
+enum tide_err tide_ingester_inspect_dir(const char *dir, struct tide_standalone_dir *out,
+                                        struct tide_diag *diag)
+{
+    struct tide_format_state format = {.level = 1};
+    struct store_file file = {0};
+    char lines[TIDE__TEXT_BYTES];
+    enum tide_err err = store_read(dir, &file, diag);
+
+    *out = (struct tide_standalone_dir){.shard_count = 0};
+    if (err != TIDE_OK || !file.exists || file.is_member)
+        return err;
+    err = tide__text_read(dir, "format", lines, diag);
+    if (err == TIDE_OK && lines[0] != '\0')
+        err = tide__format_parse(dir, lines, &format, diag);
+    *out = (struct tide_standalone_dir){
+        .shard_count = file.number, .format_level = format.level, .identity_seed = file.seed};
+    return err == TIDE_OK ? store_mark_read(dir, &out->store_mark, diag) : err;
+}
+
+/* The file `store` changes last: a member destroys the replicas in its log that the map lacks. */
+enum tide_err tide_ingester_convert_dir(const char *dir, const struct tide_cluster_map *map,
+                                        struct tide_diag *diag)
+{
+    uint64_t *replicas = tide_mem_array(map->shard_count, sizeof(*replicas));
+    char log_dir[4096], manifest[4096];
+    enum tide_err err;
+
+    TIDE_ASSERT(map->node_count == 1);
+    if (replicas == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (uint32_t i = 0; i < map->shard_count; i++)
+        replicas[i] = map->shards[i].replicas[0].id;
+    snprintf(log_dir, sizeof(log_dir), "%s/log", dir);
+    snprintf(manifest, sizeof(manifest), "%s/segments", dir);
+    err = tide_raft_log_adopt(&(struct tide_raft_options){.dir = log_dir, .manifest = manifest},
+                              replicas, map->shard_count, diag);
+    tide_mem_free(replicas);
+    return err == TIDE_OK ? store_write(dir, true, map->nodes[0].id, map->identity_seed, diag)
+                          : err;
 }
 
 /* ---- The newest cluster map seen ---- */
@@ -190,7 +237,7 @@ enum tide_err tide__map_version_read(const struct tide_ingester *ingester, uint6
 {
     char lines[TIDE__TEXT_BYTES];
     unsigned long long value = 0;
-    enum tide_err err = tide__text_read(ingester, "map-seen", lines, diag);
+    enum tide_err err = tide__text_read(ingester->data_dir, "map-seen", lines, diag);
 
     /* NOLINTNEXTLINE(cert-err34-c): as above. */
     if (err == TIDE_OK && lines[0] != '\0' && sscanf(lines, "version %20llu\n", &value) != 1)
@@ -212,7 +259,7 @@ enum tide_err tide__map_version_write(const struct tide_ingester *ingester, uint
     char lines[40];
 
     snprintf(lines, sizeof(lines), "version %llu\n", (unsigned long long)version);
-    return tide__text_write(ingester, "map-seen", lines, diag);
+    return tide__text_write(ingester->data_dir, "map-seen", lines, diag);
 }
 
 /* ---- The folder of a shard ---- */

@@ -17,17 +17,16 @@ static enum tide_err format_write(const struct tide_ingester *ingester, struct t
 
     snprintf(lines, sizeof(lines), "level %u\nnext %u\nwaited-ms %lld\nprogram %s\n", format->level,
              format->next, (long long)format->waited_ms, tide_format_program_version());
-    return tide__text_write(ingester, "format", lines, diag);
+    return tide__text_write(ingester->data_dir, "format", lines, diag);
 }
 
-static enum tide_err format_parse(struct tide_ingester *ingester, const char *lines,
-                                  struct tide_diag *diag)
+enum tide_err tide__format_parse(const char *dir, const char *lines, struct tide_format_state *out,
+                                 struct tide_diag *diag)
 {
-    struct tide_format_state *out = &ingester->format;
     char program[PROGRAM_BYTES], path[4096];
     long long waited_ms;
 
-    snprintf(path, sizeof(path), "%s/format", ingester->data_dir);
+    snprintf(path, sizeof(path), "%s/format", dir);
     /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
     if (sscanf(lines, "level %9u\nnext %9u\nwaited-ms %18lld\nprogram %31s\n", &out->level,
                &out->next, &waited_ms, program) != 4)
@@ -43,12 +42,12 @@ static enum tide_err format_parse(struct tide_ingester *ingester, const char *li
 enum tide_err tide__format_open(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     char lines[TIDE__TEXT_BYTES], log_path[4096];
-    enum tide_err err = tide__text_read(ingester, "format", lines, diag);
+    enum tide_err err = tide__text_read(ingester->data_dir, "format", lines, diag);
 
     snprintf(log_path, sizeof(log_path), "%s/log", ingester->data_dir);
     ingester->format.level = 1;
     if (err == TIDE_OK && lines[0] != '\0') {
-        err = format_parse(ingester, lines, diag);
+        err = tide__format_parse(ingester->data_dir, lines, &ingester->format, diag);
     } else if (err == TIDE_OK && access(log_path, F_OK) != 0 && tide_format_supported() > 1) {
         /* In a new store there is nothing to go back to. */
         ingester->format.level = tide_format_supported();

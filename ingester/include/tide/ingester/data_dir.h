@@ -4,13 +4,31 @@
 
 #include "tide/base/err.h"
 
-/* Checks that a member of a cluster can use the directory, as far as that does not depend on its
- * node number. Call it before joining: a node that has joined keeps its address in the cluster map,
- * even if tide_ingester_open() then fails. Changes nothing. The directory need not exist.
+#include <stdint.h>
+
+struct tide_cluster_map;
+
+/* What a cluster takes over from the directory of a standalone process. */
+struct tide_standalone_dir {
+    uint32_t shard_count; /* 0: the directory is new, or that of a member of a cluster. */
+    uint32_t format_level;
+    uint64_t identity_seed;
+    uint64_t store_mark; /* 0: it has never used a block store. */
+};
+
+/* Checks the directory as far as that does not depend on a node number. Call it before joining: a
+ * node that has joined keeps its address in the cluster map, even if tide_ingester_open() then
+ * fails. Changes nothing. The directory need not exist.
  *
- * Errors with diag: TIDE_ERR_INVALID, it belongs to a standalone process. TIDE_ERR_CORRUPT,
- * TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_ingester_check_member_dir(const char *dir,
-                                                               struct tide_diag *diag);
+ * Errors with diag: TIDE_ERR_NEWER, TIDE_ERR_CORRUPT, TIDE_ERR_IO, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err
+tide_ingester_inspect_dir(const char *dir, struct tide_standalone_dir *out, struct tide_diag *diag);
+
+/* Makes the directory of a standalone process that of the only node in a cluster's first map, with
+ * the replicas that the map names. It cannot be undone. After a crash or an error, call it again
+ * with the same map. Errors with diag: those of files and of the Raft log. */
+TIDE_CHECK_RESULT enum tide_err tide_ingester_convert_dir(const char *dir,
+                                                          const struct tide_cluster_map *map,
+                                                          struct tide_diag *diag);
 
 #endif

@@ -37,6 +37,9 @@ TIDE_CHECK_RESULT enum tide_err tide__identity_token(const char *dir, uint64_t *
                                                      struct tide_diag *diag);
 /* Deletes the files that were needed only until the node had an identity. */
 void tide__identity_cleanup(const char *dir);
+/* Asks a seed for its state (join.c). Returns NULL, with diag, if there is no valid response. */
+const Cluster__Hello *tide__ask_hello(struct tide_rpc_channel *channel, const char *seed,
+                                      struct tide_arena *arena, struct tide_diag *diag);
 
 /* ---- commands.c: pure functions from a map and a request to the next map ---- */
 

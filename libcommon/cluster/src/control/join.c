@@ -299,26 +299,25 @@ static void log_waiting(struct joiner *joiner, const char *what)
     tide_log(TIDE_LOG_INFO, "cluster", "waiting to join a cluster", "error=%s", what);
 }
 
-static void ask_hello(struct joiner *joiner, uint32_t i, struct tide_diag *diag)
+const Cluster__Hello *tide__ask_hello(struct tide_rpc_channel *channel, const char *seed,
+                                      struct tide_arena *arena, struct tide_diag *diag)
 {
     struct tide_buf request = {0}, response = {0};
     const Cluster__Hello *hello = NULL;
     struct tide_diag why = {""};
     enum tide_err err;
 
-    err = tide_rpc_call_wait(joiner->channels[i], TIDE__CLUSTER_HELLO, &request, HELLO_MS,
-                             &response, &why);
+    err = tide_rpc_call_wait(channel, TIDE__CLUSTER_HELLO, &request, HELLO_MS, &response, &why);
     if (err == TIDE_OK)
-        hello = tide_proto_read(&cluster__hello__descriptor, tide_buf_view(&response),
-                                joiner->arena, &err);
+        hello = tide_proto_read(&cluster__hello__descriptor, tide_buf_view(&response), arena, &err);
     if (err == TIDE_OK && !tide__hello_valid(hello))
         err = TIDE_ERR_CORRUPT;
-    joiner->hellos[i] = err == TIDE_OK ? hello : NULL;
     if (err != TIDE_OK)
-        tide_diag_set(diag, "seed %s is unreachable: %s", joiner->control->seeds[i],
+        tide_diag_set(diag, "seed %s is unreachable: %s", seed,
                       why.text[0] != 0 ? why.text : tide_err_text(err));
     tide_buf_deinit(&request);
     tide_buf_deinit(&response);
+    return err == TIDE_OK ? hello : NULL;
 }
 
 static bool stopped(const struct joiner *joiner)
@@ -470,7 +469,8 @@ static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
     for (uint32_t i = 0; i < control->seed_count && !stopped(joiner); i++) {
         if (joiner->channels[i] == NULL)
             continue;
-        ask_hello(joiner, i, &missing);
+        joiner->hellos[i] =
+            tide__ask_hello(joiner->channels[i], control->seeds[i], joiner->arena, &missing);
         if (joiner->hellos[i] == NULL)
             continue;
         if (joiner->hellos[i]->state == CLUSTER__HELLO__STATE__MEMBER) {

@@ -255,6 +255,14 @@ TIDE_CHECK_RESULT enum tide_err tide_raft_log_end(struct tide_raft_node *node, u
 TIDE_CHECK_RESULT enum tide_err tide_raft_recover(struct tide_raft_node *node, uint32_t group,
                                                   const struct tide_raft_log_end *end);
 
+/* Makes the log of a single process that of a node in a cluster. No node may have it open. The
+ * groups 1 to group_count get these replica ids, and each replica is the only voter of its group.
+ * Only `dir` and `manifest` of the options are used. May be repeated after a crash. Errors with
+ * diag: TIDE_ERR_EXISTS, a group has the id of another replica; those of the log. */
+TIDE_CHECK_RESULT enum tide_err tide_raft_log_adopt(const struct tide_raft_options *options,
+                                                    const uint64_t *replicas, uint32_t group_count,
+                                                    struct tide_diag *diag);
+
 /* ---- Statistics ---- */
 
 struct tide_raft_group_stats {
