@@ -10,7 +10,7 @@ from certificates import authority, certificate
 from cluster import Cluster
 from rpc import END_STREAM, Stream
 from tidemark import PROGRAM, v1_series
-from waiting import TIMEOUT_S, wait_until
+from waiting import TIMEOUT_S, answered, wait_until
 
 AT_MS = 1_700_000_000_000
 # Certificate files are checked every ten seconds.
@@ -91,6 +91,44 @@ class Tls(unittest.TestCase):
                 headers = [] if shown is None else [(b"tide-token", shown.encode())]
                 self.assertEqual(hello(address, headers=headers), answers, shown)
             self.assertNotIn(token, cluster.nodes["i1"].log())
+
+    def test_rolling_restarts_turn_on_tls_and_the_token(self):
+        token = "0123456789abcdef"
+        with open(self.dir + "/token", "w") as f:
+            f.write(token)
+        context = ssl.create_default_context(cafile=self.tls["ca"])
+        context.check_hostname = False
+        context.set_alpn_protocols(["h2"])
+        context.load_cert_chain(self.tls["cert"], self.tls["key"])
+        right, wrong = [(b"tide-token", token.encode())], [(b"tide-token", b"fedcba9876543210")]
+        settings = ["tls.%s_file=%s" % pair for pair in self.tls.items()] + [
+            "tls.server_name=tidemark", "tls.client_names.ingester=[tidemark]", "join_token_file=%s/token" % self.dir]
+
+        def answers(node, **options):
+            try:
+                return hello(node.rpc, **options)
+            except OSError:
+                return False
+
+        # Each write and query needs both processes, so each step must work together with the one before it.
+        with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=2, shards=2) as cluster:
+            step, args = 0, {node: node.args for node in cluster.ingesters}
+            for mode, optional in (("allow", "true"), ("prefer", "false"), ("require", "false")):
+                for node in cluster.ingesters:
+                    node.kill()
+                    node.args = args[node] + ["--set=cluster." + s for s in settings + ["tls.mode=" + mode, "join_token_optional=" + optional]]
+                    node.launch().wait_for("/-/ready")
+                    for writer, reader in (cluster.ingesters, reversed(cluster.ingesters)):
+                        step += 1
+                        self.assertEqual(answered(lambda: writer.write(body(step))).status, 204)
+                        result = reader.query("sum(count_over_time(x[1h]))", "%.3f" % (AT_MS / 1000 + step))
+                        self.assertEqual(result[0]["value"][1], str(50 * step))
+                    if mode == "prefer" and node is cluster.ingesters[-1]:
+                        self.assertEqual(node.metrics()["tide_rpc_unauthenticated_calls_total"], 0)
+                    self.assertEqual([answers(node, context=context, headers=headers) for headers in (right, wrong, [])],
+                                     [True, False, optional == "true"], mode)
+                    self.assertEqual(answers(node, headers=right), mode != "require", mode)
+                    self.assertEqual(node.metrics()["tide_rpc_unauthenticated_calls_total"] > 0, mode != "require", mode)
 
     def test_mutual_tls(self):
         with Cluster(tls=self.tls, distributors=1, queriers=1) as cluster:

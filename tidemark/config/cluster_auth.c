@@ -72,6 +72,9 @@ enum tide_err config_resolve_auth(struct config *c, struct tide_diag *diag)
     if (tls->server_name != NULL && tls->ca == NULL)
         return config_fail(c->values, "cluster.tls.server_name", diag,
                            "requires ca_file, cert_file and key_file");
+    if (tls->mode != TIDE_RPC_TLS_REQUIRE && tls->ca == NULL)
+        return config_fail(c->values, "cluster.tls.mode", diag,
+                           "requires ca_file, cert_file and key_file");
     if (tls->ingesters.count + tls->operators.count + tls->others.count > 0 &&
         (tls->ca == NULL || tls->ingesters.count == 0))
         return config_fail(c->values, "cluster.tls.client_names", diag,
@@ -118,8 +121,10 @@ struct tide_rpc_options config_rpc(const struct config *config)
     const struct config_tls *tls = &config->tls;
 
     return (struct tide_rpc_options){.tls = {tls->ca, tls->cert, tls->key, tls->server_name},
+                                     .tls_mode = (enum tide_rpc_tls_mode)tls->mode,
                                      .tcp_port = (uint16_t)config->stream_port,
                                      .tokens = config->join_tokens,
+                                     .token_optional = config->join_token_optional,
                                      .admits = tls->ingesters.count > 0 ? admits : NULL,
                                      .admits_context = (void *)(uintptr_t)tls};
 }

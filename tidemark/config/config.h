@@ -42,6 +42,7 @@ struct config_strings {
 struct config_tls {
     const char *ca, *cert, *key; /* Paths: all three, or none. */
     const char *server_name;
+    int mode; /* An enum tide_rpc_tls_mode. */
     /* Names in client certificates, by what their holders may do. */
     struct config_strings ingesters, operators, others;
 };
@@ -120,6 +121,7 @@ struct config {
     struct config_strings seeds;
     const char *rpc_listen, *advertise, *zone, *join_token_file;
     uint32_t replication, stream_port, moves_max, node_moves_max, split_series;
+    bool join_token_optional;
     int64_t dead_after_ms;
     struct config_tls tls;
 

@@ -659,6 +659,9 @@ static const struct config_key keys[] = {
     {"cluster.join_token_file", CONFIG_PATH, AT(join_token_file), NULL, 0,
      .help = "A file with a secret that all processes share. Processes without it are rejected.",
      .default_help = "the token in `TIDEMARK_JOIN_TOKEN`, if set"},
+    {"cluster.join_token_optional", CONFIG_BOOL, AT(join_token_optional), "false", 0,
+     .help = "Also admits processes that send no token, while one is introduced by a rolling "
+             "restart."},
     {"cluster.tls.ca_file", CONFIG_PATH, AT(tls.ca), NULL, 0,
      .help = "Enables mutual TLS between all processes: the CA certificate, in PEM format. The "
              "three files are read again when they change.",
@@ -669,6 +672,10 @@ static const struct config_key keys[] = {
     {"cluster.tls.key_file", CONFIG_PATH, AT(tls.key), NULL, 0,
      .help = "The private key of this process.",
      .also_known_as = "key"},
+    {"cluster.tls.mode", CONFIG_ENUM, AT(tls.mode), "require", 0,
+     .help = "For turning TLS on by rolling restarts. With `allow` a process connects in plaintext, "
+             "and with `prefer` it connects with TLS. With both it accepts either.",
+     .choices = CHOICES("require", "prefer", "allow")},
     {"cluster.tls.server_name", CONFIG_STRING, AT(tls.server_name), NULL, 0,
      .help = "The name that the ingesters' certificates must have.",
      .default_help = "the host of the address"},

@@ -148,6 +148,12 @@ static bool is_local(const char *listen)
            strncmp(listen, "[::1]:", 6) == 0;
 }
 
+static bool requires_authentication(const struct config *c)
+{
+    return (c->tls.ca != NULL && c->tls.mode == TIDE_RPC_TLS_REQUIRE) ||
+           (c->join_tokens != NULL && !c->join_token_optional);
+}
+
 static enum tide_err open_node(struct member *member, const _Atomic bool *stop,
                                struct tide_diag *diag)
 {
@@ -157,11 +163,10 @@ static enum tide_err open_node(struct member *member, const _Atomic bool *stop,
 
     if (err != TIDE_OK)
         return err;
-    if (member->config->tls.ca == NULL && member->config->join_tokens == NULL &&
-        !is_local(member->config->rpc_listen))
+    if (!requires_authentication(member->config) && !is_local(member->config->rpc_listen))
         tide_log(TIDE_LOG_WARN, "tidemark",
                  "the RPC port is unauthenticated, so anyone who can reach it can read, write and "
-                 "join the cluster; set "
+                 "join the cluster; require "
                  "cluster.tls or cluster.join_token_file",
                  "listen=%s", member->config->rpc_listen);
     (void)node_set(member, node);

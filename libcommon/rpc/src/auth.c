@@ -3,6 +3,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
+#include "tide/base/metrics.h"
 
 #include <grpc/support/alloc.h>
 #include <openssl/crypto.h>
@@ -12,6 +13,10 @@
 #define TOKEN_KEY "tide-token"
 /* Shortest time between two lines about refused calls. */
 #define REFUSED_MS 60000
+
+TIDE_COUNTER(
+    unauthenticated, "tide_rpc_unauthenticated_calls_total", "",
+    "Calls and streams that were admitted only because TLS or the join token is optional.");
 
 /* Returns the value of a header of the call, or an empty slice. */
 static struct tide_slice header_of(const struct tide_rpc_call *call, const char *name)
@@ -115,15 +120,33 @@ static bool has_name(const struct tide_rpc_env *env, const struct tide_rpc_call 
     return admitted;
 }
 
+static bool uses_tls(const struct tide_rpc_call *call)
+{
+    grpc_auth_context *context = grpc_call_auth_context(call->call);
+    grpc_auth_property_iterator types = grpc_auth_context_find_properties_by_name(
+        context, GRPC_TRANSPORT_SECURITY_TYPE_PROPERTY_NAME);
+    const grpc_auth_property *type = grpc_auth_property_iterator_next(&types);
+    const bool is_tls = type != NULL && strcmp(type->value, GRPC_SSL_TRANSPORT_SECURITY_TYPE) == 0;
+
+    grpc_auth_context_release(context);
+    return is_tls;
+}
+
 bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method)
 {
     struct tide_rpc_env *env = call->poller->env;
-    const bool good_token = !env->has_token || has_token(env, call);
+    const bool is_plaintext = env->detects_tls && !uses_tls(call);
+    const bool omits_token =
+        env->has_token && env->token_optional && header_of(call, TOKEN_KEY).len == 0;
+    const bool good_token = !env->has_token || omits_token || has_token(env, call);
     char address[TIDE__RPC_ADDRESS_BYTES];
     int64_t now_ms, last_ms;
 
-    if (good_token && (env->admits == NULL || has_name(env, call, method)))
+    if (good_token && (env->admits == NULL || is_plaintext || has_name(env, call, method))) {
+        if (is_plaintext || omits_token)
+            tide_metric_add(&unauthenticated, 1);
         return true;
+    }
     now_ms = tide_clock_mono_ms();
     last_ms = atomic_load_explicit(&env->refused_ms, memory_order_relaxed);
     if ((last_ms == 0 || now_ms - last_ms >= REFUSED_MS) &&

@@ -36,11 +36,17 @@ struct tide_rpc_channel {
 
 /* ---- Connections ---- */
 
+/* Returns NULL if the channel connects in plaintext. */
+static struct tide__rpc_tls *tls_of(const struct tide_rpc_channel *channel)
+{
+    return channel->env->connects_with_tls ? channel->env->tls : NULL;
+}
+
 static struct tide__rpc_connection *connection_new(const struct tide_rpc_channel *channel)
 {
     grpc_arg room[TIDE__RPC_ARGS_MAX];
     grpc_channel_args args = {.args = room};
-    struct tide__rpc_tls *tls = channel->env->tls;
+    struct tide__rpc_tls *tls = tls_of(channel);
     struct tide__rpc_connection *connection = tide_mem_new(sizeof(*connection));
     grpc_channel_credentials *credentials;
 
@@ -87,7 +93,7 @@ static void connection_unref(struct tide__rpc_connection *connection)
 
 static bool needs_new_connection_locked(const struct tide_rpc_channel *channel)
 {
-    struct tide__rpc_tls *tls = channel->env->tls;
+    struct tide__rpc_tls *tls = tls_of(channel);
     const struct tide__rpc_connection *connection = channel->connection;
 
     if (connection == NULL ||

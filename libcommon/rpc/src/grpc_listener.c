@@ -47,7 +47,8 @@ struct connection {
     struct connection *next; /* The next older one. */
     char address[TIDE__RPC_ADDRESS_BYTES];
     char port[8];
-    bool is_untrusted; /* False also once it is shut down. */
+    bool is_untrusted;      /* False also once it is shut down. */
+    bool awaits_first_byte; /* gRPC does not have it yet. For the loop's thread only. */
     int strikes;
     int64_t strike_bytes; /* What gRPC had read at the last strike. */
 };
@@ -56,7 +57,8 @@ struct tide__rpc_listener {
     struct tide__tcp_socket socket; /* Must be the first member. */
     struct tide__tcp_socket timer;
     struct tide__tcp_loop *loop;
-    void *acceptor;
+    void *acceptor, *plaintext_acceptor;
+    atomic_bool is_shut; /* The acceptors may be gone. */
 
     pthread_mutex_t lock; /* Guards what follows, and is_untrusted of the connections. */
     struct connection *newest;
@@ -126,17 +128,37 @@ static void remove_connection(struct connection *connection)
     connection_free(connection);
 }
 
+/* Gives gRPC a second descriptor of a connection. The thread sanitizer does not see gRPC close a
+ * descriptor, so it must not see that one being created. */
+static void pass_on(struct connection *connection, void *acceptor)
+{
+    struct tide__rpc_listener *listener = connection->listener;
+    const int copy =
+        atomic_load(&listener->is_shut) ? -1 : fcntl(connection->socket.fd, F_DUPFD_CLOEXEC, 0);
+
+    connection->awaits_first_byte = false;
+    if (copy >= 0) {
+        tide__rpc_acceptor_take(acceptor, listener->socket.fd, copy);
+        return;
+    }
+    pthread_mutex_lock(&listener->lock);
+    shut_locked(connection);
+    pthread_mutex_unlock(&listener->lock);
+}
+
 /* Called when bytes arrive on an untrusted connection, and when a connection ends. */
 static void on_connection(struct tide__tcp_socket *socket, uint32_t events)
 {
     struct connection *connection = (struct connection *)(void *)socket;
     struct tide__rpc_listener *listener = connection->listener;
-    bool is_untrusted;
+    bool is_untrusted, is_tls;
 
     if (events != EPOLLIN) {
         remove_connection(connection);
         return;
     }
+    if (connection->awaits_first_byte && tide__rpc_tls_detect(socket->fd, &is_tls))
+        pass_on(connection, is_tls ? listener->acceptor : listener->plaintext_acceptor);
     pthread_mutex_lock(&listener->lock);
     is_untrusted = connection->is_untrusted;
     pthread_mutex_unlock(&listener->lock);
@@ -209,6 +231,10 @@ static bool add(struct tide__rpc_listener *listener, int fd, const struct sockad
     pthread_mutex_unlock(&listener->lock);
     if (!fits)
         tide_mem_free(connection);
+    else if (listener->plaintext_acceptor != NULL)
+        connection->awaits_first_byte = true;
+    else
+        pass_on(connection, listener->acceptor);
     return fits;
 }
 
@@ -248,7 +274,6 @@ static void on_client(struct tide__tcp_socket *socket, uint32_t events)
         socklen_t len = sizeof(peer);
         const int fd =
             accept4(socket->fd, (struct sockaddr *)&peer, &len, SOCK_CLOEXEC | SOCK_NONBLOCK);
-        int copy;
 
         if (fd < 0) {
             /* Without free descriptors the event would fire all the time. The timer tries again. */
@@ -257,16 +282,8 @@ static void on_client(struct tide__tcp_socket *socket, uint32_t events)
             return;
         }
         set_options(fd);
-        /* gRPC gets the copy. The thread sanitizer does not see gRPC close a descriptor, so it must
-         * not see that one being created. */
-        copy = fcntl(fd, F_DUPFD_CLOEXEC, 0);
-        if (copy >= 0 && add(listener, fd, (struct sockaddr *)&peer, len)) {
-            tide__rpc_acceptor_take(listener->acceptor, socket->fd, copy);
-            continue;
-        }
-        if (copy >= 0)
-            (void)close(copy);
-        (void)close(fd);
+        if (!add(listener, fd, (struct sockaddr *)&peer, len))
+            (void)close(fd);
     }
 }
 
@@ -332,9 +349,11 @@ enum tide_err tide__rpc_listener_new(struct tide_rpc_env *env, const char *addre
     return err == TIDE_ERR_BUSY ? TIDE_ERR_IO : err;
 }
 
-enum tide_err tide__rpc_listener_start(struct tide__rpc_listener *listener, void *acceptor)
+enum tide_err tide__rpc_listener_start(struct tide__rpc_listener *listener, void *acceptor,
+                                       void *plaintext_acceptor)
 {
     listener->acceptor = acceptor;
+    listener->plaintext_acceptor = plaintext_acceptor;
     return watch(listener, EPOLL_CTL_ADD, &listener->timer, EPOLLIN) &&
                    watch(listener, EPOLL_CTL_ADD, &listener->socket, EPOLLIN)
                ? TIDE_OK
@@ -345,6 +364,7 @@ void tide__rpc_listener_shut(struct tide__rpc_listener *listener)
 {
     if (listener->socket.fd < 0)
         return;
+    atomic_store(&listener->is_shut, true);
     (void)watch(listener, EPOLL_CTL_DEL, &listener->socket, 0);
     (void)watch(listener, EPOLL_CTL_DEL, &listener->timer, 0);
     tide__tcp_loop_wait(listener->loop); /* Its thread may be accepting a connection. */

@@ -132,6 +132,9 @@ enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct ti
     }
     env->quota = grpc_resource_quota_create("server");
     grpc_resource_quota_resize(env->quota, SERVER_BYTES_MAX);
+    env->connects_with_tls = env->tls != NULL && options->tls_mode != TIDE_RPC_TLS_ALLOW;
+    env->detects_tls = env->tls != NULL && options->tls_mode != TIDE_RPC_TLS_REQUIRE;
+    env->token_optional = options->token_optional;
     env->tcp_port = options->tcp_port;
     env->admits = options->admits;
     env->admits_context = options->admits_context;

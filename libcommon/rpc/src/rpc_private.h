@@ -58,14 +58,16 @@ struct tide_rpc_env {
     struct tide__rpc_poller pollers[TIDE__RPC_POLLERS_MAX];
     uint32_t poller_count;
     int message_bytes_max;
-    uint16_t tcp_port;          /* See tide_rpc_options. */
-    struct tide__rpc_tls *tls;  /* NULL: no TLS. */
+    uint16_t tcp_port;         /* See tide_rpc_options. */
+    struct tide__rpc_tls *tls; /* NULL: no TLS. */
+    bool connects_with_tls;
+    bool detects_tls; /* Servers accept TLS and plaintext, and tell them apart by the first byte. */
     grpc_resource_quota *quota; /* Bounds the memory of servers. */
     /* Copied from the options. */
     bool (*admits)(void *context, const char *method, struct tide_slice names);
     void *admits_context;
     /* The accepted tokens, one in a line, and the token that is sent. */
-    bool has_token;
+    bool has_token, token_optional;
     grpc_slice tokens;
     grpc_metadata token;
     atomic_int_fast64_t refused_ms; /* When a refused call was last logged. Relaxed. */
@@ -168,9 +170,10 @@ TIDE_CHECK_RESULT enum tide_err tide__rpc_listener_new(struct tide_rpc_env *env,
                                                        const char *address, uint16_t *port,
                                                        struct tide__rpc_listener **out,
                                                        struct tide_diag *diag);
-/* Passes connections to the acceptor of a started gRPC server. Errors: TIDE_ERR_NO_MEMORY. */
+/* Passes connections to the acceptor of a started gRPC server. If plaintext_acceptor is not NULL,
+ * it gets those that do not begin with a TLS handshake. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__rpc_listener_start(struct tide__rpc_listener *listener,
-                                                         void *acceptor);
+                                                         void *acceptor, void *plaintext_acceptor);
 /* Lifts the limits on the connection of a call that was admitted. */
 void tide__rpc_listener_trust(struct tide__rpc_listener *listener, grpc_call *call);
 /* Closes the port. Call it before the gRPC server shuts down, which frees its acceptor. */
@@ -191,6 +194,9 @@ void tide__rpc_tls_free(struct tide__rpc_tls *tls);
 void tide__rpc_tls_reload(struct tide__rpc_tls *tls);
 /* Returns a number that rises with each change of the certificates. */
 uint64_t tide__rpc_tls_generation(struct tide__rpc_tls *tls);
+/* Looks at the first byte from a client, and leaves it in the socket. Returns false if there is
+ * none yet. */
+bool tide__rpc_tls_detect(int fd, bool *is_tls);
 const char *tide__rpc_tls_server_name(const struct tide__rpc_tls *tls); /* May be NULL. */
 grpc_channel_credentials *tide__rpc_tls_client(struct tide__rpc_tls *tls, uint64_t *generation);
 /* Returns the current certificates and updates *generation, or returns NULL if they have not

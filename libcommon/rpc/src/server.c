@@ -25,6 +25,7 @@
 #define HANDSHAKE_TIMEOUT_MS 5000
 /* With such an address gRPC opens no port. It stores its acceptor in the argument of this name. */
 #define EXTERNAL_ADDRESS "external:listener"
+#define PLAINTEXT_ADDRESS "external:plaintext"
 
 struct tide__rpc_method {
     struct tide__rpc_method *next;
@@ -44,7 +45,8 @@ struct tide_rpc_server {
     struct tide__rpc_method unknown;
     grpc_server *server; /* NULL until started. */
     struct tide__rpc_listener *listener;
-    void *acceptor; /* Set and owned by gRPC. */
+    void *acceptor;           /* Set and owned by gRPC. */
+    void *plaintext_acceptor; /* The same, beside one with TLS. NULL: there is none. */
     uint16_t port;
     uint64_t tls_generation;                 /* Guarded by gRPC's credentials. */
     struct tide__tcp_listener *tcp_listener; /* NULL: all streams are calls. */
@@ -454,6 +456,9 @@ static void create(struct tide_rpc_server *server)
     room[args.num_args++] = (grpc_arg){.type = GRPC_ARG_POINTER,
                                        .key = (char *)(uintptr_t)EXTERNAL_ADDRESS,
                                        .value.pointer = {&server->acceptor, &borrowed}};
+    room[args.num_args++] = (grpc_arg){.type = GRPC_ARG_POINTER,
+                                       .key = (char *)(uintptr_t)PLAINTEXT_ADDRESS,
+                                       .value.pointer = {&server->plaintext_acceptor, &borrowed}};
     server->server = grpc_server_create(&args, NULL);
     for (uint32_t i = 0; i < server->env->poller_count; i++)
         grpc_server_register_completion_queue(server->server, server->env->pollers[i].queue, NULL);
@@ -496,6 +501,11 @@ enum tide_err tide_rpc_server_start(struct tide_rpc_server *server, const char *
     credentials = credentials_new(server);
     (void)grpc_server_add_http2_port(server->server, EXTERNAL_ADDRESS, credentials);
     grpc_server_credentials_release(credentials);
+    if (server->env->detects_tls) {
+        credentials = grpc_insecure_server_credentials_create();
+        (void)grpc_server_add_http2_port(server->server, PLAINTEXT_ADDRESS, credentials);
+        grpc_server_credentials_release(credentials);
+    }
     if (server->acceptor == NULL) {
         grpc_server_destroy(server->server);
         server->server = NULL;
@@ -506,7 +516,8 @@ enum tide_err tide_rpc_server_start(struct tide_rpc_server *server, const char *
     for (struct tide__rpc_method *m = server->methods; m != NULL && err == TIDE_OK; m = m->next)
         err = arm_all(server, m, m->is_stream ? ARMED_STREAMING : ARMED_UNARY);
     if (err == TIDE_OK)
-        err = tide__rpc_listener_start(server->listener, server->acceptor);
+        err = tide__rpc_listener_start(server->listener, server->acceptor,
+                                       server->plaintext_acceptor);
     return err == TIDE_OK ? err : tide_diag_err(diag, err, "no memory to listen on %s", address);
 }
 

@@ -8,6 +8,7 @@
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/x509v3.h>
+#include <sys/socket.h>
 
 #define PEM_BYTES_MAX ((size_t)1 << 20)
 
@@ -218,6 +219,16 @@ uint64_t tide__rpc_tls_generation(struct tide__rpc_tls *tls)
     generation = tls->generation;
     pthread_mutex_unlock(&tls->lock);
     return generation;
+}
+
+bool tide__rpc_tls_detect(int fd, bool *is_tls)
+{
+    uint8_t first;
+
+    if (recv(fd, &first, 1, MSG_PEEK) != 1)
+        return false;
+    *is_tls = first == SSL3_RT_HANDSHAKE; /* HTTP/2 begins with 'P', and a TCP stream with 'T'. */
+    return true;
 }
 
 const char *tide__rpc_tls_server_name(const struct tide__rpc_tls *tls)

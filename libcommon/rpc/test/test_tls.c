@@ -281,6 +281,37 @@ static void test_tls__tcp_streams_have_it_too(void **state)
     rig_stop(&rig);
 }
 
+/* Of the steps without TLS, allow, prefer and require, each must work with its neighbours. */
+static void test_tls__each_mode_admits_the_one_before(void **state)
+{
+    static const enum tide_rpc_tls_mode modes[] = {TIDE_RPC_TLS_ALLOW, TIDE_RPC_TLS_PREFER,
+                                                   TIDE_RPC_TLS_REQUIRE};
+    struct tide_rpc_options steps[4] = {{0}};
+    struct paths paths, strangers;
+
+    (void)state;
+    NEEDS_OPENSSL;
+    for (size_t i = 1; i < 4; i++) {
+        steps[i] = *use(&paths, "a-ca.pem", "a.pem", "a.key");
+        steps[i].tls_mode = modes[i - 1];
+    }
+    for (size_t server = 0; server < 4; server++) {
+        struct rig rig;
+
+        rig_start(&rig, &steps[server]);
+        for (size_t client = 0; client < 4; client++) {
+            const bool works = client < 2 ? server < 3 : server > 0;
+
+            assert_int_equal(echo_as(&rig, &steps[client]), works ? TIDE_OK : TIDE_ERR_UNAVAILABLE);
+            if (works)
+                assert_int_equal(stream_as(&rig, &steps[client]), TIDE_ERR_NOT_LEADER);
+        }
+        assert_int_equal(echo_as(&rig, use(&strangers, "a-ca.pem", "b.pem", "b.key")),
+                         TIDE_ERR_UNAVAILABLE);
+        rig_stop(&rig);
+    }
+}
+
 /* gRPC takes any certificate in the file as an authority, not only those that signed themselves. */
 static void test_tls__tcp_streams_trust_an_authority_under_another(void **state)
 {
@@ -388,6 +419,7 @@ int main(void)
         cmocka_unit_test(test_tls__keeps_out_everybody_else),
         cmocka_unit_test(test_tls__keeps_out_clients_without_a_certificate),
         cmocka_unit_test(test_tls__tcp_streams_have_it_too),
+        cmocka_unit_test(test_tls__each_mode_admits_the_one_before),
         cmocka_unit_test(test_tls__tcp_streams_trust_an_authority_under_another),
         cmocka_unit_test(test_tls__names_the_file_that_cannot_be_used),
         cmocka_unit_test(test_tls__takes_all_three_files_or_none),

@@ -174,10 +174,10 @@ static void responded(void *context, enum tide_err err, const char *detail, stru
         stream->waits_out = true;
         stream->socket.fd = connect_to(stream->peer, (uint16_t)port);
         detail = stream->socket.fd < 0 ? strerror(errno) : "cannot set up the connection";
-        if (route->env->tls != NULL)
+        if (route->env->connects_with_tls)
             stream->ssl = tide__rpc_tls_session(route->env->tls, route->host);
         if (stream->socket.fd < 0 || stream->out.failed ||
-            (route->env->tls != NULL &&
+            (route->env->connects_with_tls &&
              (stream->ssl == NULL || SSL_set_fd(stream->ssl, stream->socket.fd) != 1)) ||
             epoll_ctl(stream->loop->epoll, EPOLL_CTL_ADD, stream->socket.fd, &event) != 0)
             err = TIDE_ERR_UNSUPPORTED;
@@ -345,6 +345,7 @@ static bool accept_client(struct tide__tcp_listener *tcp_listener, int fd)
     stream->state = TIDE__TCP_GREETING;
     if (tcp_listener->env->tls != NULL) {
         stream->state = TIDE__TCP_TLS_HANDSHAKE;
+        stream->detects_tls = tcp_listener->env->detects_tls;
         stream->ssl = tide__rpc_tls_session(tcp_listener->env->tls, NULL);
     }
     stream->deadline_ms = tide_clock_mono_ms() + TICKET_MS;

@@ -204,7 +204,7 @@ void tide__tcp_opened_locked(struct tide__tcp_stream *stream)
 
 /* Continues the connection: after the TLS handshake, a client's stream is open, and a server waits
  * for the ticket. */
-static void proceed(struct tide__tcp_stream *stream)
+static void proceed(struct tide__tcp_stream *stream, uint32_t events)
 {
     int error = 0;
     socklen_t len = sizeof(error);
@@ -218,6 +218,18 @@ static void proceed(struct tide__tcp_stream *stream)
     }
     if (stream->state != TIDE__TCP_TLS_HANDSHAKE)
         return;
+    if (stream->detects_tls) {
+        bool is_tls = false;
+
+        /* Without a byte the connection has ended, which the next read finds. */
+        if (!tide__rpc_tls_detect(stream->socket.fd, &is_tls) && (events & EPOLLIN) == 0)
+            return;
+        stream->detects_tls = false;
+        if (!is_tls) {
+            SSL_free(stream->ssl);
+            stream->ssl = NULL;
+        }
+    }
     if (stream->ssl != NULL) {
         const int result = SSL_do_handshake(stream->ssl);
         const int why = SSL_get_error(stream->ssl, result);
@@ -259,7 +271,7 @@ static void ready(struct tide__tcp_socket *socket, uint32_t events)
     bool drained = false, reads;
 
     pthread_mutex_lock(&stream->lock);
-    proceed(stream);
+    proceed(stream, events);
     if (stream->state == TIDE__TCP_OPEN && stream->waits_out) {
         const size_t before = tide__tcp_waiting_locked(stream);
 

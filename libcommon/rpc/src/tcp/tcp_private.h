@@ -90,6 +90,7 @@ struct tide__tcp_stream {
     bool waits_out;     /* Waits until the socket takes more bytes. */
     bool awaits_ticket; /* The client has requested a ticket, and has no response yet. */
     bool responded;     /* The other side has sent a frame. */
+    bool detects_tls;   /* Server: the first byte will show whether `ssl` is needed. */
     bool paused;
     bool resumed;
     bool finishing; /* Nothing is sent after out. */

@@ -27,16 +27,26 @@ struct tide_rpc_tls {
 TIDE_CHECK_RESULT enum tide_err tide_rpc_tls_check(const struct tide_rpc_tls *files,
                                                    struct tide_diag *diag);
 
+/* The steps by which processes turn TLS on. Each works together with the one before it, and the
+ * first with processes that have no TLS. */
+enum tide_rpc_tls_mode {
+    TIDE_RPC_TLS_REQUIRE, /* The last step: all connections use TLS. */
+    TIDE_RPC_TLS_PREFER,  /* Connects with TLS, and also accepts plaintext. */
+    TIDE_RPC_TLS_ALLOW    /* The first step: connects in plaintext, and accepts both. */
+};
+
 struct tide_rpc_options {
     uint32_t pollers;           /* Number of poller threads, 1 to 16; 0: 1. */
     uint32_t message_bytes_max; /* Longest message received; 0: 80 MiB. */
     struct tide_rpc_tls tls;
-    uint16_t tcp_port; /* Port of a server for TCP streams; 0: any free one. */
+    enum tide_rpc_tls_mode tls_mode; /* Ignored without TLS. */
+    uint16_t tcp_port;               /* Port of a server for TCP streams; 0: any free one. */
     /* Secrets that all processes share, one in a line: the first is sent with every call, and
      * servers refuse calls that have none of them. Copied. NULL: none. */
     const char *tokens;
+    bool token_optional; /* Calls without any token are admitted, too. */
     /* Decides whether a caller with these names in its certificate, each followed by a NUL, may use
-     * a method. Called for each call and stream, by any thread. NULL: all may. */
+     * a method. Called for each call and stream with TLS, by any thread. NULL: all may. */
     bool (*admits)(void *context, const char *method, struct tide_slice names);
     void *admits_context;
 };
