@@ -6,7 +6,8 @@
  * Level 1 has all formats of the first programs. Level 2 adds pushes with results of rules, pushes
  * that name their HA replicas, and shard settings with per-tenant series limits. Level 3 adds
  * pushes that replace results in blocks, and tombstones for these results. Level 4 adds logs and
- * traces: their pushes, blocks, tombstones and retention. Level 5 adds splits of shards.
+ * traces: their pushes, blocks, tombstones and retention. Level 5 adds splits of shards, the state
+ * of evicted series, and a grace period for blocks that are only partly too old.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -24,6 +25,10 @@
 #define TIDE_FORMAT_SERIES_LIMITS 2u
 /* The level from which pushes may replace the results of a rule in a time range. */
 #define TIDE_FORMAT_SPANS 3u
+/* The level from which evicted series keep their sums of deltas and their HA state. */
+#define TIDE_FORMAT_EVICTED 5u
+/* The level from which the old part of a block has a grace period. */
+#define TIDE_FORMAT_GRACE_FOR_PARTS 5u
 /* The level from which logs are stored. */
 #define TIDE_FORMAT_LOGS 4u
 /* The level from which traces are stored. */
