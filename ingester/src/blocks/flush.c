@@ -6,6 +6,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
+#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -128,6 +129,7 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, i
     TIDE_ASSERT(seal > 0);
     publish.seal = seal;
     publish.evicts = m->evicts;
+    publish.saves_evicted = m->evicts && tide_format() >= TIDE_FORMAT_EVICTED;
     publish.is_partial = m->head_bytes_min > 0;
     publish.keeps_idle = true;
     tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);

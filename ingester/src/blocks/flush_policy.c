@@ -201,8 +201,9 @@ static int64_t due_before(struct tide_shard *shard, struct shard_state *state,
         return INT64_MIN;
     held = held_before(state, signal, INT64_MAX);
     if (held.samples < SAMPLES_SHORT || held.samples / SERIES_SAMPLES_SHORT < held.series) {
+        /* A head without series may still have the state of evicted ones. */
         *evicts =
-            used >= TIDE__MEMORY_REFUSES_PERCENT && held.series > 0 &&
+            used >= TIDE__MEMORY_REFUSES_PERCENT && held.bytes > 0 &&
             (timing->flushed_ms == 0 || tide_clock_mono_ms() >= timing->flushed_ms + EVICT_MS);
         return *evicts ? INT64_MAX : INT64_MIN;
     }

@@ -268,3 +268,10 @@ enum tide_err tide_head_truncate_keeping(struct tide_head *head, int64_t before_
         return err;
     return recycle_slabs(head);
 }
+
+void tide_head_allow_empty(struct tide_head *head)
+{
+    tide__head_lock_write(head);
+    head->has_empty = true;
+    tide__head_unlock(head);
+}

@@ -7,6 +7,7 @@
 #define PART_DEFERRED 1u
 #define PART_LEGACY_HA 2u /* Only read. */
 #define PART_TABLE(table) (4u << (table))
+#define PART_EVICTED PART_TABLE(TENANT_TABLES)
 
 /* ---- Writing ---- */
 
@@ -17,6 +18,7 @@ struct frozen {
     struct tide_buf exemplars;
     struct tide_buf metadata;
     struct tide_buf tables[TENANT_TABLES];
+    struct tide_buf evicted;
 };
 
 void tide__frozen_free(void *context)
@@ -30,6 +32,7 @@ void tide__frozen_free(void *context)
     tide_buf_deinit(&frozen->metadata);
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide_buf_deinit(&frozen->tables[i]);
+    tide_buf_deinit(&frozen->evicted);
     tide_mem_free(frozen);
 }
 
@@ -43,7 +46,10 @@ enum tide_err tide__freeze(void *head, void **out)
         return TIDE_ERR_NO_MEMORY;
     tide_exemplars_write(atomic_load(&tenant->exemplars), &frozen->exemplars);
     tide_metadata_table_write(atomic_load(&tenant->metadata), &frozen->metadata);
+    tide__evicted_write(tenant, &frozen->evicted);
     err = tide_buf_ok(&frozen->exemplars);
+    if (err == TIDE_OK)
+        err = tide_buf_ok(&frozen->evicted);
     if (err == TIDE_OK)
         err = tide_buf_ok(&frozen->metadata);
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++) {
@@ -89,6 +95,8 @@ enum tide_err tide__frozen_write(const void *context, struct tide_file_writer *w
     for (size_t i = 0; i < TENANT_TABLES; i++)
         if (frozen->tables[i].len > 0)
             parts |= (uint8_t)PART_TABLE(i);
+    if (frozen->evicted.len > 0)
+        parts |= PART_EVICTED;
     if (err == TIDE_OK)
         err = write_section(writer, &frozen->metadata, diag);
     if (err == TIDE_OK)
@@ -100,6 +108,8 @@ enum tide_err tide__frozen_write(const void *context, struct tide_file_writer *w
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
         if (frozen->tables[i].len > 0)
             err = write_section(writer, &frozen->tables[i], diag);
+    if (err == TIDE_OK && frozen->evicted.len > 0)
+        err = write_section(writer, &frozen->evicted, diag);
     return err;
 }
 
@@ -123,7 +133,7 @@ static enum tide_err restore_deferred(struct tenant *tenant, struct tide_reader 
 static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
                                    struct tide_diag *diag)
 {
-    const uint8_t parts = tide_get_kind(r, PART_TABLE(TENANT_TABLES) - 1);
+    const uint8_t parts = tide_get_kind(r, 2 * PART_EVICTED - 1);
     const uint32_t refs = tide_head_ref_count(tenant->head);
     enum tide_err err = tide_get_ok(r);
 
@@ -137,6 +147,8 @@ static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
         if ((parts & PART_TABLE(i)) != 0)
             err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r), refs);
+    if (err == TIDE_OK && (parts & PART_EVICTED) != 0)
+        err = tide__evicted_restore(tenant, tide_get_bytes(r));
     return err;
 }
 

@@ -152,6 +152,8 @@ enum tide_err tide__delete_step(void *head, const struct tide_deletion *deletion
     struct tenant *tenant = head;
     enum tide_err err = TIDE_OK;
 
+    if (deletion->items)
+        tide__evicted_delete(tenant, t, deletion->keys);
     if (deletion->attachments)
         err = tide_exemplars_delete(atomic_load(&tenant->exemplars), t->matchers, t->matcher_count,
                                     t->min_ms, t->max_ms);

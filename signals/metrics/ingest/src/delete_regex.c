@@ -49,7 +49,8 @@ static void write_pattern(struct tide_slice *values, size_t count, struct tide_b
     }
 }
 
-/* Passes the step to the sink, with values in the place of expressions. */
+/* Passes the step to the sink, with values in the place of expressions. A part without series gets
+ * matchers that nothing satisfies. */
 static enum tide_err send_part(const struct part *part)
 {
     struct tide_tombstone t = *part->all;
@@ -63,8 +64,8 @@ static enum tide_err send_part(const struct part *part)
             continue;
         write_pattern(&part->values[i * PART_SERIES], part->series, &patterns[i]);
         err = tide_buf_ok(&patterns[i]);
-        matchers[i].op = TIDE_MATCH_RE;
-        matchers[i].value = tide_buf_view(&patterns[i]);
+        matchers[i].op = part->series > 0 ? TIDE_MATCH_RE : TIDE_MATCH_NRE;
+        matchers[i].value = part->series > 0 ? tide_buf_view(&patterns[i]) : TIDE_SLICE(".*");
     }
     t.matchers = matchers;
     if (err == TIDE_OK)
@@ -197,6 +198,10 @@ enum tide_err tide__delete_matched(struct tenant *tenant, const struct tide_tomb
     err = delete_exemplars(&part, tenant, &limits);
     if (err == TIDE_OK)
         err = delete_samples(&part, tenant, &limits);
+    /* Evicted series have no labels to match, so no part has named them. */
+    if (err == TIDE_OK)
+        err = send_part(
+            &(struct part){.sink = sink, .all = t, .last = UINT32_MAX, .values = part.values});
     tide_mem_free(part.values);
     return err;
 }

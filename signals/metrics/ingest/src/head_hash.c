@@ -140,6 +140,7 @@ static enum tide_err add_tenant(struct digest *digest, struct tenant *tenant)
     tide_metadata_table_write(atomic_load(&tenant->metadata), &digest->block);
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_write(&tenant->tables[i], &digest->block);
+    tide__evicted_write(tenant, &digest->block);
     tide_buf_byte(&digest->block, tenant->deferred != NULL);
     err = block_end(digest);
     if (err == TIDE_OK)

@@ -6,7 +6,8 @@
  *
  * Labels take most of the memory of series with few samples. So a shard that lacks memory makes
  * evicting flushes, some seconds apart. Each keeps all series that were written since the one
- * before, because they could not come back while new series are rejected, and evicts the others. */
+ * before, because they could not come back while new series are rejected, and evicts the others.
+ * Their sums and their state of deduplication are saved: evicted_series.c. */
 #include "ingest_private.h"
 
 /* A series expires this long after the end of the partition of its newest sample, which is an hour
@@ -63,6 +64,20 @@ static bool has_samples(const struct tenant *tenant, uint32_t ref)
     return tide_head_newest_ms(tenant->head, ref, &newest_ms);
 }
 
+enum tide_err tide__idle_add(struct tenant *tenant, uint32_t ref, int64_t newest_ms,
+                             int64_t expires_ms)
+{
+    void *item;
+    const enum tide_err err = tide__series_table_add(&tenant->tables[TABLE_IDLE], ref, &item);
+
+    if (err != TIDE_OK)
+        return err;
+    *(struct idle *)item =
+        (struct idle){.used = 1, .newest_ms = newest_ms, .expires_ms = expires_ms};
+    tide_head_allow_empty(tenant->head); /* The push may have only duplicates for it. */
+    return TIDE_OK;
+}
+
 /* ---- Removing series ---- */
 
 static bool is_idle(void *tenant, uint32_t ref)
@@ -92,6 +107,7 @@ enum tide_err tide__tenant_truncate(struct tenant *tenant, int64_t before_ms)
     for (uint32_t ref = 0; (idle = tide__series_table_next(table, &ref)) != NULL; ref++)
         if (idle->newest_ms < before_ms)
             tide__series_table_remove(table, ref);
+    (void)tide__evicted_expire(tenant, INT64_MIN, before_ms);
     return truncate_head(tenant, before_ms);
 }
 
@@ -118,16 +134,20 @@ struct flush {
     struct tenant *tenant;
     int64_t cut_ms;
     int64_t now_ms; /* INT64_MIN: not known. */
-    bool evicts;
+    bool evicts, saves_evicted;
     bool is_limited;  /* All series of the tenant count towards a limit. */
     bool evicts_many; /* At least EVICTED_MIN series have been idle since the last such flush. */
 };
 
+static bool has_state(const struct tenant *tenant, uint32_t ref)
+{
+    return tide__series_table_find(&tenant->tables[TABLE_HA], ref) != NULL ||
+           tide__series_table_find(&tenant->tables[TABLE_DELTAS], ref) != NULL;
+}
+
 static bool writes_depend_on(const struct flush *flush, uint32_t ref)
 {
-    return flush->is_limited ||
-           tide__series_table_find(&flush->tenant->tables[TABLE_HA], ref) != NULL ||
-           tide__series_table_find(&flush->tenant->tables[TABLE_DELTAS], ref) != NULL;
+    return flush->is_limited || has_state(flush->tenant, ref);
 }
 
 static uint32_t count_spared(const struct tenant *tenant)
@@ -186,12 +206,16 @@ static enum tide_err flush_series(const struct flush *flush, uint32_t ref)
     struct idle *idle = idle_of(flush->tenant, ref);
     int64_t newest_ms;
     const bool is_written = tide_head_newest_ms(flush->tenant->head, ref, &newest_ms);
+    enum tide_err err = TIDE_OK;
 
     if (is_written && newest_ms < flush->cut_ms && (flush->evicts || writes_depend_on(flush, ref)))
         return keep(flush, ref, newest_ms);
-    if (idle != NULL && (is_written || (flush->evicts && is_evicted(flush, ref, idle))))
-        tide__series_table_remove(&flush->tenant->tables[TABLE_IDLE], ref);
-    return TIDE_OK;
+    if (idle == NULL || !(is_written || (flush->evicts && is_evicted(flush, ref, idle))))
+        return TIDE_OK;
+    if (!is_written && flush->saves_evicted && has_state(flush->tenant, ref))
+        err = tide__evicted_add(flush->tenant, ref, idle->newest_ms, idle->expires_ms);
+    tide__series_table_remove(&flush->tenant->tables[TABLE_IDLE], ref);
+    return err;
 }
 
 enum tide_err tide__tenant_flush(struct tenant *tenant, const struct tide_flush_commit *commit)
@@ -202,6 +226,7 @@ enum tide_err tide__tenant_flush(struct tenant *tenant, const struct tide_flush_
                                 .cut_ms = commit->cut_ms,
                                 .now_ms = commit->now_ms,
                                 .evicts = evicts,
+                                .saves_evicted = commit->saves_evicted,
                                 .is_limited =
                                     limits->series_max != 0 || limits->series_per_metric_max != 0,
                                 .evicts_many = evicts && count_spared(tenant) >= EVICTED_MIN};
@@ -209,6 +234,8 @@ enum tide_err tide__tenant_flush(struct tenant *tenant, const struct tide_flush_
     bool keeps_some = evicts || flush.is_limited;
     enum tide_err err = TIDE_OK;
 
+    if (evicts)
+        tide__evicted_count_flush(tenant);
     for (size_t i = 0; i < TENANT_TABLES; i++)
         keeps_some = keeps_some || tenant->tables[i].page_count > 0;
     for (uint32_t ref = 0; keeps_some && err == TIDE_OK && ref < ref_count; ref++)
@@ -228,6 +255,8 @@ enum tide_err tide__idle_expire(void *head, int64_t now_ms, bool *some)
     size_t count = 0;
     enum tide_err err = TIDE_OK;
 
+    if (tide__evicted_expire(tenant, now_ms, INT64_MIN))
+        *some = true;
     for (uint32_t ref = 0; err == TIDE_OK && (idle = tide__series_table_next(table, &ref)) != NULL;
          ref++) {
         if (idle->expires_ms > now_ms)

@@ -6,6 +6,7 @@
 
 #include "ha_private.h"
 
+#include "tide/base/map.h"
 #include "tide/head/chunk_file.h"
 #include "tide/head/exemplars.h"
 #include "tide/head/head.h"
@@ -74,6 +75,7 @@ struct tenant {
     _Atomic(struct tide_metadata_table *) metadata;
     struct deferred *deferred;                 /* For the applier alone; NULL: there are none. */
     struct series_table tables[TENANT_TABLES]; /* For the applier alone. */
+    struct tide_map evicted;                   /* For the applier alone: evicted_series.c. */
 };
 
 /* ---- tenant_head.c, head_hash.c, head_metrics.c ---- */
@@ -181,6 +183,33 @@ TIDE_CHECK_RESULT enum tide_err tide__tenant_remove(struct tenant *tenant, const
 bool tide__idle_ends_within(const struct tenant *tenant, uint32_t ref, int64_t min_ms,
                             int64_t max_ms);
 enum tide_err tide__idle_expire(void *head, int64_t now_ms, bool *some); /* expire */
+/* Makes a series idle that has just been created. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__idle_add(struct tenant *tenant, uint32_t ref,
+                                               int64_t newest_ms, int64_t expires_ms);
+
+/* ---- evicted_series.c ---- */
+
+/* Saves the state of an idle series that is about to be evicted. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__evicted_add(struct tenant *tenant, uint32_t ref,
+                                                  int64_t newest_ms, int64_t expires_ms);
+/* Gives a series of the head the state that was saved for its identity, if there is some. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__evicted_resume(struct tenant *tenant,
+                                                     struct tide_hash128 identity, uint32_t ref);
+/* Counts an evicting flush, and drops the states that have seen too many. */
+void tide__evicted_count_flush(struct tenant *tenant);
+/* Drops the states that have expired at now_ms, or whose newest sample is before before_ms. Returns
+ * whether there were some. */
+bool tide__evicted_expire(struct tenant *tenant, int64_t now_ms, int64_t before_ms);
+/* Drops the states of all series that the deletion may concern, as far as that is known without
+ * their labels. */
+void tide__evicted_delete(struct tenant *tenant, const struct tide_tombstone *t,
+                          struct tide_key_range keys);
+/* Appends the states for checkpoints and digests: docs/format/checkpoint.md. */
+void tide__evicted_write(const struct tenant *tenant, struct tide_buf *out);
+/* Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__evicted_restore(struct tenant *tenant,
+                                                      struct tide_slice bytes);
 
 /* ---- flush.c, backfill_progress.c, flush_deferred_samples.c ---- */
 

@@ -69,6 +69,8 @@ static enum tide_err resolve_new(struct applier *applier, struct tenant *tenant,
         whys[i] =
             creates ? add_series(applier, tenant, series, &new_refs[i])
                     : tide_head_find(tenant->head, series->identity, series->labels, &new_refs[i]);
+        if (whys[i] == TIDE_OK && tenant->evicted.count > 0)
+            whys[i] = tide__evicted_resume(tenant, series->identity, new_refs[i]);
         if (whys[i] == TIDE_ERR_NO_MEMORY)
             return whys[i];
         if (whys[i] == TIDE_OK && new_refs[i] >= TIDE_PUSH_NEW - tenant->ref_base)

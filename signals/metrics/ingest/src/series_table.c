@@ -92,28 +92,32 @@ void tide__series_table_write(const struct series_table *table, struct tide_buf 
     }
 }
 
+enum tide_err tide__series_table_read_item(struct series_table *table, uint32_t ref,
+                                           struct tide_reader *r)
+{
+    void *item;
+    enum tide_err err = tide__series_table_add(table, ref, &item);
+
+    if (err != TIDE_OK)
+        return err;
+    err = table->type->read(r, item);
+    if (err == TIDE_OK && (r->failed || tide__series_table_find(table, ref) == NULL))
+        err = TIDE_ERR_CORRUPT;
+    if (err != TIDE_OK)
+        clear(table->type, item);
+    return err;
+}
+
 enum tide_err tide__series_table_restore(struct series_table *table, struct tide_slice bytes,
                                          uint32_t ref_count)
 {
     struct tide_reader r = tide_reader(bytes);
+    enum tide_err err = TIDE_OK;
 
-    for (uint64_t ref = 0; r.rest.len > 0; ref++) {
-        enum tide_err err;
-        void *item;
-
+    for (uint64_t ref = 0; err == TIDE_OK && r.rest.len > 0; ref++) {
         ref += tide_get_uvarint_max(&r, UINT32_MAX);
-        if (ref >= ref_count)
-            return TIDE_ERR_CORRUPT;
-        err = tide__series_table_add(table, (uint32_t)ref, &item);
-        if (err != TIDE_OK)
-            return err;
-        err = table->type->read(&r, item);
-        if (err == TIDE_OK && (r.failed || tide__series_table_find(table, (uint32_t)ref) == NULL))
-            err = TIDE_ERR_CORRUPT;
-        if (err != TIDE_OK) {
-            clear(table->type, item);
-            return err;
-        }
+        err = ref < ref_count ? tide__series_table_read_item(table, (uint32_t)ref, &r)
+                              : TIDE_ERR_CORRUPT;
     }
-    return TIDE_OK;
+    return err;
 }

@@ -48,6 +48,9 @@ void tide__series_table_prune(struct series_table *table, struct tide_head *head
 
 /* Appends the items for checkpoints and digests: docs/format/checkpoint.md. */
 void tide__series_table_write(const struct series_table *table, struct tide_buf *out);
+/* Reads the item of a series that has none. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__series_table_read_item(struct series_table *table,
+                                                             uint32_t ref, struct tide_reader *r);
 /* Fills an empty table for a head with ref_count references. Errors: TIDE_ERR_CORRUPT,
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err

@@ -69,7 +69,8 @@ static bool is_empty(void *head, bool keeps_metadata)
 {
     struct tenant *tenant = head;
 
-    return tenant->deferred == NULL && tide_head_series_count(tenant->head) == 0 &&
+    return tenant->deferred == NULL && tenant->evicted.count == 0 &&
+           tide_head_series_count(tenant->head) == 0 &&
            tide_exemplars_count(atomic_load(&tenant->exemplars)) == 0 &&
            (!keeps_metadata || tide_metadata_table_count(atomic_load(&tenant->metadata)) == 0);
 }

@@ -52,6 +52,7 @@ void tide__tenant_free(void *head)
     tide__deferred_unref(tenant->deferred);
     for (size_t i = 0; i < TENANT_TABLES; i++)
         tide__series_table_deinit(&tenant->tables[i]);
+    tide_map_clear(&tenant->evicted, tide_mem_free);
     tide_mem_free(tenant);
 }
 

@@ -288,7 +288,7 @@ static void flush_with(struct store *store, bool keeps_idle, bool evicts)
 
         publish.seal = store_seal(store, id, INT64_MAX);
         publish.keeps_idle = keeps_idle;
-        publish.evicts = evicts;
+        publish.evicts = publish.saves_evicted = evicts;
         tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
         assert_int_equal(tide__shard_propose_wait(store->ingester->shards[id], &item, NULL),
                          TIDE_OK);
@@ -337,6 +337,129 @@ static void test_idle__short_memory_evicts_series_that_are_no_longer_written(voi
     assert_int_equal(series_in_heads(store, "t"), 0);
 }
 
+/* Evicts all series, however few they are. */
+static void evict_all(struct store *store)
+{
+    for (int i = 0; i < 17; i++)
+        flush_evicting(store);
+    assert_int_equal(series_in_heads(store, "t"), 0);
+}
+
+static void test_idle__evicted_sums_go_on(void **state)
+{
+    struct flush_store *a = *state;
+    struct store *store = &a->store;
+
+    assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
+    assert_int_equal(send_delta(store, 3000, 7), TIDE_OK);
+    assert_int_equal(send_histogram_delta(store, 1000, 4), TIDE_OK);
+    for (int evictions = 0; evictions < 2; evictions++) {
+        evict_all(store);
+        flush_and_restart(a);
+        assert_int_equal(send_delta(store, 3000, 7), TIDE_OK);
+        assert_int_equal(send_delta(store, 3000, 8), TIDE_ERR_DUPLICATE_TIMESTAMP);
+        assert_int_equal(send_delta(store, 2000, 1), TIDE_ERR_OUT_OF_ORDER);
+        assert_string_equal(read_all(store, "t", "x"), "");
+        flush_and_restart(a);
+    }
+    assert_int_equal(send_delta(store, 4000, -5), TIDE_OK);
+    assert_int_equal(send_histogram_delta(store, 4000, 1), TIDE_OK);
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 4000:52\n");
+    assert_string_equal(read_all(store, "t", "h"), "h{n=\"0\"} 4000:{5,10}\n");
+}
+
+static void test_idle__a_replica_fills_only_the_gaps_of_an_evicted_series(void **state)
+{
+    struct flush_store *a = *state;
+
+    write_with_gaps(a);
+    evict_all(&a->store);
+    for (int64_t second = 12; second < 150; second += 10)
+        send_as(&a->store, "b", second * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 52000:2 112000:2\n");
+}
+
+static void delete_metric(struct store *store, enum tide_match_op op, const char *name)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide_matcher matcher;
+    const struct tide_tombstone t = {
+        .tenant = TIDE_SLICE("t"), .max_ms = INT64_MAX, .matchers = &matcher, .matcher_count = 1};
+    struct tide_diag diag = {{0}};
+
+    assert_int_equal(tide_matcher_init(&matcher, op, TIDE_SLICE(TIDE_LABEL_METRIC),
+                                       tide_slice_str(name), arena, &diag),
+                     TIDE_OK);
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        assert_int_equal(tide_ingester_delete(store->ingester, id, &t, &diag), TIDE_OK);
+    tide_matcher_release(&matcher);
+    tide_arena_free(arena);
+}
+
+static void test_idle__a_deletion_resets_evicted_sums_of_its_metric(void **state)
+{
+    struct store *store = &((struct flush_store *)*state)->store;
+
+    assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
+    assert_int_equal(send_histogram_delta(store, 1000, 4), TIDE_OK);
+    evict_all(store);
+    delete_metric(store, TIDE_MATCH_EQ, "h");
+    assert_int_equal(send_delta(store, 2000, 1), TIDE_OK);
+    assert_int_equal(send_histogram_delta(store, 2000, 1), TIDE_OK);
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 2000:51\n");
+    assert_string_equal(read_all(store, "t", "h"), "h{n=\"0\"} 2000:{1,2}\n");
+
+    evict_all(store);
+    write_one(store, "t", "other", 0, 1000, 1);
+    delete_metric(store, TIDE_MATCH_RE, "x+y*");
+    assert_int_equal(send_delta(store, 3000, 1), TIDE_OK);
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 3000:1\n");
+    assert_string_equal(read_all(store, "t", "other"), "other{n=\"0\"} 1000:1\n");
+}
+
+static bool has_heads(struct store *store)
+{
+    bool some = false;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        some = some || !tide__shard_is_empty(store->ingester->shards[id]);
+    return some;
+}
+
+static void test_idle__evicted_sums_expire(void **state)
+{
+    struct store *store = &((struct flush_store *)*state)->store;
+
+    store_clock_set(store, flush_now_ms);
+    assert_int_equal(send_delta(store, flush_now_ms - MINUTE_MS, 50), TIDE_OK);
+    evict_all(store);
+    evict_all(store);
+    store_clock_set(store, flush_now_ms + HOUR_MS + 30 * MINUTE_MS);
+    assert_true(has_heads(store));
+    store_clock_set(store, flush_now_ms + 4 * HOUR_MS);
+    assert_false(has_heads(store));
+}
+
+static void test_idle__many_evicted_sums_go_if_memory_stays_short(void **state)
+{
+    struct store *store = &((struct flush_store *)*state)->store;
+    struct request request;
+
+    deltas_init(&request, store, "t");
+    for (int n = 0; n < 4000; n++)
+        request_sample(&request, "x", n, 1000, 1);
+    assert_int_equal(send_one(&request), TIDE_OK);
+    evict_all(store);
+    assert_int_equal(send_delta(store, 2000, 1), TIDE_OK);
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 2000:2\n");
+    flush_evicting(store);
+    flush_evicting(store);
+    deltas_init(&request, store, "t");
+    request_sample(&request, "x", 1, 2000, 1);
+    assert_int_equal(send_one(&request), TIDE_OK);
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"1\"} 2000:1\n");
+}
+
 #define FLUSHED(test) cmocka_unit_test_setup_teardown(test, flush_setup, flush_teardown)
 
 int main(void)
@@ -351,6 +474,11 @@ int main(void)
         FLUSHED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
         FLUSHED(test_idle__a_replica_fills_what_was_deleted),
+        FLUSHED(test_idle__evicted_sums_go_on),
+        FLUSHED(test_idle__a_replica_fills_only_the_gaps_of_an_evicted_series),
+        FLUSHED(test_idle__a_deletion_resets_evicted_sums_of_its_metric),
+        FLUSHED(test_idle__evicted_sums_expire),
+        FLUSHED(test_idle__many_evicted_sums_go_if_memory_stays_short),
         cmocka_unit_test_setup_teardown(test_idle__a_flush_of_an_older_program_keeps_no_series,
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(

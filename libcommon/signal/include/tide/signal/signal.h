@@ -104,9 +104,10 @@ struct tide_flush {
 /* The blocks of a flush are in the catalog. */
 struct tide_flush_commit {
     int64_t cut_ms;
-    int64_t now_ms;  /* The time of the Raft log; INT64_MIN if it is unknown. */
-    bool keeps_idle; /* Series that later pushes depend on stay in the head, without items. */
-    bool evicts;     /* Memory is short: series that have been idle for a while are removed. */
+    int64_t now_ms;     /* The time of the Raft log; INT64_MIN if it is unknown. */
+    bool keeps_idle;    /* Series that later pushes depend on stay in the head, without items. */
+    bool evicts;        /* Memory is short: series that have been idle for a while are removed. */
+    bool saves_evicted; /* What later pushes need to know of these series stays. */
     const struct tide_tenant_limits *limits; /* The tenant's limits on series. */
 };
 

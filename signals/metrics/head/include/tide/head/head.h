@@ -116,6 +116,9 @@ TIDE_CHECK_RESULT enum tide_err
 tide_head_truncate_keeping(struct tide_head *head, int64_t before_ms,
                            bool (*keeps)(void *context, uint32_t ref), void *context);
 
+/* Announces that a new series may stay without samples, like one that a truncation has kept. */
+void tide_head_allow_empty(struct tide_head *head);
+
 /* Returns whether the head has a series with this reference. Only for the writer. */
 bool tide_head_contains(struct tide_head *head, uint32_t ref);
 /* Gets the time of the newest sample of a series. Returns false if it has none, or does not exist.
