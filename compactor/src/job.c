@@ -317,7 +317,8 @@ enum tide_err tide__job_run(struct tide__job_env *env, const struct tide__planne
                                      .memory_bytes = env->memory_bytes,
                                      .limits = limits,
                                      .exemplar_traces = env->exemplar_traces,
-                                     .duplicates = &run.duplicates},
+                                     .duplicates = &run.duplicates,
+                                     .conflicts = &out->conflicts},
                       .result = out};
     enum tide_err err;
 

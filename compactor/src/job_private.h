@@ -140,6 +140,7 @@ struct tide__job_result {
     size_t count, capacity;
     bool from_catalog; /* The catalog has returned the result. List the shard's blocks again. */
     const struct tide_block_entry *bad; /* The planner's entry of an unreadable block, or NULL. */
+    struct tide_conflicts conflicts;
 };
 
 /* Carries out a job. A merge replaces the blocks with one for each block range that has samples.

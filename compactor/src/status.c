@@ -20,6 +20,9 @@ TIDE_COUNTER(written_bytes, "tide_compactor_written_bytes_total", "",
              "Bytes of blocks written by compactions.");
 TIDE_COUNTER(written_samples, "tide_compactor_written_samples_total", "",
              "Samples in blocks written by compactions.");
+TIDE_COUNTER(conflicting_samples, "tide_compactor_conflicting_samples_total", "",
+             "Samples dropped by compactions because another block had a different value for the "
+             "same timestamp.");
 TIDE_HISTOGRAM_SECONDS(merge_seconds, "tide_compactor_compaction_duration_seconds", "",
                        "Duration of compactions.");
 TIDE_GAUGE(waiting_merges, "tide_compactor_pending_compactions", "",
@@ -61,6 +64,20 @@ static struct tide_metric *outcome_of(enum tide_err err, bool from_catalog)
     return err == TIDE_ERR_BUSY && from_catalog ? &merges_conflicted : &merges_failed;
 }
 
+/* Writes are not compared with blocks, so no sender has been told of these samples. */
+static void report_conflicts(const struct tide_compactor_merge *merge,
+                             const struct tide_conflicts *conflicts)
+{
+    if (conflicts->count == 0)
+        return;
+    tide_metric_add(&conflicting_samples, (int64_t)conflicts->count);
+    tide_log(TIDE_LOG_WARN, "compactor",
+             "dropped samples with the same timestamp as others; the larger values stay",
+             "tenant=%s shard=%u samples=%llu first_ms=%lld first_series=%s", merge->tenant,
+             (unsigned)merge->shard, (unsigned long long)conflicts->count,
+             (long long)conflicts->first_ms, conflicts->first_series);
+}
+
 void tide__status_end(struct tide__slot *slot, const struct tide__job_result *result,
                       enum tide_err err)
 {
@@ -85,6 +102,7 @@ void tide__status_end(struct tide__slot *slot, const struct tide__job_result *re
         samples += result->blocks[i].entry.samples;
         downsampled = downsampled || tide_level_resolution_ms(result->blocks[i].entry.level) > 0;
     }
+    report_conflicts(&merge, &result->conflicts);
     tide_metric_add(&written_bytes, (int64_t)bytes);
     tide_metric_add(&written_samples, (int64_t)samples);
     tide_log(TIDE_LOG_INFO, "compactor", downsampled ? "downsampled a block" : "merged blocks",

@@ -64,6 +64,24 @@ class EveryEndpoint(unittest.TestCase):
         self.same("tombstones cleaned", before)
 
 
+class Conflicts(unittest.TestCase):
+    def test_a_different_value_for_a_flushed_sample_is_counted_once(self):
+        at_ms = int(time.time()) // 86400 * 86400 * 1000 - 3_600_000
+        nan = float("nan")
+        with Tidemark(config=CONFIG % "true") as tide:
+            def write_and_compact(*values):
+                body = v1_series({"__name__": "m", "job": "a"}, [(at_ms + 1000 * i, value) for i, value in enumerate(values)])
+                self.assertEqual(tide.write(body).status, 204)
+                self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+                return tide.metrics()["tide_compactor_conflicting_samples_total"]
+
+            self.assertEqual(write_and_compact(1.0, 5.0, 5.0, 0.0, nan), 0)
+            self.assertEqual(write_and_compact(1.0, 4.0, 6.0, -0.0, nan, 7.0), 2)
+            self.assertEqual(write_and_compact(1.0, 5.0, 6.0), 2)
+            self.assertEqual([value for _, value in tide.query("m[1m]", at_ms / 1000 + 2)[0]["values"]], ["1", "5", "6"])
+            self.assertRegex(tide.log(), r"dropped samples with the same timestamp.*samples=2 first_ms=%d first_series=.*job" % (at_ms + 1000))
+
+
 class Exemplars(unittest.TestCase):
     def setUp(self):
         self.tide = Tidemark(config="shards: 2\n").start()

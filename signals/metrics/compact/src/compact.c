@@ -330,6 +330,7 @@ static enum tide_err write_part(struct compaction *c, size_t i, struct tide_diag
     merging.tombstone_count = c->input.tombstone_count;
     merging.resolution_ms = c->job->kind == TIDE_COMPACTION_DOWNSAMPLE ? resolution_of(c, i) : 0;
     merging.slice_ms = options.slice_ms;
+    merging.conflicts = c->job->conflicts;
     tide__output_path(&c->job->output, i, path);
     err = tide_block_builder_new(&options, path, &builder, diag);
     if (err != TIDE_OK)

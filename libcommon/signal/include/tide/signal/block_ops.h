@@ -68,6 +68,13 @@ struct tide_exemplar_traces {
                           void *sink_context, struct tide_diag *diag);
 };
 
+/* Items that a merge has dropped because their series has another value at the same time. */
+struct tide_conflicts {
+    uint64_t count;
+    int64_t first_ms;       /* Of the first one that was found. */
+    char first_series[256]; /* Its labels as text, which may be truncated. */
+};
+
 struct tide_compaction {
     enum tide_compaction_kind kind;
     struct tide_block_input input; /* Blocks of one shard. */
@@ -83,6 +90,7 @@ struct tide_compaction {
     /* A signal whose blocks may repeat their own items adds how many duplicates it has dropped. May
      * be NULL. */
     uint64_t *duplicates;
+    struct tide_conflicts *conflicts; /* Zeroed; the signal adds to it. May be NULL. */
 };
 
 /* How a store routes data to its shards. */

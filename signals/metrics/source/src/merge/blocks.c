@@ -7,6 +7,7 @@
 #include "tide/base/mem.h"
 #include "tide/block/exemplars.h"
 
+#include <stdio.h>
 #include <stdlib.h>
 
 /* The limits are checked after this many series. */
@@ -191,6 +192,47 @@ static enum tide_err fragments_read(struct tide_block_merge *m, int64_t min_ms, 
     return err;
 }
 
+/* Compares two samples as a write does: zeros are equal whatever their sign. */
+static bool same_value(const struct tide_series_samples *a, size_t i,
+                       const struct tide_series_samples *b, size_t k)
+{
+    const struct tide_histogram *x = a->histograms == NULL ? NULL : a->histograms[i];
+    const struct tide_histogram *y = b->histograms == NULL ? NULL : b->histograms[k];
+
+    if (x != NULL || y != NULL)
+        return x != NULL && y != NULL && tide_histogram_eq(x, y);
+    return a->values[i] == b->values[k] ||
+           tide_value_bits(a->values[i]) == tide_value_bits(b->values[k]);
+}
+
+static void conflict_add(struct tide_conflicts *conflicts, struct tide_labels labels, int64_t ts_ms)
+{
+    struct tide_buf text = {0};
+
+    if (conflicts->count++ > 0)
+        return;
+    conflicts->first_ms = ts_ms;
+    tide_labels_print(labels, &text);
+    if (tide_buf_ok(&text) == TIDE_OK)
+        snprintf(conflicts->first_series, sizeof(conflicts->first_series), "%.*s",
+                 TIDE_SLICE_ARGS(tide_buf_view(&text)));
+    tide_buf_deinit(&text);
+}
+
+/* Counts the samples of the fragments whose values the joined series does not have. */
+static void conflicts_count(const struct tide_block_merge *m, const struct tide__merge_times *times,
+                            const struct tide_series_samples *joined)
+{
+    for (size_t i = 0; times->runs != NULL && i < times->run_count; i++) {
+        const struct tide__merge_run *run = &times->runs[i];
+
+        for (size_t k = 0; k < run->count; k++)
+            if (!same_value(&m->fragments.of[run->fragment], run->from + k, joined, run->to + k))
+                conflict_add(m->options.conflicts, m->current->labels,
+                             joined->times_ms[run->to + k]);
+    }
+}
+
 static enum tide_err fragments_join(struct tide_block_merge *m, struct tide_series_samples *out)
 {
     const struct tide__merge_times *times;
@@ -207,8 +249,11 @@ static enum tide_err fragments_join(struct tide_block_merge *m, struct tide_seri
     tide__merge_memo_forget(m->memo); /* Cursors use the same memory for other timestamps. */
     sum = tide__fragments_sort(&m->fragments);
     err = tide__merge_times(m->memo, m->fragments.of, m->fragments.count, sum.overlap, &times);
-    return err == TIDE_OK ? tide__fragments_join(&m->fragments, &sum, times, NULL, m->arena, out)
-                          : err;
+    if (err == TIDE_OK)
+        err = tide__fragments_join(&m->fragments, &sum, times, NULL, m->arena, out);
+    if (err == TIDE_OK && m->options.conflicts != NULL && out->count < sum.values)
+        conflicts_count(m, times, out);
+    return err;
 }
 
 /* Returns the last time of a batch of about batch_ms. A batch never ends within a downsampling

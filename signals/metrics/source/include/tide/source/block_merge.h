@@ -5,6 +5,7 @@
 #define TIDE_SOURCE_BLOCK_MERGE_H
 
 #include "tide/block/block.h"
+#include "tide/signal/block_ops.h"
 
 struct tide_block_merge;
 
@@ -31,6 +32,7 @@ struct tide_block_merge_options {
     /* Batches end at a multiple of this time where they can, as chunks do. 0: anywhere. */
     int64_t slice_ms;
     struct tide_query_limits *limits; /* To cancel the merge. May be NULL. */
+    struct tide_conflicts *conflicts; /* Reads add the samples that lose. May be NULL. */
 };
 
 /* Errors of all functions, with a message in diag: TIDE_ERR_NO_MEMORY; TIDE_ERR_CORRUPT; those of
