@@ -115,6 +115,24 @@ static void test_retention_grace__a_setting_can_be_taken_back(void **state)
     assert_int_equal(visible(a), 2 * SERIES);
 }
 
+/* Compaction would split such a block, and its old part would go at once. */
+static void test_retention_grace__protects_the_old_part_of_a_block(void **state)
+{
+    struct flush_store *a = *state;
+
+    store_clock_set(&a->store, flush_now_ms);
+    write_one(&a->store, "stored", "x", 0, flush_now_ms - 60 * DAY_MS, 1);
+    write_one(&a->store, "stored", "x", 0, flush_now_ms - HOUR_MS, 1);
+    assert_int_equal(flush_all(a), TIDE_OK);
+    retention_set(a, 70 * DAY_MS);
+    assert_int_equal(announced(a), 0);
+    retention_set(a, 30 * DAY_MS);
+    assert_int_equal(announced(a), 2);
+    a->store.options.tenants_max--; /* Another change does not end the grace period. */
+    restart(a);
+    assert_int_equal(announced(a), 2);
+}
+
 static void test_retention_grace__begins_again_if_more_would_be_deleted(void **state)
 {
     struct flush_store *a = *state;
@@ -257,6 +275,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         TEST(lasts_an_hour_across_restarts),
         TEST(a_setting_can_be_taken_back),
+        TEST(protects_the_old_part_of_a_block),
         TEST(begins_again_if_more_would_be_deleted),
         TEST(keeps_the_previous_retention_in_force),
         TEST(protects_what_any_setting_in_the_period_has_kept),

@@ -516,6 +516,11 @@ void tide__catalog_find_at_risk(const struct catalog *blocks, const struct shard
         const int64_t selected_ms = tide__time_before(
             expiry->now_ms, tide__shard_settings_new_selector_time(expiry->previous, settings,
                                                                    group.signal, tenant));
+        /* A block that stays may still lose its old part, as soon as a compaction splits it. */
+        const int64_t cut_ms = settings->has_grace_for_parts
+                                   ? tide__retention_new_cut(expiry->previous, settings,
+                                                             group.signal, tenant, expiry->now_ms)
+                                   : INT64_MIN;
         struct expired_blocks risk = {.signal = group.signal};
 
         for (size_t i = 0; i < group.count; i++) {
@@ -524,7 +529,9 @@ void tide__catalog_find_at_risk(const struct catalog *blocks, const struct shard
             if (entry->signal != group.signal)
                 continue;
             if (has_grace(&p, &previous, entry) ||
-                (entry->min_ms < selected_ms && keeps(&p, entry)))
+                ((entry->min_ms < selected_ms ||
+                  (entry->min_ms < cut_ms && !is_downsampled_block(entry))) &&
+                 keeps(&p, entry)))
                 gone_add(&risk, entry);
         }
         if (risk.blocks > 0)

@@ -50,15 +50,6 @@ static int64_t accepted_since(const struct shard_settings *settings, enum tide_s
                              tide__shard_settings_retention(settings, signal, tenant).time_ms);
 }
 
-int64_t tide__retention_head_cut(const struct shard_settings *settings, enum tide_signal_id signal,
-                                 struct tide_slice tenant, int64_t now_ms)
-{
-    const int64_t wait_ms = tide__shard_settings_downsampling_wait(settings, signal, tenant);
-
-    return wait_ms > 0 ? tide__time_before(now_ms, wait_ms)
-                       : accepted_since(settings, signal, tenant, now_ms);
-}
-
 /* Returns what `cut` says for the settings in force, or for the previous ones if that is earlier.
  */
 static int64_t earliest(const struct shard_state *state, enum tide_signal_id signal,

@@ -45,11 +45,10 @@ static void head_find_at_risk(const struct head *head, const struct shard_settin
     const int64_t selected_ms = tide__time_before(
         expiry->now_ms,
         tide__shard_settings_new_selector_time(expiry->previous, settings, signal, head->tenant));
-    int64_t cut_ms = tide__retention_head_cut(settings, signal, head->tenant, expiry->now_ms);
+    const int64_t cut_ms =
+        tide__retention_new_cut(expiry->previous, settings, signal, head->tenant, expiry->now_ms);
     struct expired_blocks gone = {.signal = signal};
 
-    if (cut_ms <= tide__retention_head_cut(expiry->previous, signal, head->tenant, expiry->now_ms))
-        cut_ms = INT64_MIN;
     (void)head->signal->count_before(head->data, selected_ms > cut_ms ? selected_ms : cut_ms, true,
                                      &gone.samples);
     if (gone.samples > 0)

@@ -66,6 +66,26 @@ int64_t tide__shard_settings_downsampling_wait(const struct shard_settings *sett
                : 0;
 }
 
+int64_t tide__retention_head_cut(const struct shard_settings *settings, enum tide_signal_id signal,
+                                 struct tide_slice tenant, int64_t now_ms)
+{
+    const int64_t wait_ms = tide__shard_settings_downsampling_wait(settings, signal, tenant);
+
+    return wait_ms > 0
+               ? tide__time_before(now_ms, wait_ms)
+               : tide__time_before(
+                     now_ms, tide__shard_settings_retention(settings, signal, tenant).time_ms);
+}
+
+int64_t tide__retention_new_cut(const struct shard_settings *previous,
+                                const struct shard_settings *settings, enum tide_signal_id signal,
+                                struct tide_slice tenant, int64_t now_ms)
+{
+    const int64_t cut_ms = tide__retention_head_cut(settings, signal, tenant, now_ms);
+
+    return cut_ms > tide__retention_head_cut(previous, signal, tenant, now_ms) ? cut_ms : INT64_MIN;
+}
+
 /* Returns whether after is a lower limit than before. 0 means no limit. */
 static bool is_less(uint64_t after, uint64_t before)
 {
@@ -311,6 +331,7 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     out->n_tenants = count;
     out->tenants = list;
     out->downsamples = settings->downsamples;
+    out->has_grace_for_parts = settings->has_grace_for_parts;
     return add_series(&settings->series, arena, out) &&
                    add_selectors(&settings->selectors, settings->omits_bulk, arena, out)
                ? out
@@ -443,7 +464,8 @@ enum tide_err tide__shard_settings_from_message(const Store__Settings *message,
     struct shard_settings settings = {.tenants_max = message->tenants_max,
                                       .series_max = message->series_max,
                                       .ahead_max_ms = message->ahead_max_ms,
-                                      .downsamples = message->downsamples};
+                                      .downsamples = message->downsamples,
+                                      .has_grace_for_parts = message->has_grace_for_parts};
     enum tide_err err = retention_from_message(message->retention, &settings.retention);
 
     if (err == TIDE_OK && settings.ahead_max_ms < 0)

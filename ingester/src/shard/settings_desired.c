@@ -85,6 +85,7 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
     settings.tenant_count = options->tenant_count;
     settings.selectors = tide__selector_retention_table(ingester->selector_set);
     settings.downsamples = options->downsamples;
+    settings.has_grace_for_parts = tide_format() >= TIDE_FORMAT_GRACE_FOR_PARTS;
     settings.omits_bulk = tide_format() < TIDE_FORMAT_LOGS;
     _Static_assert(TIDE_FORMAT_TRACES == TIDE_FORMAT_LOGS, "one level has both bulk signals");
     if (tide_format() >= TIDE_FORMAT_SERIES_LIMITS)

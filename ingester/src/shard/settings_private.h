@@ -53,6 +53,7 @@ struct shard_settings {
     size_t tenant_count;
     struct selector_table selectors;
     bool downsamples;
+    bool has_grace_for_parts; /* See Settings in store.proto. */
     bool omits_bulk;          /* Only for writing: older programs will read the message. */
     struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */
 };
@@ -71,6 +72,15 @@ static inline int64_t tide__time_before(int64_t now_ms, int64_t time_ms)
 struct tide_retention tide__shard_settings_retention(const struct shard_settings *settings,
                                                      enum tide_signal_id signal,
                                                      struct tide_slice tenant);
+
+/* Returns the time before which these settings delete the tenant's samples in memory; INT64_MIN:
+ * they keep all. */
+int64_t tide__retention_head_cut(const struct shard_settings *settings, enum tide_signal_id signal,
+                                 struct tide_slice tenant, int64_t now_ms);
+/* Returns that time if it is later than with the previous settings, or else INT64_MIN. */
+int64_t tide__retention_new_cut(const struct shard_settings *previous,
+                                const struct shard_settings *settings, enum tide_signal_id signal,
+                                struct tide_slice tenant, int64_t now_ms);
 
 /* Returns how long samples of the tenant stay while they are not downsampled yet: as long as their
  * downsampled blocks would. 0: they do not wait for downsampling. May be TIDE_RETENTION_FOREVER. */

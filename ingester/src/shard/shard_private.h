@@ -613,10 +613,6 @@ void tide__clock_watch(struct tide_ingester *ingester);
  * are young by the log. */
 int64_t tide__retention_oldest(const struct shard_state *state, enum tide_signal_id signal,
                                struct tide_slice tenant, int64_t clock_ms);
-/* Returns the time before which these settings delete the tenant's samples in memory; INT64_MIN:
- * they keep all. */
-int64_t tide__retention_head_cut(const struct shard_settings *settings, enum tide_signal_id signal,
-                                 struct tide_slice tenant, int64_t now_ms);
 /* Deletes samples that retention no longer keeps. Does nothing within ten minutes of the last time.
  */
 TIDE_CHECK_RESULT enum tide_err tide__retention_apply(struct tide_shard *shard);
