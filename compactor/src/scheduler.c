@@ -17,6 +17,9 @@
 /* Old and new blocks exist side by side until a merge ends. Turns run at the same time only while
  * their jobs have at most one part in DISK_DIVISOR of all blocks. */
 #define DISK_DIVISOR 4u
+/* The index of a large block is sorted in a temporary file. With churn that is over half of the
+ * block's size: bench/compaction.py has 27 bytes for each series. */
+#define SORT_BYTES_PER_SERIES 32u
 
 _Static_assert(TIDE_COMPACTOR_THREADS_MAX <= TIDE_THREAD_PARALLEL_MAX,
                "too many small jobs at once");
@@ -128,6 +131,16 @@ static void small_run(void *context, unsigned thread)
         job_run(context, job);
 }
 
+static uint64_t large_disk_bytes(const struct turn *turn)
+{
+    uint64_t bytes = turn->large->bytes;
+
+    for (size_t i = 0; i < turn->large->count; i++)
+        bytes += turn->shard->planner.blocks[turn->large->blocks[i]].entry.series *
+                 SORT_BYTES_PER_SERIES;
+    return bytes;
+}
+
 /* Selects the large job: that of the first tenant after the one that was served last. */
 static void turn_plan(struct turn *turn)
 {
@@ -147,8 +160,8 @@ static void turn_plan(struct turn *turn)
         }
     }
     turn->disk_bytes = small_bytes * turn->threads;
-    if (turn->large != NULL && turn->large->bytes > turn->disk_bytes)
-        turn->disk_bytes = turn->large->bytes;
+    if (turn->large != NULL && large_disk_bytes(turn) > turn->disk_bytes)
+        turn->disk_bytes = large_disk_bytes(turn);
 }
 
 /* ---- Taking turns ---- */

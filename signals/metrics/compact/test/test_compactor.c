@@ -383,6 +383,25 @@ static void test_compactor__runs_merges_of_a_quarter_of_the_blocks(void **state)
     test_free(c);
 }
 
+static void test_compactor__counts_the_disk_for_sorting_the_index(void **state)
+{
+    struct tide__planner_block block = {.entry = {.bytes = 10000000, .series = 250000}};
+    struct tide__job job = {.blocks = &(size_t){0}, .count = 1, .bytes = block.entry.bytes};
+    struct tide__shard shard = {.stored_bytes = 100000000,
+                                .planner = {.blocks = &block, .block_count = 1},
+                                .work = {.jobs = &job, .job_count = 1}};
+    struct tide_compactor *c = test_calloc(1, sizeof(*c));
+
+    (void)state;
+    pthread_mutex_init(&c->lock, NULL);
+    c->shards = &shard;
+    c->shard_count = c->merging = c->options.threads = 1; /* So the turn has to wait. */
+    assert_false(tide__schedule_turn(c, &shard));
+    assert_int_equal(shard.disk_bytes, 18000000);
+    pthread_mutex_destroy(&c->lock);
+    test_free(c);
+}
+
 static bool on_demand(void *context)
 {
     return *(const bool *)context;
@@ -812,6 +831,7 @@ int main(void)
         cmocka_unit_test(test_compactor__merges_all_small_tenants_after_one_planner),
         cmocka_unit_test(test_compactor__lets_large_tenants_take_turns),
         cmocka_unit_test(test_compactor__runs_merges_of_a_quarter_of_the_blocks),
+        cmocka_unit_test(test_compactor__counts_the_disk_for_sorting_the_index),
         cmocka_unit_test(test_compactor__on_demand_merges_only_on_request),
         cmocka_unit_test(test_compactor__leaves_shards_of_others_alone),
         cmocka_unit_test(test_compactor__gives_up_a_request_when_the_shard_leaves),
