@@ -1,5 +1,6 @@
 """Measures what it costs to flush and compact everything: time, CPU time, memory and additional disk space. README.md explains the figures."""
 import argparse
+import itertools
 import json
 import os
 import sys
@@ -14,6 +15,7 @@ import tidemark  # noqa: E402
 import years  # noqa: E402
 
 WATCH_S = 0.05
+DAILY_BLOCKS = 8
 
 
 def disk_bytes(node):
@@ -93,8 +95,21 @@ def measure_fleet(node, fleet):
                 merges_of_a_sample=metrics["tide_compactor_written_samples_total"] / fleet.samples)
 
 
+def measure_daily(node, load):
+    """Flushes a block for each of the last days, and then merges them. These merges cover the whole store, so they need the most disk."""
+    end_ms = int(time.time() * 1000) // years.DAY_MS * years.DAY_MS
+    fleet, per_day = load(days=DAILY_BLOCKS, end_ms=end_ms), sum(1 for _ in load(days=1).requests())
+    bodies = fleet.requests()
+    for _ in range(DAILY_BLOCKS):
+        fleet.write(node.port, itertools.islice(bodies, per_day))
+        flush(node)
+    return compact_watched(node)
+
+
 def main():
     measures = {"tenants": measure_tenants,
+                "daily_churn": lambda node, _: measure_daily(node, years.churn),
+                "daily_dense": lambda node, _: measure_daily(node, years.dense),
                 "churn": lambda node, options: measure_fleet(node, years.churn(days=options.days)),
                 "wide": lambda node, options: measure_fleet(node, years.wide(options.series))}
     parser = argparse.ArgumentParser(description=__doc__)
