@@ -440,6 +440,26 @@ static void test_idle__evicted_sums_expire(void **state)
     assert_false(has_heads(store));
 }
 
+static void split_all_away(void *context, void *head)
+{
+    (void)context;
+    assert_int_equal(tide_metrics_signal.split(head, 0, true), TIDE_OK);
+    assert_false(tide_metrics_signal.is_empty(head, false));
+    assert_int_equal(tide_metrics_signal.split(head, 0, false), TIDE_OK);
+    assert_true(tide_metrics_signal.is_empty(head, false));
+}
+
+static void test_idle__evicted_sums_follow_a_split(void **state)
+{
+    struct store *store = *state;
+
+    store_open(store);
+    assert_int_equal(send_delta(store, 1000, 50), TIDE_OK);
+    evict_all(store);
+    assert_true(has_heads(store));
+    tide_ingester_each_head(store->ingester, TIDE_SIGNAL_METRICS, split_all_away, NULL);
+}
+
 static void test_idle__many_evicted_sums_go_if_memory_stays_short(void **state)
 {
     struct store *store = &((struct flush_store *)*state)->store;
@@ -478,6 +498,8 @@ int main(void)
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_of_an_evicted_series),
         FLUSHED(test_idle__a_deletion_resets_evicted_sums_of_its_metric),
         FLUSHED(test_idle__evicted_sums_expire),
+        cmocka_unit_test_setup_teardown(test_idle__evicted_sums_follow_a_split, store_setup,
+                                        store_teardown),
         FLUSHED(test_idle__many_evicted_sums_go_if_memory_stays_short),
         cmocka_unit_test_setup_teardown(test_idle__a_flush_of_an_older_program_keeps_no_series,
                                         store_setup, store_teardown),
