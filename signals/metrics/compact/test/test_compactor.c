@@ -369,7 +369,8 @@ static void test_compactor__runs_merges_of_a_quarter_of_the_blocks(void **state)
     struct tide_compactor *c = test_calloc(1, sizeof(*c));
 
     (void)state;
-    c->shards = shards;
+    c->shards[0] = &shards[0];
+    c->shards[1] = &shards[1];
     c->shard_count = 2;
     c->options.threads = 2;
     assert_ptr_equal(tide__schedule_next_locked(c), &shards[1]); /* One may always run. */
@@ -394,7 +395,7 @@ static void test_compactor__counts_the_disk_for_sorting_the_index(void **state)
 
     (void)state;
     pthread_mutex_init(&c->lock, NULL);
-    c->shards = &shard;
+    c->shards[0] = &shard;
     c->shard_count = c->merging = c->options.threads = 1; /* So the turn has to wait. */
     assert_false(tide__schedule_turn(c, &shard));
     assert_int_equal(shard.disk_bytes, 18000000);
@@ -779,9 +780,9 @@ static void test_compactor__checks_all_shards_that_changed_at_once(void **state)
 
     (void)state;
     c->env.catalog = &catalog;
-    c->shards = shards;
     c->shard_count = 3;
     for (uint32_t i = 0; i < 3; i++) {
+        c->shards[i] = &shards[i];
         shards[i].is_empty = true;
         shards[i].seen = 1;
         shards[i].next_ms = 500 + 1000 * i;
@@ -802,21 +803,22 @@ static void test_compactor__checks_all_shards_that_changed_at_once(void **state)
 
 static void test_compactor__checks_many_shards_less_often(void **state)
 {
-    enum { WAITING_BLOCKS_MAX = 4096 };
-    uint32_t numbers[WAITING_BLOCKS_MAX] = {0};
+    uint32_t numbers[TIDE_SHARDS_MAX] = {0};
+    struct tide__shard *shards = test_calloc(TIDE_SHARDS_MAX, sizeof(*shards));
     const struct tide_catalog catalog = {.context = numbers, .changed = fake_changed};
     struct tide_compactor *c = test_calloc(1, sizeof(*c));
 
     (void)state;
     c->env.catalog = &catalog;
-    c->shards = test_calloc(WAITING_BLOCKS_MAX, sizeof(*c->shards));
-    for (uint32_t i = 0; i < WAITING_BLOCKS_MAX; i++)
-        c->shards[i] = (struct tide__shard){.number = i, .is_empty = true};
+    for (uint32_t i = 0; i < TIDE_SHARDS_MAX; i++) {
+        shards[i] = (struct tide__shard){.number = i, .is_empty = true};
+        c->shards[i] = &shards[i];
+    }
     c->shard_count = 16;
     assert_int_equal(tide__shard_next_locked(c, 0)->next_ms, 30000);
-    c->shard_count = WAITING_BLOCKS_MAX;
+    c->shard_count = TIDE_SHARDS_MAX;
     assert_int_equal(tide__shard_next_locked(c, 0)->next_ms, 300000);
-    test_free(c->shards);
+    test_free(shards);
     test_free(c);
 }
 
