@@ -197,13 +197,15 @@ static uint32_t part_of(const struct shard_state *state, const struct quota_key 
     const uint32_t shards = state->ingester->initial_count;
     const struct tide_key_range initial = state->range.keys,
                                 keys = tide__state_keys(state, key->tenant);
+    const uint64_t all = tide_keys_count(initial);
     uint64_t part;
 
     if (tide_keys_count(keys) == 0 || (state->quotas.listed && key->name.len == 0))
         return 0;
+    TIDE_ASSERT(all > 0 && shards > 0);
     part = limit / shards + (tide_key_shard(initial.first, shards) < limit % shards);
-    return (uint32_t)(part * ((uint64_t)keys.last + 1 - initial.first) / tide_keys_count(initial) -
-                      part * (keys.first - initial.first) / tide_keys_count(initial));
+    return (uint32_t)(part * ((uint64_t)keys.last + 1 - initial.first) / all -
+                      part * (keys.first - initial.first) / all);
 }
 
 static uint32_t quota_max(const struct shard_state *state, const struct quota_key *key,

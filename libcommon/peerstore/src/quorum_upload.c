@@ -6,6 +6,7 @@
 #include "blocks.pb-c.h"
 #include "parallel_calls_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
@@ -312,8 +313,10 @@ enum tide_err tide__peerstore_copy(struct tide_objects *store, const char *from,
     struct put put = {.blocks = (struct tide_peerstore *)store, .name = to, .from = from};
     struct tide_diag why = {{0}};
     struct tide_blob original = {0};
-    enum tide_err err = targets_find(&put, diag);
+    enum tide_err err;
 
+    TIDE_ASSERT(from != NULL);
+    err = targets_find(&put, diag);
     if (err != TIDE_OK)
         return err;
     put.calls = tide__calls_new(put.count);
