@@ -1,4 +1,4 @@
-"""Splits shards under load: by hand, during faults, and automatically while the cluster grows. Every acknowledged sample must be stored
+"""Splits shards under load: by hand, during faults, and automatically while one process grows into a cluster. Every acknowledged sample must be stored
 once, and queries must give the same bytes before and after.
 
 SPLIT_ROUNDS sets the number of splits with a fault, and SPLIT_INGESTERS the size to which the cluster grows."""
@@ -11,7 +11,7 @@ import faults
 from cluster import Cluster, namespaces_allowed
 from seed import SEED
 from steps import START_MS, Load, Watcher
-from tidemark import v1_series
+from tidemark import Tidemark, v1_series
 from waiting import TIMEOUT_S, answered, eventually, wait_until
 
 ROUNDS = int(os.environ.get("SPLIT_ROUNDS", "4"))
@@ -21,31 +21,31 @@ SMALL_TENANTS = ["small-%d" % n for n in range(12)]
 QUERIES = ["y[2d]", "sum by (g) (sum_over_time(y[2d]))", "topk(5, last_over_time(y[2d]))", "quantile(0.3, max_over_time(y[2d]))"]
 
 
-def write_constant(cluster, tenant, series, first_step):
+def write_constant(node, tenant, series, first_step):
     """Writes the series y, which no other writer changes."""
     body = b"".join(v1_series([("__name__", "y"), ("g", str(n % 5)), ("n", str(n))],
                               [(START_MS + 1000 * step, n / 7 + step) for step in range(first_step, first_step + 3)]) for n in range(series))
-    reply = answered(lambda: cluster.distributors[0].write(body, tenant=tenant))
+    reply = answered(lambda: node.write(body, tenant=tenant))
     assert reply.status == 204, reply
 
 
-def flush(cluster):
-    reply = answered(lambda: cluster.queriers[0].request("POST", "/api/v1/admin/compact?wait=true"))
+def flush(node):
+    reply = answered(lambda: node.request("POST", "/api/v1/admin/compact?wait=true"))
     assert reply.status == 204, reply
 
 
-def fill(cluster, large):
+def fill(node, large):
     """Gives a large tenant and some small ones samples in blocks and in heads."""
     for first_step in (0, 3):
-        write_constant(cluster, large, 600, first_step)
+        write_constant(node, large, 600, first_step)
         for tenant in SMALL_TENANTS:
-            write_constant(cluster, tenant, 10, first_step)
+            write_constant(node, tenant, 10, first_step)
         if first_step == 0:
-            flush(cluster)
+            flush(node)
 
 
-def answers(cluster, large):
-    replies = [answered(lambda: cluster.queriers[0].get("/api/v1/query", query=query, time=AT, tenant=tenant))
+def answers(node, large):
+    replies = [answered(lambda: node.get("/api/v1/query", query=query, time=AT, tenant=tenant))
                for tenant in [large] + SMALL_TENANTS for query in QUERIES]
     assert all(reply.status == 200 and reply.json()["data"]["result"] for reply in replies), replies
     return [reply.body for reply in replies]
@@ -69,7 +69,7 @@ class Splits(unittest.TestCase):
         cluster.wait_settled()
         self.assertGreater(watcher.asked, 0)
         self.assertGreater(load.check(*cluster.queriers), 0)
-        self.assertEqual(answers(cluster, load.tenant), before)
+        self.assertEqual(answers(cluster.queriers[0], load.tenant), before)
         cluster.compare_digests()
 
     def watch(self, cluster, load):
@@ -79,15 +79,15 @@ class Splits(unittest.TestCase):
         return watcher
 
     def test_by_hand(self):
-        with Cluster(shards=1, distributors=1, queriers=1) as cluster:
-            fill(cluster, "large")
-            before = answers(cluster, "large")
+        with Cluster(shards=None, distributors=1, queriers=1) as cluster:
+            fill(cluster.distributors[0], "large")
+            before = answers(cluster.queriers[0], "large")
             with Load(cluster, writers=2, series=300, samples_per_second=3000, tenant="large", seed=SEED) as load:
                 watcher = self.watch(cluster, load)
                 for count in (2, 3, 4):
                     begin_split(cluster, largest_shard(cluster))
                     eventually(lambda: self.assertEqual(len(cluster.wait_settled()["shards"]), count))
-                    self.assertEqual(answers(cluster, "large"), before)
+                    self.assertEqual(answers(cluster.queriers[0], "large"), before)
                     load.wait_for_progress()
                 self.check(cluster, load, watcher, before)
             series = [shard["series"] for shard in cluster.status()["shards"]]
@@ -95,18 +95,18 @@ class Splits(unittest.TestCase):
             self.assertIn("there is no shard 4", cluster.cli("split", "4", check=False)[1])
 
             faults.restart_all(cluster, None)
-            self.assertEqual(answers(cluster, "large"), before)
-            flush(cluster)
-            self.assertEqual(answers(cluster, "large"), before)
+            self.assertEqual(answers(cluster.queriers[0], "large"), before)
+            flush(cluster.queriers[0])
+            self.assertEqual(answers(cluster.queriers[0], "large"), before)
             load.check(*cluster.queriers)
 
     def test_faults_during_splits(self):
         network = namespaces_allowed()
         kinds = [faults.kill_leader, faults.restart_all, faults.suspend_ingester, faults.cut(True, True) if network else faults.kill_ingester]
         rng = random.Random(SEED)
-        with Cluster(shards=1, distributors=1, queriers=1, network=network, checkpoint_threshold="64KiB") as cluster:
-            fill(cluster, "large")
-            before = answers(cluster, "large")
+        with Cluster(shards=None, distributors=1, queriers=1, network=network, checkpoint_threshold="64KiB") as cluster:
+            fill(cluster.distributors[0], "large")
+            before = answers(cluster.queriers[0], "large")
             with Load(cluster, writers=2, series=300, samples_per_second=2000, tenant="large", seed=SEED) as load:
                 watcher = self.watch(cluster, load)
                 for n in range(ROUNDS):
@@ -117,29 +117,43 @@ class Splits(unittest.TestCase):
                     load.wait_for_progress()
                 self.check(cluster, load, watcher, before)
 
-    def test_shards_fill_new_ingesters(self):
-        with Cluster(shards=None, distributors=1, queriers=1) as cluster:
-            fill(cluster, "large")
-            self.assertEqual(len(cluster.wait_settled()["shards"]), 1)
-            before = answers(cluster, "large")
-            series = 2500 * INGESTERS
-            with Load(cluster, writers=3, series=series // 3, samples_per_second=series / 2, tenant="large", seed=SEED) as load:
-                watcher = self.watch(cluster, load)
-                wait_until(lambda: len(cluster.status()["shards"]) >= 3)
+    def assert_even(self, cluster):
+        status = cluster.wait_settled()
+        held = {node["id"]: 0 for node in status["nodes"]}
+        for shard in status["shards"]:
+            for replica in shard["replicas"]:
+                held[replica["node"]] += shard["series"]
+        self.assertEqual(len(held), INGESTERS)
+        self.assertGreaterEqual(len(status["shards"]), INGESTERS)
+        self.assertLess(max(held.values()), 1.5 * sum(held.values()) / len(held), held)
+        print("%d shards; series of the ingesters: %s" % (len(status["shards"]), sorted(held.values())))
+
+    def test_from_one_process_to_many_ingesters(self):
+        network, rng, series = namespaces_allowed(), random.Random(SEED), 3000 * INGESTERS
+        kinds = [faults.kill_leader, faults.suspend_ingester, faults.cut(True, True) if network else faults.kill_ingester]
+        cluster = Cluster(shards=None, distributors=1, queriers=1, network=network)
+        self.addCleanup(cluster.close)
+        alone = Tidemark(data_dir=cluster.ingesters[0].data_dir)
+        self.addCleanup(alone.close)
+        fill(alone.start(), "large")
+        before, targets = answers(alone, "large"), [alone]
+        with Load(cluster, writers=3, series=series // 3, samples_per_second=series / 3, tenant="large", seed=SEED,
+                  nodes=lambda: targets) as load:
+            load.wait_for_progress(1)
+            targets[0] = cluster.distributors[0]
+            self.assertEqual(alone.stop(), 0)
+            with cluster:
+                cluster.wait_settled()
+                watcher, grown = self.watch(cluster, load), time.monotonic()
+                count = len(cluster.status()["shards"])
                 for node in [cluster.add("i%d" % (n + 1), "ingester").launch() for n in range(3, INGESTERS)]:
                     node.wait_for("/-/healthy", TIMEOUT_S)
-
-                def is_even():
-                    status = cluster.wait_settled()
-                    held = {node["id"]: 0 for node in status["nodes"]}
-                    for shard in status["shards"]:
-                        for replica in shard["replicas"]:
-                            held[replica["node"]] += shard["series"]
-                    self.assertEqual(len(held), INGESTERS)
-                    self.assertLess(max(held.values()), 1.5 * sum(held.values()) / len(held), held)
-                    print("%d shards; series of the ingesters: %s" % (len(status["shards"]), sorted(held.values())))
-
-                eventually(is_even)
+                for kind in kinds[:INGESTERS // 3 - 1]:
+                    wait_until(lambda: len(cluster.status()["shards"]) > count)  # A split has just begun.
+                    count += 1
+                    kind(cluster, rng, seconds=2.0)
+                eventually(lambda: self.assert_even(cluster))
+                print("longest write after the restart as a cluster: %.1f s" % load.longest_wait(since=grown))
                 self.check(cluster, load, watcher, before)
 
 
