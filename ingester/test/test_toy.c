@@ -276,8 +276,10 @@ static void node_back_up_and_restore(struct node *node)
         .client = &client,
         .objects = node->options.objects,
         .signals = node->options.signals,
-        .sharding = {tide_ingester_identity_seed(node->ingester), SHARDS},
+        .identity_seed = tide_ingester_identity_seed(node->ingester),
         .temp_dir = node->dir};
+    const struct tide_sharding sharding = {store_options.identity_seed,
+                                           tide_routing_initial(SHARDS)};
     struct tide_repository repository;
     struct tide_backup_options options = {.repository = &repository,
                                           .signals = node->options.signals};
@@ -295,9 +297,9 @@ static void node_back_up_and_restore(struct node *node)
     assert_int_equal(tide_backup_store_new(&store_options, &store), TIDE_OK);
     options.store = store;
     assert_int_equal(tide_backup_copy(&options, arena, &backup, NULL), TIDE_OK);
-    assert_int_equal(tide_backup_restore(&options, backup.manifest, &store_options.sharding,
-                                         TIDE_SLICE("b"), restored, NULL),
-                     TIDE_OK);
+    assert_int_equal(
+        tide_backup_restore(&options, backup.manifest, &sharding, TIDE_SLICE("b"), restored, NULL),
+        TIDE_OK);
     assert_int_equal(restored[TOY_SIGNAL], model_count);
     tide_backup_store_free(store);
     tide_repository_close(&repository);
