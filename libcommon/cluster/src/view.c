@@ -37,6 +37,8 @@
 /* A node that no control leader has relayed for this long is watched. It is longer than a change of
  * the control leader takes, so that this does not make all processes connect to all nodes. */
 #define RELAY_LOST_MS 4000
+/* The connection to a node that is not watched is closed after this time without a call. */
+#define IDLE_MS 10000
 /* If one ingester has a distributor, it says so within this time after another one has none. */
 #define DISTRIBUTOR_MS 1500
 /* After this many ticks without a message a node counts as lost. Ticks are counted instead of time,
@@ -849,7 +851,7 @@ static bool seeds_wanted_locked(struct tide_cluster_view *view, int64_t now_ms)
     return view->map == NULL || now_ms - view->connected_ms > SILENCE_MS;
 }
 
-static void set_wanted_locked(struct watch *watch, bool wanted, bool is_large, int64_t now_ms)
+static void set_wanted_locked(struct watch *watch, bool wanted, int64_t now_ms)
 {
     if (wanted == watch->wanted)
         return;
@@ -857,8 +859,6 @@ static void set_wanted_locked(struct watch *watch, bool wanted, bool is_large, i
     watch->connected = false;
     watch->told_ms = now_ms;
     watch->unreachable_ticks = 0;
-    if (!wanted && is_large)
-        tide_rpc_channel_disconnect(watch->channel);
 }
 
 static void keep_watches(struct tide_cluster_view *view)
@@ -877,7 +877,9 @@ static void keep_watches(struct tide_cluster_view *view)
             !watch->obsolete &&
             (watch->node == 0 ? seeds : !is_large || needs_watch_locked(view, watch, now_ms));
 
-        set_wanted_locked(watch, wanted, is_large, now_ms);
+        set_wanted_locked(watch, wanted, now_ms);
+        if (!wanted)
+            tide_rpc_channel_close_idle(watch->channel, IDLE_MS);
         watch->unreachable_ticks += wanted && !watch->heard;
         forget_silent_locked(view, watch, now_ms);
         if (watch->link.stream != NULL) {

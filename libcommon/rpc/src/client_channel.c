@@ -31,6 +31,7 @@ struct tide_rpc_channel {
     pthread_cond_t idle;  /* Signalled when outgoing becomes empty. */
     struct tide__rpc_connection *connection;
     int64_t connection_made_ms; /* By tide_clock_mono_ms(). */
+    int64_t used_ms;            /* When the last call ended, by the same clock. */
     struct tide__rpc_outgoing *outgoing;
 };
 
@@ -220,13 +221,16 @@ void tide_rpc_channel_wake(struct tide_rpc_channel *channel)
     pthread_mutex_unlock(&channel->lock);
 }
 
-void tide_rpc_channel_disconnect(struct tide_rpc_channel *channel)
+void tide_rpc_channel_close_idle(struct tide_rpc_channel *channel, int64_t idle_ms)
 {
-    struct tide__rpc_connection *connection;
+    struct tide__rpc_connection *connection = NULL;
 
     pthread_mutex_lock(&channel->lock);
-    connection = channel->connection;
-    channel->connection = NULL;
+    if (channel->connection != NULL && channel->outgoing == NULL &&
+        tide_clock_mono_ms() - channel->used_ms >= idle_ms) {
+        connection = channel->connection;
+        channel->connection = NULL;
+    }
     pthread_mutex_unlock(&channel->lock);
     connection_unref(connection);
 }
@@ -283,6 +287,7 @@ void tide__rpc_outgoing_end(struct tide__rpc_outgoing *outgoing)
         outgoing->next->prev = outgoing->prev;
     grpc_call_unref(outgoing->call);
     connection_unref(outgoing->connection);
+    channel->used_ms = tide_clock_mono_ms();
     if (channel->outgoing == NULL)
         pthread_cond_signal(&channel->idle);
     pthread_mutex_unlock(&channel->lock);

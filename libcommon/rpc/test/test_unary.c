@@ -3,6 +3,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
+#include <dirent.h>
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>
@@ -367,6 +368,34 @@ static void test_channel__connects_at_once_when_woken(void **state)
     assert_true(reconnect_ms() < 400);
 }
 
+static int count_open_files(void)
+{
+    DIR *dir = opendir("/proc/self/fd");
+    int count = 0;
+
+    assert_non_null(dir);
+    while (readdir(dir) != NULL)
+        count++;
+    closedir(dir);
+    return count;
+}
+
+static void test_channel__closes_an_idle_connection_and_opens_a_new_one(void **state)
+{
+    const int64_t until_ms = tide_clock_mono_ms() + 60000;
+    int connected;
+
+    (void)state;
+    (void)reconnect_ms();
+    connected = count_open_files();
+    while (count_open_files() >= connected) {
+        assert_true(tide_clock_mono_ms() < until_ms);
+        tide_rpc_channel_close_idle(rig.channel, 0);
+        rig_sleep_ms(10);
+    }
+    (void)reconnect_ms();
+}
+
 static void test_server__tells_of_an_address_that_is_taken(void **state)
 {
     struct tide_rpc_server *server;
@@ -442,6 +471,7 @@ int main(void)
         cmocka_unit_test(test_server__stop_lets_calls_end_within_the_grace),
         cmocka_unit_test(test_server__stop_cancels_what_outlasts_the_grace),
         cmocka_unit_test(test_channel__connects_at_once_when_woken),
+        cmocka_unit_test(test_channel__closes_an_idle_connection_and_opens_a_new_one),
         cmocka_unit_test(test_server__tells_of_an_address_that_is_taken),
         cmocka_unit_test(test_server__listens_on_all_addresses_without_a_host),
     };

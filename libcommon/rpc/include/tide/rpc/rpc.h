@@ -175,9 +175,9 @@ void tide_rpc_channel_free(struct tide_rpc_channel *channel);
 /* Connects at once instead of waiting for the next attempt. Useful when the other side is known to
  * be there. */
 void tide_rpc_channel_wake(struct tide_rpc_channel *channel);
-/* Closes the connection once its calls have ended, because even an unused one costs pings. The next
- * call opens a new one. */
-void tide_rpc_channel_disconnect(struct tide_rpc_channel *channel);
+/* Closes the gRPC connection if it has had no call for idle_ms, because even then it costs pings.
+ * The next call opens a new one. */
+void tide_rpc_channel_close_idle(struct tide_rpc_channel *channel, int64_t idle_ms);
 
 /* Gets the result of a call, exactly once. err is TIDE_OK, the server's error, or
  * TIDE_ERR_UNAVAILABLE (no connection), TIDE_ERR_TIMEOUT or TIDE_ERR_CANCELED. detail is never
