@@ -123,6 +123,7 @@ def main():
     parser.add_argument("--only", action="append",
                         choices=["cost", "reads", "restart", "ratio", "shards", "replace", "disk", "weeks", "small", "parts", "nodes"])
     parser.add_argument("--nodes", type=int, action="append", help="ingesters of `nodes`; may be repeated (default: 3, 6, 12, 24 and 48)")
+    parser.add_argument("--shards-per-node", type=int, help="of `nodes`, with at least --shards in all (default: the cluster splits its shards)")
     parser.add_argument("--plot", metavar="FILE", help="draw the figures of `nodes`, as SVG")
     parser.add_argument("--rounds", type=int, default=3, help="of `ratio` and `shards` (default: %(default)s)")
     parser.add_argument("--one", metavar="FILE", help="the program of the one process in `ratio`, for example an earlier version")

@@ -9,13 +9,12 @@ from processes import load
 
 # Larger clusters are only measured while idle.
 LOADED_NODES_MAX = 24
-SHARDS_PER_NODE = 4
 # The first scrapes create the series, and are not measured.
 FIRST_SCRAPES = 2
 # Followers apply the last entries, and shards become quiescent.
 SETTLE_S = 1
-# Streams that were needed only at the start have ended after this time.
-START_S = 8
+# Splits and moves have ended if the shards stay as they are for this long. Connections that they needed are closed by then.
+STEADY_S = 15
 IDLE_S = 10
 QUERIES = 100
 COUNTERS = {"messages": "tide_rpc_sent_messages_total", "bytes": "tide_rpc_sent_bytes_total", "syncs": "tide_raft_log_fsyncs_total"}
@@ -40,32 +39,45 @@ def cost_of(nodes, work):
     return {"cpu_s": cpu_s / amount, **{name: (value - before[name]) / amount for name, value in counters().items()}}
 
 
+def wait_steady(cluster):
+    """Waits until the shards have been split and moved."""
+    def places():
+        return [[replica["number"] for replica in shard["replicas"]] for shard in cluster.wait_settled()["shards"]]
+
+    before = None
+    while (now := places()) != before:
+        before = now
+        time.sleep(STEADY_S)
+
+
 def measure_idle(cluster):
     def wait():
         time.sleep(IDLE_S)
         return IDLE_S * len(cluster.ingesters)
 
-    time.sleep(START_S)
     cost = cost_of(cluster.ingesters, wait)
     return {"idle_cpu_ms": cost["cpu_s"] * 1000, "idle_messages": cost["messages"]}
 
 
-def measure_loaded(options, cluster):
-    nodes, figures = list(cluster.nodes.values()), {}
+def measure_cluster(options, cluster):
+    nodes = list(cluster.nodes.values())
     scrapes = {50: options.scrapes, 4: max(1, options.scrapes // 3)}
     start_s = int(time.time()) - (FIRST_SCRAPES + sum(scrapes.values())) * INTERVAL_S
     sent = 0
 
     def write(count, connections):
         nonlocal sent
-        told = load(options, cluster.distributors[0], options.series, count, "--before", str(sent), connections=connections,
-                    start_ms=start_s * 1000)
+        told = load(options, cluster.distributors[0], options.series, count, *(["--before", str(sent)] if sent else []),
+                    connections=connections, start_ms=start_s * 1000)
         sent += count
         time.sleep(SETTLE_S)
         return told["samples_acked"] / 1e6
 
     write(FIRST_SCRAPES, 4)
-    cluster.wait_settled()
+    wait_steady(cluster)
+    figures = dict(measure_idle(cluster), shards=len(cluster.leaders()))
+    if len(cluster.ingesters) > LOADED_NODES_MAX:
+        return figures
     for connections, count in scrapes.items():
         cost = cost_of(nodes, lambda: write(count, connections))
         figures.update({"c%d_%s" % (connections, name): value for name, value in cost.items()})
@@ -89,11 +101,10 @@ def measure_loaded(options, cluster):
 def measure_nodes(options, new_cluster):
     by_count = {}
     for count in options.nodes or (3, 6, 12, 24, 48):
-        with new_cluster(replication=3, ingesters=count, shards=max(options.shards, SHARDS_PER_NODE * count)) as cluster:
+        shards = options.shards_per_node and max(options.shards, options.shards_per_node * count)
+        with new_cluster(replication=3, ingesters=count, shards=shards) as cluster:
             cluster.wait_settled()
-            by_count[count] = measure_idle(cluster)
-            if count <= LOADED_NODES_MAX:
-                by_count[count].update(measure_loaded(options, cluster))
+            by_count[count] = measure_cluster(options, cluster)
     if options.plot:
         write_plot(options.plot, "ingesters", str,
                    {title: {count: figures[key] / (1000 if key.endswith("syncs") else 1) for count, figures in by_count.items() if key in figures}
