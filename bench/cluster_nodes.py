@@ -17,6 +17,7 @@ SETTLE_S = 1
 STEADY_S = 15
 IDLE_S = 10
 QUERIES = 100
+SMALL_TENANT_SERIES = 50
 COUNTERS = {"messages": "tide_rpc_sent_messages_total", "bytes": "tide_rpc_sent_bytes_total", "syncs": "tide_raft_log_fsyncs_total"}
 PANELS = {"CPU s / M samples, 50 connections": "c50_cpu_s", "CPU s / M samples, 4 connections": "c4_cpu_s",
           "1,000 syncs / M samples, 50 conn.": "c50_syncs", "CPU ms / s of an idle ingester": "idle_cpu_ms"}
@@ -86,16 +87,19 @@ def measure_cluster(options, cluster):
         series.update({replica["node"]: shard["series"] for replica in shard["replicas"]})
     figures["series_max_over_mean"] = max(series.values()) * len(cluster.ingesters) / sum(series.values())
 
-    asker = Asker(cluster.queriers[0], start_s + (sent - 1) * INTERVAL_S)
-    query = 'http_requests_total{instance="%s"}' % asker.ask("topk(1, http_requests_total)")[0][0]["metric"]["instance"]
+    load(options, cluster.distributors[0], SMALL_TENANT_SERIES, 1, "--tenant", "small", "--services", "1", start_ms=start_s * 1000)
+    large = Asker(cluster.queriers[0], start_s + (sent - 1) * INTERVAL_S)
+    small = Asker(cluster.queriers[0], start_s + INTERVAL_S, tenant="small")
+    instance = large.ask("topk(1, http_requests_total)")[0][0]["metric"]["instance"]
+    for name, asker, query in (("query", large, 'http_requests_total{instance="%s"}' % instance), ("tenant", small, 'count({__name__!=""})')):
+        def ask():
+            if not all(asker.ask(query)[0] for _ in range(QUERIES)):
+                sys.exit("cluster: a small query has no result: " + query)
+            return QUERIES
 
-    def ask():
-        if not all(asker.ask(query)[0] for _ in range(QUERIES)):
-            sys.exit("cluster: a small query has no result: " + query)
-        return QUERIES
-
-    cost = cost_of(nodes, ask)
-    return dict(figures, query_cpu_ms=cost["cpu_s"] * 1000, query_messages=cost["messages"])
+        cost = cost_of(nodes, ask)
+        figures.update({name + "_cpu_ms": cost["cpu_s"] * 1000, name + "_messages": cost["messages"]})
+    return figures
 
 
 def measure_nodes(options, new_cluster):

@@ -16,13 +16,15 @@ REPEATS = 500
 class Asker:
     """Asks a node over one connection, like a dashboard."""
 
-    def __init__(self, node, at_s):
+    def __init__(self, node, at_s, tenant=None):
         self.connection, self.at_s = http.client.HTTPConnection(node.host, node.port), at_s
+        self.headers = {"X-Scope-OrgID": tenant} if tenant else {}
 
     def ask(self, query):
         """Returns the result, and the milliseconds until it was there."""
         started = time.perf_counter()
-        self.connection.request("GET", "/api/v1/query?" + urllib.parse.urlencode({"query": query, "time": self.at_s, "nocache": "1"}))
+        self.connection.request("GET", "/api/v1/query?" + urllib.parse.urlencode({"query": query, "time": self.at_s, "nocache": "1"}),
+                                headers=self.headers)
         body = self.connection.getresponse().read()
         return json.loads(body)["data"]["result"], (time.perf_counter() - started) * 1000
 
