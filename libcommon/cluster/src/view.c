@@ -833,7 +833,7 @@ static void count_leaderless_locked(const struct tide_cluster_view *view)
 {
     int64_t count = 0;
 
-    for (uint32_t i = 0; view->map != NULL && i < view->map->shard_count; i++)
+    for (uint32_t i = 0; view->map != NULL && i < tide_cluster_map_settled_count(view->map); i++)
         count += view->leaders[i].node == 0;
     tide_metric_set(&leaderless, count);
 }
