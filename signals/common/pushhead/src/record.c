@@ -1,7 +1,11 @@
 /* The records of a head: pushes and tombstones, as bytes with a summary. */
 #include "pushhead_private.h"
 
+#include "tide/base/clock.h"
 #include "tide/base/mem.h"
+
+/* A push is assumed to be applied within this time after its leader got it. */
+#define COMMIT_MS 5000
 
 #define LAST_MS (INT64_MAX / TIDE_NS_PER_MS - 1)
 /* A record counts as this much larger than it is. That is about what each query spends on a push
@@ -97,6 +101,15 @@ static void decoded_tombstone(void *context, const struct tide_tombstone *tombst
         decoded->record = tide__record_of_tombstone(tombstone);
 }
 
+/* Checkpoints lack the time at which a push was received, but live tails must still find the pushes
+ * that came just before a split. A later time would only make them read more. */
+static int64_t estimate_received(int64_t clock_ms)
+{
+    const int64_t now_ms = tide_clock_wall_ms();
+
+    return clock_ms < now_ms - COMMIT_MS ? clock_ms + COMMIT_MS : now_ms;
+}
+
 enum tide_err tide__record_read(const struct tide_push_format *format,
                                 enum tide_push_record_kind kind, struct tide_slice bytes,
                                 struct tide_push_record **out)
@@ -109,7 +122,10 @@ enum tide_err tide__record_read(const struct tide_push_format *format,
         if (!format->read(bytes, &push) || push.items == 0)
             return TIDE_ERR_CORRUPT;
         *out = tide__record_of_push(bytes, &push);
-        return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+        if (*out == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        (*out)->received_ms = estimate_received(push.clock_ms);
+        return TIDE_OK;
     }
     err = tide_catalog_decode(
         bytes, &(struct tide_catalog_sink){&decoded, decoded_block, decoded_tombstone});
