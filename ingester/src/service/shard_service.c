@@ -168,6 +168,8 @@ static enum tide_err add_epoch(struct tide_ingester *ingester, const Shard__Requ
         return TIDE_ERR_NOT_LEADER;
     state = tide__shard_state(shard);
     response->routing_epoch = state->routing_epoch;
+    if (response->routing_epoch == TIDE__EPOCH_RETIRED)
+        response->routing_epoch = state->split_shard;
     tide__state_unref(state);
     tide__shard_release(shard);
     return TIDE_OK;

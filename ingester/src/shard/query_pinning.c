@@ -314,10 +314,17 @@ static bool has_expected_keys(const struct tide_pin *pin, uint32_t tenant_hash,
 {
     const struct tide_key_range keys = tide_shard_range_keys(&pin->state->range, tenant_hash);
     size_t low = 0, high = expected->count;
+    struct tide_key_range wanted;
 
     TIDE_SEARCH(low, high, middle, expected->shards[middle] < pin->shard);
-    return low == expected->count || expected->shards[low] != pin->shard ||
-           (expected->keys[low].first == keys.first && expected->keys[low].last == keys.last);
+    if (low == expected->count || expected->shards[low] != pin->shard)
+        return true;
+    wanted = tide_shard_range_keys(&expected->ranges[low], tenant_hash);
+    /* It still has the keys of the new shard, which may have acknowledged writes on other nodes. */
+    if (tide__state_is_retired(pin->state) && tide_keys_count(keys) > 0 &&
+        tide_position(tenant_hash, keys.last) >= pin->state->split_position)
+        return false;
+    return tide_keys_contain(keys, wanted) && tide_keys_contain(wanted, keys);
 }
 
 /* Leaves out the shards that a split has given other keys than the querier expects. Some keys would

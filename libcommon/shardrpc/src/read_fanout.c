@@ -72,14 +72,14 @@ static size_t gather(struct tide__read_round *round, uint32_t node)
     return count;
 }
 
-/* Returns the keys of the first count shards of round->shards, or NULL if there is no memory. */
-static struct tide_key_range *keys_of(struct tide__read_round *round, size_t count)
+/* Returns the ranges of the first count shards of round->shards, or NULL if there is no memory. */
+static struct tide_shard_range *ranges_of(struct tide__read_round *round, size_t count)
 {
-    struct tide_key_range *keys = tide_mem_array(count, sizeof(*keys));
+    struct tide_shard_range *ranges = tide_mem_array(count, sizeof(*ranges));
 
-    for (size_t i = 0; keys != NULL && i < count; i++)
-        keys[i] = wanted_of(round, round->shards[i])->keys;
-    return keys;
+    for (size_t i = 0; ranges != NULL && i < count; i++)
+        ranges[i] = wanted_of(round, round->shards[i])->range;
+    return ranges;
 }
 
 /* Returns how much memory a node may use, so that all that work for the query keep to its limit
@@ -109,20 +109,20 @@ enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node, siz
 {
     struct tide_read_fanout *fan = round->fan;
     struct tide_rpc_channel *channel = tide_cluster_view_channel(fan->view, node);
-    struct tide_key_range *keys = keys_of(round, count);
+    struct tide_shard_range *ranges = ranges_of(round, count);
     struct tide_read_call *call;
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
-    if (channel != NULL && keys != NULL)
+    if (channel != NULL && ranges != NULL)
         err = tide__read_call_open(
             fan, channel, node,
             (struct tide__read_call_options){.shards = round->shards,
-                                             .keys = keys,
+                                             .ranges = ranges,
                                              .shard_count = count,
                                              .memory_bytes_max = memory_share(round),
                                              .anywhere = !fan->leaders_only},
             &call);
-    tide_mem_free(keys);
+    tide_mem_free(ranges);
     if (err != TIDE_OK)
         return TIDE_ERR_UNAVAILABLE;
     tide_metric_add(&calls_sent, 1);
@@ -169,12 +169,12 @@ static enum tide_err run_local(struct tide__read_round *round, size_t count)
     local->next = fan->locals;
     fan->locals = local;
     local->shards = tide_mem_alloc(count * sizeof(*local->shards));
-    local->keys = keys_of(round, count);
-    if (local->shards == NULL || local->keys == NULL)
+    local->ranges = ranges_of(round, count);
+    if (local->shards == NULL || local->ranges == NULL)
         return TIDE_ERR_NO_MEMORY;
     memcpy(local->shards, round->shards, count * sizeof(*local->shards));
     local->shard_count = count;
-    local->limits.expected = (struct tide_query_shards){local->shards, local->keys, count};
+    local->limits.expected = (struct tide_query_shards){local->shards, local->ranges, count};
     local->limits.whole = fan->limits;
     if (fan->limits != NULL) {
         local->limits.deadline_mono_ms = fan->limits->deadline_mono_ms;
@@ -532,7 +532,7 @@ void tide_read_fanout_deinit(struct tide_read_fanout *fan)
         if (local->cursor != NULL)
             fan->handler->local_free(local->cursor);
         tide_mem_free(local->shards);
-        tide_mem_free(local->keys);
+        tide_mem_free(local->ranges);
         tide_mem_free(local);
     }
     tide__read_session_leave(fan->session);

@@ -6,10 +6,10 @@
 
 struct tide__read_shard {
     uint32_t shard;
-    struct tide_key_range keys; /* Of the tenant. */
-    uint32_t node;              /* The node that gets the request in this round; 0: none. */
-    unsigned tried;             /* Bits of its replicas in the map that have got a request. */
-    unsigned replica_bit;       /* That of the replica on `node`. */
+    struct tide_shard_range range;
+    uint32_t node;        /* The node that gets the request in this round; 0: none. */
+    unsigned tried;       /* Bits of its replicas in the map that have got a request. */
+    unsigned replica_bit; /* That of the replica on `node`. */
     bool answered;
     bool asked;        /* In this round. */
     enum tide_err why; /* Why it got no response; TIDE_OK: it has not failed yet. */

@@ -1,11 +1,11 @@
-/* Finds the shards that a read needs. They divide the keys of the tenant among them, and a replica
+/* Finds the shards that a read needs. They divide the keys of its tenants among them, and a replica
  * responds only if it has exactly the keys that are expected of it. If a shard is split before it
  * has responded, its parts take its place. So each key is read once, and the read never restarts.
  */
 #include "read_round_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/signal/tenant_routing.h"
+#include "tide/tenant/tenant.h"
 
 #include <stdlib.h>
 
@@ -24,20 +24,26 @@ static enum tide_err list_add(struct list *list, const struct tide__read_shard *
     return err;
 }
 
-/* Adds the shards that now have the keys of one without a response. */
+/* Adds the shards that now have keys of one tenant in the range of a shard without a response. */
 static enum tide_err add_parts(const struct tide_read_fanout *fan,
-                               const struct tide_tenant_routing *routing,
-                               const struct tide__read_shard *whole, struct list *out)
+                               const struct tide_routing *routing, uint32_t tenant_hash,
+                               const struct tide_shard_range *whole, struct list *out)
 {
-    const uint32_t first =
-        tide_tenant_routing_find(routing, fan->key != NULL ? *fan->key : whole->keys.first);
-    const uint32_t last =
-        fan->key != NULL ? first : tide_tenant_routing_find(routing, whole->keys.last);
+    struct tide_key_range keys = tide_shard_range_keys(whole, tenant_hash);
     enum tide_err err = TIDE_OK;
 
-    for (uint32_t i = first; err == TIDE_OK && i <= last; i++)
-        err = list_add(out, &(struct tide__read_shard){.shard = routing->shards[i].shard,
-                                                       .keys = routing->shards[i].keys});
+    if (fan->key != NULL)
+        keys = tide_keys_intersect(keys, (struct tide_key_range){*fan->key, *fan->key});
+    for (uint64_t key = keys.first; err == TIDE_OK && key <= keys.last;) {
+        const uint32_t shard = tide_routing_shard(routing, tenant_hash, (uint32_t)key);
+        const struct tide__read_shard part = {.shard = shard,
+                                              .range = tide_routing_range(routing, shard)};
+        const struct tide_key_range own = tide_shard_range_keys(&part.range, tenant_hash);
+
+        /* Only a map with a split outside of its parent could fail this. */
+        err = tide_keys_have(own, (uint32_t)key) ? list_add(out, &part) : TIDE_ERR_CORRUPT;
+        key = (uint64_t)own.last + 1;
+    }
     return err;
 }
 
@@ -53,15 +59,19 @@ static int by_shard(const void *a, const void *b)
 static enum tide_err route(struct tide__read_round *round, struct tide_routing routing,
                            const struct tide__read_shard *before, size_t before_count)
 {
-    struct tide_tenant_routing shards;
+    struct tide_slice rest = round->fan->tenant, tenant;
     struct list list = {0};
     uint32_t *scratch = NULL;
-    enum tide_err err = tide_tenant_routing_init(routing, round->fan->tenant, &shards);
+    enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < before_count; i++)
-        err = before[i].answered ? list_add(&list, &before[i])
-                                 : add_parts(round->fan, &shards, &before[i], &list);
-    tide_tenant_routing_deinit(&shards);
+        if (before[i].answered)
+            err = list_add(&list, &before[i]);
+    while (err == TIDE_OK && tide_tenant_next(&rest, &tenant))
+        for (size_t i = 0; err == TIDE_OK && i < before_count; i++)
+            if (!before[i].answered)
+                err = add_parts(round->fan, &routing, tide_tenant_hash(tenant), &before[i].range,
+                                &list);
     if (err == TIDE_OK && (scratch = tide_mem_array(list.count, sizeof(*scratch))) == NULL)
         err = TIDE_ERR_NO_MEMORY;
     if (err != TIDE_OK) {
@@ -73,7 +83,10 @@ static enum tide_err route(struct tide__read_round *round, struct tide_routing r
     tide_mem_free(round->wanted);
     tide_mem_free(round->shards);
     round->wanted = list.items;
-    round->wanted_count = list.count;
+    round->wanted_count = 0;
+    for (size_t i = 0; i < list.count; i++) /* Tenants share shards. */
+        if (i == 0 || list.items[i].shard != list.items[round->wanted_count - 1].shard)
+            list.items[round->wanted_count++] = list.items[i];
     round->shards = scratch;
     round->routing_version = routing.shard_count;
     return TIDE_OK;
@@ -105,7 +118,8 @@ enum tide_err tide__read_route(struct tide__read_round *round)
         return tide_diag_err(fan->diag, TIDE_ERR_UNAVAILABLE,
                              "shard %u of the consistency token is not known here yet",
                              consistency->after[consistency->after_count - 1].shard);
-    err = route(round, routing, &(struct tide__read_shard){.keys = TIDE_KEYS_ALL}, 1);
+    err = route(round, routing, &(struct tide__read_shard){.range = {0, UINT64_MAX, TIDE_KEYS_ALL}},
+                1);
     for (size_t i = 0; i < round->wanted_count; i++)
         if (is_requested(fan, round->wanted[i].shard))
             round->wanted[kept++] = round->wanted[i];
@@ -139,7 +153,8 @@ enum tide_err tide__read_ranges_set(const struct tide__read_round *round)
         return TIDE_ERR_NO_MEMORY;
     fan->range_count = round->wanted_count;
     for (size_t i = 0; i < round->wanted_count; i++)
-        fan->ranges[i] = round->wanted[i].keys;
+        fan->ranges[i] =
+            tide_shard_range_keys(&round->wanted[i].range, tide_tenant_hash(fan->tenant));
     qsort(fan->ranges, fan->range_count, sizeof(*fan->ranges), by_keys);
     return TIDE_OK;
 }

@@ -20,15 +20,16 @@ static bool consistency_write(const struct tide_read_consistency *from, Read__Re
     return out->after != NULL;
 }
 
-static bool keys_write(const struct tide_key_range *keys, Read__Request *out)
+static bool ranges_write(const struct tide_shard_range *ranges, Read__Request *out)
 {
-    out->n_keys = 2 * out->n_shards;
-    out->keys = tide_mem_array(out->n_keys, sizeof(*out->keys));
-    for (size_t i = 0; out->keys != NULL && i < out->n_shards; i++) {
-        out->keys[2 * i] = keys[i].first;
-        out->keys[2 * i + 1] = keys[i].last;
+    out->n_ranges = 3 * out->n_shards;
+    out->ranges = tide_mem_array(out->n_ranges, sizeof(*out->ranges));
+    for (size_t i = 0; out->ranges != NULL && i < out->n_shards; i++) {
+        out->ranges[3 * i] = ranges[i].first;
+        out->ranges[3 * i + 1] = ranges[i].last;
+        out->ranges[3 * i + 2] = (uint64_t)ranges[i].keys.first << 32 | ranges[i].keys.last;
     }
-    return out->keys != NULL;
+    return out->ranges != NULL;
 }
 
 enum tide_err tide__read_request_write(const struct tide_read_fanout *fanout,
@@ -58,12 +59,12 @@ enum tide_err tide__read_request_write(const struct tide_read_fanout *fanout,
             !consistency_write(limits->read_consistency, &request))
             return TIDE_ERR_NO_MEMORY;
     }
-    if (options->keys != NULL && !keys_write(options->keys, &request)) {
+    if (options->ranges != NULL && !ranges_write(options->ranges, &request)) {
         tide_mem_free(request.after);
         return TIDE_ERR_NO_MEMORY;
     }
     tide_proto_write(&request, out);
-    tide_mem_free(request.keys);
+    tide_mem_free(request.ranges);
     tide_mem_free(request.after);
     tide_buf_slice(out, fanout->query); /* Concatenated messages decode as one. */
     return tide_buf_ok(out);
@@ -76,7 +77,7 @@ static bool is_valid(const Read__Request *request)
             return false;
     return request->n_shards > 0 && request->consistency <= TIDE_CONSISTENCY_ANY &&
            request->staleness_ms_max <= INT64_MAX &&
-           (request->n_keys == 0 || request->n_keys == 2 * request->n_shards) &&
+           (request->n_ranges == 0 || request->n_ranges == 3 * request->n_shards) &&
            (request->n_after == 0 || request->n_after == request->n_shards);
 }
 
@@ -109,14 +110,18 @@ enum tide_err tide__read_request_read(struct tide_slice bytes, struct tide_arena
 enum tide_err tide__read_expected(const Read__Request *request, struct tide_arena *arena,
                                   struct tide_query_shards *out)
 {
-    const size_t count = request->n_keys / 2;
-    struct tide_key_range *keys = tide_arena_new_array(arena, count, sizeof(*keys));
+    const size_t count = request->n_ranges / 3;
+    struct tide_shard_range *ranges = tide_arena_new_array(arena, count, sizeof(*ranges));
 
-    if (keys == NULL)
+    if (ranges == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < count; i++)
-        keys[i] = (struct tide_key_range){request->keys[2 * i], request->keys[2 * i + 1]};
-    *out = (struct tide_query_shards){request->shards, keys, count};
+    for (size_t i = 0; i < count; i++) {
+        const uint64_t *range = &request->ranges[3 * i];
+
+        ranges[i] = (struct tide_shard_range){
+            range[0], range[1], {(uint32_t)(range[2] >> 32), (uint32_t)range[2]}};
+    }
+    *out = (struct tide_query_shards){request->shards, ranges, count};
     return TIDE_OK;
 }
 

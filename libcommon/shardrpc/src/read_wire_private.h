@@ -20,8 +20,8 @@ enum tide__read_kind {
 
 /* What differs between the requests of one read. */
 struct tide__read_call_options {
-    const uint32_t *shards;            /* In ascending order. */
-    const struct tide_key_range *keys; /* Of the tenant, for each shard. NULL: not checked. */
+    const uint32_t *shards;                /* In ascending order. */
+    const struct tide_shard_range *ranges; /* For each shard. NULL: not checked. */
     size_t shard_count;
     uint64_t timeout_ms;
     uint64_t memory_bytes_max; /* The node's share of the query's memory. 0: no limit. */

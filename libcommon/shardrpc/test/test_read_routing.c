@@ -25,6 +25,7 @@ static _Atomic uint32_t applied;  /* The number of shards by the splits that the
 static _Atomic uint32_t refusals; /* After two of them, the querier hears of all splits. */
 static _Atomic bool hears;
 static unsigned seen[SHARDS];
+static struct tide_slice tenants; /* Of the read. The server checks only the keys of TENANT. */
 
 static void split(uint32_t parent, uint64_t position)
 {
@@ -51,8 +52,10 @@ static enum tide_err toy_open(const void *source, const struct tide_read_request
     for (size_t i = 0; i < request->shard_count; i++) {
         const struct tide_shard_range range = tide_routing_range(&routing, request->shards[i]);
         const struct tide_key_range keys = tide_shard_range_keys(&range, tide_tenant_hash(TENANT));
+        const struct tide_key_range expected =
+            tide_shard_range_keys(&limits->expected.ranges[i], tide_tenant_hash(TENANT));
 
-        if (memcmp(&keys, &limits->expected.keys[i], sizeof(keys)) == 0) {
+        if (memcmp(&keys, &expected, sizeof(keys)) == 0) {
             tide_buf_str(request->results, "\x03\xa0\x06"); /* Field 100 with an integer. */
             tide_buf_byte(request->results, (uint8_t)request->shards[i]);
             continue;
@@ -79,7 +82,7 @@ static enum tide_err run(const uint32_t *key, struct tide_query_limits *limits)
                                       .handler = &handler,
                                       .limits = limits,
                                       .signal = TOY,
-                                      .tenant = TENANT,
+                                      .tenant = tenants,
                                       .key = key};
     enum tide_err err;
 
@@ -104,6 +107,7 @@ static int start(void **state)
     applied = 2;
     refusals = 0;
     hears = true;
+    tenants = TENANT;
     fake_view_route(view, applied);
     fake_view_lead_all(view, 1);
     assert_int_equal(tide_split_table_new(&splits), TIDE_OK);
@@ -155,6 +159,18 @@ static void test_read_routing__only_the_shards_of_the_tenant_count(void **state)
     assert_int_equal(refusals, 0);
 }
 
+static void test_read_routing__several_tenants_get_each_of_their_shards_once(void **state)
+{
+    const uint32_t team = tide_tenant_hash(TENANT), other = tide_tenant_hash(TIDE_SLICE("other"));
+
+    (void)state;
+    tenants = TIDE_SLICE("team|other");
+    split(0, tide_position(team > other ? team : other, 0));
+    announce();
+    assert_int_equal(run(NULL, NULL), TIDE_OK);
+    EXPECT_SEEN(1, 1, 1, 0);
+}
+
 /* Queries are retried after TIDE_ERR_UNAVAILABLE. */
 static void test_read_routing__a_split_that_does_not_end_makes_the_shard_unavailable(void **state)
 {
@@ -186,6 +202,7 @@ int main(void)
         TEST(the_parts_of_a_shard_take_its_place),
         TEST(a_key_is_read_from_one_shard),
         TEST(only_the_shards_of_the_tenant_count),
+        TEST(several_tenants_get_each_of_their_shards_once),
         TEST(a_split_that_does_not_end_makes_the_shard_unavailable),
         TEST(a_token_needs_a_routing_with_its_shards),
     };

@@ -44,14 +44,13 @@ static bool find_shard(struct tide_ingester *ingester, const struct tide_traces_
     const struct tide_query_shards *expected =
         select->limits == NULL ? NULL : &select->limits->expected;
     const struct tide_routing routing = tide_ingester_routing(ingester);
+    const uint32_t tenant_hash = tide_tenant_hash(select->tenant);
 
     /* Without a cluster map, pinning fails. */
-    *out = routing.shard_count == 0
-               ? 0
-               : tide_routing_shard(&routing, tide_tenant_hash(select->tenant), key);
+    *out = routing.shard_count == 0 ? 0 : tide_routing_shard(&routing, tenant_hash, key);
     /* Around a split, the querier's routing counts. Pinning checks it. */
     for (size_t i = 0; expected != NULL && i < expected->count; i++)
-        if (tide_keys_have(expected->keys[i], key))
+        if (tide_keys_have(tide_shard_range_keys(&expected->ranges[i], tenant_hash), key))
             *out = expected->shards[i];
     for (size_t i = 0; select->shards != NULL && i < select->shard_count; i++)
         if (select->shards[i] == *out)

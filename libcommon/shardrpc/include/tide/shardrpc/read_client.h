@@ -22,8 +22,8 @@ struct tide_read_session; /* The lock and the condition variable that all calls 
  * is missing here is retried elsewhere before the caller gets an error. */
 struct tide_read_local {
     struct tide_query_limits limits;
-    uint32_t *shards;            /* In ascending order. */
-    struct tide_key_range *keys; /* For limits.expected. */
+    uint32_t *shards;                /* In ascending order. */
+    struct tide_shard_range *ranges; /* For limits.expected. */
     size_t shard_count;
     void *cursor;     /* Set by the signal. */
     bool has_results; /* Set by the signal: it has passed results on, so a retry would repeat them.
@@ -65,8 +65,8 @@ struct tide_read_fanout {
     uint32_t local_node; /* The node of this process. 0: it is not an ingester. */
     bool has_local;      /* Its shards are read with handler->run_local, and not by RPC. */
     enum tide_signal_id signal;
-    struct tide_slice tenant;
-    const uint32_t *shards; /* NULL: all shards of the tenant. Others are ignored. */
+    struct tide_slice tenant; /* A read without a cursor may have a list such as "a|b". */
+    const uint32_t *shards;   /* NULL: all shards of the tenant. Others are ignored. */
     size_t shard_count;
     const uint32_t *key;     /* Unless it is NULL, only the shard that owns this key is read. */
     struct tide_slice query; /* The signal's fields of a read.Request, encoded. */

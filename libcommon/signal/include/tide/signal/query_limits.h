@@ -19,11 +19,11 @@ struct tide_query_budget {
     struct tide_query_budget *above;
 };
 
-/* The shards that a querier reads on one node, and the keys of the tenant that each has in the
+/* The shards that a querier reads on one node, and the range that each has in the
  * querier's routing. Around a split, either the querier or the replica may be behind. */
 struct tide_query_shards {
     const uint32_t *shards; /* In ascending order. */
-    const struct tide_key_range *keys;
+    const struct tide_shard_range *ranges;
     size_t count;
 };
 
@@ -58,7 +58,8 @@ struct tide_query_limits {
     void *stalled_context;
     /* How recent the data must be. NULL: all samples acknowledged before the query are seen. */
     const struct tide_read_consistency *read_consistency;
-    /* A replica that has other keys than these is unavailable, with TIDE_ERR_STALE_ROUTING. */
+    /* A replica with other keys of the tenant than these ranges have is unavailable, with
+     * TIDE_ERR_STALE_ROUTING. */
     struct tide_query_shards expected;
     /* Any replica may serve the read, after it has confirmed that it has all acknowledged
      * writes. */
