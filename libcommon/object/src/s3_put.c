@@ -324,8 +324,7 @@ static enum tide_err copy_on_server(struct tide__s3 *s3, const char *from, const
     return err;
 }
 
-/* Large objects are downloaded and uploaded. UploadPartCopy cannot be used: libcurl 7.88
- * sorts its two headers wrongly in the signature, because one name begins with the other. */
+/* Large objects are downloaded and uploaded, instead of using UploadPartCopy. */
 enum tide_err tide__s3_copy(struct tide__s3 *s3, const char *from, const char *to,
                             struct tide_diag *diag)
 {
