@@ -52,6 +52,25 @@ enum tide_err tide__text_read(const char *dir, const char *name, char lines[TIDE
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
+enum tide_err tide__format_parse(const char *dir, const char *lines, struct tide_format_state *out,
+                                 struct tide_diag *diag)
+{
+    char program[TIDE_CLUSTER_PROGRAM_BYTES], path[4096];
+    long long waited_ms;
+
+    snprintf(path, sizeof(path), "%s/format", dir);
+    /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
+    if (sscanf(lines, "level %9u\nnext %9u\nwaited-ms %18lld\nprogram %31s\n", &out->level,
+               &out->next, &waited_ms, program) != 4)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the format level is missing", path);
+    out->waited_ms = waited_ms;
+    if (out->level > tide_format_supported())
+        return tide_diag_err(diag, TIDE_ERR_NEWER, TIDE_FORMAT_UNSUPPORTED_MESSAGE, path,
+                             out->level, tide_format_program_version(), tide_format_supported(),
+                             program);
+    return TIDE_OK;
+}
+
 /* Returns whether the directory has a log. */
 static bool has_log(const char *dir)
 {

@@ -8,8 +8,6 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#define PROGRAM_BYTES 32
-
 static enum tide_err format_write(const struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_format_state *format = &ingester->format;
@@ -18,25 +16,6 @@ static enum tide_err format_write(const struct tide_ingester *ingester, struct t
     snprintf(lines, sizeof(lines), "level %u\nnext %u\nwaited-ms %lld\nprogram %s\n", format->level,
              format->next, (long long)format->waited_ms, tide_format_program_version());
     return tide__text_write(ingester->data_dir, "format", lines, diag);
-}
-
-enum tide_err tide__format_parse(const char *dir, const char *lines, struct tide_format_state *out,
-                                 struct tide_diag *diag)
-{
-    char program[PROGRAM_BYTES], path[4096];
-    long long waited_ms;
-
-    snprintf(path, sizeof(path), "%s/format", dir);
-    /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
-    if (sscanf(lines, "level %9u\nnext %9u\nwaited-ms %18lld\nprogram %31s\n", &out->level,
-               &out->next, &waited_ms, program) != 4)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the format level is missing", path);
-    out->waited_ms = waited_ms;
-    if (out->level > tide_format_supported())
-        return tide_diag_err(diag, TIDE_ERR_NEWER, TIDE_FORMAT_UNSUPPORTED_MESSAGE, path,
-                             out->level, tide_format_program_version(), tide_format_supported(),
-                             program);
-    return TIDE_OK;
 }
 
 enum tide_err tide__format_open(struct tide_ingester *ingester, struct tide_diag *diag)

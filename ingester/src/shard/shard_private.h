@@ -371,6 +371,10 @@ TIDE_CHECK_RESULT enum tide_err tide__text_write(const char *dir, const char *na
 TIDE_CHECK_RESULT enum tide_err tide__text_read(const char *dir, const char *name,
                                                 char lines[TIDE__TEXT_BYTES],
                                                 struct tide_diag *diag);
+/* Parses the lines of DATA/format. Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. */
+TIDE_CHECK_RESULT enum tide_err tide__format_parse(const char *dir, const char *lines,
+                                                   struct tide_format_state *out,
+                                                   struct tide_diag *diag);
 
 /* Remembers the ownership marker of the object store that a process without a cluster uses. */
 TIDE_CHECK_RESULT enum tide_err tide__store_mark_write(const struct tide_ingester *ingester,
@@ -396,10 +400,6 @@ TIDE_CHECK_RESULT enum tide_err tide__format_open(struct tide_ingester *ingester
                                                   struct tide_diag *diag);
 /* Begins the next level when it is time. The background thread. */
 void tide__format_keep(struct tide_ingester *ingester);
-/* Parses the lines of DATA/format. Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. */
-TIDE_CHECK_RESULT enum tide_err tide__format_parse(const char *dir, const char *lines,
-                                                   struct tide_format_state *out,
-                                                   struct tide_diag *diag);
 
 /* ---- registry.c ---- */
 
