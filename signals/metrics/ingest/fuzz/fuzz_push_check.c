@@ -52,6 +52,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     struct tide_ingester ingester = {
         .shard_count = 1,
+        .initial_count = 1,
         .options = {.signals.of[TIDE_SIGNAL_METRICS] = &tide_metrics_signal, .flush_delay_ms = 1}};
     struct ingest ingest = {.ingester = &ingester, .exemplars_max = 10};
     uint8_t *bytes = tide_mem_alloc(size);
