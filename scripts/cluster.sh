@@ -71,7 +71,7 @@ echo "== The cluster"
 tidemark cluster status --address "$seeds" | sed -n 1,6p || true
 
 echo
-echo "== Killing the ingester at 127.0.0.1:$(echo "$rpc" | cut -d" " -f2) (process $victim), the leader of a third of all shards, with kill -9"
+echo "== Killing the ingester at 127.0.0.1:$(echo "$rpc" | cut -d" " -f2) (process $victim) with kill -9"
 kill -9 "$victim"
 check scripts/check_samples.py --prometheus "http://$prom" --from "$from" --seconds 10 "http://$q1" "http://$q2"
 echo
