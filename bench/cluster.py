@@ -120,8 +120,9 @@ def main():
     parser.add_argument("--block-ranges", type=int, default=26, help="that are on disk before the last one is merged (default: %(default)s)")
     parser.add_argument("--weeks-series", type=int, default=2000, help="series with old samples, one a minute (default: %(default)s)")
     parser.add_argument("--parts-series", type=int, default=1_000_000, help="series of queries in parts (default: %(default)s)")
+    parser.add_argument("--split-series", type=int, default=500_000, help="series of the shard of `split` (default: %(default)s)")
     parser.add_argument("--only", action="append",
-                        choices=["cost", "reads", "restart", "ratio", "shards", "replace", "disk", "weeks", "small", "parts", "nodes"])
+                        choices=["cost", "reads", "restart", "ratio", "shards", "replace", "disk", "weeks", "small", "parts", "nodes", "tenants", "split"])
     parser.add_argument("--nodes", type=int, action="append", help="ingesters of `nodes`; may be repeated (default: 3, 6, 12, 24 and 48)")
     parser.add_argument("--shards-per-node", type=int, help="of `nodes`, with at least --shards in all (default: the cluster splits its shards)")
     parser.add_argument("--plot", metavar="FILE", help="draw the figures of `nodes`, as SVG")
@@ -137,6 +138,7 @@ def main():
     import cluster_parts
     import cluster_ratio
     import cluster_small
+    import cluster_splits
 
     def new_cluster(replication, more="", shards=options.shards, ingesters=3):
         return Cluster(ingesters=ingesters, shards=shards, replication=replication, distributors=options.distributors,
@@ -146,7 +148,8 @@ def main():
     measures = {"cost": measure_cost, "reads": measure_reads, "restart": measure_restart,
                 "ratio": cluster_ratio.measure_ratio, "shards": cluster_ratio.measure_shards, "replace": cluster_blocks.measure_replace,
                 "disk": cluster_blocks.measure_disk, "weeks": cluster_blocks.measure_weeks,
-                "small": cluster_small.measure_small, "parts": cluster_parts.measure_parts, "nodes": cluster_nodes.measure_nodes}
+                "small": cluster_small.measure_small, "parts": cluster_parts.measure_parts, "nodes": cluster_nodes.measure_nodes,
+                "tenants": cluster_splits.measure_tenants, "split": cluster_splits.measure_split}
     for name in options.only or measures:
         for key, value in measures[name](options, new_cluster).items():
             figures[key] = round(value, 3)
