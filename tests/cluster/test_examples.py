@@ -86,6 +86,7 @@ FILES = {
 }
 
 Example = collections.namedtuple("Example", "file heading language text")
+CONVERSION = ("docs/clusters.md", "Turning a single process into a cluster")
 
 
 def examples_of(path):
@@ -254,8 +255,20 @@ class OnMachines(unittest.TestCase):
         self.start_ingester("d").wait_ready()
         self.run_for_cluster("docs/clusters.md", "Removing an ingester")
 
+    def test_a_single_process_becomes_a_cluster(self):
+        empty, converting, status = [example.text for example in COMMANDS if example[:2] == CONVERSION]
+        self.site["a"].start("tidemark run --data-dir /var/lib/tidemark").wait_ready()
+        self.site["a"].run("echo 'up 1' | curl --data-binary @- http://localhost:9009/api/v1/import/prometheus")
+        others = [self.site[name].start(empty.replace("--advertise b:", "--advertise %s:" % name)) for name in "bc"]
+        self.site["a"].servers.pop().stop(signal.SIGTERM)
+        for server in [self.site["a"].start(converting)] + others:
+            server.wait_ready()
+        self.site["a"].run(status)
+        self.assertIn('"__name__":"up"', self.site["c"].run("curl 'http://localhost:9009/api/v1/query?query=up\\[1h\\]'"))
+
     def test_the_cluster_of_the_manual(self):
         own_steps = [("README.md", "As a cluster")] + [("docs/clusters.md", heading) for heading in ("Creating a cluster", "Removing an ingester", "Recovering from quorum loss")]
+        own_steps.append(CONVERSION)
         self.run_for_cluster("docs/clusters.md", "Creating a cluster")
         for section in dict.fromkeys(example[:2] for example in COMMANDS if is_for_cluster(example)):
             if section not in own_steps:
