@@ -484,12 +484,14 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
                                   struct tide_diag *diag)
 {
     struct tide_shard *shard;
+    struct shard_state *state;
     enum tide_err err = use_led(ingester, id, &shard, diag);
 
     if (err != TIDE_OK)
         return err;
     pthread_rwlock_rdlock(&ingester->flusher->lock);
     pthread_mutex_lock(&ingester->flusher->requests[id % REQUESTS_MAX]);
+    state = tide__shard_state(shard);
     for (uint32_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
         if (is_flushed(shard, tide__signal(ingester, i)))
             err = flush_shard(ingester->flusher,
@@ -497,6 +499,9 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
                                                  .signal = tide__signal(ingester, i),
                                                  .cut_ms = INT64_MAX},
                               diag);
+    if (err == TIDE_ERR_BUSY && tide__state_is_retired(state)) /* The sender tries again. */
+        err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "a split has ended the flush");
+    tide__state_unref(state);
     ingester->flusher->sweep_ms = 0; /* The next turn also removes unused objects. */
     pthread_mutex_unlock(&ingester->flusher->requests[id % REQUESTS_MAX]);
     pthread_rwlock_unlock(&ingester->flusher->lock);

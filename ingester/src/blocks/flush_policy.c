@@ -261,7 +261,8 @@ int64_t tide__flush_cut(struct tide_shard *shard, const struct tide_signal *sign
 /* The log may grow to the size of the last checkpoint: then all checkpoints together cost about as
  * many writes as the log itself, however large the heads are, and a restart replays at most as much
  * as it restores. While old samples are about to go into blocks, the log may grow twice as long,
- * because the checkpoint after that is small. */
+ * because the checkpoint after that is small. One is due after a split, which restarts and new
+ * replicas would otherwise repeat. */
 bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min)
 {
     struct tide_raft_group_stats stats;
@@ -270,6 +271,8 @@ bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min)
     pthread_mutex_lock(&shard->files_lock);
     if (due < shard->checkpoint_bytes)
         due = shard->checkpoint_bytes;
+    if (shard->split_index > shard->checkpoint_index)
+        due = 0;
     pthread_mutex_unlock(&shard->files_lock);
     tide_raft_group_stats(shard->group, &stats);
     return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !tide__flush_is_near(shard));

@@ -202,6 +202,15 @@ static enum tide_err halves_build(struct halves *halves, struct tide_diag *diag)
                : err;
 }
 
+/* Lets another replica lead, since this one acknowledges no writes. */
+static void step_down(struct tide_shard *shard)
+{
+    /* It fails on a follower, and if no other replica can take over. */
+    if (tide_raft_change(shard->group, TIDE_RAFT_TRANSFER, 0, 1) == TIDE_OK)
+        tide_log(TIDE_LOG_INFO, "ingester", "transferring leadership: this replica is paused",
+                 "shard=%u", shard->id);
+}
+
 /* Returns false if the replica is still paused. */
 static bool split_replica(struct tide_shard *shard)
 {
@@ -222,6 +231,9 @@ static bool split_replica(struct tide_shard *shard)
     if (err == TIDE_OK) {
         const double seconds = (double)(tide_clock_mono_ns() - start_ns) / 1e9;
 
+        pthread_mutex_lock(&shard->files_lock);
+        shard->split_index = halves.whole->next_index;
+        pthread_mutex_unlock(&shard->files_lock);
         tide__shard_changed(shard);
         tide_metric_observe(&split_seconds, seconds);
         tide_log(TIDE_LOG_INFO, "ingester", "split a replica", "shard=%u new_shard=%u seconds=%.3f",
@@ -230,6 +242,7 @@ static bool split_replica(struct tide_shard *shard)
         tide_log(TIDE_LOG_ERROR, "ingester", "failed to split a replica; retrying",
                  "shard=%u error=%s", shard->id,
                  diag.text[0] != '\0' ? diag.text : tide_err_text(err));
+        step_down(shard);
     }
     tide__state_unref(halves.upper);
     tide__state_unref(halves.lower);

@@ -32,15 +32,33 @@ static uint64_t write_rate(struct tide_shard *shard)
     return shard->write_rate.per_second;
 }
 
+/* Returns whether this node can hold two more copies of a state. A replica that cannot would stay
+ * paused at the split. file_bytes: the most that a checkpoint of it takes. */
+static bool has_room_to_split(const struct tide_ingester *ingester, uint64_t memory_bytes,
+                              uint64_t file_bytes)
+{
+    const struct tide_ingester_options *options = &ingester->options;
+    const struct disk *disk = &ingester->disk;
+
+    return (options->memory_room == NULL || options->memory_room() / 2 >= memory_bytes) &&
+           (atomic_load_explicit(&disk->bytes, memory_order_relaxed) == 0 ||
+            atomic_load_explicit(&disk->free_bytes, memory_order_relaxed) >=
+                options->disk_free_bytes_min + 2 * file_bytes);
+}
+
 /* Adds what the shard has in memory, and on the disk. */
 static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
 {
     struct shard_state *state = tide__shard_state(shard);
+    uint64_t memory_bytes = 0, file_bytes;
 
     pthread_rwlock_rdlock(&state->lock);
-    TIDE__EACH_HEAD (head, state)
-        if (!tide__is_bulk(head->signal))
-            out->series += tide__state_head_usage(head).series;
+    TIDE__EACH_HEAD (head, state) {
+        const struct tide_head_usage usage = tide__state_head_usage(head);
+
+        out->series += tide__is_bulk(head->signal) ? 0 : usage.series;
+        memory_bytes += usage.bytes;
+    }
     if (tide__disk_has_blocks(shard->ingester) &&
         state->blocks.bytes > out->blocks_under_replicated_bytes)
         out->disk_bytes = state->blocks.bytes - out->blocks_under_replicated_bytes;
@@ -54,8 +72,10 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
     }
     tide__state_unref(state);
     pthread_mutex_lock(&shard->files_lock);
-    out->disk_bytes += out->log_bytes + shard->checkpoint_bytes;
+    file_bytes = out->log_bytes + shard->checkpoint_bytes;
     pthread_mutex_unlock(&shard->files_lock);
+    out->disk_bytes += file_bytes;
+    out->too_large_to_split = !has_room_to_split(shard->ingester, memory_bytes, file_bytes);
 }
 
 static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_arena *arena)

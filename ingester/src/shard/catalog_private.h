@@ -32,6 +32,7 @@ struct catalog {
     /* The last index that a seal, a tombstone or a change of blocks got. It is even. The odd index
      * after it is for the blocks of compactions that read the list now: see catalog_replace.c. */
     uint64_t last;
+    uint64_t split_index; /* The index that the last split got; 0: there was none. */
     /* The numbers of tombstones of replaced results and of compactions since the start. */
     uint64_t overwrites, compactions;
     /* Called when blocks or tombstones change what can be read of a tenant between these times. */

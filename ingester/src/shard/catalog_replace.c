@@ -43,6 +43,8 @@ static enum tide_err check_index(const struct catalog *blocks, const Store__Repl
         if (entry != NULL && entry->index == change->seen)
             return TIDE_END;
     }
+    if (change->seen < blocks->split_index) /* Its blocks may have keys of the other half. */
+        return TIDE_ERR_BUSY;
     return change->n_with > 0 &&
                    tide__catalog_use_index(blocks, tide_proto_slice(change->with[0]->tenant),
                                            tide_proto_slice(change->with[0]->name), change->seen)

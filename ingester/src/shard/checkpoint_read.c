@@ -43,7 +43,7 @@ static bool restore_range(struct shard_state *state, const Store__State *message
     state->range =
         (struct tide_shard_range){range->first, range->last, {range->first_key, range->last_key}};
     state->routing_epoch = range->epoch;
-    state->split_blocks_last = range->blocks_last;
+    state->blocks.split_index = range->blocks_last;
     return range->first <= range->last && range->first_key <= range->last_key;
 }
 

@@ -100,7 +100,7 @@ void tide__state_write(const struct shard_state *state, uint32_t shard, uint64_t
     range.first_key = state->range.keys.first;
     range.last_key = state->range.keys.last;
     range.epoch = state->routing_epoch;
-    range.blocks_last = state->split_blocks_last;
+    range.blocks_last = state->blocks.split_index;
     if (range.first > 0 || range.epoch > 0)
         message.range = &range;
     message.n_ref_bases = TIDE__HEAD_BUCKETS;

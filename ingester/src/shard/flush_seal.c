@@ -195,10 +195,6 @@ enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace
 
     if (err != TIDE_OK)
         return err;
-    if (change->seen < state->split_blocks_last) { /* Its blocks may have keys of the other half. */
-        *outcome = TIDE_ERR_BUSY;
-        return TIDE_OK;
-    }
     pthread_rwlock_wrlock(&state->lock);
     err = tide__catalog_change(&state->blocks, shard->id, change);
     pthread_rwlock_unlock(&state->lock);

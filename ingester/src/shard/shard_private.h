@@ -75,13 +75,11 @@ struct shard_state {
     _Atomic uint64_t epoch;
 
     /* What the shard owns, and its epoch (tide/signal/routing.h). A split gives the shard a new
-     * state. In the old one, it sets the two fields below and then TIDE__EPOCH_RETIRED, which no
-     * request has. */
+     * state. In the old one, it sets the two fields below and then TIDE__EPOCH_RETIRED. */
     struct tide_shard_range range;
     _Atomic uint32_t routing_epoch;
     uint32_t split_shard;
     uint64_t split_position;
-    uint64_t split_blocks_last; /* blocks.last after the split that made this state; 0: none did. */
 
     pthread_rwlock_t lock; /* Level 3 in docs/LOCKS.md. The applier writes, readers read. */
     struct head *heads[TIDE__HEAD_BUCKETS];
@@ -225,6 +223,7 @@ struct tide_shard {
     pthread_mutex_t files_lock; /* Level 2. Guards the fields up to the blank line. */
     uint64_t checkpoint_index;  /* Index of the last checkpoint; 0: none. */
     uint64_t checkpoint_bytes;  /* Size of its file. */
+    uint64_t split_index; /* Index of the last split that this process has applied; 0: none. */
     /* The state in a fetched checkpoint that the log does not name yet. */
     struct shard_state *prepared;
     uint64_t prepared_index;

@@ -231,7 +231,7 @@ static enum tide_err keep_blocks(struct shard_state *half, const struct shard_st
     for (size_t i = 0; err == TIDE_OK && i < whole->blocks.count; i++)
         err = keep_block(half, whole, shard, *tide__catalog_at(&whole->blocks, i));
     tide__tombstones_expire(&half->blocks);
-    half->split_blocks_last = tide__catalog_next_index(&half->blocks);
+    half->blocks.split_index = tide__catalog_next_index(&half->blocks);
     return err;
 }
 

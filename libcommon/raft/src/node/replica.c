@@ -432,9 +432,11 @@ void tide__replica_after_step(struct tide_raft_group *group)
     group->has_work = group->applied < status.commit_index &&
                       group->applied < status.stored_index && !status.installing && !group->dead &&
                       !stopped && !group->starved;
-    /* Another leader decides about entries that are not committed yet. */
+    /* Another leader decides about entries that are not committed yet. Nor do proposers wait for
+     * the end of a pause, which may never come. */
     if (status.state != TIDE__LEADER)
-        tide__proposals_fail_after(group, status.commit_index, TIDE_ERR_UNAVAILABLE);
+        tide__proposals_fail_after(group, group->starved ? group->applied : status.commit_index,
+                                   TIDE_ERR_UNAVAILABLE);
     if (group->applied_some) {
         group->applied_some = false;
         if (group->app.applied != NULL)

@@ -1,0 +1,262 @@
+/* Splits that meet other work and failures. The test plays the part of the control leader. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "support_blocks.h"
+#include "support_samples.h"
+
+#include <stdio.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#define PARENT 0u
+#define CHILD CLUSTER_SHARDS
+#define TENANT TIDE_SLICE("a")
+
+static struct cluster cluster, *const c = &cluster;
+static struct tide_cluster_shard shards[CLUSTER_SHARDS + 1];
+static _Atomic uint64_t free_memory;
+
+static uint64_t memory_room(void)
+{
+    return free_memory;
+}
+
+static int setup(void **unused)
+{
+    (void)unused;
+    cluster_init(c, &tide_metrics_signal);
+    blocks_init(c);
+    memset(shards, 0, sizeof(shards));
+    c->map.shards = memcpy(shards, c->shards, sizeof(c->shards));
+    free_memory = UINT64_MAX;
+    for (uint32_t node = 1; node <= 3; node++) {
+        c->members[node - 1].options.memory_room = memory_room;
+        cluster_open(c, node);
+    }
+    for (int n = 0; n < 40; n++)
+        cluster_write(c, n, 1000, 10);
+    return 0;
+}
+
+static int teardown(void **unused)
+{
+    (void)unused;
+    for (uint32_t node = 1; node <= 3; node++)
+        cluster_close(c, node);
+    blocks_deinit(c);
+    cluster_deinit(c);
+    return 0;
+}
+
+static struct tide_ingester *ingester_of(uint32_t node)
+{
+    return c->members[node - 1].ingester;
+}
+
+static struct tide_key_range keys_before(void)
+{
+    return tide_shard_range_initial(PARENT, CLUSTER_SHARDS).keys;
+}
+
+/* Cuts the tenant in the middle, and waits until the new shard has a leader. */
+static void split(void)
+{
+    struct tide_cluster_shard *child = &shards[CHILD];
+
+    child->split = (struct tide_split){
+        PARENT, tide_position(tide_tenant_hash(TENANT), keys_before().last / 2)};
+    child->replica_count = child->initial_count = 3;
+    for (uint32_t i = 0; i < 3; i++) {
+        child->initial[i] = TIDE_RAFT_REPLICA(i + 1, c->map.next_replica++);
+        child->replicas[i] =
+            (struct tide_cluster_replica){.id = child->initial[i], .state = TIDE_REPLICA_INITIAL};
+    }
+    c->map.shard_count++;
+    c->map.split_count++;
+    c->map.is_splitting = true;
+    cluster_map_next(c);
+    (void)cluster_leader(c, CHILD);
+}
+
+static uint32_t epoch_of(uint32_t node)
+{
+    struct tide_shard *shard = tide__shard_use(ingester_of(node), PARENT);
+    struct shard_state *state = tide__shard_state(shard);
+    const uint32_t epoch = state->routing_epoch;
+
+    tide__state_unref(state);
+    tide__shard_release(shard);
+    return epoch;
+}
+
+/* ---- A replica that cannot build the halves ---- */
+
+/* A folder in the place of its file has the effect of a full disk. */
+static void obstruct(uint32_t node, bool on)
+{
+    struct tide_shard *shard = tide__shard_use(ingester_of(node), PARENT);
+    char path[4096];
+
+    tide__shard_path(shard, TIDE__FETCHED_PREFIX "split", path, sizeof(path));
+    tide__shard_release(shard);
+    assert_int_equal(on ? mkdir(path, 0700) : rmdir(path), 0);
+}
+
+static bool is_paused(struct cluster *unused, void *node)
+{
+    (void)unused;
+    return epoch_of(*(uint32_t *)node) == TIDE__EPOCH_RETIRED;
+}
+
+static bool is_not_leader(struct cluster *unused, void *node)
+{
+    (void)unused;
+    return !cluster_report(c, *(uint32_t *)node, PARENT)->leads;
+}
+
+static void test_split__a_leader_that_cannot_split_steps_down(void **unused)
+{
+    uint32_t node = cluster_leader(c, PARENT);
+    uint64_t index;
+
+    (void)unused;
+    obstruct(node, true);
+    split();
+    cluster_wait(c, is_paused, &node, "the replica has applied the split");
+    cluster_wait(c, is_not_leader, &node, "it has stepped down");
+    assert_int_not_equal(tide_ingester_digest_request(ingester_of(node), PARENT, &index), TIDE_OK);
+    cluster_digest(c, PARENT, (uint32_t[]){node % 3 + 1, (node + 1) % 3 + 1}, 2);
+    obstruct(node, false);
+    cluster_digest(c, PARENT, (uint32_t[]){1, 2, 3}, 3);
+    cluster_digest(c, CHILD, (uint32_t[]){1, 2, 3}, 3);
+}
+
+static void test_split__a_replica_reports_that_it_has_no_room(void **unused)
+{
+    (void)unused;
+    cluster_digest(c, PARENT, (uint32_t[]){1, 2, 3}, 3);
+    assert_false(cluster_report(c, 2, PARENT)->too_large_to_split);
+    free_memory = 100;
+    assert_true(cluster_report(c, 2, PARENT)->too_large_to_split);
+}
+
+/* ---- Checkpoints ---- */
+
+static bool all_have_checkpoints(struct cluster *unused, void *context)
+{
+    (void)unused, (void)context;
+    for (uint32_t node = 1; node <= 3; node++)
+        if (cluster_report(c, node, PARENT)->checkpoint_index == 0)
+            return false;
+    return true;
+}
+
+static void test_split__the_parent_takes_a_checkpoint_when_it_is_complete(void **unused)
+{
+    (void)unused;
+    split();
+    cluster_digest(c, PARENT, (uint32_t[]){1, 2, 3}, 3);
+    assert_int_equal(tide_ingester_checkpoint(ingester_of(1), NULL), TIDE_OK);
+    assert_int_equal(cluster_report(c, 1, PARENT)->checkpoint_index, 0);
+    c->map.is_splitting = false;
+    cluster_map_next(c);
+    cluster_wait(c, all_have_checkpoints, NULL, "all replicas have a checkpoint");
+}
+
+/* ---- Compactions ---- */
+
+struct listed {
+    struct tide_block_entry entry;
+    struct tide_block_name name;
+};
+
+static void note_block(void *context, const struct tide_block_entry *block)
+{
+    struct listed *listed = context;
+
+    snprintf(listed->name.text, sizeof(listed->name.text), "%.*s", TIDE_SLICE_ARGS(block->name));
+    listed->entry = *block;
+    listed->entry.name = tide_slice_str(listed->name.text);
+    listed->entry.tenant = TENANT;
+}
+
+/* Returns the index of the parent's catalog, and gets its only block. */
+static uint64_t list(struct listed *out)
+{
+    const struct tide_catalog *catalog;
+    uint64_t index;
+
+    do
+        catalog = tide_ingester_catalog(ingester_of(cluster_leader(c, PARENT)));
+    while (catalog->list(catalog->context, PARENT,
+                         &(struct tide_catalog_sink){out, note_block, NULL}, &index,
+                         NULL) != TIDE_OK);
+    return index;
+}
+
+/* Makes the change of a compaction that has rewritten the parent's block. */
+static Store__Replace compact(struct tide_arena *arena)
+{
+    struct listed *old = tide_arena_alloc(arena, sizeof(*old));
+    Store__Replace change = STORE__REPLACE__INIT;
+    struct listed new;
+
+    change.seen = list(old);
+    new = *old;
+    assert_int_equal(tide_block_name_new(&new.entry, &new.name, NULL), TIDE_OK);
+    assert_int_equal(
+        tide_objects_copy(c->members[0].options.objects, old->name.text, new.name.text, NULL),
+        TIDE_OK);
+    new.entry.name = tide_slice_str(tide_arena_printf(arena, "%s", new.name.text));
+    change.n_names = change.n_with = 1;
+    change.names = tide_arena_alloc(arena, sizeof(*change.names));
+    change.names[0] = tide_proto_bytes(old->entry.name);
+    change.with = tide_block_entries_to_messages(&new.entry, 1, arena);
+    return change;
+}
+
+static enum tide_err replace(const Store__Replace *change)
+{
+    enum tide_err err;
+
+    do {
+        const struct tide_catalog *catalog =
+            tide_ingester_catalog(ingester_of(cluster_leader(c, PARENT)));
+
+        err = catalog->replace(catalog->context, PARENT, change, NULL);
+    } while (err == TIDE_ERR_UNAVAILABLE);
+    return err;
+}
+
+/* After TIDE_ERR_BUSY, a compactor deletes its new blocks. */
+static void test_split__a_compaction_is_rejected_only_if_it_was_not_made(void **unused)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+    Store__Replace made, late;
+
+    (void)unused;
+    blocks_make(c, (uint32_t[]){1, 2, 3}, 3);
+    made = compact(arena);
+    assert_int_equal(replace(&made), TIDE_OK);
+    late = compact(arena);
+    split();
+    assert_int_equal(replace(&made), TIDE_OK); /* The first response was lost. */
+    assert_int_equal(replace(&late), TIDE_ERR_BUSY);
+    tide_arena_free(arena);
+}
+
+int main(void)
+{
+#define TEST(name) cmocka_unit_test_setup_teardown(test_split__##name, setup, teardown)
+    const struct CMUnitTest tests[] = {TEST(a_compaction_is_rejected_only_if_it_was_not_made),
+                                       TEST(a_leader_that_cannot_split_steps_down),
+                                       TEST(a_replica_reports_that_it_has_no_room),
+                                       TEST(the_parent_takes_a_checkpoint_when_it_is_complete)};
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
