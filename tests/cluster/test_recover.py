@@ -1,10 +1,11 @@
 """Two of three ingesters are lost for good with their disks. A command continues with the third one."""
+import os
 import shutil
 import unittest
 
 from cluster import Cluster
 from steps import Load
-from waiting import eventually, wait_until
+from waiting import answered, eventually, wait_until
 
 
 class Recover(unittest.TestCase):
@@ -58,6 +59,32 @@ class Recover(unittest.TestCase):
             cluster.queriers[0].wait_for("/-/ready")
             self.assertGreater(load.check(querier), 0)
             self.assertGreater(more.check(querier), 0)
+
+    def test_during_a_split(self):
+        with Cluster(distributors=1, queriers=1, shards=1) as cluster:
+            with Load(cluster, writers=1, series=50, samples_per_second=2000, tenant="t") as load:
+                load.wait_for_progress(10)
+            self.assertEqual(answered(lambda: cluster.queriers[0].request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
+            cluster.wait_settled()
+            cluster.compare_digests()
+            # A file in the place of the new shard's folder holds the split up before it is proposed.
+            for node in cluster.ingesters:
+                open(os.path.join(node.data_dir, "blocks", "t", "1"), "w").close()
+            wait_until(lambda: cluster.cli("split", "0", check=False)[0] == 0 or len(cluster.status()["shards"]) > 1)
+            survivor = eventually(lambda: cluster.by_number(cluster.status()["controlLeader"]))  # It has the newest map.
+            others = [node for node in cluster.ingesters if node is not survivor]
+            lost = [str(cluster.number_of(node)) for node in others]
+            for node in others:
+                node.kill()
+            os.remove(os.path.join(survivor.data_dir, "blocks", "t", "1"))
+
+            said = self.dry_run(cluster, 0, "shard 1 is being split off", *lost)
+            self.assertNotIn("cannot be recovered", said)
+            self.assertIn("run the command again", cluster.cli("recover", "--force", *lost, check=False)[1])
+            self.dry_run(cluster, 0, "shard 1 has lost its quorum", *lost)
+            self.assertIn("The cluster is recovered", cluster.cli("recover", "--force", *lost)[1])
+            self.assertGreater(load.check(cluster.queriers[0].wait_for("/-/ready")), 0)
+            wait_until(lambda: "split a shard" in survivor.whole_log())
 
 
 if __name__ == "__main__":

@@ -28,6 +28,9 @@ static void print_plan(const struct tide_recovery *plan, bool acts)
         printf("%" PRIu32 " shards have no surviving replica and cannot be recovered: restore a "
                "backup into a new cluster\n",
                plan->gone);
+    if (plan->splitting != 0)
+        printf("shard %" PRIu32 " is being split off, and can be recovered only after its parent\n",
+               plan->splitting);
     if (!acts)
         printf(
             "\nNothing was changed. With --force, each of these replicas becomes the only member "
@@ -71,6 +74,7 @@ static enum tide_err carry_out(struct tide_cluster_view *view, const struct tide
         print_shard(plan->steps[i].shard);
         printf(" was not recovered: %s\n", why.text[0] != '\0' ? why.text : tide_err_text(err));
     }
+    left += plan->splitting != 0;
     if (left > 0)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                              "%" PRIu32 " shards are not recovered yet. The lost nodes are "
@@ -87,7 +91,7 @@ enum tide_err cluster_recover(struct tide_cluster_view *view, const uint32_t *lo
     struct tide_recovery plan;
     enum tide_err err = tide_recovery_plan(view, lost, lost_count, &plan, diag);
 
-    if (err == TIDE_OK && plan.count + plan.gone == 0)
+    if (err == TIDE_OK && plan.count + plan.gone + plan.splitting == 0)
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             "every shard has a quorum without these nodes, so nothing needs to be "
                             "recovered: decommission them with --force");

@@ -155,6 +155,8 @@ static void only_a_healthy_shard_is_split(void **state)
     assert_refused(TIDE_ERR_UNAVAILABLE, "unavailable");
     c.shards[1][0].blocks_under_replicated = 1;
     assert_refused(TIDE_ERR_UNAVAILABLE, "blocks are missing");
+    c.shards[1][0].too_large_to_split = true;
+    assert_refused(TIDE_ERR_UNAVAILABLE, "lacks the memory");
     c.map->shards[0].replicas[2].replaced = true;
     assert_refused(TIDE_ERR_UNAVAILABLE, "changing");
     c.map->format.level = TIDE_FORMAT_SPLITS - 1;
@@ -164,11 +166,66 @@ static void only_a_healthy_shard_is_split(void **state)
     assert_refused(TIDE_ERR_INVALID, "too small");
 }
 
+/* Takes a step of placement, in which leaders report no members. */
+static void place(void)
+{
+    struct tide_cluster_map *next;
+
+    for (uint32_t i = 0; i < c.map->node_count; i++)
+        c.shards[i][0].n_members = 0;
+    assert_int_equal(tide_placement_step(c.map, c.nodes, c.map->node_count, &options, &next),
+                     TIDE_OK);
+    if (next == NULL)
+        return;
+    tide_cluster_map_free(c.map);
+    c.map = next;
+}
+
+static void a_split_delays_all_moves_but_those_from_decommissioned_nodes(void **state)
+{
+    uint32_t node;
+
+    (void)state;
+    begin(4, 100000, 0);
+    assert_true(step());
+    node = TIDE_RAFT_NODE_OF(c.map->shards[0].replicas[1].id) - 1;
+    c.map->nodes[node].state = TIDE_NODE_DRAINING;
+    c.nodes[node].dead = true;
+    place();
+    assert_int_equal(c.map->shards[0].replica_count, 3);
+    c.map->nodes[node].state = TIDE_NODE_REMOVED;
+    place();
+    assert_int_equal(c.map->shards[0].replica_count, 4);
+}
+
+/* A voter that restarts without a log is replaced, and would not build the shard again. */
+static void a_new_replica_is_no_voter_before_its_log_is_durable(void **state)
+{
+    uint32_t node;
+
+    (void)state;
+    begin(3, 100000, 0);
+    assert_true(step());
+    node = TIDE_RAFT_NODE_OF(c.map->shards[1].replicas[0].id) - 1;
+    cluster__shard_report__init(&c.shards[node][1]);
+    c.shards[node][1].shard = 1;
+    c.shards[node][1].replica = c.map->shards[1].replicas[0].id;
+    c.lists[node][c.reports[node].n_shards++] = &c.shards[node][1];
+    for (uint64_t entries = 0; entries <= 1; entries++) {
+        c.shards[node][1].applied_index = TIDE_RAFT_FIRST_CHECKPOINT + entries;
+        place();
+        assert_int_equal(c.map->shards[1].replicas[0].state,
+                         entries == 0 ? TIDE_REPLICA_INITIAL : TIDE_REPLICA_VOTER);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(shards_follow_size_load_and_nodes),
         cmocka_unit_test(a_split_ends_when_the_new_shard_has_a_leader),
+        cmocka_unit_test(a_split_delays_all_moves_but_those_from_decommissioned_nodes),
+        cmocka_unit_test(a_new_replica_is_no_voter_before_its_log_is_durable),
         cmocka_unit_test(only_a_healthy_shard_is_split)};
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -164,8 +164,13 @@ static enum tide_err targets_find(struct put *put, struct tide_diag *diag)
         err = tide_diag_err(diag, TIDE_ERR_INVALID, "%s: not a valid block name", name);
     for (uint32_t i = 0; err == TIDE_OK && i < map->shards[number].replica_count; i++) {
         const struct tide_cluster_replica *replica = &map->shards[number].replicas[i];
+        const struct tide_cluster_node *node =
+            tide_cluster_map_node(map, TIDE_RAFT_NODE_OF(replica->id));
 
-        if (replica->state == TIDE_REPLICA_LEAVING)
+        /* A decommissioned node has no original. Without this, a split would not end after a
+         * recovery. */
+        if (replica->state == TIDE_REPLICA_LEAVING ||
+            (put->from != NULL && node != NULL && node->state == TIDE_NODE_REMOVED))
             continue;
         put->targets[put->count++] =
             (struct target){.node = TIDE_RAFT_NODE_OF(replica->id),

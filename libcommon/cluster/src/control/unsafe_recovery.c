@@ -209,6 +209,21 @@ static enum tide_err await_end(const struct planner *planner, uint32_t node, uin
     }
 }
 
+/* Handles a shard of which no replica was found. One that is being split off is still in the log of
+ * its parent, which is on the same nodes. */
+static void plan_missing(struct planner *planner, uint32_t shard,
+                         const struct tide_cluster_shard *replicas)
+{
+    uint32_t left = 0;
+
+    for (uint32_t i = 0; i < replicas->replica_count; i++)
+        left += !is_lost(planner, TIDE_RAFT_NODE_OF(replicas->replicas[i].id));
+    if (left == 0 || shard != tide_cluster_map_settled_count(planner->map))
+        planner->out->gone++;
+    else if (2 * left <= replicas->replica_count)
+        planner->out->splitting = shard;
+}
+
 static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
                                 const struct tide_cluster_shard *replicas, struct tide_diag *diag)
 {
@@ -254,7 +269,7 @@ static enum tide_err plan_shard(struct planner *planner, uint32_t shard,
                              "again, and check its log if this persists",
                              unsure, address_of(planner, unsure), why.text);
     if (best.node == 0)
-        planner->out->gone++;
+        plan_missing(planner, shard, replicas);
     else
         planner->out->steps[planner->out->count++] = best;
     return TIDE_OK;

@@ -255,7 +255,8 @@ static void leaving_progress(struct tide__placement *p, uint32_t number)
     }
     if (moving)
         return;
-    if (replaced == UINT32_MAX && voters > tide__placement_wanted(p, number))
+    if (replaced == UINT32_MAX && voters > tide__placement_wanted(p, number) &&
+        !tide_cluster_map_is_splitting(p->map, number))
         replaced = least_needed(p, number);
     if (replaced != UINT32_MAX && may_leave(p, number, shard->replicas[replaced].id))
         set_leaving(p, &shard->replicas[replaced]);
@@ -269,9 +270,13 @@ static void begun_progress(struct tide__placement *p, const Cluster__Report *rep
         const Cluster__ShardReport *reported = report->shards[i];
         const uint32_t number =
             reported->shard == TIDE_CLUSTER_CONTROL ? p->map->shard_count : reported->shard;
+        const bool is_split_off =
+            number < p->map->shard_count && number >= p->map->shard_count - p->map->split_count;
         struct tide_cluster_shard *shard;
 
-        if (number > p->map->shard_count || reported->applied_index == 0)
+        /* The first checkpoint counts as applied before it is durable. */
+        if (number > p->map->shard_count ||
+            reported->applied_index <= (is_split_off ? TIDE_RAFT_FIRST_CHECKPOINT : 0))
             continue;
         shard = tide__placement_shard(p, number);
         for (uint32_t j = 0; j < shard->replica_count; j++) {
@@ -377,8 +382,7 @@ static void leaders_init(struct tide__placement *p, const struct tide_placement_
             const Cluster__ShardReport *shard = report->shards[j];
             struct tide__placement_leader *leader;
 
-            /* No replica is moved without a leader's report, and none may be during a split. */
-            if (!shard->leads || tide_cluster_map_is_splitting(p->map, shard->shard) ||
+            if (!shard->leads ||
                 (shard->shard >= p->map->shard_count && shard->shard != TIDE_CLUSTER_CONTROL))
                 continue;
             leader = &p->leaders[shard->shard == TIDE_CLUSTER_CONTROL ? p->map->shard_count

@@ -86,8 +86,8 @@ static inline bool tide__placement_in_copyset(const struct tide__placement *p, u
  * emptying nodes that drain, spreading over zones, relieving full disks, bringing replicas into the
  * copyset of their shard, then balancing the load within each copyset. */
 void tide__placement_moves(struct tide__placement *p);
-/* Returns whether a move of this shard may begin: no other one is under way, and the shard has a
- * leader to carry it out. */
+/* Returns whether a move of this shard may begin: no other move and no split is under way, and
+ * the shard has a leader to carry it out. */
 bool tide__placement_is_idle(const struct tide__placement *p, uint32_t shard);
 /* Returns whether all replicas of the shard are healthy, not counting the replica without. */
 bool tide__placement_all_healthy(const struct tide__placement *p, uint32_t shard, uint64_t without);

@@ -14,7 +14,7 @@
 
 /* ---- Beginning a move ---- */
 
-bool tide__placement_is_idle(const struct tide__placement *p, uint32_t number)
+static bool may_repair(const struct tide__placement *p, uint32_t number)
 {
     const struct tide_cluster_shard *shard = tide__placement_shard(p, number);
 
@@ -24,6 +24,11 @@ bool tide__placement_is_idle(const struct tide__placement *p, uint32_t number)
         if (!tide__placement_is_voter(&shard->replicas[i]) || shard->replicas[i].replaced)
             return false;
     return shard->replica_count < TIDE_CLUSTER_REPLICAS_MAX && p->map->next_replica < UINT32_MAX;
+}
+
+bool tide__placement_is_idle(const struct tide__placement *p, uint32_t number)
+{
+    return may_repair(p, number) && !tide_cluster_map_is_splitting(p->map, number);
 }
 
 static bool has_room(const struct tide__placement *p, uint32_t number)
@@ -86,14 +91,18 @@ static void begin_move(struct tide__placement *p, uint32_t number, uint64_t with
 
 /* ---- Reasons ---- */
 
-/* Returns a replica of the shard on a node that is gone, 0 if there is none. */
-static uint64_t on_gone_node(const struct tide__placement *p,
-                             const struct tide_cluster_shard *shard)
+/* Returns a replica of the shard on a node that is gone, 0 if there is none. A split needs the
+ * replicas with which it began, so meanwhile only nodes count that cannot come back. */
+static uint64_t on_gone_node(const struct tide__placement *p, uint32_t number)
 {
+    const struct tide_cluster_shard *shard = tide__placement_shard(p, number);
+    const bool is_splitting = tide_cluster_map_is_splitting(p->map, number);
+
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         uint32_t node = tide__placement_node_of(p->map, shard->replicas[i].id);
 
-        if (node == UINT32_MAX || p->nodes[node].gone)
+        if (node == UINT32_MAX || p->map->nodes[node].state == TIDE_NODE_REMOVED ||
+            (p->nodes[node].gone && !is_splitting))
             return shard->replicas[i].id;
     }
     return 0;
@@ -143,7 +152,7 @@ static uint64_t in_shared_zone(const struct tide__placement *p,
 static void repair(struct tide__placement *p, uint32_t number)
 {
     const struct tide_cluster_shard *shard = tide__placement_shard(p, number);
-    uint64_t without = on_gone_node(p, shard);
+    uint64_t without = on_gone_node(p, number);
     uint32_t to;
 
     if (without == 0 && shard->replica_count >= tide__placement_wanted(p, number))
@@ -319,7 +328,8 @@ void tide__placement_moves(struct tide__placement *p)
     for (size_t i = 0; i < sizeof(reasons) / sizeof(reasons[0]); i++)
         /* Group 0 comes first, since everything else depends on it. */
         for (uint32_t s = p->map->shard_count + 1; s-- > 0;)
-            if (has_room(p, s) && tide__placement_is_idle(p, s))
+            if (has_room(p, s) &&
+                (reasons[i] == repair ? may_repair(p, s) : tide__placement_is_idle(p, s)))
                 reasons[i](p, s);
     while (p->moving < p->options.moves_max &&
            tide__placement_find_disk_move(p, &number, &replica, &to))

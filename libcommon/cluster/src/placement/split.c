@@ -47,7 +47,7 @@ static const Cluster__ShardReport *leader_of(const struct reports *reports, uint
     return leader;
 }
 
-/* A replica cannot be replaced during a split, so one begins only if nothing is likely to hold it
+/* Replicas do not move during a split, so one begins only if nothing is likely to hold it
  * up. Returns why a shard cannot be split now, or NULL. */
 static const char *obstacle(const struct reports *reports, uint32_t number)
 {
@@ -74,6 +74,8 @@ static const char *obstacle(const struct reports *reports, uint32_t number)
             return "one of its replicas is unavailable";
         if (node->write_failure[0] != 0 || node->store_failure[0] != 0)
             return "one of its nodes cannot write";
+        if (own->too_large_to_split)
+            return "one of its nodes lacks the memory or disk space for two more copies of it";
         if (own->blocks_under_replicated > 0 || node->blocks_missing > 0)
             return "blocks are missing on one of its nodes";
         /* An older report may describe the shard before its last split. */

@@ -152,6 +152,9 @@ struct tide_recovery {
     struct tide_recovery_step *steps; /* Group 0 comes first. */
     uint32_t count;
     uint32_t gone; /* Shards of which no replica is left. */
+    /* A shard that is being split off, and will lack a quorum; 0: there is none. It can be
+     * recovered once its parent has gone on. */
+    uint32_t splitting;
 };
 /* Finds the shards that have no quorum without the nodes in `lost`, and the most recent surviving
  * replica of each. Nothing is changed. The caller calls tide_recovery_deinit(). Errors with diag:
