@@ -60,8 +60,8 @@ class OwnDisks(unittest.TestCase):
         self.ever_listed.update(names)
         return names
 
-    def expect_all(self):
-        reply = self.querier.get("/api/v1/query", query="sum(count_over_time(x[30d]))", time="%.3f" % (self.now_ms / 1000))
+    def expect_all(self, **params):
+        reply = self.querier.get("/api/v1/query", query="sum(count_over_time(x[30d]))", time="%.3f" % (self.now_ms / 1000), **params)
         self.assertEqual(reply.status, 200, reply)
         self.assertEqual(int(reply.json()["data"]["result"][0]["value"][1]), self.written)
 
@@ -129,8 +129,13 @@ class OwnDisks(unittest.TestCase):
                     file.write(bytes([byte[0] ^ 4]))
         before = sum(len(self.differing(node, good)) for node in damaged)
         self.assertEqual(before, 2 * len(self.listed()))
-        self.expect_all()
-        self.assertGreater(sum(node.metrics()["tide_peerstore_corrupted_reads_total"] for node in readers), 0)
+
+        def reads_damage():
+            """One ingester serves a query, which may be the good one. Without the results cache, queries take turns."""
+            self.expect_all(nocache=1)
+            return sum(node.metrics()["tide_peerstore_corrupted_reads_total"] for node in readers) > 0
+
+        wait_until(reads_damage, "a query reads a damaged copy")
 
         def found(node):
             return set(re.findall(r"is corrupted; copying it from another node.* block=(\S+)", node.whole_log()))
