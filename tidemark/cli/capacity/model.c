@@ -25,8 +25,13 @@
 
 /* The defaults of the configuration. */
 #define SHARDS_ALONE 4
-#define SHARDS_CLUSTER 16
+#define SPLIT_SERIES 500000.0
 #define CACHE_BYTES (256.0 * 1024 * 1024)
+
+/* How a cluster splits its shards. */
+#define SPREAD_SERIES_MIN 4000.0
+#define SPREAD_TOLERANCE 1.15
+#define SHARDS_MAX 4096u
 
 /* A long graph has this many steps, unless a series has fewer samples. */
 #define GRAPH_STEPS 720
@@ -49,9 +54,17 @@ static const struct capacity_costs *costs_of(const struct capacity_model *model,
     return nodes == 1 ? &model->alone : &model->cluster;
 }
 
-static double shards_of(uint32_t nodes)
+/* A cluster halves its shards until none is too large, or has more than the share of one node
+ * (libcommon/cluster/src/placement/split.c). */
+static double shards_of(const struct capacity_load *load, uint32_t nodes)
 {
-    return nodes == 1 ? SHARDS_ALONE : SHARDS_CLUSTER;
+    const double series_max =
+        fmin(SPLIT_SERIES, fmax(SPREAD_SERIES_MIN, load->series / nodes * SPREAD_TOLERANCE));
+    uint32_t shards = 1;
+
+    while (shards < SHARDS_MAX && load->series / shards > series_max)
+        shards *= 2;
+    return nodes == 1 ? SHARDS_ALONE : shards;
 }
 
 /* ---- Blocks ---- */
@@ -151,7 +164,7 @@ static double row_length_of(const struct capacity_load *load)
  * part of a page in each. */
 static double slices_of(const struct capacity_load *load, uint32_t nodes, double samples)
 {
-    const double shards = shards_of(nodes);
+    const double shards = shards_of(load, nodes);
     const double slices =
         fmax(load->long_range_s / BLOCK_RANGE_S, samples / load->long_series / SLICE_SAMPLES);
     const double series =
@@ -168,7 +181,7 @@ static struct capacity_query query_of(const struct capacity_load *load,
     const double share = load->long_series / fmax(load->series, 1);
     /* Only merged block ranges are downsampled. */
     const double rows_s = row_s > 0 ? fmax(0, range_s - UNMERGED * BLOCK_RANGE_S) : 0;
-    const double blocks = shards_of(nodes) * (1 + range_s / BLOCK_RANGE_S);
+    const double blocks = shards_of(load, nodes) * (1 + range_s / BLOCK_RANGE_S);
     const double entries = load->long_series + share * range_s * entries_per_s(load, BLOCK_RANGE_S);
     const double steps = load->long_series * fmin(GRAPH_STEPS, range_s / load->interval_s);
     struct capacity_query q = {
@@ -212,7 +225,7 @@ static struct capacity_s3 s3_of(const struct capacity_load *load,
     const struct capacity_blocks blocks = capacity_blocks(load, costs);
     const double rows = load->downsample ? CAPACITY_RESOLUTIONS : 0;
     const double objects =
-        shards_of(nodes) * (1 / FLUSH_S + 1 / DAY_S + (1 + rows) / BLOCK_RANGE_S);
+        shards_of(load, nodes) * (1 / FLUSH_S + 1 / DAY_S + (1 + rows) / BLOCK_RANGE_S);
     const double merged = bytes_per_s(load, costs, BLOCK_RANGE_S);
     const double unmerged = bytes_per_s(load, costs, FLUSH_S) + bytes_per_s(load, costs, DAY_S);
     const double written = unmerged + merged + blocks.rows_bytes_per_day / DAY_S;
@@ -221,7 +234,7 @@ static struct capacity_s3 s3_of(const struct capacity_load *load,
     return (struct capacity_s3){
         .bytes = blocks.samples_bytes + blocks.rows_bytes + blocks.logs.bytes + blocks.traces.bytes,
         .writes = CAPACITY_MONTH_S *
-                  (objects + written / S3_PART_BYTES + shards_of(nodes) / S3_LIST_EACH_S),
+                  (objects + written / S3_PART_BYTES + shards_of(load, nodes) / S3_LIST_EACH_S),
         .reads = CAPACITY_MONTH_S *
                  (objects * costs->s3_block_requests + read / S3_READ_BYTES +
                   load->long_queries_per_hour / HOUR_S * query_of(load, model, nodes).s3_requests)};
@@ -299,7 +312,7 @@ static struct capacity_use use_of(const struct capacity_load *load,
         .queries_bytes = fmin(blocks_bytes * costs->cached_bytes, CACHE_BYTES) + query.memory_bytes,
         .blocks_bytes = load->s3 ? 0 : share * blocks_bytes,
         /* With S3, a node has only the block that it is building, which is that of one shard. */
-        .compaction_bytes = compaction_bytes * (load->s3 ? 1 / shards_of(nodes) : share),
+        .compaction_bytes = compaction_bytes * (load->s3 ? 1 / shards_of(load, nodes) : share),
         .received_bytes = (rate * costs->sent_bytes + crossing) / nodes,
         .sent_bytes = crossing / nodes};
 
