@@ -109,6 +109,7 @@ def measure_nodes(options, new_cluster):
         with new_cluster(replication=3, ingesters=count, shards=shards) as cluster:
             cluster.wait_settled()
             by_count[count] = measure_cluster(options, cluster)
+            print("%d ingesters: %s" % (count, by_count[count]), file=sys.stderr)
     if options.plot:
         write_plot(options.plot, "ingesters", str,
                    {title: {count: figures[key] / (1000 if key.endswith("syncs") else 1) for count, figures in by_count.items() if key in figures}
