@@ -87,7 +87,9 @@ static bool choose_nodes(const struct tide__read_round *round, const struct tide
     bool all = map != NULL;
 
     for (size_t i = 0; all && i < slow->shard_count; i++) {
-        nodes[i] = other_node(round, slow, &map->shards[slow->shards[i]], nodes, i);
+        nodes[i] = tide__read_map_has(map, slow->shards[i])
+                       ? other_node(round, slow, &map->shards[slow->shards[i]], nodes, i)
+                       : 0;
         all = nodes[i] != 0;
     }
     if (map != NULL)

@@ -42,10 +42,11 @@ static unsigned rank_of(const struct tide__read_round *round, const struct tide_
 /* Returns the bits of the replicas that may serve the read and were not tried yet. */
 static unsigned untried(const struct tide_cluster_map *map, const struct tide__read_shard *wanted)
 {
-    const struct tide_cluster_shard *shard = &map->shards[wanted->shard];
+    const struct tide_cluster_shard *shard =
+        tide__read_map_has(map, wanted->shard) ? &map->shards[wanted->shard] : NULL;
     unsigned bits = 0;
 
-    for (uint32_t i = 0; i < shard->replica_count; i++)
+    for (uint32_t i = 0; shard != NULL && i < shard->replica_count; i++)
         if (shard->replicas[i].state == TIDE_REPLICA_VOTER ||
             shard->replicas[i].state == TIDE_REPLICA_INITIAL)
             bits |= 1u << i;
@@ -107,7 +108,7 @@ void tide__read_choose_replicas(struct tide__read_round *round)
         wanted->node = 0;
         if (fan->leaders_only)
             wanted->node = tide_cluster_view_leader(fan->view, wanted->shard, NULL);
-        else if (map != NULL)
+        else if (tide__read_map_has(map, wanted->shard))
             choose_replica(round, map, wanted, turn);
         if (wanted->node != 0 && !is_chosen(round, wanted->node))
             round->shards[round->node_count++] = wanted->node;

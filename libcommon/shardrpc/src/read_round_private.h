@@ -46,6 +46,13 @@ bool tide__read_is_last_resort(const struct tide__read_round *round, uint32_t no
 TIDE_CHECK_RESULT enum tide_err tide__read_send(struct tide__read_round *round, uint32_t node,
                                                 size_t count, struct tide_read_call *primary);
 
+/* Returns whether a map, which may be NULL, has a shard of the routing. The routing only grows, but
+ * a cluster that was restored from old copies has a map without its last splits. */
+static inline bool tide__read_map_has(const struct tide_cluster_map *map, uint32_t shard)
+{
+    return map != NULL && shard < map->shard_count;
+}
+
 /* ---- The wanted shards (read_routing.c) ---- */
 
 /* Lists them, in ascending order. Errors: TIDE_ERR_UNAVAILABLE with diag; TIDE_ERR_NO_MEMORY. */
