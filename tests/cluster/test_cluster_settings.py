@@ -75,14 +75,15 @@ class Agree(unittest.TestCase):
         self.assertEqual(self.count("old"), 20)
 
     def test_2_an_empty_folder_is_not_the_store(self):
-        self.write("meanwhile", 12 * HOUR_MS)
+        self.write("meanwhile", 10 * HOUR_MS)
         os.rename(self.mount, self.mount + ".away")
         os.mkdir(self.mount)
         reply = self.archive()
         self.assertEqual(reply.status, 500, reply)
         self.assertIn("mounted?", reply.json()["error"])
         self.assertEqual(os.listdir(self.mount), [])
-        self.assertEqual(self.count("meanwhile"), 20)
+        # The samples are still in the heads. This query needs no block.
+        self.assertEqual(len(self.querier.query("meanwhile", (self.now_ms - 10 * HOUR_MS) / 1000 + 1)), 20)
         self.assertEqual(self.querier.stop(), 0)  # It could still read the blocks that were open.
         self.querier.launch().wait_for("/-/ready")
         window = {"start": "%.3f" % (self.now_ms / 1000 - 86400), "end": "%.3f" % (self.now_ms / 1000)}
