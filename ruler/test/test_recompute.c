@@ -29,12 +29,16 @@ struct store {
     double span_sum;     /* and the sum of these. */
     size_t lacking;      /* Labels that their series must not have. */
     int64_t first_ms, last_ms;
+    /* Unless it is NULL, the first of these pushes is rejected, and the routing gets this split. */
+    struct tide_split_table *splits;
+    bool is_split;
 };
 
 static struct tide_routing routing(void *context)
 {
-    (void)context;
-    return tide_routing_initial(1);
+    const struct store *store = context;
+
+    return (struct tide_routing){store->splits, 1, store->is_split ? 2 : 1};
 }
 
 static void take_push(void *context, uint32_t shard, struct tide_buf *bytes, tide_push_done done,
@@ -46,11 +50,15 @@ static void take_push(void *context, uint32_t shard, struct tide_buf *bytes, tid
     struct tide_push_result result = {.err = TIDE_OK, .rejects = rejects};
     struct tide_push push;
 
-    (void)shard;
     assert_int_equal(tide_push_decode(tide_buf_view(bytes), arena, &push), TIDE_OK);
     for (uint32_t i = 0; i < push.series_count; i++) /* A shard would refuse the whole push. */
         assert_true(tide_push_labels_are_valid(push.series[i].labels));
-    if (push.rule_range != NULL) {
+    if (push.rule_range != NULL && store->splits != NULL && !store->is_split) {
+        tide_split_table_add(store->splits, 1, (struct tide_split){0, 1});
+        store->is_split = true;
+        result.err = TIDE_ERR_STALE_ROUTING;
+    } else if (push.rule_range != NULL) {
+        assert_int_equal(shard, store->is_split);
         assert_true(tide_slice_eq(push.rule_range->labels.pairs[0].value, TIDE_SLICE("r")));
         store->lacking = push.rule_range->labels.count - 1;
         for (size_t i = 1; i < push.rule_range->labels.count; i++)
@@ -268,6 +276,21 @@ static void test_recompute__lowers_results_in_blocks(void **state)
     assert_int_equal(w->store.first_ms, last_ms - (STEPS - 1) * INTERVAL_MS);
     assert_int_equal(w->store.last_ms, last_ms);
     assert_int_equal(w->store.lacking, 0);
+}
+
+static void test_recompute__lowers_results_that_move_to_a_new_shard(void **state)
+{
+    struct world *w = *state;
+
+    assert_int_equal(tide_split_table_new(&w->store.splits), TIDE_OK);
+    w->store.has_blocks = true;
+    tide_format_set(TIDE_FORMAT_SPLITS);
+    assert_int_equal(recompute_all(w, 60000), 1);
+    tide_format_set(1);
+    assert_true(w->store.is_split);
+    assert_int_equal(w->store.spans, 1);
+    assert_int_equal(w->store.span_samples, STEPS);
+    tide_split_table_free(w->store.splits);
 }
 
 /* Prometheus evaluates the same rule at the same times, and sends the results with its external
@@ -513,6 +536,8 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_recompute__needs_less_memory_for_fewer_moments, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_recompute__raises_old_results, setup_raised, teardown),
+        cmocka_unit_test_setup_teardown(test_recompute__lowers_results_that_move_to_a_new_shard,
+                                        setup_lowered, teardown),
         cmocka_unit_test_setup_teardown(test_recompute__lowers_results_in_blocks, setup_lowered,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_recompute__results_of_prometheus_stay, setup_lowered,
