@@ -603,6 +603,19 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
     return stored;
 }
 
+/* Returns whether an edited rule catches up on a time for which the previous expression has stored
+ * results. A shard would not reject new ones if the old ones are in a block. So the time is left to
+ * a recomputation, which only fills gaps. */
+static bool defer_if_written(struct evaluation *e)
+{
+    if (e->rule->alerts || e->state->edited_ms == 0 || e->data_ms > e->state->edited_ms ||
+        !tide__may_have_written(e->group, e->rule, e->env, e->data_ms))
+        return false;
+    tide__time_ranges_add(&e->state->foreign, e->data_ms, e->data_ms + 1);
+    tide__time_ranges_add(&e->state->outdated, e->data_ms, e->data_ms + 1);
+    return true;
+}
+
 /* Evaluates all rules. If one has to wait, the others are evaluated all the same: some of them may
  * be alerts about the reason. */
 static enum tide_err evaluate_rules(struct evaluation *e, struct tide__group_state *state,
@@ -615,7 +628,7 @@ static enum tide_err evaluate_rules(struct evaluation *e, struct tide__group_sta
 
         e->rule = &e->group->rules[i];
         e->state = &state->rules[i];
-        failure = evaluate_rule(e, diag);
+        failure = defer_if_written(e) ? TIDE_OK : evaluate_rule(e, diag);
         if (err == TIDE_OK || failure == TIDE_ERR_CANCELED)
             err = failure;
     }

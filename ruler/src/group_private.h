@@ -207,6 +207,9 @@ tide__written_open(struct tide__written *written, const struct tide__group *grou
                    const struct tide__rule *rule, const struct tide__eval_context *env,
                    int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag);
 void tide__written_close(struct tide__written *written);
+/* Returns whether these series have a sample at this time, or whether that cannot be found out. */
+bool tide__may_have_written(const struct tide__group *group, const struct tide__rule *rule,
+                            const struct tide__eval_context *env, int64_t time_ms);
 
 /* Returns the labels of the series ALERTS or ALERTS_FOR_STATE of an alert, in `arena`. Returns
  * false if there is no memory. */

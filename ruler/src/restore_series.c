@@ -125,6 +125,28 @@ void tide__written_close(struct tide__written *written)
     tide_arena_free(written->arena);
 }
 
+bool tide__may_have_written(const struct tide__group *group, const struct tide__rule *rule,
+                            const struct tide__eval_context *env, int64_t time_ms)
+{
+    struct tide__written written;
+    struct tide_diag diag = {{0}};
+    bool found = tide__written_open(&written, group, rule, env, time_ms, time_ms, &diag) != TIDE_OK;
+
+    for (size_t first = 0; !found && first < written.set->count; first += BATCH) {
+        const size_t left = written.set->count - first, count = left < BATCH ? left : BATCH;
+        struct tide_batch batch = {.arena = tide_arena_new(0)};
+
+        found = batch.arena == NULL || written.set->ops->read(written.set, first, count, time_ms,
+                                                              time_ms, &batch) != TIDE_OK;
+        for (size_t i = 0; i < count && !found; i++)
+            found = batch.series[i].count > 0;
+        tide_batch_end(&batch);
+        tide_arena_free(batch.arena);
+    }
+    tide__written_close(&written);
+    return found;
+}
+
 static enum tide_err restore_rule(const struct tide__group *group, const struct tide__rule *rule,
                                   struct tide__rule_state *state,
                                   const struct tide__eval_context *env, struct tide_arena *arena,

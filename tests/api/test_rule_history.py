@@ -106,6 +106,26 @@ class History(unittest.TestCase):
         self.assertLessEqual(sum(b - a < 0.249 for a, b in zip(times, times[1:])), 2)
         self.assertEqual(len({alert["startsAt"] for alert in self.manager.told("High")}), 1)
 
+    def test_an_edited_rule_catches_up_without_replacing_results_in_blocks(self):
+        """The state of a group is behind its results after a kill or a restore. Here a client writes those results while no rule runs."""
+        def restart(*groups):
+            self.tide.stop()
+            self.rules("a.yml", *groups)
+            self.tide.start()
+
+        self.start(group("record: r, expr: vector(1)", "record: at, expr: time()"))
+        self.evaluated()
+        restart()
+        last = max(self.stored("r"))
+        ahead = [round(last + 0.25 * n, 3) for n in (1, 2)]
+        self.write("r", ahead, 1)
+        self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+        self.until(lambda: time.time() > ahead[-1])
+        restart(group("record: r, expr: vector(2)", "record: at, expr: time()"))
+        self.evaluated()
+        stored = self.stored("r")
+        self.assertEqual([stored.get(round(last + 0.25 * n, 3)) for n in range(4)], [1, 1, 1, 2])
+
     def test_the_past_is_filled_on_request_and_only_where_it_is_empty(self):
         slow = "interval: 1m, "
         self.start(group("record: twice, expr: 2 * total", name="a", more=slow),
