@@ -102,8 +102,9 @@ class History(unittest.TestCase):
         self.tide.start()
         is_unchanged("the first names again, after a kill")
         times = list(self.stored("at", renamed))
-        # Only at the two renames, results may be closer than the interval: the time in between was not made up.
-        self.assertLessEqual(sum(b - a < 0.249 for a, b in zip(times, times[1:])), 2)
+        # Only at the two renames, results may be closer than the interval: the time in between was not made up. If the kill came between a
+        # result and its state, that result lies between two of the new group.
+        self.assertLessEqual(sum(b - a < 0.249 for a, b in zip(times, times[1:])), 2 + 2)
         self.assertEqual(len({alert["startsAt"] for alert in self.manager.told("High")}), 1)
 
     def test_an_edited_rule_catches_up_without_replacing_results_in_blocks(self):
