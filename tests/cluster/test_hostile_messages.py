@@ -19,7 +19,7 @@ SERIES = 200
 ATTEMPTS = 3
 METHODS = ("/tide.Push/Stream", "/tide.Raft/Frames", "/tide.Read/Stream", "/tide.Files/Fetch", "/tide.Cluster/Watch", "/tide.Shard/Ask",
            "/tide.Blocks/Read", "/tide.Blocks/Write", "/tide.Blocks/List", "/tide.Blocks/Remove")
-SELECTED, SAMPLES = 3, 4  # The first byte of messages of an ingester that is read: docs/format/read-rpc.md.
+SELECTED, SAMPLES = 5, 4  # The first byte of messages of an ingester that is read: docs/format/read-rpc.md.
 
 
 def signed(n):
@@ -52,7 +52,8 @@ FORGED = {  # Items that only the leader of a shard writes: docs/format/push.md.
     "clock": b"\x86" + signed(AT_MS * 2) + signed(3_600_000),
     "a part of a deletion": b"\x87" + b"\0\0\0\0" + b"\xff\xff\xff\xff" + text(b"bank") + signed(0) + signed(AT_MS * 2) + b"\0",
     "a push without its new series": b"\x88" + push(),
-    "not known": b"\x90",
+    "split": b"\x8f" + message({1: 99, 2: Fixed64(1 << 63)}),
+    "not known": b"\x91",
     "the last": b"\xff",
 }
 
