@@ -342,7 +342,7 @@ def pass_grace_period(system, model):
 @operation(3)
 def backup(system, model):
     system.command("backup", "--to", system.backups, "--keep", "2")
-    model.backup, model.backup_renames = model.data.copy(), model.renames
+    model.backup, model.backup_renames, model.backup_gap_since = model.data.copy(), model.renames, model.gap_since
 
 
 @operation(2)
@@ -365,7 +365,7 @@ def restore_new(system, model, shards):
         if model.renames == model.backup_renames:  # A backup has the states of alerts under the names of their groups.
             model.data.alert = model.backup.alert
         if model.expressions:  # The evaluations since the backup are made up.
-            model.gap_since = last_evaluation(model, model.backup)
+            model.gap_since = min(last_evaluation(model, model.backup), model.backup_gap_since)
             model.expressions[-1].since = min(model.expressions[-1].since, model.gap_since)
         restore(system, model)
 

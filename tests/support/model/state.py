@@ -136,6 +136,7 @@ class Model:
         self.renames = 0
         self.gap_since = float("inf")  # After a restore, evaluations from this time on may be due although later ones have results.
         self.backup_renames = 0
+        self.backup_gap_since = float("inf")  # A backup that follows a restore may have such a gap.
         self.overlaps = []  # The (start, end) of times in which a renamed group may have run under both names.
         self.backfilled = set()  # The (time, value) of results that were filled in on request.
 
