@@ -9,6 +9,8 @@
 /* A bitmap that shrinks to this size becomes an array again. This is below the size at which an
  * array becomes a bitmap, so that a list near the limit does not change its form all the time. */
 #define BITMAP_MIN 16u
+/* A bitmap is compressed again after so many removals. */
+#define OPTIMIZE_EVERY 1024u
 
 static struct tide__list *list_at(const struct tide__postings *postings, uint32_t handle)
 {
@@ -159,6 +161,10 @@ static void bitmap_remove(struct tide__postings *postings, uint32_t *handle, uin
         list_free(postings, index);
         return;
     }
+    /* Removals cut runs in pieces, and the library counts all of these for each removal. This turns
+     * them into a plain bitmap once that is smaller. */
+    if (list->count % OPTIMIZE_EVERY == 0)
+        roaring_bitmap_run_optimize(list->in.bitmap);
     if (list->count > BITMAP_MIN)
         return;
     refs = tide_mem_alloc(TIDE__POSTINGS_ARRAY_MAX * sizeof(*refs));

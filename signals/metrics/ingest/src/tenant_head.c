@@ -3,6 +3,8 @@
 
 #include "tide/base/mem.h"
 
+#include <stdlib.h>
+
 struct tide_head_options tide__ingest_head_options(const struct ingest *ingest)
 {
     struct tide_head_options options = tide_head_options_default;
@@ -94,6 +96,13 @@ static bool owns_series(void *context, struct tide_labels series)
     return tide_keys_have(tenant->keys, tide_identity_key(identity));
 }
 
+static int by_ref(const void *a, const void *b)
+{
+    const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+
+    return x < y ? -1 : x > y;
+}
+
 /* Removes the series of other shards, also those without samples, so that their references are
  * rejected. HA deduplication, sums of deltas and idle series go with them. */
 static enum tide_err keep_series(struct tenant *tenant)
@@ -112,6 +121,9 @@ static enum tide_err keep_series(struct tenant *tenant)
         if (!tide_keys_have(tenant->keys, set->ops->order_key(set, i)))
             refs[count++] = tide_head_set_ref(set, i);
     set->ops->free(set);
+    /* In the order of the index, which saves many cache misses. */
+    if (count > 1)
+        qsort(refs, count, sizeof(*refs), by_ref);
     err = refs == NULL ? TIDE_ERR_NO_MEMORY : tide__tenant_remove(tenant, refs, count);
     tide_mem_free(refs);
     return err == TIDE_OK ? tide_head_repack(tenant->head) : err;
