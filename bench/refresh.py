@@ -92,7 +92,7 @@ def measure_cluster(options):
     with Tidemark() as node, Cluster(options.ingesters, 1, 1, shards=options.shards, checkpoint_threshold="256MiB") as cluster:
         for writer in (node, cluster.distributors[0]):
             load(options, writer, options.series, HISTORY, "--start-ms", str(start_ms))
-        cluster.wait_settled()
+        shards = len(cluster.wait_settled()["shards"])
         one, many = Dashboard(node, nocache="1"), Dashboard(cluster.queriers[0], list(cluster.nodes.values()), nocache="1")
         for i in range(options.refreshes + 1):
             for dashboard in (one, many):
@@ -101,7 +101,7 @@ def measure_cluster(options):
                 sys.exit("refresh: the cluster's response differs from that of one process")
             if i == 0:
                 one.cpu_s = many.cpu_s = 0.0
-    return {"bench": "refresh_cluster", "series": options.series, "ingesters": options.ingesters, "shards": options.shards,
+    return {"bench": "refresh_cluster", "series": options.series, "ingesters": options.ingesters, "shards": shards,
             "one_cpu_ms_per_refresh": round(1000 * one.cpu_s / options.refreshes, 1),
             "cluster_cpu_ms_per_refresh": round(1000 * many.cpu_s / options.refreshes, 1), "cpu_ratio": round(many.cpu_s / one.cpu_s, 2)}
 
@@ -111,7 +111,7 @@ def main():
     parser.add_argument("--series", type=int, default=20000)
     parser.add_argument("--refreshes", type=int, default=20)
     parser.add_argument("--ingesters", type=int, default=0, help="compare one process with a cluster of this size, without earlier results")
-    parser.add_argument("--shards", type=int, default=16, help="of the cluster")
+    parser.add_argument("--shards", type=int, help="of the cluster (default: it splits its shards)")
     parser.add_argument("--per-request", type=int, default=2000, help="samples in one request")
     parser.add_argument("--connections", type=int, default=4)
     parser.add_argument("--build", default="build/release/bin", help="where tidemark is")
