@@ -30,13 +30,13 @@ class Clock:
         self.seconds = seconds
         os.pwrite(self.file.fileno(), struct.pack("=qq", self.wall_ahead + seconds, seconds), 0)
 
-    def pass_grace_period(self, tide):
+    def pass_grace_period(self, tide, has_begun=False):
         """Lets time pass until a changed retention applies in a process with PASSED_TIME. Longer steps would count as a halt of the process."""
         def left():
             return tide.metrics()["tide_ingester_retention_grace_seconds"]
 
         deadline = time.monotonic() + TIMEOUT_S
-        while left() == 0:
+        while not has_begun and left() == 0:
             assert time.monotonic() < deadline, "no grace period has begun:\n" + tide.log()
             time.sleep(0.05)
         while (before := left()) > 0:

@@ -63,7 +63,7 @@ class System:
     def pass_time(self):
         """Moves the clocks of a single process to the next check of the retention, or to the end of a grace period."""
         if self.node.metrics()["tide_ingester_retention_grace_seconds"] > 0:
-            self.clock.pass_grace_period(self.node)
+            self.clock.pass_grace_period(self.node, has_begun=True)  # A reload just before may still cancel it.
         else:
             self.clock.move(self.clock.seconds + 11 * MINUTE)
 
