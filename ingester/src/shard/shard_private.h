@@ -111,6 +111,13 @@ struct shard_state {
     _Atomic int64_t full_before_ms[TIDE_SIGNALS];
 };
 
+/* Returns the keys of a tenant that the shard owns. There may be none. */
+static inline struct tide_key_range tide__state_keys(const struct shard_state *state,
+                                                     struct tide_slice tenant)
+{
+    return tide_shard_range_keys(&state->range, tide_tenant_hash(tenant));
+}
+
 #define TIDE__EPOCH_RETIRED UINT32_MAX
 
 /* Returns whether the state has been split, and will never change again. */
@@ -440,8 +447,6 @@ struct tide_shard *tide__dirty_use(struct dirty_tracker *dirty, struct tide_inge
 /* Makes the empty state of a new shard, with one reference for the caller. */
 TIDE_CHECK_RESULT enum tide_err tide__state_new(const struct tide_ingester *ingester,
                                                 struct shard_state **out);
-/* Returns the keys of a tenant that the shard owns. There may be none. */
-struct tide_key_range tide__state_keys(const struct shard_state *state, struct tide_slice tenant);
 /* Returns whether the shard owns some keys of a tenant, and all of `keys`. */
 bool tide__state_owns(const struct shard_state *state, struct tide_slice tenant,
                       struct tide_key_range keys);

@@ -45,11 +45,6 @@ enum tide_err tide__state_new(const struct tide_ingester *ingester, struct shard
     return TIDE_OK;
 }
 
-struct tide_key_range tide__state_keys(const struct shard_state *state, struct tide_slice tenant)
-{
-    return tide_shard_range_keys(&state->range, tide_tenant_hash(tenant));
-}
-
 bool tide__state_owns(const struct shard_state *state, struct tide_slice tenant,
                       struct tide_key_range keys)
 {
