@@ -104,7 +104,9 @@ class History(unittest.TestCase):
         times = list(self.stored("at", renamed))
         # Only at the two renames, results may be closer than the interval: the time in between was not made up. If the kill came between a
         # result and its state, that result lies between two of the new group.
-        self.assertLessEqual(sum(b - a < 0.249 for a, b in zip(times, times[1:])), 2 + 2)
+        for between in [b for a, b, c in zip(times, times[1:], times[2:]) if c - a < 0.251][-1:]:
+            times.remove(between)
+        self.assertLessEqual(sum(b - a < 0.249 for a, b in zip(times, times[1:])), 2)
         self.assertEqual(len({alert["startsAt"] for alert in self.manager.told("High")}), 1)
 
     def test_an_edited_rule_catches_up_without_replacing_results_in_blocks(self):
