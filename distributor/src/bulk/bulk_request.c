@@ -2,6 +2,7 @@
 
 #include "distributor_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
 #include "tide/base/mem.h"
@@ -183,6 +184,7 @@ static void send_round(struct bulk_request *request)
         options->bulk_sink != NULL ? options->bulk_sink : options->sink;
     struct push *pushes = request->pushes;
 
+    TIDE_ASSERT(pushes != NULL || request->push_count == 0);
     for (size_t i = 0; i < request->push_count; i++)
         pushes[i].is_due =
             pushes[i].bytes.len > 0 && (i == 0 || pushes[i - 1].bytes.len == 0 ||

@@ -72,7 +72,7 @@ static uint64_t position_in(const struct tide_shard_range *range, struct tenant_
                             uint64_t lacking, uint64_t total)
 {
     const struct tide_key_range keys = tide_shard_range_keys(range, tenant.hash);
-    const uint64_t count = tide_keys_count(keys), slack = total / (2 * CUT_TENANT_PART);
+    const uint64_t count = tide_keys_count(keys), slack = total / CUT_TENANT_PART / 2;
 
     /* No tenant is cut to gain little: that would cost it a second head and set of blocks. */
     if (lacking <= slack && 2 * lacking <= tenant.weight)

@@ -62,7 +62,7 @@ uint64_t tide_shard_range_part(const struct tide_shard_range *range, uint32_t te
     const uint64_t all = tide_keys_count(range->keys);
     uint64_t part;
 
-    if (keys == all || amount == 0)
+    if (all == 0 || keys == all || amount == 0)
         return amount;
     part = amount / all * keys + amount % all * keys / all;
     return part > 0 ? part : 1;

@@ -2,6 +2,7 @@
 
 #include "control_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -142,6 +143,7 @@ enum tide_err tide_cluster_convert(const struct tide_cluster_conversion *convers
         err = tide__cluster_map_load(path, &map, diag);
     else
         tide_diag_set(diag, "%s", why.text);
+    TIDE_ASSERT(err != TIDE_OK || map != NULL);
     if (err == TIDE_OK && (map->version != 1 || map->identity_seed != conversion->identity_seed))
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             "%s and cluster.identity are those of another cluster", path);
