@@ -135,6 +135,9 @@ static uint64_t led_bytes(struct tide_ingester *ingester)
 static bool is_due(struct tide_ingester *ingester, const struct candidate *block, int64_t now_ms,
                    uint64_t bytes_max)
 {
+    /* This node does not know the queries that other replicas serve. */
+    if (ingester->replicas != NULL && block->modified_ms >= now_ms - REPLACED_MS_MIN)
+        return false;
     return tide__readers_gone(&ingester->readers, block->epoch) ||
            block->modified_ms < now_ms - REPLACED_MS ||
            (ingester->replaced->bytes > bytes_max && block->modified_ms < now_ms - REPLACED_MS_MIN);
