@@ -97,6 +97,10 @@ class Conversion(unittest.TestCase):
         self.assertEqual(node.launch().process.wait(TIMEOUT_S), 1)
         self.assertIn("cluster.identity", os.listdir(node.data_dir))
         os.rmdir(node.data_dir + "/store.tmp")
+        alone = Tidemark(data_dir=node.data_dir, config="shards: %d" % SHARDS)
+        self.addCleanup(alone.close)
+        self.assertEqual(alone.launch().process.wait(TIMEOUT_S), 1)
+        self.assertIn("has begun to become a cluster", alone.log())
         self.assertEqual(samples(node.launch().wait_for("/-/ready")), expected)
 
     def test_it_is_refused_if_a_seed_has_a_cluster(self):

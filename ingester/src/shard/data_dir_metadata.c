@@ -141,6 +141,14 @@ static enum tide_err store_read(const char *dir, struct store_file *out, struct 
     return TIDE_OK;
 }
 
+static bool has_identity(const char *dir)
+{
+    char path[4096];
+
+    snprintf(path, sizeof(path), "%s/cluster.identity", dir);
+    return access(path, F_OK) == 0;
+}
+
 enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_diag *diag)
 {
     const struct tide_ingester_cluster *cluster = ingester->options.cluster;
@@ -161,6 +169,11 @@ enum tide_err tide__data_dir_open(struct tide_ingester *ingester, struct tide_di
                                  : "%s/store: the directory belongs to a standalone process, and "
                                    "this is a member of a cluster",
                              dir);
+    /* The first map of the cluster is saved already, and would not follow later changes. */
+    if (cluster == NULL && has_identity(dir))
+        return tide_diag_err(
+            diag, TIDE_ERR_INVALID,
+            "%s has begun to become a cluster: start the process with --seeds again", dir);
     if (cluster == NULL && file.number != expected)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "%s/store: the store was made with %u shards and cannot be opened "
