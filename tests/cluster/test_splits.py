@@ -34,14 +34,14 @@ def flush(node):
     assert reply.status == 204, reply
 
 
-def fill(node, large):
+def fill(node, querier, large):
     """Gives a large tenant and some small ones samples in blocks and in heads."""
     for first_step in (0, 3):
         write_constant(node, large, 600, first_step)
         for tenant in SMALL_TENANTS:
             write_constant(node, tenant, 10, first_step)
         if first_step == 0:
-            flush(node)
+            flush(querier)
 
 
 def answers(node, large):
@@ -80,7 +80,7 @@ class Splits(unittest.TestCase):
 
     def test_by_hand(self):
         with Cluster(shards=None, distributors=1, queriers=1) as cluster:
-            fill(cluster.distributors[0], "large")
+            fill(cluster.distributors[0], cluster.queriers[0], "large")
             before = answers(cluster.queriers[0], "large")
             with Load(cluster, writers=2, series=300, samples_per_second=3000, tenant="large", seed=SEED) as load:
                 watcher = self.watch(cluster, load)
@@ -105,7 +105,7 @@ class Splits(unittest.TestCase):
         kinds = [faults.kill_leader, faults.restart_all, faults.suspend_ingester, faults.cut(True, True) if network else faults.kill_ingester]
         rng = random.Random(SEED)
         with Cluster(shards=None, distributors=1, queriers=1, network=network, checkpoint_threshold="64KiB") as cluster:
-            fill(cluster.distributors[0], "large")
+            fill(cluster.distributors[0], cluster.queriers[0], "large")
             before = answers(cluster.queriers[0], "large")
             with Load(cluster, writers=2, series=300, samples_per_second=2000, tenant="large", seed=SEED) as load:
                 watcher = self.watch(cluster, load)
@@ -135,7 +135,7 @@ class Splits(unittest.TestCase):
         self.addCleanup(cluster.close)
         alone = Tidemark(data_dir=cluster.ingesters[0].data_dir)
         self.addCleanup(alone.close)
-        fill(alone.start(), "large")
+        fill(alone.start(), alone, "large")
         before, targets = answers(alone, "large"), [alone]
         with Load(cluster, writers=3, series=series // 3, samples_per_second=series / 3, tenant="large", seed=SEED,
                   nodes=lambda: targets) as load:
