@@ -75,8 +75,10 @@ bool sim_split_may_open(struct sim_replica *replica, const struct tide__members 
     const uint64_t first_state_ms = sim->nodes[replica->node].first_state_ms;
     struct tide__snapshot *snapshot;
 
-    if (stored->term > 0 || first_state_ms == 0 || sim->now_ms < first_state_ms ||
-        replica->node >= voters->count)
+    /* A process keeps the first snapshot of a group, in case its log fails before that is durable.
+     */
+    if (first_state_ms == 0 || replica->node >= voters->count ||
+        (replica->applied == 0 && (stored->term > 0 || sim->now_ms < first_state_ms)))
         return stored->term > 0 || is_complete(sim);
     snapshot = tide__snapshot_first(voters,
                                     (struct tide_slice){(const uint8_t *)sim->split.values,
