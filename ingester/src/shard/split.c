@@ -1,6 +1,6 @@
 /* The replicated part of a split (tide/signal/routing.h).
  *
- * At a SPLIT entry, the state of the shard is retired: it is not changed or read any more, and the
+ * At a SPLIT entry, the state of the shard is retired: it is not changed any more, and the
  * replica applies nothing until another thread has built two new states from it (replica/split.c).
  * One replaces it, and the other is the first state of the new shard. The loop thread stays free
  * meanwhile, so the group keeps its leader and goes on replicating.
