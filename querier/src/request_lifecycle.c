@@ -53,6 +53,11 @@ void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const 
         tide_http_api_respond_error(x, err, message);
 }
 
+void tide_querier_respond_timed_out(struct tide_http_exchange *x)
+{
+    tide__respond_error(x, TIDE_ERR_TIMEOUT, "query timed out in query queue");
+}
+
 void tide__call_fail(struct call *call, enum tide_err err)
 {
     if (err == TIDE_ERR_LIMIT)

@@ -270,6 +270,7 @@ void service_start(struct service *service, struct memory_source *memory,
         options.bounds.memory_bytes_max = 16 << 20;
     assert_int_equal(tide_querier_new(&options, &service->querier), TIDE_OK);
     http.queue_timeout_ms = tide_querier_timeout_ms;
+    http.queue_timed_out = tide_querier_respond_timed_out;
     http.queue_timeout_context = service->querier;
     http.route_count = tide_querier_routes(service->querier, routes);
     if (tide_http_server_start(&http, &service->server, &diag) != TIDE_OK)

@@ -261,8 +261,10 @@ static void test_waiting_queries__end_at_their_timeout(void **state)
     running.service.body = NULL;
     assert_int_equal(pthread_create(&thread, NULL, ask, &running), 0);
     snprintf(path, sizeof(path), "/api/v1/status/active_queries/%lu", wait_for_query());
-    service_expect_part(&service, "/api/v1/query?query=1&timeout=200ms", 503, "while it waited");
-    service_expect_part(&service, "/api/v1/query?query=1&timeout=0.2", 503, "while it waited");
+    service_expect_part(&service, "/api/v1/query?query=1&timeout=200ms", 503,
+                        "\"timeout\",\"error\":\"query timed out in query queue");
+    service_expect_part(&service, "/api/v1/query?query=1&timeout=0.2", 503,
+                        "\"timeout\",\"error\":\"query timed out in query queue");
     assert_int_equal(service_request(&service, "DELETE", NULL, path), 200);
     pthread_join(thread, NULL);
     free(running.service.body);

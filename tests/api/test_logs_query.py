@@ -15,7 +15,7 @@ from logs import S
 from tail import CLOSE, PING, PONG, TEXT, Tail
 from test_auth import KEY, SECRET, Folder, basic, bearer, jwt, user
 from tidemark import PROGRAM, Tidemark
-from waiting import TIMEOUT_S, eventually, wait_until
+from waiting import TIMEOUT_S, wait_until
 
 API = "/loki/api/v1/"
 T0 = (int(time.time()) // 60 - 20) * 60 * S
@@ -120,7 +120,7 @@ class Queries(Shared):
                               ("step", {"step": 0}), ("11,000", {"step": 0.01}), ("interval", {"interval": -1}), ("5000", {"limit": 5001}),
                               ("consistency", {"consistency": "some"}), ("extra_label", {"extra_label": "a=b"})):
             self.refused(400, words, "query_range", query=query, **params)
-        eventually(lambda: self.refused(504, "timed out", "query_range", query=query, timeout=-1))  # One that expires in the queue gets 503.
+        self.refused(504, "timed out", "query_range", query=query, timeout=-1)
         self.refused(404, "not found", "patterns", query=query)
         self.refused(400, "aggregateBy", "index/volume", query=query, aggregateBy="x")
         for path in ("detected_fields", "tail"):

@@ -7,7 +7,6 @@ import unittest
 import urllib.parse
 
 from tidemark import Tidemark, v1_series
-from waiting import eventually
 
 
 class Query(unittest.TestCase):
@@ -185,10 +184,8 @@ class Query(unittest.TestCase):
         self.still_works()
 
     def test_past_its_deadline(self):
-        def ask():
-            return self.get("query_range", query="quantile_over_time(0.9, wide[10m])", start=0, end=10000, step=1, timeout="10ms")
-
-        eventually(lambda: self.fails(ask(), 503, "timeout", "timed out"))  # A request that expires in the queue gets another error.
+        reply = self.get("query_range", query="quantile_over_time(0.9, wide[10m])", start=0, end=10000, step=1, timeout="10ms")
+        self.fails(reply, 503, "timeout", "timed out")
         self.still_works()
 
     def test_a_client_that_goes_away(self):

@@ -444,6 +444,7 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
         count += tide_querier_routes(process->querier, &routes[count]);
         count += tide_dashboards_routes(&process->dashboards, &routes[count]);
         options.queue_timeout_ms = tide_querier_timeout_ms;
+        options.queue_timed_out = tide_querier_respond_timed_out;
         options.queue_timeout_context = process->querier;
         options.concurrent_max = tide_querier_concurrent_max;
         options.concurrent_context = process->querier;

@@ -368,7 +368,7 @@ void tide__http_pool_expire(struct tide_http_server *server)
     if (server->options.queue_timeout_ms == NULL)
         return;
     while ((x = find(pool, is_within_timeout, &server->options)) != NULL)
-        refuse(x, 503, "the request timed out while it waited for a thread");
+        server->options.queue_timed_out(x);
 }
 
 struct tide_http_server *tide_http_server_of(const struct tide_http_exchange *x)

@@ -112,6 +112,8 @@ size_t tide_querier_routes(struct tide_querier *querier,
  * querier.
  */
 int64_t tide_querier_timeout_ms(void *context, const struct tide_http_exchange *x);
+/* Implements tide_http_options.queue_timed_out with the timeout error of the request's API. */
+void tide_querier_respond_timed_out(struct tide_http_exchange *x);
 
 /* Implements tide_http_options.concurrent_max by the limits of tenants. context is the querier. */
 uint32_t tide_querier_concurrent_max(void *context, struct tide_slice tenant);

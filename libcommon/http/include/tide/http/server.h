@@ -93,10 +93,11 @@ struct tide_http_options {
     /* Limit for the bodies and long heads of all current requests, which tenants share. Beyond it,
      * requests are refused with 503 and Retry-After: 1. */
     uint64_t bodies_bytes_max;
-    /* Returns how long a request may wait for a thread of the query pool, in milliseconds, before
-     * it is rejected with 503. NULL for no limit. Called under the same conditions as fn of
-     * tide_http_queue_find(). */
+    /* Returns how long a request may wait for a thread of the query pool, in milliseconds. NULL
+     * for no limit. Called under the same conditions as fn of tide_http_queue_find(). */
     int64_t (*queue_timeout_ms)(void *context, const struct tide_http_exchange *waiting);
+    /* Responds to a request that has waited longer, on an event loop. Required with the above. */
+    void (*queue_timed_out)(struct tide_http_exchange *x);
     void *queue_timeout_context;
     /* Returns how many threads of the query pool may work for this tenant at a time, if that is
      * fewer than for others; 0: it has no lower limit. NULL: all tenants have the same limit.
