@@ -75,7 +75,8 @@ class Requests(unittest.TestCase):
         self.assertEqual([series["value"][1] for series in self.tide.query('{__name__=~"escaped.*"}', time.time() + 1)], ["1"])
 
     def test_restrictions_of_other_stores_are_never_ignored(self):
-        for parameter in ("extra_label=team=a", "extra_filters[]={team=%22a%22}", "extra_filters%5B%5D={team=%22a%22}", "extra_filters={a=%zz}"):
+        for parameter in ("extra_label=team=a", "extra_filters[]={team=%22a%22}", "extra_filters%5B%5D={team=%22a%22}", "extra_filters={a=%zz}",
+                          "extra_stream_filters={team=%22a%22}", "hidden_fields_filters=password"):
             for method, path in (("GET", "/api/v1/query?query=up"), ("GET", "/api/v1/labels?"), ("GET", "/federate?match[]=up"), ("POST", "/api/v1/read?"),
                                  ("GET", "/api/v1/rules?"), ("POST", "/api/v1/admin/tsdb/delete_series?match[]=up"), ("POST", "/api/v1/write?"),
                                  ("POST", "/v1/metrics?")):
@@ -85,6 +86,9 @@ class Requests(unittest.TestCase):
                     self.assertIn(parameter[:11].encode(), reply.body)
             self.assertEqual(self.tide.request("POST", "/api/v1/query", "query=up&" + parameter, FORM).status, 400)
             self.assertEqual(self.tide.request("GET", "/-/ready?" + parameter).status, 200)
+        for path in ("/api/v1/labels", "/loki/api/v1/labels", "/tempo/api/search/tags"):  # Grafana's access rules for teams.
+            reply = self.tide.request("GET", path, headers={"X-Prom-Label-Policy": "anonymous:%7Bteam%3D%22a%22%7D"})
+            self.assertEqual((reply.status, b"X-Prom-Label-Policy" in reply.body), (400, True), path)
 
     def test_a_body_that_nobody_needs_does_no_harm(self):
         for method, path in (("GET", "/-/healthy"), ("GET", "/api/v1/status/buildinfo"), ("POST", "/-/reload")):

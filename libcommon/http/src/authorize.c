@@ -202,26 +202,30 @@ void tide__http_authorize(struct tide_http_exchange *x)
                           TIDE_SLICE_ARGS(tide_http_header(x, "Origin")));
 }
 
-/* A proxy in front of VictoriaMetrics adds these parameters to keep a user to some series. If they
- * were ignored, that user would see or delete all series. Handlers of writes decide about
- * extra_label themselves, because some of them add the label. */
+/* A proxy in front of VictoriaMetrics or VictoriaLogs adds these parameters to keep a user to some
+ * data, and Grafana adds the header. If they were ignored, that user would see or delete all data.
+ * Handlers of writes decide about extra_label themselves, because some of them add the label. */
 void tide__http_authorize_params(struct tide_http_exchange *x)
 {
+    static const char *const prefixes[] = {"extra_label", "extra_filters", "extra_stream_filters",
+                                           "hidden_fields_filters"};
+    static const char header[] = "X-Prom-Label-Policy";
+    static const char hint[] = "use label matchers in the selectors, or tenants to separate users";
     const enum tide_http_permission need = x->route->route.needs;
 
-    for (size_t i = 0; i < x->param_count && need > TIDE_HTTP_AUTHENTICATED; i++) {
+    if (need <= TIDE_HTTP_AUTHENTICATED)
+        return;
+    if (tide_http_header(x, header).len > 0)
+        tide__http_refuse(x, 400, "the header %s is not supported: %s", header, hint);
+    for (size_t i = 0; i < x->param_count; i++) {
         const struct tide_slice name = x->params[i].name;
 
         if (x->params[i].value.len == 0 ||
             (need == TIDE_HTTP_WRITE && tide_slice_eq(name, TIDE_SLICE("extra_label"))))
             continue;
-        if (tide_slice_starts(name, TIDE_SLICE("extra_label")) ||
-            tide_slice_starts(name, TIDE_SLICE("extra_filters")))
-            tide__http_refuse(x, 400,
-                              "the parameter %s is not supported: use label matchers in the "
-                              "selectors, or tenants to separate users",
-                              tide_slice_starts(name, TIDE_SLICE("extra_label"))
-                                  ? "extra_label"
-                                  : "extra_filters[]");
+        for (size_t k = 0; k < sizeof(prefixes) / sizeof(prefixes[0]); k++)
+            if (tide_slice_starts(name, tide_slice_str(prefixes[k])))
+                tide__http_refuse(x, 400, "the parameter %s is not supported: %s", prefixes[k],
+                                  hint);
     }
 }
