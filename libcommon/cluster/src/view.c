@@ -625,7 +625,8 @@ static enum tide_err apply_update(const struct watch *watch, struct tide_slice b
     if (update != NULL && update->question != NULL)
         tide__broadcast_receive(view, watch->channel, update->question);
     if (update != NULL && update->map.len == 0 && update->node == 0 && update->question == NULL)
-        tide__cluster_view_distributor(view, !update->no_distributor); /* It is a keepalive. */
+        /* It is a keepalive. */
+        tide__cluster_view_distributor(view, watch->node, !update->no_distributor);
     tide_arena_free(arena);
     return err;
 }
@@ -738,14 +739,23 @@ void tide_cluster_view_set_has_rules(struct tide_cluster_view *view, bool has_ru
     pthread_mutex_unlock(&view->lock);
 }
 
-void tide__cluster_view_distributor(struct tide_cluster_view *view, bool is_connected)
+/* Returns whether distributors watch a node. In a large cluster they need only the control leader,
+ * so it means nothing if another node has none. */
+static bool is_watched_by_all_locked(const struct tide_cluster_view *view, uint32_t node)
+{
+    return !is_large_locked(view) || (node != 0 && node == view->leaders[LEADERS - 1].node);
+}
+
+void tide__cluster_view_distributor(struct tide_cluster_view *view, uint32_t node,
+                                    bool is_connected)
 {
     const int64_t now_ms = tide_clock_mono_ms();
 
     pthread_mutex_lock(&view->lock);
     if (is_connected) {
         view->distributor_ms = now_ms;
-    } else if (view->distributor_ms != 0 && now_ms - view->distributor_ms > DISTRIBUTOR_MS) {
+    } else if (view->distributor_ms != 0 && now_ms - view->distributor_ms > DISTRIBUTOR_MS &&
+               is_watched_by_all_locked(view, node)) {
         view->outage_start_ms = view->distributor_ms;
         view->outage_end_ms = now_ms;
     }

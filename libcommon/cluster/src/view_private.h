@@ -18,8 +18,9 @@ void tide__cluster_view_pin(struct tide_cluster_view *view, const uint8_t cluste
  * it is durable. Otherwise a node could destroy a replica, crash, and open it again, empty, by an
  * older map. */
 void tide__cluster_view_self(struct tide_cluster_view *view, uint32_t node);
-/* Notes that an ingester has said just now whether a distributor is connected to it. */
-void tide__cluster_view_distributor(struct tide_cluster_view *view, bool is_connected);
+/* Notes that a node has said just now whether a distributor is connected to it. 0: a seed. */
+void tide__cluster_view_distributor(struct tide_cluster_view *view, uint32_t node,
+                                    bool is_connected);
 /* Returns what this process reports about itself; its id is 0 if it takes no part in the
  * cluster. */
 Cluster__Process tide__cluster_view_process(const struct tide_cluster_view *view);

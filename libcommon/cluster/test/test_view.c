@@ -102,6 +102,37 @@ static void offer(struct tide_cluster_view *view, struct tide_cluster_map *map)
     assert_int_equal(tide__cluster_view_await(view, map->version, LONG_MS), TIDE_OK);
 }
 
+/* A process that is cut off from the control leader hears only from nodes that no distributor
+ * needs to watch. */
+static void test_view__only_the_control_leader_knows_that_no_distributor_runs(void **state)
+{
+    struct lone lone = {.dir = ""};
+    struct tide_cluster_map *map = NULL;
+    uint32_t members = 0;
+    int64_t start_ms, end_ms;
+
+    (void)state;
+    for (uint64_t seed = 1; members < 6; seed++) {
+        tide_cluster_map_free(map);
+        map = support_map(seed);
+        members = 0;
+        for (uint32_t i = 0; i < map->node_count; i++)
+            members += map->nodes[i].state != TIDE_NODE_REMOVED;
+    }
+    lone_open(&lone, nowhere, 1);
+    offer(lone.view, map);
+    tide__cluster_view_distributor(lone.view, 1, true);
+    rig_sleep_ms(1600);
+    tide__cluster_view_distributor(lone.view, 0, false); /* A seed, and no leader is known. */
+    tide_cluster_view_set_leadership(lone.view, TIDE_CLUSTER_CONTROL, 1000, 1, true);
+    tide__cluster_view_distributor(lone.view, 2, false);
+    assert_false(tide_cluster_view_distributor_outage(lone.view, &start_ms, &end_ms));
+    tide__cluster_view_distributor(lone.view, 1000, false);
+    assert_true(tide_cluster_view_distributor_outage(lone.view, &start_ms, &end_ms));
+    tide_cluster_map_free(map);
+    lone_close(&lone);
+}
+
 static void test_view__routes_to_a_new_shard_once_it_has_had_a_leader(void **state)
 {
     struct lone lone = {.dir = ""};
@@ -396,6 +427,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_view__routes_to_a_new_shard_once_it_has_had_a_leader),
+        cmocka_unit_test(test_view__only_the_control_leader_knows_that_no_distributor_runs),
         cmocka_unit_test(test_view__believes_the_highest_term),
         cmocka_unit_test(test_view__keeps_the_newest_map_for_the_next_start),
         cmocka_unit_test(test_view__a_kept_map_counts_once_its_cluster_has_answered),

@@ -217,7 +217,7 @@ void tide__watch_alive(struct tide_control *control)
 
     pthread_mutex_lock(&control->watch_lock);
     has_distributor = has_distributor_locked(control);
-    tide__cluster_view_distributor(control->view, has_distributor);
+    tide__cluster_view_distributor(control->view, control->identity.node, has_distributor);
     tide__processes_forget_locked(control, TIDE__FORGET_MS);
     for (struct tide__watcher *watcher = control->watchers; watcher != NULL;
          watcher = watcher->next)
