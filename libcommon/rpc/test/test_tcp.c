@@ -81,6 +81,61 @@ static void test_tcp__a_wrong_frame_ends_the_stream(void **state)
     rig_stop(&rig);
 }
 
+/* Opens a stream, and sends all of a message of `len` bytes but the last one. */
+static int send_unfinished(struct rig *rig, uint32_t len)
+{
+    uint8_t greeting[TIDE__GREETING_BYTES];
+    const int fd = rig_connect(rig_request_ticket(rig, "/test.Rig/Sink", greeting));
+    struct tide_buf bytes = {0};
+
+    tide_buf_add(&bytes, greeting, sizeof(greeting));
+    tide_buf_u32(&bytes, len);
+    tide_buf_byte(&bytes, TIDE__FRAME_MESSAGE);
+    memset(tide_buf_reserve(&bytes, len), 0, len);
+    (void)!send(fd, bytes.ptr, bytes.len + len - 1, MSG_NOSIGNAL);
+    tide_buf_deinit(&bytes);
+    return fd;
+}
+
+/* Each of the messages is allowed by itself. */
+static void test_tcp__unfinished_messages_have_a_common_limit(void **state)
+{
+    enum { STREAMS = 12, MESSAGE_BYTES = 1 << 20 };
+    struct rig rig;
+    int fds[STREAMS];
+    uint8_t room[256];
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){.message_bytes_max = MESSAGE_BYTES});
+    for (int i = 0; i < STREAMS; i++)
+        fds[i] = send_unfinished(&rig, MESSAGE_BYTES);
+    for (int i = 0; i < 40; i++) /* A turn reads 64 KiB of each stream. */
+        tide__tcp_loop_wait(rig.env->tcp);
+    for (int i = 0; i < STREAMS; i++) { /* Those that are left finish their message. */
+        (void)!send(fds[i], "x", 1, MSG_NOSIGNAL);
+        (void)shutdown(fds[i], SHUT_WR);
+        while (recv(fds[i], room, sizeof(room), 0) > 0)
+            continue;
+        close(fds[i]);
+    }
+    pthread_mutex_lock(&rig.gate.lock);
+    assert_in_range(rig.sink_messages, 0, STREAMS - 1);
+    rig.sink_messages = 0;
+    pthread_mutex_unlock(&rig.gate.lock);
+
+    for (int i = 0; i < STREAMS; i++) { /* One after the other, all of them fit. */
+        const int fd = send_unfinished(&rig, MESSAGE_BYTES);
+
+        assert_int_equal(send(fd, "x", 1, MSG_NOSIGNAL), 1);
+        pthread_mutex_lock(&rig.gate.lock);
+        while (rig.sink_messages <= (uint64_t)i)
+            rig_gate_wait(&rig.gate);
+        pthread_mutex_unlock(&rig.gate.lock);
+        close(fd);
+    }
+    rig_stop(&rig);
+}
+
 /* The token decides about TCP streams as about calls. */
 static void test_tcp__who_may_not_call_gets_no_ticket(void **state)
 {
@@ -405,6 +460,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_tcp__a_ticket_works_once),
         cmocka_unit_test(test_tcp__a_wrong_frame_ends_the_stream),
+        cmocka_unit_test(test_tcp__unfinished_messages_have_a_common_limit),
         cmocka_unit_test(test_tcp__who_may_not_call_gets_no_ticket),
         cmocka_unit_test(test_tcp__the_method_decides_who_gets_a_ticket),
         cmocka_unit_test(test_tcp__a_link_uses_gRPC_if_it_must),

@@ -14,6 +14,8 @@
 #include <unistd.h>
 
 #define READ_BYTES ((size_t)64 << 10)
+/* The unfinished messages of all streams may take as much memory as this many of the longest. */
+#define UNFINISHED_MESSAGES_MAX 6u
 /* The loop reads a stream at most this often before it turns to the next one. */
 #define READS_MAX 16
 /* A connection is dead if nothing has arrived for this long, because the other side pings once a
@@ -110,6 +112,15 @@ static void take_frame(struct tide__tcp_stream *stream, uint8_t kind, struct tid
     }
 }
 
+/* Counts the bytes that a stream holds. Those of one read are not counted, so that a stream with
+ * short messages never fails because of others. */
+static void count_unfinished(struct tide__tcp_stream *stream, size_t held)
+{
+    stream->loop->unfinished_bytes -= stream->unfinished_bytes;
+    stream->unfinished_bytes = held > READ_BYTES ? held - READ_BYTES : 0;
+    stream->loop->unfinished_bytes += stream->unfinished_bytes;
+}
+
 /* Handles the frames that are complete, unless the stream is paused. */
 static void take_frames(struct tide__tcp_stream *stream)
 {
@@ -132,6 +143,11 @@ static void take_frames(struct tide__tcp_stream *stream)
     }
     if (stream->drops)
         at = stream->in.len;
+    count_unfinished(stream, stream->in.len - at);
+    if (stream->unfinished_bytes > 0 &&
+        stream->loop->unfinished_bytes >
+            UNFINISHED_MESSAGES_MAX * (size_t)stream->message_bytes_max)
+        fail(stream, TIDE_ERR_UNAVAILABLE, "too many long messages are being received");
     if (at == 0)
         return;
     stream->in.len -= at;
@@ -336,6 +352,7 @@ static void stream_free(struct tide__tcp_stream *stream)
         (void)close(stream->socket.fd);
     tide__tcp_leave(stream);
     SSL_free(stream->ssl);
+    count_unfinished(stream, 0);
     tide_buf_deinit(&stream->in);
     tide_buf_deinit(&stream->out);
     pthread_mutex_destroy(&stream->lock);

@@ -26,7 +26,8 @@ struct tide__tcp_loop {
     int event; /* Wakes the thread. */
     pthread_t thread;
     int64_t tick_ms;
-    struct tide__tcp_stream *streams; /* Only the thread uses this and the line above. */
+    size_t unfinished_bytes;          /* The sum of those of its streams. */
+    struct tide__tcp_stream *streams; /* Only the thread uses this and the two lines above. */
 
     pthread_mutex_t lock; /* Guards what follows. No other lock is taken under it. */
     struct tide__tcp_stream *kicked;
@@ -70,7 +71,8 @@ struct tide__tcp_stream {
 
     /* Only the loop's thread uses these. */
     struct tide__tcp_stream *prev, *next;
-    struct tide_buf in; /* Received bytes that are not handled yet. */
+    struct tide_buf in;      /* Received bytes that are not handled yet. */
+    size_t unfinished_bytes; /* How many of them count against the limit of all streams. */
     int64_t received_ms;
     int message_bytes_max;
     bool listed;
