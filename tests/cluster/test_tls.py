@@ -4,11 +4,13 @@ import shutil
 import ssl
 import subprocess
 import tempfile
+import time
 import unittest
 
 from certificates import authority, certificate
 from cluster import Cluster
-from rpc import END_STREAM, Stream
+from proto import message
+from rpc import END_STREAM, Connection, Stream
 from tidemark import PROGRAM, v1_series
 from waiting import TIMEOUT_S, answered, wait_until
 
@@ -70,12 +72,47 @@ class Tls(unittest.TestCase):
             self.assertEqual(run("printer", "status"), 1)
             self.assertEqual([run("reader", "set", "retention=90d"), run("admin", "set", "retention=90d", timeout="60s")], [1, 0])
             for name, answers in (("node", True), ("reader", False), ("admin", False)):
-                context = ssl.create_default_context(cafile=self.own + ".pem")
-                context.check_hostname = False
-                context.set_alpn_protocols(["h2"])
-                context.load_cert_chain(self.dir + "/%s.pem" % name, self.dir + "/%s.key" % name)
-                self.assertEqual(hello(cluster.nodes["i1"].rpc, context=context), answers, name)
+                self.assertEqual(hello(cluster.nodes["i1"].rpc, context=self.context_of(name)), answers, name)
             cluster.nodes["i1"].wait_for_log("not allowed")
+
+    def context_of(self, name):
+        context = ssl.create_default_context(cafile=self.own + ".pem")
+        context.check_hostname = False
+        context.set_alpn_protocols(["h2"])
+        context.load_cert_chain(self.dir + "/%s.pem" % name, self.dir + "/%s.key" % name)
+        return context
+
+    def test_each_role_gets_only_what_it_needs(self):
+        roles = ("distributor", "ruler", "other")
+        for name in roles:
+            certificate(self.dir + "/" + name, self.own, 5, name)
+        with open(self.dir + "/rules.yml", "w") as f:
+            f.write("groups: [{name: g, interval: 1s, rules: [{record: r, expr: 'count(last_over_time(x[1h] @ %d))'}]}]" % (AT_MS / 1000 + 1))
+        names = "{ingester: [tidemark], %s}" % ", ".join("%s: [%s]" % (name, name) for name in roles)
+        with Cluster(ingesters=1, distributors=0, queriers=0, shards=1, replication=1, tls=dict(self.tls, client_names=names)) as cluster:
+            def start(role, name, *more):
+                node = cluster.add(role, role)
+                node.args = node.args + ["--set=cluster.tls.cert_file=%s/%s.pem" % (self.dir, name),
+                                         "--set=cluster.tls.key_file=%s/%s.key" % (self.dir, name), *more]
+                return node.start()
+
+            distributor, querier, ingester = start("distributor", "distributor"), start("querier", "other"), cluster.nodes["i1"]
+            self.assertEqual(answered(lambda: distributor.write(body(1))).status, 204)
+            self.assertEqual(answered(lambda: querier.request("POST", "/api/v1/admin/compact?wait=true")).status, 204)
+            start("ruler", "ruler", "--set=ruler.rule_files=[%s/rules.yml]" % self.dir)
+            wait_until(lambda: [s["value"][1] for s in querier.query("r", time.time())] == ["50"])
+            for path in ("senders", "limits", "cluster"):
+                self.assertEqual(answered(lambda: distributor.get("/api/v1/status/" + path)).status, 200, path)
+            self.assertNotIn("unauthorized", ingester.log())
+
+            def may(name, method, request):
+                with Connection(ingester.rpc, self.context_of(name)) as connection:
+                    return "certificate" not in connection.result(connection.call("/tide." + method, request))[1]
+
+            for method, request, first in (("Shard/Ask", {1: 14}, 0), ("Shard/Ask", {1: 11}, 1), ("Blocks/Read", {}, 1), ("Read/Alive", {}, 1),
+                                           ("Shard/Ask", {1: 4}, 2), ("Shard/Ask", {1: 6}, 2), ("Blocks/Write", {}, 2), ("Blocks/Remove", {}, 2),
+                                           ("Shard/Ask", {1: 13}, 3)):  # Usage, KV entries, deletions, compactions, quotas.
+                self.assertEqual([may(name, method, message(request)) for name in roles], [n >= first for n in range(3)], (method, request))
 
     def test_strangers_lack_the_join_token(self):
         token, old = "0123456789abcdef", "fedcba9876543210"

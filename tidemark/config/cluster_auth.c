@@ -75,7 +75,9 @@ enum tide_err config_resolve_auth(struct config *c, struct tide_diag *diag)
     if (tls->mode != TIDE_RPC_TLS_REQUIRE && tls->ca == NULL)
         return config_fail(c->values, "cluster.tls.mode", diag,
                            "requires ca_file, cert_file and key_file");
-    if (tls->ingesters.count + tls->operators.count + tls->others.count > 0 &&
+    if (tls->ingesters.count + tls->operators.count + tls->distributors.count + tls->rulers.count +
+                tls->others.count >
+            0 &&
         (tls->ca == NULL || tls->ingesters.count == 0))
         return config_fail(c->values, "cluster.tls.client_names", diag,
                            "requires ca_file, cert_file and key_file, and the names of ingesters");
@@ -98,22 +100,52 @@ static bool is_in(struct tide_slice names, const struct config_strings *list)
     return false;
 }
 
+/* Each role may do all that those before it may. */
+enum role { ROLE_DISTRIBUTOR, ROLE_RULER, ROLE_OTHER, ROLE_OPERATOR, ROLE_INGESTER, ROLES };
+
+/* Returns the first role that may use a method, or a kind of request to a shard. */
+static enum role role_for(const char *method)
+{
+    /* The first prefix that matches decides. */
+    static const struct {
+        const char *prefix;
+        enum role role;
+    } rules[] = {
+        {"/tide.Cluster/Watch", ROLE_DISTRIBUTOR},
+        {"/tide.Cluster/Status", ROLE_DISTRIBUTOR},
+        {"/tide.Cluster/Gather", ROLE_DISTRIBUTOR},
+        {"/tide.Cluster/Answer", ROLE_DISTRIBUTOR},
+        {"/tide.Cluster/Admin", ROLE_OPERATOR},
+        {"/tide.Direct/", ROLE_DISTRIBUTOR}, /* The method of the stream is checked, too. */
+        {"/tide.Push/", ROLE_DISTRIBUTOR},
+        {"/tide.Read/", ROLE_RULER},
+        {"/tide.Blocks/Read", ROLE_RULER},
+        {"/tide.Blocks/Suspect", ROLE_RULER},
+        {"/tide.Blocks/", ROLE_OTHER},
+        {"/tide.Shard/Ask/USAGE", ROLE_DISTRIBUTOR},
+        {"/tide.Shard/Ask/KV_", ROLE_RULER},
+        {"/tide.Shard/Ask/QUOTA", ROLE_INGESTER},
+        {"/tide.Shard/Ask/", ROLE_OTHER},
+        {"/tide.Shard/Ask", ROLE_DISTRIBUTOR}, /* The kind of the request is checked, too. */
+    };
+
+    for (size_t i = 0; i < sizeof(rules) / sizeof(rules[0]); i++)
+        if (strncmp(method, rules[i].prefix, strlen(rules[i].prefix)) == 0)
+            return rules[i].role;
+    return ROLE_INGESTER;
+}
+
 /* Implements tide_rpc_options.admits. */
 static bool admits(void *context, const char *method, struct tide_slice names)
 {
-    static const char *const for_ingesters[] = {"/tide.Raft/",         "/tide.Files/",
-                                                "/tide.Cluster/Hello", "/tide.Cluster/Bootstrap",
-                                                "/tide.Cluster/Join",  "/tide.Cluster/Report"};
     const struct config_tls *tls = context;
+    const struct config_strings *const lists[ROLES] = {
+        &tls->distributors, &tls->rulers, &tls->others, &tls->operators, &tls->ingesters};
 
-    if (is_in(names, &tls->ingesters))
-        return true;
-    for (size_t i = 0; i < sizeof(for_ingesters) / sizeof(for_ingesters[0]); i++)
-        if (strncmp(method, for_ingesters[i], strlen(for_ingesters[i])) == 0)
-            return false;
-    return is_in(names, &tls->operators) ||
-           (strncmp(method, "/tide.Cluster/Admin", strlen("/tide.Cluster/Admin")) != 0 &&
-            is_in(names, &tls->others));
+    for (size_t role = role_for(method); role < ROLES; role++)
+        if (is_in(names, lists[role]))
+            return true;
+    return false;
 }
 
 struct tide_rpc_options config_rpc(const struct config *config)

@@ -44,7 +44,7 @@ struct config_tls {
     const char *server_name;
     int mode; /* An enum tide_rpc_tls_mode. */
     /* Names in client certificates, by what their holders may do. */
-    struct config_strings ingesters, operators, others;
+    struct config_strings ingesters, operators, distributors, rulers, others;
 };
 
 /* The keys that limits.tenants can override. */

@@ -686,9 +686,15 @@ static const struct config_key keys[] = {
     {"cluster.tls.client_names.operator", CONFIG_STRINGS, AT(tls.operators), NULL, 0,
      .help = "Certificate names that may administer the cluster with `tidemark cluster`.",
      .max = 1000},
+    {"cluster.tls.client_names.distributor", CONFIG_STRINGS, AT(tls.distributors), NULL, 0,
+     .help = "Certificate names that may only write samples, logs and spans.",
+     .max = 1000},
+    {"cluster.tls.client_names.ruler", CONFIG_STRINGS, AT(tls.rulers), NULL, 0,
+     .help = "Certificate names that may write and read, and change rules and their state.",
+     .max = 1000},
     {"cluster.tls.client_names.other", CONFIG_STRINGS, AT(tls.others), NULL, 0,
-     .help = "Certificate names that may write and read: distributors, queriers, compactors and "
-             "rulers.",
+     .help = "Certificate names that may also delete data and change blocks, as queriers and "
+             "compactors do.",
      .max = 1000},
 };
 

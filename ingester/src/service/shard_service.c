@@ -10,10 +10,12 @@
 #include "tide/ingester/kv.h"
 #include "tide/ingester/quotas.h"
 #include "tide/proto/proto.h"
+#include "tide/rpc/authorize.h"
 
 #include "shard.pb-c.h"
 
 #include <pthread.h>
+#include <stdio.h>
 
 /* Requests that wait. A compactor sends requests for several shards at a time, and an operator for
  * one. */
@@ -301,8 +303,30 @@ static enum tide_err handle_compact(struct tide_shard_service *service,
     return tide_buf_ok(response);
 }
 
-static enum tide_err serve(struct tide_shard_service *service, struct tide_slice bytes,
-                           struct tide_buf *response, struct tide_diag *diag)
+/* Returns whether a request only reads the quotas of series, as the status of limits does. */
+static bool only_reads_quotas(const Shard__Request *request)
+{
+    for (size_t i = 0; i < request->n_quotas; i++)
+        if (request->quotas[i]->step != STORE__QUOTAS__STEP__LOOK)
+            return false;
+    return request->ask == SHARD__REQUEST__METHOD__QUOTAS;
+}
+
+static bool is_allowed(const struct tide_rpc_call *call, const Shard__Request *request)
+{
+    const ProtobufCEnumValue *kind = protobuf_c_enum_descriptor_get_value(
+        &shard__request__method__descriptor,
+        only_reads_quotas(request) ? SHARD__REQUEST__METHOD__USAGE : (int)request->ask);
+    char operation[64];
+
+    (void)snprintf(operation, sizeof(operation), TIDE_SHARD_METHOD "/%s",
+                   kind != NULL ? kind->name : "UNKNOWN");
+    return tide_rpc_call_admits(call, operation);
+}
+
+static enum tide_err serve(struct tide_shard_service *service, const struct tide_rpc_call *call,
+                           struct tide_slice bytes, struct tide_buf *response,
+                           struct tide_diag *diag)
 {
     struct tide_ingester *ingester = tide_ingester_readiness_get(service->readiness);
     struct tide_arena *arena = tide_arena_new(0);
@@ -310,7 +334,9 @@ static enum tide_err serve(struct tide_shard_service *service, struct tide_slice
     const Shard__Request *request =
         arena == NULL ? NULL : tide_proto_read(&shard__request__descriptor, bytes, arena, &err);
 
-    if (request != NULL && ingester == NULL)
+    if (request != NULL && !is_allowed(call, request))
+        err = tide_diag_err(diag, TIDE_ERR_DENIED, "the certificate does not allow this request");
+    else if (request != NULL && ingester == NULL)
         err =
             tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "the ingester has not opened its shards yet");
     else if (request != NULL && request->ask == SHARD__REQUEST__METHOD__CATALOG &&
@@ -348,7 +374,7 @@ static int64_t turn(void *context)
     memmove(&service->queue[0], &service->queue[1], service->count * sizeof(service->queue[0]));
     pthread_mutex_unlock(&service->lock);
 
-    err = serve(service, tide_buf_view(&first.request), &response, &diag);
+    err = serve(service, first.call, tide_buf_view(&first.request), &response, &diag);
     tide_rpc_reply(first.call, err, diag.text[0] != '\0' ? diag.text : tide_err_text(err),
                    &response);
     tide_buf_deinit(&response);

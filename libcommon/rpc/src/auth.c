@@ -4,6 +4,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
+#include "tide/rpc/authorize.h"
 
 #include <grpc/support/alloc.h>
 #include <openssl/crypto.h>
@@ -132,30 +133,49 @@ static bool uses_tls(const struct tide_rpc_call *call)
     return is_tls;
 }
 
-bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method)
+static void log_refusal(const struct tide_rpc_call *call, const char *method, const char *reason)
 {
     struct tide_rpc_env *env = call->poller->env;
-    const bool is_plaintext = env->detects_tls && !uses_tls(call);
+    const int64_t now_ms = tide_clock_mono_ms();
+    int64_t last_ms = atomic_load_explicit(&env->refused_ms, memory_order_relaxed);
+    char address[TIDE__RPC_ADDRESS_BYTES];
+
+    if ((last_ms != 0 && now_ms - last_ms < REFUSED_MS) ||
+        !atomic_compare_exchange_strong(&env->refused_ms, &last_ms, now_ms))
+        return;
+    tide__rpc_peer(call->call, address, NULL);
+    tide_log(TIDE_LOG_WARN, "rpc", "rejected an unauthorized RPC", "address=%s method=%s reason=%s",
+             address, method, reason);
+}
+
+static bool is_plaintext(const struct tide_rpc_call *call)
+{
+    return call->poller->env->detects_tls && !uses_tls(call);
+}
+
+bool tide_rpc_call_admits(const struct tide_rpc_call *call, const char *operation)
+{
+    const struct tide_rpc_env *env = call->poller->env;
+
+    if (env->admits == NULL || is_plaintext(call) || has_name(env, call, operation))
+        return true;
+    log_refusal(call, operation, "the names in its certificate are not allowed");
+    return false;
+}
+
+bool tide__rpc_admits(const struct tide_rpc_call *call, const char *method)
+{
+    const struct tide_rpc_env *env = call->poller->env;
     const bool omits_token =
         env->has_token && env->token_optional && header_of(call, TOKEN_KEY).len == 0;
-    const bool good_token = !env->has_token || omits_token || has_token(env, call);
-    char address[TIDE__RPC_ADDRESS_BYTES];
-    int64_t now_ms, last_ms;
 
-    if (good_token && (env->admits == NULL || is_plaintext || has_name(env, call, method))) {
-        if (is_plaintext || omits_token)
-            tide_metric_add(&unauthenticated, 1);
-        return true;
+    if (env->has_token && !omits_token && !has_token(env, call)) {
+        log_refusal(call, method, "its join token is missing or wrong");
+        return false;
     }
-    now_ms = tide_clock_mono_ms();
-    last_ms = atomic_load_explicit(&env->refused_ms, memory_order_relaxed);
-    if ((last_ms == 0 || now_ms - last_ms >= REFUSED_MS) &&
-        atomic_compare_exchange_strong(&env->refused_ms, &last_ms, now_ms)) {
-        tide__rpc_peer(call->call, address, NULL);
-        tide_log(TIDE_LOG_WARN, "rpc", "rejected an unauthorized RPC",
-                 "address=%s method=%s reason=%s", address, method,
-                 good_token ? "the names in its certificate are not allowed"
-                            : "its join token is missing or wrong");
-    }
-    return false;
+    if (!tide_rpc_call_admits(call, method))
+        return false;
+    if (omits_token || is_plaintext(call))
+        tide_metric_add(&unauthenticated, 1);
+    return true;
 }

@@ -1,0 +1,12 @@
+/* Authorization within a method that serves several kinds of requests. */
+#ifndef TIDE_RPC_AUTHORIZE_H
+#define TIDE_RPC_AUTHORIZE_H
+
+#include "tide/rpc/rpc.h"
+
+/* Returns whether tide_rpc_options.admits allows the caller an operation, which it gets in place of
+ * a method: "/tide.Service/Method/OPERATION". Refusals are logged. The call must not have been
+ * replied to. Threads: any. */
+bool tide_rpc_call_admits(const struct tide_rpc_call *call, const char *operation);
+
+#endif
