@@ -8,6 +8,7 @@ import time
 import unittest
 import urllib.parse
 
+import logs
 from cluster import Cluster
 from tidemark import Tidemark, v1_series
 from waiting import answered, wait_until
@@ -93,7 +94,7 @@ class Away(unittest.TestCase):
         def ask_past_the_queue():
             """Returns None if the query has expired in the queue. The store itself would wait for longer than this client does."""
             reply = reader.request("GET", "/api/v1/query?query=old&timeout=500ms&time=%f" % at, timeout=45)
-            return None if b"waited for a thread" in reply.body else reply
+            return None if b"in query queue" in reply.body else reply
 
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
             self.bucket.fault = fault
@@ -119,6 +120,25 @@ class Away(unittest.TestCase):
     def test_ingesters_leave_the_wait_to_the_querier(self):
         with Cluster(distributors=1, queriers=1, shards=2, more=self.config) as cluster:
             self.check(cluster.distributors[0], cluster.queriers[0], "hang", 30 * HOUR_MS)
+
+    def test_queries_over_logs_make_way_too(self):
+        """Only ingesters read their blocks. They give up, and the querier repeats its requests."""
+        with Cluster(ingesters=1, replication=1, distributors=1, queriers=1, shards=1, more=self.config) as cluster:
+            writer, reader, now = cluster.distributors[0], cluster.queriers[0], int(time.time())
+            at_ns = (now - 3600) * logs.S
+            self.assertEqual(answered(lambda: logs.push(writer, [({"app": "a"}, [(at_ns, "old")])])).status, 204)
+            flush(self, reader)
+            self.assertEqual(answered(lambda: writer.write(v1_series({"__name__": "recent"}, [(now * 1000, 2.0)]))).status, 204)
+            with concurrent.futures.ThreadPoolExecutor(1) as pool:
+                self.bucket.fault = "hang"
+                try:
+                    waiting = pool.submit(logs.lines, reader, '{app="a"}', at_ns, at_ns + 1)
+                    wait_until(lambda: reader.metrics()["tide_querier_active_queries"])
+                    self.assertEqual(reader.query("sum(recent)", now, lookback_delta="1ms", timeout="45s")[0]["value"][1], "2")
+                    self.assertFalse(waiting.done())
+                finally:
+                    self.bucket.fault = None
+                self.assertEqual(waiting.result(), ["old"])
 
 
 class WrongContent(unittest.TestCase):

@@ -122,25 +122,59 @@ static enum tide_err send_result(void *context, struct tide_slice record)
     return read->flush(read->context);
 }
 
-/* Implements tide_query_limits.stalled. The querier repeats the request, which meanwhile holds none
- * of the threads that queries over metrics need. */
+/* A request gives up when the object store has stalled, so that it holds none of the threads that
+ * queries over metrics need. It reports TIDE_ERR_BUSY, and the querier repeats it. */
+struct serving {
+    atomic_bool has_given_up; /* Relaxed: it orders nothing. */
+    void (*missing)(void *context, uint32_t shard, enum tide_err why, const char *detail);
+    void *missing_context;
+};
+
+/* Implements tide_query_limits.stalled. */
 static bool give_up(void *context)
 {
-    (void)context;
+    struct serving *serving = context;
+
+    atomic_store_explicit(&serving->has_given_up, true, memory_order_relaxed);
     return false;
+}
+
+static enum tide_err reason_of(const struct serving *serving, enum tide_err err)
+{
+    return err == TIDE_ERR_UNAVAILABLE &&
+                   atomic_load_explicit(&serving->has_given_up, memory_order_relaxed)
+               ? TIDE_ERR_BUSY
+               : err;
+}
+
+static void report_missing(void *context, uint32_t shard, enum tide_err why, const char *detail)
+{
+    const struct serving *serving = context;
+
+    serving->missing(serving->missing_context, shard, reason_of(serving, why), detail);
 }
 
 enum tide_err tide_job_serve(const struct tide_read_request *read, struct tide_job_runner runner,
                              struct tide_diag *diag)
 {
+    struct tide_query_limits *limits = read->limits;
+    struct serving serving = {false, limits->missing, limits->missing_context};
     struct tide_read_request responder = *read;
     const struct tide_job job = {.tenant = read->tenant,
                                  .shards = read->shards,
                                  .shard_count = read->shard_count,
-                                 .limits = read->limits,
+                                 .limits = limits,
                                  .sink = {send_result, &responder},
                                  .diag = diag};
+    enum tide_err err;
 
-    read->limits->stalled = give_up;
-    return tide_job_execute(&job, runner);
+    limits->stalled = give_up;
+    limits->stalled_context = &serving;
+    limits->missing = serving.missing != NULL ? report_missing : NULL;
+    limits->missing_context = &serving;
+    err = tide_job_execute(&job, runner);
+    limits->stalled = NULL;
+    limits->missing = serving.missing;
+    limits->missing_context = serving.missing_context;
+    return reason_of(&serving, err);
 }

@@ -385,7 +385,9 @@ static enum tide_err take_responses(struct tide__read_round *round)
                                 call->detail[0] != '\0' ? call->detail : tide_err_text(call_err));
         for (size_t k = 0; k < call->shard_count; k++)
             mark_missing(wanted_of(round, call->shards[k]),
-                         call_err == TIDE_ERR_NOT_LEADER ? call_err : TIDE_ERR_UNAVAILABLE,
+                         call_err == TIDE_ERR_NOT_LEADER || call_err == TIDE_ERR_BUSY
+                             ? call_err
+                             : TIDE_ERR_UNAVAILABLE,
                          call->is_abandoned ? TIDE_SLICE("its node does not respond")
                                             : tide_slice_str(call->detail));
         tide__read_call_release(call);
@@ -405,6 +407,18 @@ static size_t unanswered(const struct tide__read_round *round)
     return count;
 }
 
+/* If a node has reported that the object store has stalled, the query waits for it by repeating its
+ * request. Tells the query so, which may make way for others. Returns whether it keeps waiting. */
+static bool keeps_waiting(const struct tide__read_round *round)
+{
+    const struct tide_waiter waiter = tide_query_waiter(round->fan->limits);
+
+    for (size_t i = 0; i < round->wanted_count; i++)
+        if (!round->wanted[i].answered && round->wanted[i].why == TIDE_ERR_BUSY)
+            return waiter.check(waiter.context, true) == TIDE_OK;
+    return true;
+}
+
 /* Waits before the next round. Returns false if there is no time for one. */
 static bool pause_before_next(const struct tide__read_round *round, uint32_t rounds,
                               enum tide_err *err)
@@ -412,7 +426,7 @@ static bool pause_before_next(const struct tide__read_round *round, uint32_t rou
     const struct tide_read_fanout *fan = round->fan;
     const int64_t end_ms = tide_clock_mono_ms() + tide__retry_delay_ms(rounds);
 
-    if (end_ms > round->until_ms)
+    if (!keeps_waiting(round) || end_ms > round->until_ms)
         return false;
     pthread_mutex_lock(&fan->session->lock);
     while (*err == TIDE_OK && tide_clock_mono_ms() < end_ms) {
@@ -453,7 +467,9 @@ static enum tide_err fail_for(const struct tide__read_round *round,
             wanted->shard);
     }
     return tide_diag_err(fan->diag,
-                         wanted->why == TIDE_ERR_STALE_ROUTING ? TIDE_ERR_UNAVAILABLE : wanted->why,
+                         wanted->why == TIDE_ERR_STALE_ROUTING || wanted->why == TIDE_ERR_BUSY
+                             ? TIDE_ERR_UNAVAILABLE
+                             : wanted->why,
                          "shard %u: %s", wanted->shard,
                          wanted->detail[0] != '\0' ? wanted->detail : tide_err_text(wanted->why));
 }
