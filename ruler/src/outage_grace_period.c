@@ -2,10 +2,13 @@
  * itself may never come. Alerts must not begin or end because of that. So for a grace period,
  * before the alerts of a rule change, the ruler looks at the series that the rule reads, also
  * through recording rules. If one that had regular samples before the outage lacks them now, the
- * alerts stay as they are. */
+ * alerts stay as they are. Log streams have no interval, so for them it looks at whole selectors.
+ */
+#include "logs/logs_private.h"
 #include "ruler_private.h"
 
 #include "tide/base/metrics.h"
+#include "tide/logengine/engine.h"
 
 /* Series that are read at once. They may have a backlog of hours. */
 #define BATCH 64u
@@ -69,6 +72,7 @@ struct check {
     const struct tide__eval_context *env;
     const struct tide__group_state *state;
     int64_t data_ms;
+    bool is_firing; /* The rule has a firing alert. */
     bool lags;
 };
 
@@ -109,6 +113,93 @@ static enum tide_err check_selector(struct check *check, const struct tide_selec
     return err;
 }
 
+/* ---- Logs ---- */
+
+/* Gets whether the streams of a selector have a line at from_ms or later. */
+static enum tide_err find_line(const struct check *check, struct tide_slice selector,
+                               int64_t from_ms, bool *found)
+{
+    const struct tide_logs_params params = {.tenant = check->state->group->tenant,
+                                            .expr = selector,
+                                            .start_ns = from_ms > 0 ? from_ms * TIDE_NS_PER_MS : 0,
+                                            .end_ns = INT64_MAX,
+                                            .limit = 1};
+    struct tide_query_limits limits = {0};
+    struct tide_logs_result *result = NULL;
+    enum tide_err err = tide__rule_query_begin(check->env, &limits, NULL);
+
+    if (err == TIDE_OK)
+        err = tide_logs_query(check->env->logs, &params, &limits, &result, NULL);
+    *found = err == TIDE_OK && result->hit_count > 0;
+    tide_logs_result_free(result);
+    tide__rule_query_end(&limits, NULL);
+    return err;
+}
+
+/* The streams of a range aggregation lag if they had a line shortly before the outage, and have
+ * none since it, or since the time that is evaluated. But their last lines may be the cause of a
+ * new alert, which would be lost by waiting. So unless an alert fires already, they lag only while
+ * the whole range is empty. */
+static enum tide_err check_range(struct check *check, const struct tide_logql_range *range)
+{
+    const struct tide__outage *outage = &check->state->outage;
+    const struct tide_logql_log streams = {.matchers = range->log.matchers,
+                                           .matcher_count = range->log.matcher_count};
+    const int64_t needed_ms = check->data_ms - range->offset_ns / TIDE_NS_PER_MS -
+                              (check->is_firing ? 0 : range->range_ns / TIDE_NS_PER_MS);
+    struct tide_buf selector = {0};
+    bool is_back = false;
+    enum tide_err err;
+
+    tide_logql_print_log(&streams, &selector);
+    err = tide_buf_ok(&selector);
+    if (err == TIDE_OK)
+        err = find_line(check, tide_buf_view(&selector),
+                        needed_ms < outage->end_ms ? needed_ms : outage->end_ms, &is_back);
+    if (err == TIDE_OK && !is_back)
+        err =
+            find_line(check, tide_buf_view(&selector),
+                      outage->start_ms - tide_engine_lookback_ms(check->env->engine), &check->lags);
+    tide_buf_deinit(&selector);
+    return err;
+}
+
+static enum tide_err check_ranges(struct check *check, const struct tide_logql_expr *expr)
+{
+    const struct tide_logql_expr *operand;
+    enum tide_err err =
+        expr->kind == TIDE_LOGQL_RANGE ? check_range(check, &expr->u.range) : TIDE_OK;
+
+    for (size_t i = 0;
+         err == TIDE_OK && !check->lags && (operand = tide__logql_operand(expr, i)) != NULL; i++)
+        err = check_ranges(check, operand);
+    return err;
+}
+
+/* Checks the calls of logql() below a node. */
+static enum tide_err check_logs(struct check *check, const struct tide_expr *expr,
+                                struct tide_arena *nodes)
+{
+    const struct tide_expr *child;
+    struct tide_slice text;
+    struct tide_logql query;
+    enum tide_err err = TIDE_OK;
+
+    if (!tide__is_logql_call(expr, &text)) {
+        for (size_t i = 0;
+             err == TIDE_OK && !check->lags && (child = tide_expr_child(expr, i)) != NULL; i++)
+            err = check_logs(check, child, nodes);
+        return err;
+    }
+    err = tide_logql_parse(text, NULL, nodes, &query, NULL);
+    if (err == TIDE_OK)
+        err = check_ranges(check, query.root);
+    tide_logql_release(&query);
+    return err;
+}
+
+/* ---- Rules ---- */
+
 static enum tide_err check_expr(struct check *check, struct tide_slice expr)
 {
     struct tide_arena *nodes = tide_arena_new(0);
@@ -119,13 +210,13 @@ static enum tide_err check_expr(struct check *check, struct tide_slice expr)
     if (err == TIDE_OK) {
         for (size_t i = 0; i < query.selector_count && err == TIDE_OK && !check->lags; i++)
             err = check_selector(check, &query.selectors[i]->u.selector);
+        if (err == TIDE_OK && !check->lags && check->env->logs != NULL)
+            err = check_logs(check, query.root, nodes);
         tide_promql_release(&query);
     }
     tide_arena_free(nodes);
     return err;
 }
-
-/* ---- Rules ---- */
 
 /* A rule whose input matters for the alerts. */
 struct input {
@@ -205,6 +296,8 @@ enum tide_err tide__outage_holds(struct tide_ruler *ruler, struct tide__group_st
     if (grace_ms == 0 || data_ms <= state->outage.start_ms ||
         data_ms - grace_ms >= state->outage.end_ms)
         return TIDE_OK;
+    for (size_t k = 0; k < rule->alerts.count; k++)
+        check.is_firing = check.is_firing || rule->alerts.list[k].state == TIDE__ALERT_FIRING;
     arena = tide_arena_new(0);
     err = arena == NULL ? TIDE_ERR_NO_MEMORY : find_inputs(ruler, arena, &inputs);
     for (size_t k = 0; k < inputs.count && err == TIDE_OK && !check.lags; k++) {

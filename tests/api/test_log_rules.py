@@ -103,6 +103,37 @@ class LogRules(unittest.TestCase):
         self.assertEqual([self.tide.request("DELETE", MIMIR + "/team%2Fa").status for _ in range(2)], [202, 404])
         self.assertEqual(listed(self.tide), [["Lines"], []])
 
+    def test_alerts_wait_for_senders_after_a_restart(self):
+        """The sender of `a` comes back late. `b` has crashed during the outage, and its last line arrives."""
+        clock = Clock()
+        self.addCleanup(clock.close)
+        self.start("evaluation_interval: 5s, max_ingestion_wait: 0s", env=clock.env, logql=[group(
+            {"alert": "Missing", "expr": 'absent_over_time({app="a"}[30s])', "for": "1m"},
+            {"alert": "Errors", "expr": 'count_over_time({app="a"} |= "error" [30s]) > 0'},
+            {"alert": "Panic", "expr": 'count_over_time({app="b"} |= "panic" [2m]) > 0'},
+            {"record": "at", "expr": "vector(1)"})])
+
+        def alerts():
+            return {a["labels"]["alertname"]: a["activeAt"] for a in self.tide.get("/api/v1/alerts").json()["data"]["alerts"]}
+
+        now = int(time.time())
+        self.push("a", *((at, "error") for at in range(now - 60, now + 300)))
+        self.push("b", (now + 250, "started"), (now + 330, "panic"))
+        self.until(lambda: list(alerts()) == ["Errors"])
+        errors = alerts()["Errors"]
+        self.tide.stop()
+        clock.move(400)
+        self.tide.start()
+        back = int(time.time()) + 400
+        self.until(lambda: self.tide.query("last_over_time(at[10s])", back))
+        self.assertEqual((alerts().get("Errors"), "Missing" in alerts()), (errors, False))
+        self.until(lambda: self.manager.told("Panic"))
+        self.push("a", *((at, "fine") for at in range(back, back + 300)))
+        clock.move(410)
+        self.until(lambda: "Errors" not in alerts())
+        self.assertFalse(self.tide.query("last_over_time(at[1h])", back + 3600 + 290))  # Not because the grace period is over.
+        self.assertEqual(self.manager.told("Missing"), [])
+
     def test_late_lines_and_the_past(self):
         clock = Clock(PASSED_TIME)
         self.addCleanup(clock.close)
