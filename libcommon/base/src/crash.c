@@ -25,8 +25,8 @@ static void on_crash(int number, siginfo_t *info, void *context)
     const bool is_sent = info->si_code <= 0;
 
     (void)context;
-    if (scope != NULL && (!is_sent || info->si_pid == getpid()) && ftruncate(file, 0) == 0)
-        (void)!pwrite(file, scope->note.ptr, scope->note.len, 0);
+    if (scope != NULL && (!is_sent || info->si_pid == getpid()))
+        tide_crash_file_write(scope->note);
     for (int i = 0; i < SIGNAL_COUNT; i++)
         (void)sigaction(signals[i], &previous_actions[i], NULL);
     if (is_sent) /* A fault happens again by itself. */
@@ -59,6 +59,13 @@ void tide_crash_file_clear(void)
         (void)!ftruncate(file, 0);
 }
 
+/* The signal handler calls this, too. */
+void tide_crash_file_write(struct tide_slice note)
+{
+    if (file >= 0 && ftruncate(file, 0) == 0)
+        (void)!pwrite(file, note.ptr, note.len, 0);
+}
+
 void tide_crash_scope_begin(struct tide_crash_scope *scope, struct tide_slice note)
 {
     const stack_t stack = {.ss_sp = scope->stack, .ss_size = sizeof(scope->stack)};
@@ -76,4 +83,9 @@ void tide_crash_scope_end(struct tide_crash_scope *scope)
     current = NULL;
     if (scope->has_stack)
         (void)sigaltstack(&(stack_t){.ss_flags = SS_DISABLE}, NULL);
+}
+
+struct tide_slice tide_crash_scope_note(void)
+{
+    return current != NULL ? current->note : (struct tide_slice){0};
 }

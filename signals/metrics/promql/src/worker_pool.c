@@ -1,6 +1,7 @@
 #include "worker_pool_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/crash.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 
@@ -9,9 +10,10 @@
 struct pool_job {
     void (*run)(void *context, unsigned slot);
     void *context;
-    unsigned slot_next; /* The slot for the next thread that joins. */
-    unsigned slot_end;  /* No thread joins once slot_next reaches this value. */
-    unsigned active;    /* Number of pool threads that are in run() now. */
+    struct tide_slice crash_note; /* That of the calling thread. */
+    unsigned slot_next;           /* The slot for the next thread that joins. */
+    unsigned slot_end;            /* No thread joins once slot_next reaches this value. */
+    unsigned active;              /* Number of pool threads that are in run() now. */
     struct pool_job *next;
 };
 
@@ -35,6 +37,18 @@ static struct pool_job *open_job_locked(struct tide__pool *pool)
     return NULL;
 }
 
+/* A crash here has the same cause as one of the calling thread, such as a rule group. */
+static void help(const struct pool_job *job, unsigned slot)
+{
+    struct tide_crash_scope scope;
+
+    if (job->crash_note.len > 0)
+        tide_crash_scope_begin(&scope, job->crash_note);
+    job->run(job->context, slot);
+    if (job->crash_note.len > 0)
+        tide_crash_scope_end(&scope);
+}
+
 static void *pool_thread(void *argument)
 {
     struct tide__pool *pool = argument;
@@ -52,7 +66,7 @@ static void *pool_thread(void *argument)
         slot = job->slot_next++;
         job->active++;
         (void)pthread_mutex_unlock(&pool->lock);
-        job->run(job->context, slot);
+        help(job, slot);
         (void)pthread_mutex_lock(&pool->lock);
         /* This thread found no work left, so no other thread needs to join. */
         job->slot_end = job->slot_next;
@@ -115,8 +129,11 @@ unsigned tide__pool_threads(const struct tide__pool *pool)
 void tide__pool_run(struct tide__pool *pool, unsigned threads_max,
                     void (*job)(void *context, unsigned slot), void *context)
 {
-    struct pool_job mine = {
-        .run = job, .context = context, .slot_next = 1, .slot_end = threads_max};
+    struct pool_job mine = {.run = job,
+                            .context = context,
+                            .crash_note = tide_crash_scope_note(),
+                            .slot_next = 1,
+                            .slot_end = threads_max};
     struct pool_job **at;
 
     if (threads_max <= 1 || pool->thread_count == 0) {

@@ -15,6 +15,8 @@ TIDE_CHECK_RESULT enum tide_err tide_crash_file_open(const char *path, struct ti
                                                      struct tide_diag *diag);
 /* Removes the note. Does nothing if no file is open. Threads: any. */
 void tide_crash_file_clear(void);
+/* Replaces the note, for a process that will probably be killed. Otherwise like the above. */
+void tide_crash_file_write(struct tide_slice note);
 
 /* Lives on the stack of the thread that does the work. */
 struct tide_crash_scope {
@@ -26,5 +28,7 @@ struct tide_crash_scope {
  * has at most 4 KiB. Scopes do not nest. They do nothing if no file is open. */
 void tide_crash_scope_begin(struct tide_crash_scope *scope, struct tide_slice note);
 void tide_crash_scope_end(struct tide_crash_scope *scope);
+/* Returns the note of the calling thread's scope, for threads that help it; empty: it has none. */
+struct tide_slice tide_crash_scope_note(void);
 
 #endif
