@@ -1,10 +1,10 @@
 /* Keeps a group from ending or stalling rulers at each start. A record in a KV entry counts its
  * evaluations that never ended, and with QUARANTINE_COUNT of them the group is quarantined.
  *
- * If the thread that works on a group crashes, the crash file names the group, and the next start
- * quarantines it at once.
+ * If a thread that works on a group crashes, the crash file names the group, and the next start
+ * quarantines it at once. A watchdog writes the same note while an evaluation has stalled.
  *
- * A process that is killed, because it stalls or lacks memory, leaves no such note. So the first
+ * A process that is killed for another reason, such as its memory, leaves no note. So the first
  * evaluation of a managed group in a process is recorded before it begins, and the record is
  * removed when it returns. Harmless groups are interrupted, too. So the group first waits briefly,
  * and is evaluated again without other suspects. Only if that does not end either, it is
@@ -26,6 +26,10 @@
 #define SUSPECT_MS 30000
 #define QUARANTINE_MS 86400000
 #define QUARANTINE_COUNT 2u
+#define WATCH_MS 5000
+/* A query and the templates of its rule have one timeout each. An evaluation that computes this
+ * much longer, without beginning another query, has stalled. */
+#define STALL_CPU_MS 10000
 
 void tide__crash_note(const struct tide__group *group, char note[TIDE__CRASH_NOTE_BYTES + 1])
 {
@@ -132,6 +136,52 @@ bool tide__quarantine_publish(struct tide_ruler *ruler)
     return is_done;
 }
 
+/* ---- Stalls ---- */
+
+/* Only CPU time counts. A group must not be blamed for a hung disk or a suspended process. */
+static bool has_stalled_locked(const struct tide_ruler *ruler, struct tide__progress *progress)
+{
+    const uint32_t steps = atomic_load_explicit(&progress->steps, memory_order_relaxed);
+    struct timespec cpu;
+    int64_t cpu_ms;
+
+    if (clock_gettime(progress->cpu_clock, &cpu) != 0)
+        return false;
+    cpu_ms = (int64_t)cpu.tv_sec * 1000 + cpu.tv_nsec / 1000000;
+    if (steps != progress->seen_steps) {
+        progress->seen_steps = steps;
+        progress->seen_cpu_ms = cpu_ms;
+    }
+    return cpu_ms - progress->seen_cpu_ms > 2 * ruler->options.query_timeout_ms + STALL_CPU_MS;
+}
+
+int64_t tide__quarantine_watch(void *context)
+{
+    struct tide_ruler *ruler = context;
+    char note[TIDE__CRASH_NOTE_BYTES + 1] = "";
+
+    if (atomic_load(&ruler->crash.is_pending)) /* The file is in use. */
+        return WATCH_MS;
+    pthread_mutex_lock(&ruler->lock);
+    for (size_t i = 0; ruler->fair_queue.busy_all > 0 && i < ruler->set.group_count; i++) {
+        const struct tide__group *group = ruler->set.groups[i];
+
+        if (!ruler->runs[i]->busy || !has_stalled_locked(ruler, &ruler->runs[i]->progress))
+            continue;
+        tide__crash_note(group, note);
+        if (!ruler->crash.names_stalled)
+            tide_log(TIDE_LOG_ERROR, "ruler",
+                     "the evaluation of a rule group has stalled; a restart will quarantine it",
+                     "tenant=%.*s file=%.*s group=%.*s", TIDE_SLICE_ARGS(group->tenant),
+                     TIDE_SLICE_ARGS(group->file), TIDE_SLICE_ARGS(group->name));
+    }
+    pthread_mutex_unlock(&ruler->lock);
+    if (note[0] != '\0' || ruler->crash.names_stalled)
+        tide_crash_file_write(tide_slice_str(note));
+    ruler->crash.names_stalled = note[0] != '\0';
+    return WATCH_MS;
+}
+
 /* ---- Evaluations ---- */
 
 /* Returns whether the group has waited long enough after `count` unfinished evaluations. */
@@ -156,9 +206,10 @@ static void show_quarantine(struct tide__group_state *state)
 {
     for (size_t i = 0; i < state->group->rule_count; i++) {
         state->rules[i].evaluated_ns = tide_clock_wall_ms() * 1000000;
-        (void)snprintf(state->rules[i].error, sizeof(state->rules[i].error),
-                       "the group is quarantined because its evaluation terminated a ruler; it is "
-                       "evaluated again when it is changed, or after a day");
+        (void)snprintf(
+            state->rules[i].error, sizeof(state->rules[i].error),
+            "the group is quarantined because its evaluation crashed or stalled a ruler; it is "
+            "evaluated again when it is changed, or after a day");
     }
 }
 

@@ -178,6 +178,8 @@ enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,
 {
     if (atomic_load_explicit(&env->whole->canceled, memory_order_relaxed))
         return TIDE_ERR_CANCELED;
+    if (env->queries_begun != NULL)
+        atomic_fetch_add_explicit(env->queries_begun, 1, memory_order_relaxed);
     limits->whole = env->whole;
     limits->deadline_mono_ms = tide__rule_deadline(env);
     if (env->deadline_mono_ms != 0 && env->deadline_mono_ms <= tide_clock_mono_ms()) {

@@ -33,6 +33,7 @@ struct tide__eval_context {
     int64_t resend_ms;
     int64_t backfill_window_ms;            /* How far back results are recomputed; 0: never. */
     const struct tide_query_limits *whole; /* Canceling these ends evaluations. */
+    _Atomic uint32_t *queries_begun;       /* Counts them. May be NULL. */
     const struct tide__dependents *readers;
     /* Returns whether samples that the group reads came since its evaluation began, or since the
      * last call. NULL: this is not known. */

@@ -12,9 +12,6 @@
 
 #include <stdlib.h>
 
-/* Older states are not adopted. Prometheus restores alerts for as long by default. */
-#define AGE_NS_MAX (INT64_C(3600) * 1000000000)
-
 struct orphan {
     uint64_t name; /* tide_late_metric() of the rule's name. */
     const Ruler__Group *group;
@@ -59,7 +56,7 @@ void tide__orphans_invalidate(struct tide__orphans *orphans)
 
 static bool is_recent(const Ruler__Group *group)
 {
-    return group->evaluated_ns > tide_clock_wall_ms() * 1000000 - AGE_NS_MAX;
+    return group->evaluated_ns > tide_clock_wall_ms() * 1000000 - TIDE__ORPHAN_AGE_NS_MAX;
 }
 
 static bool is_orphan(const struct tide__rule_set *set, const Ruler__Group *group,

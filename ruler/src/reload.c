@@ -127,8 +127,7 @@ static void resume_runs(struct tide_ruler *ruler)
     tide_worker_wake(ruler->worker);
 }
 
-/* Returns whether a rule of an old group continues: in this group, or unchanged in another one of a
- * file (orphaned_state.c). */
+/* Returns whether a rule of an old group continues: in this group, or unchanged in another one. */
 static bool has_rule(const struct tide__rule_set *set, const struct tide__group *group,
                      const struct tide__rule *rule)
 {
@@ -140,8 +139,7 @@ static bool has_rule(const struct tide__rule_set *set, const struct tide__group 
 
         if (tide__rule_same(set->named[i].rule, rule) &&
             (tide__group_cmp(now, group) == 0 ||
-             (!group->is_managed && !now->is_managed &&
-              tide_slice_eq(set->named[i].rule->expr, rule->expr))))
+             tide_slice_eq(set->named[i].rule->expr, rule->expr)))
             return true;
     }
     return false;
@@ -240,6 +238,8 @@ static void forget_states(struct tide_ruler *ruler)
     enum tide_err err =
         kv->list(kv->context, TIDE_SLICE(TIDE__STATES_PREFIX), note_forgotten, &f, NULL);
 
+    if (err == TIDE_OK)
+        tide__moved_alerts_find_expired(ruler, &f.keys);
     r = tide_reader(tide_buf_view(&f.keys));
     while (err == TIDE_OK && !f.keys.failed && r.rest.len > 0 && !atomic_load(&ruler->stop)) {
         const struct tide_slice key = tide_get_bytes(&r);

@@ -294,8 +294,10 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__man
         group.memory_bytes = parsed.memory_bytes;
         err = check_room(ruler, &group, diag);
     }
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        tide__moved_alerts_keep(ruler, &group, parsed.groups);
         err = store(ruler, &group, diag);
+    }
     tide__rule_file_deinit(&parsed);
     return err;
 }
@@ -312,6 +314,7 @@ enum tide_err tide__managed_remove(struct tide_ruler *ruler,
     for (size_t i = 0; err == TIDE_OK && i < groups.count; i++) {
         struct tide_buf key = {0};
 
+        tide__moved_alerts_keep(ruler, groups.list[i], NULL);
         write_key(groups.list[i], &key);
         err = tide_buf_ok(&key);
         if (err == TIDE_OK)

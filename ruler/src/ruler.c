@@ -116,8 +116,9 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
                                  &loading, diag);
     if (err == TIDE_OK)
         err = loading.err;
-    if (err == TIDE_OK && !group->is_managed)
-        err = tide__orphans_adopt(ruler, &run->state, &adopted, diag);
+    if (err == TIDE_OK)
+        err = group->is_managed ? tide__moved_alerts_adopt(ruler, run, &adopted, diag)
+                                : tide__orphans_adopt(ruler, &run->state, &adopted, diag);
     if (err == TIDE_ERR_CORRUPT)
         err = reset_state(run);
     if (err != TIDE_OK)
@@ -311,11 +312,12 @@ struct tide__eval_context tide__quota_eval_context(const struct tide_ruler *rule
 }
 
 struct tide__eval_context tide__run_eval_context(const struct tide_ruler *ruler,
-                                                 const struct tide__run *run)
+                                                 struct tide__run *run)
 {
     struct tide__eval_context env = tide__quota_eval_context(ruler, run->quota);
 
     env.whole = &run->limits;
+    env.queries_begun = &run->progress.steps;
     env.readers = run->readers;
     env.waits_for_memory = run->failures < MEMORY_FAILURES_MAX;
     return env;
@@ -569,6 +571,8 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
     TIDE_ASSERT(!next->busy && !next->held);
     TIDE_ASSERT(next->owned || next->hands_over);
     next->busy = true;
+    atomic_fetch_add_explicit(&next->progress.steps, 1, memory_order_relaxed);
+    (void)pthread_getcpuclockid(pthread_self(), &next->progress.cpu_clock);
     owned = next->owned;
     next->recomputes_first = ruler->recompute_is_urgent && next->recomputes;
     if (next->recomputes_first)
@@ -701,6 +705,8 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
         err = tide_worker_new(spare_turn, ruler, TIDE__SPARE_THREADS, &ruler->spares);
     if (err == TIDE_OK)
         err = tide_worker_new(turn, ruler, options->threads, &ruler->worker);
+    if (err == TIDE_OK && options->crash_path != NULL)
+        err = tide_worker_new(tide__quarantine_watch, ruler, 1, &ruler->watchdog);
     if (err == TIDE_OK && ruler->sharding != NULL)
         err = tide__sharding_start(ruler->sharding);
     if (err == TIDE_OK)
@@ -729,6 +735,8 @@ void tide_ruler_stop(struct tide_ruler *ruler)
     tide__managed_stop(ruler->managed);
     tide_worker_stop(ruler->worker);
     tide_worker_stop(ruler->spares);
+    tide_worker_wake(ruler->watchdog); /* No group has stalled any more. */
+    tide_worker_stop(ruler->watchdog);
     tide__sharding_stop(ruler->sharding);
 }
 
@@ -739,6 +747,7 @@ void tide_ruler_free(struct tide_ruler *ruler)
     tide_ruler_stop(ruler);
     tide_worker_free(ruler->worker);
     tide_worker_free(ruler->spares);
+    tide_worker_free(ruler->watchdog);
     tide__sharding_free(ruler->sharding);
     tide__managed_free(ruler->managed);
     tide__discovery_free(ruler->discovery);

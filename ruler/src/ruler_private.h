@@ -11,6 +11,7 @@
 #include "tide/base/worker.h"
 
 #include <pthread.h>
+#include <time.h>
 
 /* Evaluations that were missed for longer than this are skipped, such as those during a long
  * downtime. */
@@ -32,6 +33,15 @@ struct tide__quarantine {
     int64_t since_ms; /* and when, by the monotonic clock. */
 };
 
+/* Shows whether a busy run has stalled: see crash_quarantine.c. */
+struct tide__progress {
+    _Atomic uint32_t steps; /* Turns and queries that have begun. Relaxed: it orders nothing. */
+    /* The ruler's lock guards the rest. */
+    clockid_t cpu_clock; /* Of the run's thread. */
+    uint32_t seen_steps; /* What the watchdog has seen last, */
+    int64_t seen_cpu_ms; /* and when it saw that first, by cpu_clock. */
+};
+
 /* The size of a crash note: the key of a group's record without its prefix, and its text_hash. */
 #define TIDE__CRASH_NOTE_BYTES (32 + 16)
 
@@ -40,6 +50,7 @@ struct tide__crash {
     char note[TIDE__CRASH_NOTE_BYTES + 1];
     _Atomic bool is_pending; /* The crash is not yet in the group's record. */
     atomic_flag is_storing;  /* A thread is storing the record. */
+    bool names_stalled; /* The crash file names a group of this process. For the watchdog alone. */
 };
 
 /* A group that is evaluated periodically, with its scheduling state. */
@@ -74,6 +85,7 @@ struct tide__run {
 
     struct tide__quota *quota; /* NULL: the group is from a file. */
     struct tide__quarantine quarantine;
+    struct tide__progress progress;
     struct tide_query_limits limits;  /* Canceling these ends its evaluation. */
     struct tide__dependents *readers; /* While it is busy: those of the rules when it began. */
     bool kept;                        /* It continues while the rules are changed. */
@@ -87,6 +99,7 @@ struct tide_ruler {
     struct tide__arrival_trackers *trackers;
     struct tide_worker *worker;
     struct tide_worker *spares;
+    struct tide_worker *watchdog; /* NULL: there is no crash file. */
     struct tide__crash crash;
     struct tide__sharding *sharding; /* NULL: there is no other ruler. */
     struct tide__managed *managed;
@@ -132,7 +145,7 @@ struct tide__eval_context tide__quota_eval_context(const struct tide_ruler *rule
                                                    struct tide__quota *quota);
 /* Returns the evaluation context of the ruler, with limits by which this run can be ended. */
 struct tide__eval_context tide__run_eval_context(const struct tide_ruler *ruler,
-                                                 const struct tide__run *run);
+                                                 struct tide__run *run);
 
 /* Call this after an evaluation. Skips evaluations if the rules always take longer than their
  * interval, including failed attempts, such as those for lack of memory. Otherwise the group would
@@ -211,6 +224,9 @@ void tide__run_recompute(const struct tide_ruler *ruler, struct tide__run *run, 
 
 /* ---- orphaned_state.c: rules whose file or group was renamed ---- */
 
+/* Older states are not adopted. Prometheus restores alerts for as long by default. */
+#define TIDE__ORPHAN_AGE_NS_MAX (INT64_C(3600) * 1000000000)
+
 struct tide__orphans;
 
 TIDE_CHECK_RESULT enum tide_err tide__orphans_new(struct tide__orphans **out);
@@ -223,6 +239,22 @@ void tide__orphans_invalidate(struct tide__orphans *orphans);
 TIDE_CHECK_RESULT enum tide_err tide__orphans_adopt(struct tide_ruler *ruler,
                                                     struct tide__group_state *state, bool *adopted,
                                                     struct tide_diag *diag);
+
+/* ---- moved_alerts.c: the same for the alerts of managed groups ---- */
+
+/* Call this before a managed group is removed or replaced. Keeps the alerts of the rules that it
+ * loses. If that fails, they are only lost. replacement may be NULL. */
+void tide__moved_alerts_keep(const struct tide_ruler *ruler, const Ruler__Managed *group,
+                             const struct tide__group *replacement);
+/* Call this when the KV entry of a managed group has been read. Its new rules get the alerts that
+ * the same rules have in other groups, or had lately. *adopted says whether any did. Errors with
+ * diag: those of the KV store, and of tide__rule_state_read(). */
+TIDE_CHECK_RESULT enum tide_err tide__moved_alerts_adopt(struct tide_ruler *ruler,
+                                                         struct tide__run *run, bool *adopted,
+                                                         struct tide_diag *diag);
+/* Appends the KV entries whose alerts are too old to be adopted: each key with its length, then the
+ * version. */
+void tide__moved_alerts_find_expired(const struct tide_ruler *ruler, struct tide_buf *out);
 
 /* ---- outage_grace_period.c: alerts wait for senders ---- */
 
@@ -242,6 +274,9 @@ TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
 void tide__quarantine_open(struct tide_ruler *ruler);
 /* Notifies all rulers of that group. Returns false if this must be retried. */
 bool tide__quarantine_publish(struct tide_ruler *ruler);
+/* Implements tide_worker_fn for the watchdog, whose context is the ruler. Names a group in the
+ * crash file as long as its evaluation has stalled. */
+int64_t tide__quarantine_watch(void *ruler);
 /* Writes the note for a crash of the thread that works on a group, NUL-terminated. */
 void tide__crash_note(const struct tide__group *group, char note[TIDE__CRASH_NOTE_BYTES + 1]);
 

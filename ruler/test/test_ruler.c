@@ -11,11 +11,14 @@
 
 #include "api/api_private.h"
 
+#include "tide/base/file.h"
 #include "tide/base/mem.h"
 #include "tide/http/client.h"
 
 #include <stdio.h>
+#include <stdlib.h>
 #include <time.h>
+#include <unistd.h>
 
 #define DOCUMENTS_MAX 32
 /* Only a test that fails waits so long. */
@@ -430,6 +433,52 @@ static void test_ruler__a_group_that_has_crashed_is_quarantined_at_once(void **s
     free_documents(&w);
 }
 
+/* Lets the watchdog look after the run has computed for cpu_ms more. Returns whether the crash file
+ * then names its group. */
+static bool is_named(struct tide_ruler *ruler, const char *path, int64_t cpu_ms)
+{
+    char expected[TIDE__CRASH_NOTE_BYTES + 1];
+    struct tide_buf note = {0};
+    bool named;
+
+    ruler->runs[0]->progress.seen_cpu_ms -= cpu_ms;
+    (void)tide__quarantine_watch(ruler);
+    tide__crash_note(ruler->set.groups[0], expected);
+    assert_int_equal(tide_file_read(path, 100, &note, NULL), TIDE_OK);
+    named = tide_slice_eq(tide_buf_view(&note), tide_slice_str(expected));
+    assert_true(named || note.len == 0);
+    tide_buf_deinit(&note);
+    return named;
+}
+
+/* The group is from a file, so nothing else would keep it from stalling the next process. */
+static void test_ruler__the_crash_file_names_a_group_while_it_has_stalled(void **state)
+{
+    const int64_t timeout_ms = 600000;
+    char path[] = "/tmp/tide-stall-XXXXXX";
+    struct tide__group group = {.name = TIDE_SLICE("g")}, *groups = &group;
+    struct tide__run run = {.busy = true, .progress = {.cpu_clock = CLOCK_THREAD_CPUTIME_ID}};
+    struct tide__run *runs = &run;
+    struct tide_ruler ruler = {.options = {.query_timeout_ms = timeout_ms, .crash_path = path},
+                               .lock = PTHREAD_MUTEX_INITIALIZER,
+                               .runs = &runs,
+                               .set = {.groups = &groups, .group_count = 1},
+                               .fair_queue = {.busy_all = 1}};
+    const struct tide__eval_context env = tide__run_eval_context(&ruler, &run);
+    struct tide_query_limits limits = {0};
+
+    (void)state;
+    close(mkstemp(path));
+    tide__quarantine_open(&ruler);
+    assert_false(is_named(&ruler, path, timeout_ms));
+    assert_int_equal(tide__rule_query_begin(&env, &limits, NULL), TIDE_OK);
+    assert_false(is_named(&ruler, path, 3 * timeout_ms)); /* It has many slow rules. */
+    assert_true(is_named(&ruler, path, 3 * timeout_ms));
+    run.busy = false;
+    assert_false(is_named(&ruler, path, 0));
+    unlink(path);
+}
+
 /* A tenant with five groups, and another one with a single group. */
 static void test_ruler__states_of_a_tenant_leave_room_for_others(void **state)
 {
@@ -653,6 +702,7 @@ int main(void)
         cmocka_unit_test(test_ruler__a_group_that_ends_rulers_is_quarantined),
         cmocka_unit_test(test_ruler__a_group_that_has_crashed_is_quarantined_at_once),
         cmocka_unit_test(test_ruler__more_slow_tenants_than_threads_stop_no_others),
+        cmocka_unit_test(test_ruler__the_crash_file_names_a_group_while_it_has_stalled),
         cmocka_unit_test(test_ruler__states_of_a_tenant_leave_room_for_others),
         cmocka_unit_test(test_ruler__shows_alerts_without_the_states_of_others),
         cmocka_unit_test(test_ruler__shows_that_no_ruler_is_running),

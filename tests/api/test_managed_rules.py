@@ -73,6 +73,47 @@ class ManagedRules(Client):
         self.assertEqual(self.call("DELETE", "/team%2Fx", tenant="b").status, 202)
         self.assertEqual(self.call("GET", tenant="b").body, b"{}\n")
 
+    def test_alerts_survive_renames(self):
+        def post(namespace, name, *alerts, tenant="a"):
+            rules = [{"alert": alert, "expr": "vector(1)", "for": "1h"} for alert in alerts]
+            self.assertEqual(self.call("POST", "/" + namespace, json.dumps({"name": name, "interval": "1s", "rules": rules}), tenant).status, 202)
+
+        def began(*names, tenant="a"):
+            """Returns when each alert began, once these are all groups and have alerts."""
+            def alerts():
+                groups = self.tide.get("/api/v1/rules", tenant=tenant).json()["data"]["groups"]
+                rules = [rule for group in groups for rule in group["rules"]]
+                return (tuple(g["file"] + "/" + g["name"] for g in groups) == names and all(rule["alerts"] for rule in rules)
+                        and {(rule["name"], rule["alerts"][0]["activeAt"]) for rule in rules})
+            return wait_until(alerts, self.tide.log)
+
+        post("x", "g", "A", "B")
+        first = began("x/g")
+        post("y", "h", "A", "B")  # Grafana adds the new group first.
+        self.assertEqual(began("x/g", "y/h"), first)
+        for namespace in "xy":  # Terraform deletes the old one first.
+            self.assertEqual(self.call("DELETE", "/" + namespace).status, 202)
+        self.until(lambda: not self.names("a"))
+        post("z", "g", "A", "B", tenant="b")
+        self.assertFalse(began("z/g", tenant="b") & first)
+        post("z", "g", "A", "B")
+        self.assertEqual(began("z/g"), first)
+        post("z", "g", "A", "C")
+        self.until(lambda: "C" in self.rules())
+        moved = began("z/g")
+        post("z", "g", "A")  # One rule moves.
+        self.until(lambda: "C" not in self.rules())
+        post("z", "h", "C")
+        self.assertEqual(began("z/g", "z/h"), moved)
+
+    def test_an_edited_group_shows_each_alert_under_its_rule(self):
+        """Until its next evaluation, the stored state has the old rules."""
+        self.evaluate([{"alert": name, "expr": "vector(1)"} for name in "AB"])
+        rules = [{"alert": name, "expr": "vector(1)"} for name in "CA"] + [{"record": "last", "expr": "vector(1)"}]
+        self.assertEqual(self.call("POST", "/x", json.dumps({"name": "g", "interval": "5y", "rules": rules})).status, 202)
+        self.until(lambda: "C" in self.rules())
+        self.assertEqual([[a["labels"]["alertname"] for a in self.rules()[name]["alerts"]] for name in "CA"], [[], ["A"]])
+
     def test_changes_by_one_tenant_do_not_stop_rules_of_another(self):
         slow = "- {record: slow, expr: 'sum(count_over_time((vector(time()) * 2 + vector(1))[1h:1ms]))'}\n"  # Takes about a second.
         self.assertEqual(self.call("POST", "/x", "name: slow\ninterval: 5s\nrules:\n" + 3 * slow + "- {record: done, expr: 'vector(1)'}", "b").status, 202)

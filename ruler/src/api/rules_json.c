@@ -110,10 +110,34 @@ static int compare_wanted(const void *a, const void *b)
     return strcmp(((const struct wanted *)a)->key, ((const struct wanted *)b)->key);
 }
 
+/* A state that was stored before its group was edited has other rules, or another order. Gives it
+ * one for each rule of the group, or NULL for a new one. Returns false if there is no memory. */
+static bool align_rules(Ruler__Group *state, const struct tide__group *group,
+                        struct tide_arena *arena)
+{
+    Ruler__Rule **rules = tide_arena_new_array(arena, group->rule_count + 1, sizeof(Ruler__Rule *));
+    size_t first = 0; /* Those before it are taken. */
+
+    if (rules == NULL)
+        return false;
+    for (size_t i = 0; i < group->rule_count; i++) {
+        for (size_t k = first; k < state->n_rules && rules[i] == NULL; k++)
+            if (state->rules[k] != NULL && tide__rule_has_key(&group->rules[i], state->rules[k])) {
+                rules[i] = state->rules[k];
+                state->rules[k] = NULL;
+            }
+        while (first < state->n_rules && state->rules[first] == NULL)
+            first++;
+    }
+    state->rules = rules;
+    state->n_rules = group->rule_count;
+    return true;
+}
+
 static void take_state(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct states *states = context;
-    const Ruler__Group *state = NULL;
+    Ruler__Group *state = NULL;
     const struct wanted *wanted;
     struct tide_slice value;
     struct wanted key;
@@ -128,8 +152,10 @@ static void take_state(void *context, const struct tide_kv_entry *kv_entry)
     value = tide_arena_copy(states->arena, kv_entry->value);
     if (value.ptr != NULL)
         state = tide_proto_read(&ruler__group__descriptor, value, states->arena, &states->err);
-    if (state != NULL && state->n_rules == wanted->entry->group->rule_count)
+    if (state != NULL && align_rules(state, wanted->entry->group, states->arena))
         wanted->entry->state = state;
+    else if (state != NULL)
+        states->err = TIDE_ERR_NO_MEMORY;
 }
 
 /* Gets the states of a tenant's groups. The set must not change. Those of other tenants may need
