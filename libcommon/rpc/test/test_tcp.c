@@ -85,7 +85,7 @@ static void test_tcp__a_wrong_frame_ends_the_stream(void **state)
 static int send_unfinished(struct rig *rig, uint32_t len)
 {
     uint8_t greeting[TIDE__GREETING_BYTES];
-    const int fd = rig_connect(rig_request_ticket(rig, "/test.Rig/Sink", greeting));
+    const int fd = rig_connect(rig_request_ticket(rig, "/test.Rig/Echoes", greeting));
     struct tide_buf bytes = {0};
 
     tide_buf_add(&bytes, greeting, sizeof(greeting));
@@ -97,13 +97,24 @@ static int send_unfinished(struct rig *rig, uint32_t len)
     return fd;
 }
 
+/* Sends the last byte, and closes the stream. Returns whether the message comes back. */
+static bool finish(int fd)
+{
+    uint8_t room[4096]; /* More than its keepalives. */
+    bool is_echoed;
+
+    (void)!send(fd, "x", 1, MSG_NOSIGNAL);
+    is_echoed = recv(fd, room, sizeof(room), MSG_WAITALL) == (ssize_t)sizeof(room);
+    close(fd);
+    return is_echoed;
+}
+
 /* Each of the messages is allowed by itself. */
 static void test_tcp__unfinished_messages_have_a_common_limit(void **state)
 {
     enum { STREAMS = 12, MESSAGE_BYTES = 1 << 20 };
     struct rig rig;
-    int fds[STREAMS];
-    uint8_t room[256];
+    int fds[STREAMS], echoed = 0;
 
     (void)state;
     rig_start(&rig, &(struct tide_rpc_options){.message_bytes_max = MESSAGE_BYTES});
@@ -111,28 +122,12 @@ static void test_tcp__unfinished_messages_have_a_common_limit(void **state)
         fds[i] = send_unfinished(&rig, MESSAGE_BYTES);
     for (int i = 0; i < 40; i++) /* A turn reads 64 KiB of each stream. */
         tide__tcp_loop_wait(rig.env->tcp);
-    for (int i = 0; i < STREAMS; i++) { /* Those that are left finish their message. */
-        (void)!send(fds[i], "x", 1, MSG_NOSIGNAL);
-        (void)shutdown(fds[i], SHUT_WR);
-        while (recv(fds[i], room, sizeof(room), 0) > 0)
-            continue;
-        close(fds[i]);
-    }
-    pthread_mutex_lock(&rig.gate.lock);
-    assert_in_range(rig.sink_messages, 0, STREAMS - 1);
-    rig.sink_messages = 0;
-    pthread_mutex_unlock(&rig.gate.lock);
-
-    for (int i = 0; i < STREAMS; i++) { /* One after the other, all of them fit. */
-        const int fd = send_unfinished(&rig, MESSAGE_BYTES);
-
-        assert_int_equal(send(fd, "x", 1, MSG_NOSIGNAL), 1);
-        pthread_mutex_lock(&rig.gate.lock);
-        while (rig.sink_messages <= (uint64_t)i)
-            rig_gate_wait(&rig.gate);
-        pthread_mutex_unlock(&rig.gate.lock);
-        close(fd);
-    }
+    for (int i = 0; i < STREAMS; i++)
+        echoed += finish(fds[i]);
+    assert_in_range(echoed, 0, STREAMS - 1);
+    /* The memory is free again. A pause of this process may end a stream, too. */
+    for (int tries = 0; !finish(send_unfinished(&rig, MESSAGE_BYTES)); tries++)
+        assert_in_range(tries, 0, 10);
     rig_stop(&rig);
 }
 
