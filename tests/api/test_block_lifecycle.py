@@ -104,6 +104,7 @@ class Exemplars(unittest.TestCase):
         return [(s["seriesLabels"]["__name__"], [e["labels"]["trace_id"] for e in s["exemplars"]]) for s in data]
 
     def test_they_outlive_the_series_in_memory(self):
+        self.now -= 4 * 3_600_000  # Active series would stay.
         self.write("b", "b1", 9000)
         self.write("a", "a1", 9000)
         self.post("compact?wait=true")

@@ -17,6 +17,7 @@ from steps import START_MS, Load, Watcher
 from waiting import TIMEOUT_S, wait_until
 
 NEXT = {"TIDEMARK_TEST_NEXT_FORMAT": "no release can read this data"}
+NEXT_LEVEL = 7  # TIDE_FORMAT_LAST + 1
 OTHER = os.environ.get("ROLLING_OTHER")
 SECONDS = int(os.environ.get("ROLLING_SECONDS", "0"))
 TENANT = "rolling"
@@ -112,7 +113,7 @@ class Rolling(unittest.TestCase):
             switch(node, False)
             node.launch()
             self.assertEqual(node.process.wait(120), 1, node.log())
-            self.assertIn("format level 6", node.log())
+            self.assertIn("format level %d" % NEXT_LEVEL, node.log())
             switch(node, True)
             node.launch().wait_for("/-/ready", 120)
         self.cluster.wait_settled()
@@ -123,10 +124,10 @@ class Rolling(unittest.TestCase):
         self.restart([node], False)
         node.suspend()
         self.cluster.cli("set", "format_upgrade_delay=0s")
-        self.await_level(6)
+        self.await_level(NEXT_LEVEL)
         node.resume()
         self.assertEqual(node.process.wait(120), 1, node.log())
-        self.assertIn("format level 6", node.log())
+        self.assertIn("format level %d" % NEXT_LEVEL, node.log())
         self.restart([node], True, kill=True)
 
     def at_random(self):
@@ -140,8 +141,8 @@ class Rolling(unittest.TestCase):
         before = self.cluster.status()["format"]["level"]
         self.roll(True)
         if not OTHER:
-            self.await_known(6)
-            self.assertEqual(self.cluster.status()["format"]["level"], 5)
+            self.await_known(NEXT_LEVEL)
+            self.assertEqual(self.cluster.status()["format"]["level"], NEXT_LEVEL - 1)
         self.roll(False)
         self.at_random()
         if not OTHER:

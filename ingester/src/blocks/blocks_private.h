@@ -17,6 +17,9 @@ void tide__flusher_wake(struct tide_ingester *ingester);
 
 /* ---- flush_policy.c ---- */
 
+/* Returns the time from which items are still in the heads, unless a flush is requested. */
+int64_t tide__flush_active_since(const struct tide_shard *shard, struct shard_state *state,
+                                 const struct tide_signal *signal);
 /* Returns the time before which samples should go into blocks now; INT64_MIN: none should. Sets
  * *soon to whether samples are due, or may become due before the shard changes, and *evicts to
  * whether this flush has to evict idle series (idle_series.c). The caller holds flusher.lock. */
@@ -63,6 +66,7 @@ struct flush_job {
     int64_t cut_ms;            /* Samples before it go into blocks. */
     uint64_t head_bytes_min;   /* Smaller heads are left out. Only for bulk signals. */
     bool evicts;               /* See struct tide_flush_commit. */
+    int64_t active_since_ms;   /* The same. */
     const char *dir;           /* The folder for blocks that are being written. */
     const _Atomic bool *stop;  /* Set to end early, with TIDE_ERR_CANCELED. */
 

@@ -132,6 +132,8 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, i
     publish.saves_evicted = m->evicts && tide_format() >= TIDE_FORMAT_EVICTED;
     publish.is_partial = m->head_bytes_min > 0;
     publish.keeps_idle = true;
+    if (tide_format() >= TIDE_FORMAT_ACTIVE_SERIES)
+        publish.active_since_ms = m->active_since_ms;
     tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));
     item.failed = item.failed || m->blocks.failed;
@@ -492,13 +494,15 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
     pthread_rwlock_rdlock(&ingester->flusher->lock);
     pthread_mutex_lock(&ingester->flusher->requests[id % REQUESTS_MAX]);
     state = tide__shard_state(shard);
-    for (uint32_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++)
-        if (is_flushed(shard, tide__signal(ingester, i)))
-            err = flush_shard(ingester->flusher,
-                              (struct flush_job){.shard = shard,
-                                                 .signal = tide__signal(ingester, i),
-                                                 .cut_ms = INT64_MAX},
-                              diag);
+    for (uint32_t i = 0; err == TIDE_OK && i < TIDE_SIGNALS; i++) {
+        struct flush_job job = {
+            .shard = shard, .signal = tide__signal(ingester, i), .cut_ms = INT64_MAX};
+
+        if (!is_flushed(shard, job.signal))
+            continue;
+        job.active_since_ms = tide__flush_active_since(shard, state, job.signal);
+        err = flush_shard(ingester->flusher, job, diag);
+    }
     if (err == TIDE_ERR_BUSY && tide__state_is_retired(state)) /* The sender tries again. */
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "a split has ended the flush");
     tide__state_unref(state);

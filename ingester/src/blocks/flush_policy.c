@@ -84,6 +84,14 @@ static int64_t old_before(const struct tide_shard *shard, const struct tide_sign
     return partition_begin(signal, now_ms - shard->ingester->options.flush_delay_ms);
 }
 
+int64_t tide__flush_active_since(const struct tide_shard *shard, struct shard_state *state,
+                                 const struct tide_signal *signal)
+{
+    const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
+
+    return old_before(shard, signal, now_ms == INT64_MIN ? tide_clock_wall_ms() : now_ms);
+}
+
 /* Returns whether old samples should be flushed now. since_ms: time since that was done last. */
 static bool is_due(const struct tide_signal *signal, const struct held *old, int64_t since_ms)
 {

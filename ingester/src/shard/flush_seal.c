@@ -115,7 +115,8 @@ static enum tide_err commit_head(const struct shard_state *state, const Store__P
                                        .now_ms = state->time.now_ms,
                                        .keeps_idle = publish->keeps_idle,
                                        .evicts = publish->evicts,
-                                       .saves_evicted = publish->saves_evicted};
+                                       .saves_evicted = publish->saves_evicted,
+                                       .active_since_ms = publish->active_since_ms};
 
     if (head == NULL || head->signal->id != state->seal.signal)
         return TIDE_OK;

@@ -2,7 +2,9 @@
  *
  * What a write does must not depend on when the last flush was. So a series stays if later writes
  * depend on it: it counts towards a limit, has a sum of deltas, or has the state of HA
- * deduplication. It expires some hours after its last sample, by the time of the Raft log.
+ * deduplication. It expires some hours after its last sample, by the time of the Raft log. A
+ * flush on request also keeps the series that would be in the head without it, because a limit may
+ * be set later.
  *
  * Labels take most of the memory of series with few samples. So a shard that lacks memory makes
  * evicting flushes, some seconds apart. Each keeps all series that were written since the one
@@ -133,7 +135,8 @@ bool tide__idle_ends_within(const struct tenant *tenant, uint32_t ref, int64_t m
 struct flush {
     struct tenant *tenant;
     int64_t cut_ms;
-    int64_t now_ms; /* INT64_MIN: not known. */
+    int64_t now_ms;          /* INT64_MIN: not known. */
+    int64_t active_since_ms; /* INT64_MAX: no series stays just because it is active. */
     bool evicts, saves_evicted;
     bool is_limited;  /* All series of the tenant count towards a limit. */
     bool evicts_many; /* At least EVICTED_MIN series have been idle since the last such flush. */
@@ -208,7 +211,8 @@ static enum tide_err flush_series(const struct flush *flush, uint32_t ref)
     const bool is_written = tide_head_newest_ms(flush->tenant->head, ref, &newest_ms);
     enum tide_err err = TIDE_OK;
 
-    if (is_written && newest_ms < flush->cut_ms && (flush->evicts || writes_depend_on(flush, ref)))
+    if (is_written && newest_ms < flush->cut_ms &&
+        (flush->evicts || newest_ms >= flush->active_since_ms || writes_depend_on(flush, ref)))
         return keep(flush, ref, newest_ms);
     if (idle == NULL || !(is_written || (flush->evicts && is_evicted(flush, ref, idle))))
         return TIDE_OK;
@@ -222,16 +226,17 @@ enum tide_err tide__tenant_flush(struct tenant *tenant, const struct tide_flush_
 {
     const struct tide_tenant_limits *limits = commit->limits;
     const bool evicts = commit->evicts;
-    const struct flush flush = {.tenant = tenant,
-                                .cut_ms = commit->cut_ms,
-                                .now_ms = commit->now_ms,
-                                .evicts = evicts,
-                                .saves_evicted = commit->saves_evicted,
-                                .is_limited =
-                                    limits->series_max != 0 || limits->series_per_metric_max != 0,
-                                .evicts_many = evicts && count_spared(tenant) >= EVICTED_MIN};
+    const struct flush flush = {
+        .tenant = tenant,
+        .cut_ms = commit->cut_ms,
+        .now_ms = commit->now_ms,
+        .active_since_ms = commit->active_since_ms == 0 ? INT64_MAX : commit->active_since_ms,
+        .evicts = evicts,
+        .saves_evicted = commit->saves_evicted,
+        .is_limited = limits->series_max != 0 || limits->series_per_metric_max != 0,
+        .evicts_many = evicts && count_spared(tenant) >= EVICTED_MIN};
     const uint32_t ref_count = tide_head_ref_count(tenant->head);
-    bool keeps_some = evicts || flush.is_limited;
+    bool keeps_some = evicts || flush.is_limited || commit->active_since_ms != 0;
     enum tide_err err = TIDE_OK;
 
     if (evicts)

@@ -7,7 +7,8 @@
  * that name their HA replicas, and shard settings with per-tenant series limits. Level 3 adds
  * pushes that replace results in blocks, and tombstones for these results. Level 4 adds logs and
  * traces: their pushes, blocks, tombstones and retention. Level 5 adds splits of shards, the state
- * of evicted series, and a grace period for blocks that are only partly too old.
+ * of evicted series, and a grace period for blocks that are only partly too old. Level 6 adds
+ * pushes with the state of series, and requested flushes that keep active series.
  */
 #ifndef TIDE_BASE_FORMAT_H
 #define TIDE_BASE_FORMAT_H
@@ -16,7 +17,7 @@
 #include <stdint.h>
 
 /* The highest level that is described above. */
-#define TIDE_FORMAT_LAST 5u
+#define TIDE_FORMAT_LAST 6u
 /* The level from which there are pushes with results of rules (tide/model/push.h). */
 #define TIDE_FORMAT_RESULTS 2u
 /* The level from which pushes may name their HA replicas. */
@@ -35,6 +36,10 @@
 #define TIDE_FORMAT_TRACES 4u
 /* The level from which shards may be split. */
 #define TIDE_FORMAT_SPLITS 5u
+/* The level from which a requested flush keeps the active series in the heads. */
+#define TIDE_FORMAT_ACTIVE_SERIES 6u
+/* The level from which backups have the state of series, and pushes may restore it. */
+#define TIDE_FORMAT_SERIES_STATES 6u
 
 /* Returns the highest level that this program supports: TIDE_FORMAT_LAST, or one more in tests that
  * simulate the next version (format.c). */

@@ -108,6 +108,7 @@ struct tide_flush_commit {
     bool keeps_idle;    /* Series that later pushes depend on stay in the head, without items. */
     bool evicts;        /* Memory is short: series that have been idle for a while are removed. */
     bool saves_evicted; /* What later pushes need to know of these series stays. */
+    int64_t active_since_ms; /* Series with an item from this time on stay, too. 0: none. */
     const struct tide_tenant_limits *limits; /* The tenant's limits on series. */
 };
 
