@@ -140,6 +140,27 @@ class Backups(unittest.TestCase):
         for tenant in "ab":
             self.assertEqual(exemplars(other, tenant), exemplars(tide, "a"))
 
+    def test_sums_of_deltas_and_ha_deduplication_go_on(self):
+        config = "otlp: {delta: cumulative}\nha: {replica_label: replica, cluster_label: i}\nshards: "
+
+        def send(tide, second, change, replica, scrapes):
+            points = [{"timeUnixNano": str((START + second) * 10 ** 9), "asDouble": change, "attributes": [{"key": "i", "value": {"stringValue": str(i)}}]}
+                      for i in range(10)]
+            metric = {"name": "open", "sum": {"aggregationTemporality": 1, "dataPoints": points}}
+            body = json.dumps({"resourceMetrics": [{"scopeMetrics": [{"metrics": [metric]}]}]})
+            self.assertEqual(tide.request("POST", "/v1/metrics", body, {"Content-Type": "application/json"}).json(), {})
+            body = b"".join(v1_series({"__name__": "m", "i": str(i), "replica": replica}, [((START + 15 * n) * 1000 + ord(replica), 1.0) for n in scrapes])
+                            for i in range(10))
+            self.assertEqual(tide.write(body).status, 204)
+
+        tide, other = self.start(config + "2"), self.start(config + "3")
+        send(tide, 0, 50, "a", range(10))
+        run("backup", tide, self.place)
+        run("restore", other, self.place)
+        send(other, 60, -5, "b", range(12))
+        for query, value in ("open", "45"), ("count_over_time(m[1h])", "12"):
+            self.assertEqual([series["value"][1] for series in other.query(query, START + 200)], [value] * 10)
+
     def test_one_tenant_into_a_store_in_use(self):
         tide = self.start("shards: 2\n")
         write(tide, "a", START, START + 5 * HOUR, 1)

@@ -55,7 +55,7 @@ def written(node):
         except FileNotFoundError:  # A checkpoint has replaced it.
             continue
         tenant = bytes([len(TENANT)]) + TENANT.encode()
-        for place, version in enumerate((b"\x04", b"\x0b")):
+        for place, version in enumerate((b"\x04", b"\x0c")):
             counts[place] += len(re.findall(version + b"[\x01-\x3f]" + tenant, data))
         counts[2] += clock_entries(data)
     return counts

@@ -203,8 +203,9 @@ static enum tide_err restore_push(const struct restore *restore, struct tide_sli
     bool some_series;
 
     if (!tide_push_peek(push, &tenant, &some_series))
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
-                             "metadata and exemplars in the backup are unreadable");
+        return tide_diag_err(
+            diag, TIDE_ERR_CORRUPT,
+            "metadata, exemplars or the state of series in the backup are unreadable");
     if (!is_restored(restore, tenant))
         return TIDE_OK;
     return backup_client_post(restore->client, "/api/v1/admin/restore/push?tenant=",
@@ -412,6 +413,9 @@ static enum tide_err restore_all(struct restore *restore, const struct flags *fl
         err = restore_rules(restore, flags, &groups, diag);
     if (err == TIDE_OK)
         err = restore_dashboards(restore, flags, &dashboards, diag);
+    /* Last, because a store that is short of memory rejects new series. */
+    for (size_t i = 0; err == TIDE_OK && i < restore->backup->n_series_states; i++)
+        err = restore_push(restore, tide_proto_slice(restore->backup->series_states[i]), diag);
     printf("restored %s, %zu dashboards and %zu rule groups\n", backup_items_text(items, text),
            dashboards, groups);
     return err;

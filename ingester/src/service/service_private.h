@@ -60,6 +60,18 @@ bool tide__throttle_hold(struct tide_ingester *ingester, struct write *write);
 /* Appends a metric with the series of each tenant that has a limit. */
 void tide__series_counts_print(struct tide_ingester *ingester, struct tide_buf *out);
 
+/* ---- series_states.c ---- */
+
+struct Shard__Request;
+struct Shard__Response;
+
+/* Executes the request SERIES_STATES. The response is in arena. Errors: TIDE_ERR_NOT_LEADER,
+ * TIDE_ERR_NO_MEMORY, those of tide_raft_group_call(). */
+TIDE_CHECK_RESULT enum tide_err tide__series_states_list(struct tide_ingester *ingester,
+                                                         const struct Shard__Request *request,
+                                                         struct tide_arena *arena,
+                                                         struct Shard__Response *response);
+
 /* ---- memory_forecast.c ---- */
 
 /* Estimates when memory will be full, if there is no object store. For the background worker. */

@@ -142,6 +142,8 @@ static enum tide_err dispatch(struct tide_ingester *ingester, const Shard__Reque
         return tide_ingester_kv_list(ingester, request->shard, tide_proto_slice(request->prefix),
                                      tide_proto_slice(request->after), arena, &response->kv_entries,
                                      &response->n_kv_entries);
+    case SHARD__REQUEST__METHOD__SERIES_STATES:
+        return tide__series_states_list(ingester, request, arena, response);
     case SHARD__REQUEST__METHOD__QUOTAS:
     case SHARD__REQUEST__METHOD__QUOTA_DEMAND:
         return handle_quotas(ingester, request, arena, response, diag);

@@ -3,6 +3,7 @@
 The arguments of a step do not depend on earlier steps, and a step that makes no sense at its place does nothing. So any part of a sequence
 is a sequence, too, which is what shortening needs."""
 import collections
+import copy
 import time
 
 import logs
@@ -124,7 +125,7 @@ OFFSETS = {"a": 0, "b": 300}
 
 
 def deliver(system, model, protocol, replica, scrapes):
-    series = Series("one", "pair", model.senders.id)
+    series = Series("one", "pair", "a")
     samples = [(LIVE + scrape * SCRAPE_INTERVAL + OFFSETS[replica], float(ord(replica))) for scrape in scrapes]
     stored(protocols.SENDERS[protocol](system, series, samples, {"__replica__": replica}))
     taken = {(ms - LIVE) // SCRAPE_INTERVAL for ms in model.data.samples.get(series, {})}
@@ -134,39 +135,38 @@ def deliver(system, model, protocol, replica, scrapes):
 @operation(5, protocol=PROTOCOLS[:2], missed=[0, 0, 2, 5], replicas=["ab", "ba", "a", "b"])
 def pair_scrape(system, model, protocol, missed, replicas):
     """Both replicas miss some scrapes. Then those in `replicas` deliver four, which is enough to show the scrape interval."""
-    first = model.senders.pair_scrapes + missed
+    first = model.streams.pair_scrapes + missed
     if LIVE + first * SCRAPE_INTERVAL < START:
         for scrape in range(first, first + 4):
             for replica in replicas:
                 deliver(system, model, protocol, replica, [scrape])
-        model.senders.pair_scrapes = first + 4
+        model.streams.pair_scrapes = first + 4
 
 
 @operation(3, protocol=PROTOCOLS[:2] + ["import_blocks"], replica="ab", back=[6, 20, 60], count=[6, 40])
 def pair_backfill(system, model, protocol, replica, back, count):
     """A replica delivers earlier scrapes, also from before the first one."""
-    end = model.senders.pair_scrapes
+    end = model.streams.pair_scrapes
     if end > 0:
         deliver(system, model, protocol, replica, range(end - back, min(end - back + count, end)))
 
 
 # ---- Delta temporality ----
 
-def delta_series(model):
-    return Series("one", "connections", model.senders.id)
+DELTA_SERIES = Series("one", "connections", "a")
 
 
-def send_deltas(system, model, points):
-    return protocols.otlp_protobuf(system, delta_series(model), points, {}, delta=True)
+def send_deltas(system, points):
+    return protocols.otlp_protobuf(system, DELTA_SERIES, points, {}, delta=True)
 
 
 def add_deltas(system, model, changes, reverse):
-    senders, series = model.senders, delta_series(model)
-    points = [(LIVE + (senders.delta_points + n) * 2 * SECOND, float(change)) for n, change in enumerate(changes)]
-    senders.delta_points += len(points)
-    senders.delta_request = sorted(points, reverse=reverse)
-    stored(send_deltas(system, model, senders.delta_request))
-    sums = model.data.samples.setdefault(series, {})
+    streams = model.streams
+    points = [(LIVE + (streams.delta_points + n) * 2 * SECOND, float(change)) for n, change in enumerate(changes)]
+    streams.delta_points += len(points)
+    streams.delta_request = sorted(points, reverse=reverse)
+    stored(send_deltas(system, streams.delta_request))
+    sums = model.data.samples.setdefault(DELTA_SERIES, {})
     for ms, change in points:
         sums[ms] = (sums[max(sums)] if sums else 0) + change
 
@@ -184,14 +184,14 @@ def delta_newest_first(system, model, changes):
 @operation(2)
 def delta_repeated(system, model):
     """The response was lost. The points count once."""
-    if model.senders.delta_request:
-        stored(send_deltas(system, model, model.senders.delta_request))
+    if model.streams.delta_request:
+        stored(send_deltas(system, model.streams.delta_request))
 
 
 @operation(1)
 def delta_late(system, model):
     """A point was overtaken by the last request. The sums after it are stored already, so the sender must hear that it does not count."""
-    if model.senders.delta_request and send_deltas(system, model, [(min(model.senders.delta_request)[0] - SECOND, 100.0)]) is None:
+    if model.streams.delta_request and send_deltas(system, [(min(model.streams.delta_request)[0] - SECOND, 100.0)]) is None:
         raise Mismatch("a point that does not count is reported", "the response has no rejected points")
 
 
@@ -343,6 +343,7 @@ def pass_grace_period(system, model):
 def backup(system, model):
     system.command("backup", "--to", system.backups, "--keep", "2")
     model.backup, model.backup_renames, model.backup_gap_since = model.data.copy(), model.renames, model.gap_since
+    model.backup_streams = copy.deepcopy(model.streams)
 
 
 @operation(2)
@@ -361,6 +362,7 @@ def restore_new(system, model, shards):
     if model.backup:
         system.create(shards)
         model.data, model.senders = Data(), Senders(str(int(model.senders.id) + 1))
+        model.streams = copy.deepcopy(model.backup_streams)
         model.settings, model.had_selector = dict(DEFAULT_SETTINGS), False
         if model.renames == model.backup_renames:  # A backup has the states of alerts under the names of their groups.
             model.data.alert = model.backup.alert

@@ -100,12 +100,17 @@ class Data:
 
 
 @dataclasses.dataclass
-class Senders:
-    """What the store remembers of its senders. A backup does not hold it, so a new store gets new series, with another `id`."""
-    id: str
+class Streams:
+    """How far the HA pair and the sender of deltas have got. A backup holds what the store remembers of them."""
     pair_scrapes: int = 0  # The number of the next scrape of the HA pair.
     delta_points: int = 0  # The number of the next data point with delta temporality.
     delta_request: list = dataclasses.field(default_factory=list)  # The points of the last request.
+
+
+@dataclasses.dataclass
+class Senders:
+    """What the store remembers of other senders. A backup does not hold it, so a new store gets new series, with another `id`."""
+    id: str
     active: set = dataclasses.field(default_factory=set)  # The series that count for the limit.
     spans: list = dataclasses.field(default_factory=list)  # Those that the span metrics count.
 
@@ -126,6 +131,8 @@ class Model:
         self.data = Data()
         self.backup = None
         self.senders = Senders("0")
+        self.streams = Streams()
+        self.backup_streams = None
         self.settings = dict(DEFAULT_SETTINGS)
         self.had_selector = False
         self.live_samples = 0

@@ -44,6 +44,16 @@ static void respond(struct tide_http_exchange *x, enum tide_err err, const struc
                       content_type, body);
 }
 
+/* Returns the value of an integer parameter, or `fallback` if it is missing or invalid. */
+static int64_t integer_param(struct tide_http_exchange *x, const char *name, int64_t fallback)
+{
+    struct tide_slice text;
+    int64_t value;
+
+    return tide_http_param(x, name, &text) && tide_number_parse_i64(text, &value) ? value
+                                                                                  : fallback;
+}
+
 /* ---- Listing ---- */
 
 /* Appends KV entries to a Backup. */
@@ -119,9 +129,12 @@ static void handle_list(void *context, struct tide_http_exchange *x)
     struct tide_buf body = {0};
     struct tide_diag diag = {""};
     struct tide_slice flush;
+    const uint64_t state_bytes = (uint64_t)integer_param(x, "state_bytes", 0);
     enum tide_err err =
         shard_param(x, tide_shard_client_count(api->options.store.client), &listing.shard, &diag);
 
+    listing.state_bytes = state_bytes < TIDE_BACKUP_STATE_BYTES_MAX ? (size_t)state_bytes
+                                                                    : TIDE_BACKUP_STATE_BYTES_MAX;
     if (tide_http_param(x, "flush", &flush))
         listing.flushes = !tide_slice_eq(flush, TIDE_SLICE("false"));
     if (err == TIDE_OK && tide_http_param(x, "tenant", &listing.tenant))
@@ -191,16 +204,6 @@ static void handle_block(void *context, struct tide_http_exchange *x)
 }
 
 /* ---- Adding blocks ---- */
-
-/* Returns the value of an integer parameter, or `fallback` if it is missing or invalid. */
-static int64_t integer_param(struct tide_http_exchange *x, const char *name, int64_t fallback)
-{
-    struct tide_slice text;
-    int64_t value;
-
-    return tide_http_param(x, name, &text) && tide_number_parse_i64(text, &value) ? value
-                                                                                  : fallback;
-}
 
 static void handle_add(void *context, struct tide_http_exchange *x)
 {

@@ -71,6 +71,20 @@ static bool is_backfill(const struct tide_push *push, int64_t backfill_ms)
            !has_between(push, backfill_ms - 1, INT64_MAX);
 }
 
+/* The state of single series cannot be rejected, so the whole push is. */
+static enum tide_err check_states(const struct tide_push *push, struct tide_apply *apply)
+{
+    const enum tide_err err = tide__series_states_check(push);
+
+    if (err == TIDE_ERR_NO_MEMORY)
+        return err;
+    if (err != TIDE_OK)
+        apply->result.err = TIDE_ERR_INVALID;
+    else if (apply->no_new_series)
+        apply->result.err = TIDE_ERR_UNAVAILABLE;
+    return TIDE_OK;
+}
+
 enum tide_err tide__decode(void *context, struct tide_apply *apply)
 {
     struct applier *applier = context;
@@ -89,6 +103,8 @@ enum tide_err tide__decode(void *context, struct tide_apply *apply)
     apply->keys = tide__push_keys(applier->ingest, push);
     apply->is_backfill = is_backfill(push, bounds->backfill_ms);
 
+    if (push->states != NULL)
+        return check_states(push, apply);
     if (bounds->clock_is_behind && has_between(push, bounds->newest_ms, SENSIBLE_MS_MAX))
         apply->result.err = TIDE_ERR_CLOCK;
     else if (bounds->defer_is_full && tide__has_sealed(applier, push))
@@ -306,7 +322,9 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
     if (apply->is_new_head && apply->has_client)
         tide__watch_new_head(applier, tenant);
     note_arrival(applier, tenant->head, push);
-    err = tide__resolve(applier, tenant, push, range, apply->no_new_series, &refs);
+    err = push->states != NULL ? tide__series_states_restore(tenant, push) : TIDE_OK;
+    if (err == TIDE_OK)
+        err = tide__resolve(applier, tenant, push, range, apply->no_new_series, &refs);
     if (err == TIDE_OK)
         err = push->ha_replica_count > 0
                   ? append_deduplicated(applier, tenant, push, &refs, &range, result)

@@ -17,9 +17,6 @@ TIDE_COUNTER(lost_states, "tide_ingester_evicted_series_states_lost_total", "",
 /* Otherwise it outlasts this many evicting flushes, which take five minutes or more. */
 #define FLUSHES_MAX 15u
 
-static const enum tenant_table saved_tables[] = {TABLE_HA, TABLE_DELTAS};
-#define SAVED_TABLES (sizeof(saved_tables) / sizeof(saved_tables[0]))
-
 struct evicted {
     struct tide_map_node node;
     struct tide_hash128 identity; /* The key. */
@@ -27,7 +24,7 @@ struct evicted {
     uint32_t name_hash; /* Of its metric name, so that most deletions can be ruled out. */
     uint32_t flushes;   /* Evicting flushes that have found it among many. */
     uint32_t state_bytes;
-    uint8_t state[]; /* For each saved table: whether it has an item, and the item. */
+    uint8_t state[]; /* See tide__series_state_encode(). */
 };
 
 static uint32_t hash_name(struct tide_slice name)
@@ -67,20 +64,6 @@ static enum tide_err add(struct tenant *tenant, const struct evicted *from, stru
     return err;
 }
 
-/* Replaces the items of a series in the tables of a tenant. */
-static enum tide_err read_state(struct tide_slice state, struct series_table *tables, uint32_t ref)
-{
-    struct tide_reader r = tide_reader(state);
-    enum tide_err err = TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < SAVED_TABLES; i++) {
-        tide__series_table_remove(&tables[saved_tables[i]], ref);
-        if (tide_get_kind(&r, 1) == 1)
-            err = tide__series_table_read_item(&tables[saved_tables[i]], ref, &r);
-    }
-    return err == TIDE_OK && (r.failed || r.rest.len > 0) ? TIDE_ERR_CORRUPT : err;
-}
-
 /* ---- Leaving and returning ---- */
 
 enum tide_err tide__evicted_add(struct tenant *tenant, uint32_t ref, int64_t newest_ms,
@@ -94,14 +77,7 @@ enum tide_err tide__evicted_add(struct tenant *tenant, uint32_t ref, int64_t new
 
     if (arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < SAVED_TABLES; i++) {
-        const struct series_table *table = &tenant->tables[saved_tables[i]];
-        const void *item = tide__series_table_find(table, ref);
-
-        tide_buf_byte(&state, item != NULL);
-        if (item != NULL)
-            table->type->write(item, &state);
-    }
+    tide__series_state_encode(tenant, ref, &state);
     err = tide_buf_ok(&state);
     if (err == TIDE_OK)
         err = tide_head_labels(tenant->head, ref, arena, &labels);
@@ -123,7 +99,7 @@ enum tide_err tide__evicted_resume(struct tenant *tenant, struct tide_hash128 id
 
     if (series == NULL)
         return TIDE_OK;
-    err = read_state(state_of(series), tenant->tables, ref);
+    err = tide__series_state_decode(tenant, ref, state_of(series));
     if (err == TIDE_OK)
         err = tide__idle_add(tenant, ref, series->newest_ms, series->expires_ms);
     forget(tenant, series);
@@ -197,11 +173,8 @@ void tide__evicted_write(const struct tenant *tenant, struct tide_buf *out)
 enum tide_err tide__evicted_restore(struct tenant *tenant, struct tide_slice bytes)
 {
     struct tide_reader r = tide_reader(bytes);
-    struct series_table scratch[TENANT_TABLES]; /* A push must not find the state corrupt. */
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; i < TENANT_TABLES; i++)
-        scratch[i] = (struct series_table){.type = tenant->tables[i].type};
     while (err == TIDE_OK && r.rest.len > 0) {
         struct evicted series = {.flushes = 0};
         struct tide_slice state;
@@ -213,11 +186,10 @@ enum tide_err tide__evicted_restore(struct tenant *tenant, struct tide_slice byt
         series.name_hash = tide_get_u32(&r);
         series.flushes = (uint32_t)tide_get_uvarint_max(&r, FLUSHES_MAX);
         state = tide_get_bytes(&r);
-        err = r.failed ? TIDE_ERR_CORRUPT : read_state(state, scratch, 0);
+        /* A push must not find the state corrupt. */
+        err = r.failed ? TIDE_ERR_CORRUPT : tide__series_state_check(state);
         if (err == TIDE_OK)
             err = add(tenant, &series, state);
     }
-    for (size_t i = 0; i < TENANT_TABLES; i++)
-        tide__series_table_deinit(&scratch[i]);
     return err;
 }

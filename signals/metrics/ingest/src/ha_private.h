@@ -58,6 +58,9 @@ void tide__ha_series_deinit(struct tide__ha_series *m);
 /* Decides whether a sample is stored. stale: it is a stale marker. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica,
                                                      int64_t ts_ms, bool stale, bool *taken);
+/* Adds the time ranges that another record of the series covers. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__ha_series_merge(struct tide__ha_series *m,
+                                                      const struct tide__ha_series *from);
 
 /* ---- The series of a tenant ---- */
 

@@ -246,6 +246,53 @@ enum tide_err tide__ha_series_take(struct tide__ha_series *m, uint32_t replica, 
     return TIDE_OK;
 }
 
+/* Adds a range, and joins it with those that it overlaps. */
+static void ranges_cover(struct ranges *r, struct tide__ha_series_range range)
+{
+    size_t at = 0, end;
+
+    while (at < r->count && r->list[at].to_ms < range.from_ms)
+        at++;
+    for (end = at; end < r->count && r->list[end].from_ms <= range.to_ms; end++) {
+        const struct tide__ha_series_range old = r->list[end];
+
+        range.mixed = range.mixed || old.mixed || old.first != range.first;
+        if (old.from_ms <= range.from_ms) {
+            range.from_ms = old.from_ms;
+            range.first = old.first;
+        }
+        if (old.to_ms >= range.to_ms) {
+            range.to_ms = old.to_ms;
+            range.last = old.last;
+        }
+    }
+    memmove(&r->list[at + 1], &r->list[end], (r->count - end) * sizeof(*r->list));
+    r->list[at] = range;
+    r->count = r->count + 1 - (end - at);
+    if (r->count > TIDE__HA_SERIES_GAPS_MAX + 1)
+        ranges_join(r, least_gap(r));
+}
+
+enum tide_err tide__ha_series_merge(struct tide__ha_series *m, const struct tide__ha_series *from)
+{
+    struct ranges all, more;
+
+    if (m->steps_ms[0] == 0)
+        memcpy(m->steps_ms, from->steps_ms, sizeof(m->steps_ms));
+    if (from->newest.to_ms > m->newest.to_ms) { /* These describe the newest sample. */
+        m->replica = from->replica;
+        m->other = from->other;
+        m->other_ms = from->other_ms;
+        m->ended = from->ended;
+        m->marked = from->marked;
+    }
+    ranges_get(m, &all);
+    ranges_get(from, &more);
+    for (size_t i = 0; i < more.count; i++)
+        ranges_cover(&all, more.list[i]);
+    return all.count == 0 ? TIDE_OK : ranges_set(m, &all);
+}
+
 /* ---- The series of a tenant ---- */
 
 enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref, int64_t min_ms,

@@ -66,6 +66,16 @@ static bool has_samples(const struct tenant *tenant, uint32_t ref)
     return tide_head_newest_ms(tenant->head, ref, &newest_ms);
 }
 
+int64_t tide__series_newest_ms(const struct tenant *tenant, uint32_t ref)
+{
+    const struct idle *idle = idle_of(tenant, ref);
+    int64_t newest_ms;
+
+    if (!tide_head_newest_ms(tenant->head, ref, &newest_ms))
+        newest_ms = INT64_MIN;
+    return idle != NULL && idle->newest_ms > newest_ms ? idle->newest_ms : newest_ms;
+}
+
 enum tide_err tide__idle_add(struct tenant *tenant, uint32_t ref, int64_t newest_ms,
                              int64_t expires_ms)
 {
@@ -142,15 +152,9 @@ struct flush {
     bool evicts_many; /* At least EVICTED_MIN series have been idle since the last such flush. */
 };
 
-static bool has_state(const struct tenant *tenant, uint32_t ref)
-{
-    return tide__series_table_find(&tenant->tables[TABLE_HA], ref) != NULL ||
-           tide__series_table_find(&tenant->tables[TABLE_DELTAS], ref) != NULL;
-}
-
 static bool writes_depend_on(const struct flush *flush, uint32_t ref)
 {
-    return flush->is_limited || has_state(flush->tenant, ref);
+    return flush->is_limited || tide__series_state_exists(flush->tenant, ref);
 }
 
 static uint32_t count_spared(const struct tenant *tenant)
@@ -172,6 +176,16 @@ static int64_t expiry_of(int64_t newest_ms, int64_t now_ms)
     return now_ms > by_sample_ms - AFTER_FLUSH_MS && now_ms < INT64_MAX - AFTER_FLUSH_MS
                ? now_ms + AFTER_FLUSH_MS
                : by_sample_ms;
+}
+
+enum tide_err tide__idle_restore(struct tenant *tenant, uint32_t ref, int64_t newest_ms,
+                                 int64_t now_ms)
+{
+    const struct idle *before = idle_of(tenant, ref);
+
+    if (before != NULL && before->newest_ms > newest_ms)
+        newest_ms = before->newest_ms;
+    return tide__idle_add(tenant, ref, newest_ms, expiry_of(newest_ms, now_ms));
 }
 
 /* Keeps a series whose last samples are about to leave the head. */
@@ -216,7 +230,7 @@ static enum tide_err flush_series(const struct flush *flush, uint32_t ref)
         return keep(flush, ref, newest_ms);
     if (idle == NULL || !(is_written || (flush->evicts && is_evicted(flush, ref, idle))))
         return TIDE_OK;
-    if (!is_written && flush->saves_evicted && has_state(flush->tenant, ref))
+    if (!is_written && flush->saves_evicted && tide__series_state_exists(flush->tenant, ref))
         err = tide__evicted_add(flush->tenant, ref, idle->newest_ms, idle->expires_ms);
     tide__series_table_remove(&flush->tenant->tables[TABLE_IDLE], ref);
     return err;

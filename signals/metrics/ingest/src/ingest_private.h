@@ -186,6 +186,31 @@ enum tide_err tide__idle_expire(void *head, int64_t now_ms, bool *some); /* expi
 /* Makes a series idle that has just been created. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__idle_add(struct tenant *tenant, uint32_t ref,
                                                int64_t newest_ms, int64_t expires_ms);
+/* Keeps a series for a while from now on, because blocks with its samples have been restored.
+ * Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__idle_restore(struct tenant *tenant, uint32_t ref,
+                                                   int64_t newest_ms, int64_t now_ms);
+/* Returns the time of the newest sample of a series, also of an idle one; INT64_MIN: it has none.
+ */
+int64_t tide__series_newest_ms(const struct tenant *tenant, uint32_t ref);
+
+/* ---- series_state.c: the items of a series in TABLE_HA and TABLE_DELTAS ---- */
+
+bool tide__series_state_exists(const struct tenant *tenant, uint32_t ref);
+void tide__series_state_encode(const struct tenant *tenant, uint32_t ref, struct tide_buf *out);
+/* Replaces the state of a series. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__series_state_decode(struct tenant *tenant, uint32_t ref,
+                                                          struct tide_slice state);
+/* Checks that a state can be decoded. Errors: the same. */
+TIDE_CHECK_RESULT enum tide_err tide__series_state_check(struct tide_slice state);
+enum tide_err tide__series_states_backup(void *head, uint32_t *position,
+                                         struct tide_buf *push); /* series_states */
+/* Checks the states of a push. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__series_states_check(const struct tide_push *push);
+/* Creates the series of a checked push, and merges its states into theirs. Errors:
+ * TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__series_states_restore(struct tenant *tenant,
+                                                            const struct tide_push *push);
 
 /* ---- evicted_series.c ---- */
 

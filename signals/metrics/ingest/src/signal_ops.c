@@ -177,6 +177,7 @@ const struct tide_signal tide_metrics_signal = {
     .frozen_free = tide__frozen_free,
     .checkpoint_write = tide__frozen_write,
     .checkpoint_read = tide__tenant_restore,
+    .series_states = tide__series_states_backup,
     .flush = tide__flush,
     .flush_commit = tide__flush_commit,
     .unseal = tide__unseal,

@@ -9,6 +9,11 @@
 #include "support_flush.h"
 
 #include "tide/base/clock.h"
+#include "tide/compact/metadata_backup.h"
+#include "tide/ingester/shard_service.h"
+#include "tide/proto/proto.h"
+
+#include "shard.pb-c.h"
 
 #include <time.h>
 
@@ -113,6 +118,21 @@ static void test_idle__series_keep_their_places_in_the_limit_of_a_metric(void **
 
     fill_and_flush(a, (struct tide_tenant_limits){.series_per_metric_max = 3});
     assert_int_equal(write_limited(&a->store, 3, flush_now_ms), TIDE_ERR_METRIC_LIMIT);
+    assert_int_equal(write_limited(&a->store, 2, flush_now_ms), TIDE_OK);
+}
+
+static void test_idle__a_limit_counts_the_active_series_of_an_earlier_flush(void **state)
+{
+    struct flush_store *a = *state;
+
+    store_clock_set(&a->store, flush_now_ms);
+    write_one(&a->store, "t", "x", 9, flush_now_ms - 4 * HOUR_MS, 1); /* It is not active. */
+    fill_and_flush(a, (struct tide_tenant_limits){.series_max = 0});
+    assert_int_equal(series_in_heads(&a->store, "t"), 3);
+    store_close(&a->store);
+    a->store.options.limits.others.series_max = 3;
+    store_open(&a->store);
+    assert_int_equal(write_limited(&a->store, 3, flush_now_ms), TIDE_ERR_SERIES_LIMIT);
     assert_int_equal(write_limited(&a->store, 2, flush_now_ms), TIDE_OK);
 }
 
@@ -235,15 +255,20 @@ static void test_idle__a_long_push_of_deltas_counts_once_in_any_order(void **sta
 
 /* ---- HA pairs ---- */
 
-static void send_as(struct store *store, const char *replica, int64_t ts_ms)
+static void send_to(struct store *store, const char *tenant, const char *replica, int64_t ts_ms)
 {
     struct request request;
 
-    request_init(&request, store, "t");
+    request_init(&request, store, tenant);
     for (size_t i = 0; i < STORE_SHARDS; i++)
         tide_push_ha_replica(&request.builders[i], TIDE_SLICE("eu"), tide_slice_str(replica));
     request_sample(&request, "x", 0, ts_ms, replica[0] - 'a' + 1);
     assert_int_equal(send_one(&request), TIDE_OK);
+}
+
+static void send_as(struct store *store, const char *replica, int64_t ts_ms)
+{
+    send_to(store, "t", replica, ts_ms);
 }
 
 /* The first replica scrapes every ten seconds, with two gaps. Then all is flushed. */
@@ -275,6 +300,137 @@ static void test_idle__a_replica_fills_what_was_deleted(void **state)
     for (int64_t second = 12; second < 50; second += 10)
         send_as(&a->store, "b", second * SECOND_MS);
     assert_string_equal(read_all(&a->store, "t", "x"), "x{n=\"0\"} 12000:2 22000:2\n");
+}
+
+/* ---- Backups ---- */
+
+static enum tide_err restore_push(struct store *store, const char *tenant, struct tide_slice push)
+{
+    const struct tide_metadata_store target = {tide_ingest_source(store->ingester),
+                                               tide_ingester_sink(store->ingester),
+                                               tide_ingester_identity_seed(store->ingester)};
+    struct tide_diag diag = {{0}};
+
+    return tide_metadata_restore(&target, tide_slice_str(tenant), push, &diag);
+}
+
+/* Gives the state of the series of one tenant, or of all for "", to the tenant `to`. Returns the
+ * number of requests to shards. */
+static uint32_t copy_states(struct store *store, const char *from, const char *to)
+{
+    const struct tide_shard_client client = tide_ingester_shard_client(store->ingester);
+    struct tide_arena *arena = tide_arena_new(0);
+    Shard__Request request = SHARD__REQUEST__INIT;
+    struct tide_buf pushes = {0};
+    struct tide_reader reader;
+    uint32_t requests = 0;
+
+    request.ask = SHARD__REQUEST__METHOD__SERIES_STATES;
+    request.tenant = tide_proto_bytes(tide_slice_str(from));
+    for (; request.shard < STORE_SHARDS; request.shard += request.cursor == NULL, requests++) {
+        Shard__Response *response;
+
+        assert_int_equal(tide_shard_call(&client, &request, INT64_MAX, arena, &response, NULL),
+                         TIDE_OK);
+        for (size_t i = 0; i < response->n_pushes; i++)
+            tide_buf_bytes(&pushes, tide_proto_slice(response->pushes[i]));
+        request.cursor = response->cursor;
+    }
+    for (reader = tide_reader(tide_buf_view(&pushes)); reader.rest.len > 0;)
+        assert_int_equal(restore_push(store, to, tide_get_bytes(&reader)), TIDE_OK);
+    tide_buf_deinit(&pushes);
+    tide_arena_free(arena);
+    return requests;
+}
+
+static void send_delta_to(struct store *store, const char *tenant, int n, int64_t ts_ms,
+                          double value)
+{
+    struct request request;
+
+    deltas_init(&request, store, tenant);
+    request_sample(&request, "x", n, ts_ms, value);
+    assert_int_equal(send_one(&request), TIDE_OK);
+}
+
+static void test_idle__the_newer_sum_goes_on_after_a_restore(void **state)
+{
+    struct flush_store *a = *state;
+    struct store *store = &a->store;
+
+    send_delta_to(store, "t", 1, 1000, 7); /* The store has an older sum, … */
+    send_delta_to(store, "t", 2, 3000, 1); /* … a newer one, and none for the others. */
+    for (int n = 0; n < 3; n++)
+        send_delta_to(store, "old", n, 2000, 50);
+    assert_int_equal(flush_all(a), TIDE_OK);
+    send_delta_to(store, "old", 3, 2000, 50); /* This sum is in the head. */
+    (void)copy_states(store, "old", "t");
+    (void)copy_states(store, "old", "t");
+    flush_and_restart(a);
+    send_delta_to(store, "t", 0, 2000, 50); /* A retry. */
+    for (int n = 0; n < 4; n++)
+        send_delta_to(store, "t", n, 4000, -5);
+    assert_string_equal(read_all(store, "t", "x"), "x{n=\"0\"} 4000:45\nx{n=\"1\"} 4000:45\n"
+                                                   "x{n=\"2\"} 4000:-4\nx{n=\"3\"} 4000:45\n");
+}
+
+static void test_idle__a_replica_fills_only_what_a_backup_lacks(void **state)
+{
+    struct flush_store *a = *state;
+
+    write_with_gaps(a);
+    send_as(&a->store, "a", 150 * SECOND_MS); /* It came after the flush of the backup. */
+    send_as(&a->store, "a", 160 * SECOND_MS);
+    send_as(&a->store, "a", 170 * SECOND_MS);
+    send_to(&a->store, "new", "a", 190 * SECOND_MS); /* It came before the restore. */
+    (void)copy_states(&a->store, "t", "new");
+    flush_and_restart(a);
+    for (int64_t second = 12; second < 190; second += 10)
+        send_to(&a->store, "new", "b", second * SECOND_MS);
+    assert_string_equal(read_all(&a->store, "new", "x"),
+                        "x{n=\"0\"} 52000:2 112000:2 162000:2 172000:2\n");
+}
+
+static void test_idle__states_are_listed_in_parts(void **state)
+{
+    enum { TENANTS = 3, SERIES = 1500 };
+    struct flush_store *a = *state;
+    char name[2000];
+
+    memset(name, 'x', sizeof(name) - 1);
+    name[sizeof(name) - 1] = '\0';
+    for (int t = 0; t < TENANTS; t++) {
+        const char tenant[] = {(char)('a' + t), '\0'};
+
+        for (int first = 0; first < SERIES; first += 50) {
+            struct request request;
+
+            deltas_init(&request, &a->store, tenant);
+            for (int n = first; n < first + 50; n++)
+                request_sample(&request, name, t * SERIES + n, 1000, 1);
+            assert_int_equal(send_one(&request), TIDE_OK);
+        }
+    }
+    assert_true(copy_states(&a->store, "", "all") > STORE_SHARDS);
+    assert_int_equal(series_in_heads(&a->store, "all"), TENANTS * SERIES);
+    (void)copy_states(&a->store, "b", "one");
+    assert_int_equal(series_in_heads(&a->store, "one"), SERIES);
+}
+
+static void test_idle__an_invalid_state_is_rejected(void **state)
+{
+    struct flush_store *a = *state;
+    const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), TIDE_SLICE("x")};
+    struct tide_push_builder builder = {0};
+    struct tide_buf push = {0};
+
+    tide_push_add_state(&builder, (struct tide_hash128){0, 0}, (struct tide_labels){&name, 1},
+                        TIDE_SLICE("\2\1\1"));
+    assert_int_equal(tide_push_encode(&builder, TIDE_SLICE("t"), 0, &push), TIDE_OK);
+    assert_int_equal(restore_push(&a->store, "t", tide_buf_view(&push)), TIDE_ERR_INVALID);
+    assert_int_equal(series_in_heads(&a->store, "t"), 0);
+    tide_push_builder_deinit(&builder);
+    tide_buf_deinit(&push);
 }
 
 /* ---- Short memory ---- */
@@ -487,6 +643,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         FLUSHED(test_idle__series_keep_their_places_in_a_limit),
         FLUSHED(test_idle__series_keep_their_places_in_the_limit_of_a_metric),
+        FLUSHED(test_idle__a_limit_counts_the_active_series_of_an_earlier_flush),
         FLUSHED(test_idle__series_expire_unless_they_are_written),
         FLUSHED(test_idle__deleted_series_free_their_places),
         FLUSHED(test_idle__heads_list_no_labels_of_idle_series),
@@ -494,6 +651,10 @@ int main(void)
         FLUSHED(test_idle__a_long_push_of_deltas_counts_once_in_any_order),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_in_blocks),
         FLUSHED(test_idle__a_replica_fills_what_was_deleted),
+        FLUSHED(test_idle__the_newer_sum_goes_on_after_a_restore),
+        FLUSHED(test_idle__a_replica_fills_only_what_a_backup_lacks),
+        FLUSHED(test_idle__states_are_listed_in_parts),
+        FLUSHED(test_idle__an_invalid_state_is_rejected),
         FLUSHED(test_idle__evicted_sums_go_on),
         FLUSHED(test_idle__a_replica_fills_only_the_gaps_of_an_evicted_series),
         FLUSHED(test_idle__a_deletion_resets_evicted_sums_of_its_metric),

@@ -63,6 +63,14 @@ uint32_t tide_push_add_series(struct tide_push_builder *b, struct tide_hash128 i
     return b->series_count++;
 }
 
+void tide_push_add_state(struct tide_push_builder *b, struct tide_hash128 identity,
+                         struct tide_labels labels, struct tide_slice state)
+{
+    (void)tide_push_add_series(b, identity, labels);
+    tide_buf_bytes(&b->states, state);
+    b->decoded_bytes += sizeof(state);
+}
+
 void tide_push_add_histogram(struct tide_push_builder *b, uint32_t ref, int64_t ts_ms,
                              const struct tide_histogram *h)
 {
@@ -157,7 +165,7 @@ bool tide_push_builder_fits(const struct tide_push_builder *b)
 {
     const size_t encoded =
         b->series.len + b->refs.len + b->values.len + b->histogram_refs.len + b->histograms.len +
-        b->exemplars.len + b->ha_replicas.len +
+        b->exemplars.len + b->ha_replicas.len + b->states.len +
         b->metadata.len; /* Timestamps are not included: their size is known after encoding. */
     const size_t decoded = b->decoded_bytes + b->refs.len + b->times.len + b->values.len +
                            b->histogram_refs.len + b->histogram_times.len +
@@ -170,6 +178,7 @@ bool tide_push_builder_fits(const struct tide_push_builder *b)
 void tide_push_builder_reset(struct tide_push_builder *b)
 {
     tide_buf_reset(&b->series);
+    tide_buf_reset(&b->states);
     tide_buf_reset(&b->refs);
     tide_buf_reset(&b->times);
     tide_buf_reset(&b->values);
@@ -193,6 +202,7 @@ void tide_push_builder_reset(struct tide_push_builder *b)
 void tide_push_builder_deinit(struct tide_push_builder *b)
 {
     tide_buf_deinit(&b->series);
+    tide_buf_deinit(&b->states);
     tide_buf_deinit(&b->refs);
     tide_buf_deinit(&b->times);
     tide_buf_deinit(&b->values);
@@ -258,6 +268,8 @@ static void encode_rule_range(const struct tide_push_rule_range *rule_range, str
 
 static uint8_t version_of(const struct tide_push_builder *b)
 {
+    if (b->states.len > 0)
+        return TIDE_PUSH_SERIES_STATES;
     if (b->rule_range != NULL)
         return TIDE_PUSH_RULE_RANGE;
     if (b->deltas)
@@ -281,7 +293,7 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
     if (b->series.failed || b->refs.failed || b->times.failed || b->values.failed ||
         b->histogram_refs.failed || b->histogram_times.failed || b->histograms.failed ||
         b->starts.failed || b->histogram_starts.failed || b->exemplars.failed ||
-        b->metadata.failed || b->ha_replicas.failed)
+        b->metadata.failed || b->ha_replicas.failed || b->states.failed)
         return TIDE_ERR_NO_MEMORY;
     if (!tide_push_builder_fits(b))
         return TIDE_ERR_TOO_LARGE;
@@ -295,6 +307,7 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
     tide_buf_bytes(out, tenant);
     tide_buf_varint(out, now_ms);
     encode_packed(out, b->series_count, &b->series);
+    tide_buf_slice(out, tide_buf_view(&b->states));
     if (b->sample_count > 0) {
         tide_buf_uvarint(out, b->sample_count);
         tide__push_refs_encode(&b->refs, b->sample_count, out);
@@ -347,6 +360,19 @@ static enum tide_err decode_series(struct tide_reader *r, struct tide_arena *are
     }
     out->series = series;
     out->series_count = (uint32_t)count;
+    return tide_get_ok(r);
+}
+
+static enum tide_err decode_states(struct tide_reader *r, struct tide_arena *arena,
+                                   struct tide_push *out)
+{
+    struct tide_slice *states = tide_arena_alloc(arena, out->series_count * sizeof(*states));
+
+    if (states == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (uint32_t i = 0; i < out->series_count; i++)
+        states[i] = tide_get_bytes(r);
+    out->states = states;
     return tide_get_ok(r);
 }
 
@@ -580,6 +606,8 @@ static enum tide_err decode_start(struct tide_reader *r, uint8_t *parts)
         (version > TIDE_PUSH_VERSION_LAST && version > tide_push_version_known()))
         return version > TIDE_PUSH_VERSION && version < 0x80 ? TIDE_ERR_NEWER : TIDE_ERR_CORRUPT;
     *parts = tide_get_byte(r);
+    if (version == TIDE_PUSH_SERIES_STATES && *parts != PART_SERIES)
+        return TIDE_ERR_CORRUPT;
     return (*parts & ~possible) != 0 ? TIDE_ERR_CORRUPT : tide_get_ok(r);
 }
 
@@ -618,6 +646,8 @@ enum tide_err tide_push_decode(struct tide_slice bytes, struct tide_arena *arena
     err = tide_get_ok(&r);
     if (err == TIDE_OK && (parts & PART_SERIES) != 0)
         err = decode_series(&r, arena, &push);
+    if (err == TIDE_OK && bytes.ptr[0] == TIDE_PUSH_SERIES_STATES)
+        err = decode_states(&r, arena, &push);
     if (err == TIDE_OK && (parts & PART_SAMPLES) != 0)
         err = decode_samples(&r, arena, &push);
     if (err == TIDE_OK && (parts & PART_EXEMPLARS) != 0)

@@ -237,6 +237,14 @@ struct tide_signal {
                                      struct tide_reader *reader, void **head,
                                      struct tide_diag *diag);
 
+    /* -- Backups -- */
+
+    /* Appends a push that gives another store what later pushes depend on, for some series from
+     * *position on, which begins at 0. It advances *position, and may append nothing. Returns
+     * TIDE_END if no series is left. Errors: TIDE_ERR_NO_MEMORY. On the applier; it changes
+     * nothing. Optional. */
+    enum tide_err (*series_states)(void *head, uint32_t *position, struct tide_buf *push);
+
     /* -- Flushes -- */
 
     /* Writes blocks, on the leader, while pushes go on. Errors with diag: those of `upload` and of

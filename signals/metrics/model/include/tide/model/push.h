@@ -27,8 +27,11 @@
 /* The version of pushes whose samples only raise earlier ones. It belongs to the format level
  * TIDE_FORMAT_TRACES. */
 #define TIDE_PUSH_RAISES 10
+/* The version of pushes that have only series, each with its state from a backup. It belongs to the
+ * format level TIDE_FORMAT_SERIES_STATES. */
+#define TIDE_PUSH_SERIES_STATES 11
 /* The newest version. */
-#define TIDE_PUSH_VERSION_LAST TIDE_PUSH_RAISES
+#define TIDE_PUSH_VERSION_LAST TIDE_PUSH_SERIES_STATES
 /* Returns the newest version that this program reads: TIDE_PUSH_VERSION_LAST, except in tests that
  * simulate a later one. */
 uint8_t tide_push_version_known(void);
@@ -71,6 +74,7 @@ struct tide_push_builder {
     /* Packed: for each new series the identity (hi, lo), then the labels. */
     struct tide_buf series;
     uint32_t series_count;
+    struct tide_buf states; /* Packed: one for each new series, or none at all. */
     struct tide_buf refs;   /* uint32_t[sample_count] in host byte order. */
     struct tide_buf times;  /* int64_t[sample_count] */
     struct tide_buf values; /* uint64_t[sample_count] */
@@ -99,6 +103,10 @@ bool tide_push_labels_are_valid(struct tide_labels labels);
  * as reference. */
 uint32_t tide_push_add_series(struct tide_push_builder *b, struct tide_hash128 identity,
                               struct tide_labels labels);
+/* Adds a series with its sum of deltas and its state of HA deduplication, as the shard encodes
+ * them. A push with such series has nothing else. */
+void tide_push_add_state(struct tide_push_builder *b, struct tide_hash128 identity,
+                         struct tide_labels labels, struct tide_slice state);
 /* Appends one value to a column. Calls a function only if the buffer is full. */
 static inline void tide_push_column_add(struct tide_buf *column, const void *value, size_t bytes)
 {
@@ -172,7 +180,8 @@ struct tide_push {
     int64_t now_ms;
     const struct tide_push_series *series;
     uint32_t series_count;
-    const uint32_t *refs; /* refs, times_ms and bits have sample_count items each. */
+    const struct tide_slice *states; /* One for each series. NULL: the push has no states. */
+    const uint32_t *refs;            /* refs, times_ms and bits have sample_count items each. */
     const int64_t *times_ms;
     const uint64_t *bits;
     /* 0 for samples without a start timestamp; NULL if no sample has one. */
