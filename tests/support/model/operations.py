@@ -256,14 +256,19 @@ def compact(system, model):
     system.call("POST", "/api/v1/admin/compact", wait="true")
 
 
-@operation(3, tenant=TENANTS, ids=["a", "b", "c|d", ".+"], days_ago=DAYS_AGO + [0, None], erase=BOTH)
-def delete(system, model, tenant, ids, days_ago, erase):
+# Matchers, with the values that they select.
+NAME_MATCHERS = {'__name__=~"%s|%s"' % (GAUGE, HISTOGRAM): [GAUGE, HISTOGRAM], '__name__="%s"' % GAUGE: [GAUGE], '__name__="%s"' % HISTOGRAM: [HISTOGRAM]}
+ID_MATCHERS = {'id="a"': "a", 'id=~"b"': "b", 'id=~"c|d"': "cd", 'id=~".+"': IDS, 'id!="a"': "bcd", 'id!~"[b-c]"': "ad", 'absent=""': IDS, 'id=""': ""}
+
+
+@operation(3, tenant=TENANTS, names=list(NAME_MATCHERS), ids=list(ID_MATCHERS), days_ago=DAYS_AGO + [0, None], erase=BOTH)
+def delete(system, model, tenant, names, ids, days_ago, erase):
     """Deletes the first hour of a day, or all samples. Downsampled data is deleted in whole hours."""
     start, end = (0, START + DAY) if days_ago is None else (TODAY - days_ago * DAY + 1, TODAY - days_ago * DAY + HOUR)
     system.call("POST", "/api/v1/admin/tsdb/delete_series", tenant, start=start / 1000, end=end / 1000,
-                **{"match[]": '{__name__=~"%s|%s", id=~"%s"}' % (GAUGE, HISTOGRAM, ids)})
-    for id in IDS if ids == ".+" else ids.split("|"):
-        for name in (GAUGE, HISTOGRAM):
+                **{"match[]": "{%s, %s}" % (names, ids)})
+    for id in ID_MATCHERS[ids]:
+        for name in NAME_MATCHERS[names]:
             model.data.delete(Series(tenant, name, id), start, end)
     if erase:
         system.call("POST", "/api/v1/admin/tsdb/clean_tombstones", tenant)
@@ -460,6 +465,21 @@ def alert_input(system, model, value):
     model.data.add(ALERT_INPUT, samples)
     if not model.expressions:
         rule_edit(system, model)
+
+
+# ---- Shards ----
+
+@operation(4, shard=range(6), wait=[False, False, True])
+def split(system, model, shard, wait):
+    """Splits a shard of a cluster. Unless it waits, the next steps run during the split."""
+    if system.clustered:
+        system.split(shard, wait)
+
+
+@operation(0)
+def compare_replicas(system, model):
+    if system.clustered:
+        system.compare_replicas()
 
 
 # ---- Processes ----

@@ -161,6 +161,39 @@ class System:
             raise Mismatch("tidemark %s succeeds" % words[0], "exit code %d: %s%s" % (done.returncode, done.stdout, done.stderr))
         return done.returncode
 
+    # ---- Shards ----
+
+    def shard_count(self):
+        return len(self.get("status/cluster", None)["shards"])
+
+    def await_stable(self):
+        def attempt():
+            status = self.get("status/cluster", None)
+            return status["stable"], status.get("reason")
+
+        patiently("the cluster becomes stable", attempt)
+
+    def split(self, number, wait):
+        """Splits one of the shards. The command is refused while an earlier split goes on, or a replica lags."""
+        self.await_stable()
+        count = self.shard_count()
+
+        def attempt():
+            code, text = self.cluster.cli("split", str(number % count), check=False)
+            return code == 0 or self.shard_count() > count, text
+
+        patiently("a split begins", attempt)
+        if wait:
+            patiently("a split adds a shard", lambda: (self.shard_count() > count, "there are %d" % count))
+            self.await_stable()
+
+    def compare_replicas(self):
+        self.await_stable()
+        try:
+            self.cluster.compare_digests()
+        except RuntimeError as error:
+            raise Mismatch("the replicas of a shard are equal", error) from None
+
     # ---- Configuration ----
 
     def reload(self):
