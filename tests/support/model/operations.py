@@ -365,6 +365,7 @@ def restore(system, model):
 def restore_new(system, model, shards):
     """The store is lost. A new one with default settings gets the backup."""
     if model.backup:
+        created = system.now()
         system.create(shards)
         model.data, model.senders = Data(), Senders(str(int(model.senders.id) + 1))
         model.streams = copy.deepcopy(model.backup_streams)
@@ -375,6 +376,7 @@ def restore_new(system, model, shards):
             model.gap_since = min(last_evaluation(model, model.backup), model.backup_gap_since)
             model.expressions[-1].since = min(model.expressions[-1].since, model.gap_since)
         restore(system, model)
+        model.before_restores.append((created - RULE_INTERVAL, system.now() + 2 * RULE_INTERVAL))
 
 
 # ---- Rules ----
@@ -425,6 +427,8 @@ def rule_rename(system, model):
     """Renames the file and the group."""
     if model.expressions:
         model.renames += 1
+        if model.gap_since < float("inf"):  # The new name may make up the evaluations since a backup, also where the old one has results.
+            model.overlaps += model.before_restores
         load_rule(system, model)
         # The group continues from its stored state, which is one evaluation behind its results if the ruler was killed between the two.
         # The rulers of a cluster also read their files one after the other.

@@ -145,6 +145,7 @@ class Model:
         self.backup_renames = 0
         self.backup_gap_since = float("inf")  # A backup that follows a restore may have such a gap.
         self.overlaps = []  # The (start, end) of times in which a renamed group may have run under both names.
+        self.before_restores = []  # The (start, end) of times in which a new store evaluated the group without its restored state.
         self.backfilled = set()  # The (time, value) of results that were filled in on request.
 
     def next_live_time(self):
