@@ -19,7 +19,7 @@ DAILY_BLOCKS = 8
 
 
 def disk_bytes(node):
-    """Returns the size of all blocks and temporary files, with those that are deleted but still open. Hard links count once."""
+    """Returns the size of all blocks and temporary files, with those that are deleted but still open. Hard links count once, and holes do not."""
     sizes = {}
     paths = [os.path.join(folder, name) for top in ("blocks", "merge") for folder, _, names in os.walk(os.path.join(node.data_dir, top))
              for name in names]
@@ -28,7 +28,7 @@ def disk_bytes(node):
         try:
             if not path.startswith(descriptors) or os.readlink(path).startswith((node.data_dir + "/blocks/", node.data_dir + "/merge/")):
                 status = os.stat(path)
-                sizes[status.st_ino] = status.st_size
+                sizes[status.st_ino] = min(status.st_size, status.st_blocks * 512)
         except FileNotFoundError:
             pass
     return sum(sizes.values())

@@ -17,8 +17,8 @@
 /* Old and new blocks exist side by side until a merge ends. Turns run at the same time only while
  * their jobs have at most one part in DISK_DIVISOR of all blocks. */
 #define DISK_DIVISOR 4u
-/* The index of a large block is sorted in a temporary file. With churn that is over half of the
- * block's size: bench/compaction.py has 27 bytes for each series. */
+/* The index of a large block is sorted in a temporary file. With churn that is half of the
+ * block's size. The file shrinks while the index is written, but not on every file system. */
 #define SORT_BYTES_PER_SERIES 32u
 
 _Static_assert(TIDE_COMPACTOR_THREADS_MAX <= TIDE_THREAD_PARALLEL_MAX,

@@ -17,8 +17,8 @@ struct input {
     struct tide_label pair;
     uint32_t id;
     struct tide__symbol_summary summary;
-    /* For each pair of the run: its id there, the id of its name, 1 + the rank of its value, and
-     * the value if it is inline. */
+    /* For each pair of the run: its id there, the id of its name, 1 + the rank of its value, u64
+     * its fingerprint, and the value if it is inline. */
     struct tide_spill_stream ranks;
 };
 
@@ -30,6 +30,7 @@ struct cell {
 /* What the id of a pair in its run stands for. */
 struct resolved {
     struct cell cell;
+    uint64_t fingerprint;           /* That of a series is the sum of those of its pairs. */
     uint32_t inline_at, inline_len; /* Its inline value, in merge.inlined. */
 };
 
@@ -51,6 +52,9 @@ struct merge {
     struct tide__symbol_summary summary;
 
     struct tide_buf inlined, text; /* The inline values of the current run, and series. */
+
+    uint32_t *ids; /* Those of the pairs of the run's last series. */
+    size_t id_count, id_capacity;
 
     /* The current leaf of series. */
     uint32_t short_lived;
@@ -177,6 +181,9 @@ static enum tide_err postings_copy(struct merge *m, struct input *in, bool write
 static enum tide_err pair_merge(struct merge *m)
 {
     const struct tide_label pair = m->inputs[m->heap[0]].pair;
+    const uint64_t fingerprint = m->runs->has_fingerprints
+                                     ? tide_label_fingerprint(pair.name, pair.value, m->runs->seed)
+                                     : 0;
     struct tide__symbol_summary summary = {.series = 0};
     struct tide_block_symbol symbol;
     size_t count = 0;
@@ -208,6 +215,7 @@ static enum tide_err pair_merge(struct merge *m)
         tide_buf_uvarint(&in->ranks.buf, in->id);
         tide_buf_uvarint(&in->ranks.buf, m->name_count);
         tide_buf_uvarint(&in->ranks.buf, m->pair_count - m->first_pair + 1);
+        tide_buf_u64(&in->ranks.buf, fingerprint);
         tide_buf_bytes(&in->ranks.buf, is_inline ? in->pair.value : (struct tide_slice){NULL, 0});
         err = tide_spill_put(m->runs->spill, &in->ranks, m->diag);
         if (err == TIDE_OK)
@@ -266,6 +274,18 @@ static bool is_short_lived(const struct tide_block_time_range *series,
     return absent_ms > length_ms && absent_ms >= SHORT_LIVED_MS;
 }
 
+/* Reads the ids of the next series into m->ids. Errors: TIDE_ERR_NO_MEMORY. */
+static enum tide_err ids_read(struct merge *m, size_t count)
+{
+    if (tide_mem_grow((void **)&m->ids, &m->id_capacity, count, sizeof(*m->ids)) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count; i++)
+        m->ids[i] =
+            (uint32_t)(tide_get_varint(&m->runs->rows.rest) + (i < m->id_count ? m->ids[i] : 0));
+    m->id_count = count;
+    return TIDE_OK;
+}
+
 static enum tide_err series_write(struct merge *m, uint32_t number, const struct resolved *by_id)
 {
     struct tide_reader *r = &m->runs->rows.rest;
@@ -282,19 +302,20 @@ static enum tide_err series_write(struct merge *m, uint32_t number, const struct
     if (err != TIDE_OK)
         return err;
     values[TIDE_BLOCK_SERIES_HASH] = tide_get_u32(r);
-    values[TIDE_BLOCK_SERIES_FINGERPRINT] = tide_get_u64(r);
     times = tide__time_range_get(r);
     times_set(&times, values);
     m->short_lived += is_short_lived(&times, &m->runs->times);
     m->text.len = 0;
     at = m->starts[m->rows];
     end = at + (uint32_t)tide_get_uvarint(r);
-    if (tide_mem_grow((void **)&m->cells, &m->cell_capacity, end, sizeof(*m->cells)) != TIDE_OK)
+    if (tide_mem_grow((void **)&m->cells, &m->cell_capacity, end, sizeof(*m->cells)) != TIDE_OK ||
+        ids_read(m, end - at) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
     for (uint32_t i = at; i < end; i++) {
-        const struct resolved *pair = &by_id[tide_get_uvarint(r)];
+        const struct resolved *pair = &by_id[m->ids[i - at]];
 
         m->cells[i] = pair->cell;
+        values[TIDE_BLOCK_SERIES_FINGERPRINT] += pair->fingerprint;
         if (pair->inline_len > 0) {
             tide_buf_uvarint(&m->text, pair->cell.name);
             tide_buf_bytes(&m->text,
@@ -315,7 +336,7 @@ static enum tide_err run_write(struct merge *m, struct input *in, uint32_t first
     struct tide_reader *r = &in->ranks.rest;
     enum tide_err err = by_id == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    m->inlined.len = 0;
+    m->inlined.len = m->id_count = 0;
     for (uint32_t i = 0; err == TIDE_OK && i < in->run->pairs; i++) {
         struct resolved *pair;
 
@@ -323,6 +344,7 @@ static enum tide_err run_write(struct merge *m, struct input *in, uint32_t first
         pair = &by_id[tide_get_uvarint(r)];
         pair->cell.name = (uint32_t)tide_get_uvarint(r);
         pair->cell.value = (uint32_t)tide_get_uvarint(r);
+        pair->fingerprint = tide_get_u64(r);
         pair->inline_at = (uint32_t)m->inlined.len;
         tide_buf_slice(&m->inlined, tide_get_bytes(r));
         pair->inline_len = (uint32_t)m->inlined.len - pair->inline_at;
@@ -403,5 +425,6 @@ enum tide_err tide__index_merge(struct tide__index_runs *runs, struct tide_page_
     tide_mem_free(m.heap);
     tide_mem_free(m.equal);
     tide_mem_free(m.cells);
+    tide_mem_free(m.ids);
     return err;
 }

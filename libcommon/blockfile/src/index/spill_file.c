@@ -1,3 +1,4 @@
+#define _GNU_SOURCE /* fallocate() */
 #include "tide/blockfile/spill_file.h"
 
 #include "file/file_private.h"
@@ -9,6 +10,10 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <unistd.h>
+
+/* Disk space is freed in whole blocks, and only when that is worth a system call. */
+#define BLOCK_BYTES ((uint64_t)4096)
+#define HOLE_BYTES_MIN ((uint64_t)64 << 10)
 
 struct tide_spill {
     struct tide_buf path; /* With its NUL. */
@@ -156,6 +161,24 @@ static enum tide_err frame_read(struct tide_spill *spill, const struct tide_spil
                : err;
 }
 
+/* Turns adjacent frames that have been read into a hole. A file system that has no holes keeps the
+ * space until the file is closed. */
+static void frame_discard(const struct tide_spill *spill, struct tide_spill_stream *stream,
+                          const struct tide_spill_frame *frame)
+{
+    uint64_t end;
+
+    if (frame->offset != stream->read_end)
+        stream->read_from = (frame->offset + BLOCK_BYTES - 1) / BLOCK_BYTES * BLOCK_BYTES;
+    stream->read_end = frame->offset + frame->bytes;
+    end = stream->read_end / BLOCK_BYTES * BLOCK_BYTES;
+    if (end < stream->read_from + HOLE_BYTES_MIN)
+        return;
+    (void)fallocate(spill->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, (off_t)stream->read_from,
+                    (off_t)(end - stream->read_from));
+    stream->read_from = end;
+}
+
 enum tide_err tide_spill_load(struct tide_spill *spill, struct tide_spill_stream *stream,
                               struct tide_diag *diag)
 {
@@ -167,6 +190,8 @@ enum tide_err tide_spill_load(struct tide_spill *spill, struct tide_spill_stream
     if (frame->memory == NULL) {
         tide_buf_reset(&stream->buf);
         err = frame_read(spill, frame, &stream->buf, diag);
+        if (err == TIDE_OK)
+            frame_discard(spill, stream, frame);
     } else {
         tide_buf_deinit(&stream->buf);
         stream->buf =

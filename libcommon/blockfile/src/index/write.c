@@ -26,6 +26,7 @@ struct tide_block_index_writer {
 
     /* The current series, if run_series is not 0. */
     size_t first_cell;
+    size_t cells_before;      /* The number of pairs of the run's series before it, or 0. */
     struct tide_label *pairs; /* Their texts are in the dictionary. */
     size_t pair_count, pair_capacity;
     uint32_t key;
@@ -194,21 +195,21 @@ static enum tide_err series_end(struct tide_block_index_writer *w, struct tide_d
     const uint32_t number = w->runs.series - 1, *ids = w->cells + w->first_cell;
     const struct tide__symbol_summary own = {1, number, number, w->times};
     struct tide_buf *out = &w->runs.rows.buf;
-    uint64_t fingerprint = 0;
 
-    for (size_t i = 0; i < w->pair_count; i++) {
-        fingerprint += w->dictionary.entries[ids[i]].hash;
+    for (size_t i = 0; i < w->pair_count; i++)
         tide__symbol_summary_join(&w->summaries[ids[i]], &own);
-    }
     if (number == 0)
         w->runs.times = w->times;
     tide_block_time_range_join(&w->runs.times, &w->times);
     tide_buf_u32(out, w->key);
-    tide_buf_u64(out, w->runs.has_fingerprints ? fingerprint : 0);
     tide__time_range_put(&w->times, out);
     tide_buf_uvarint(out, w->pair_count);
-    for (size_t i = 0; i < w->pair_count; i++)
-        tide_buf_uvarint(out, ids[i]);
+    for (size_t i = 0; i < w->pair_count; i++) {
+        const uint32_t before =
+            i < w->cells_before ? w->cells[w->first_cell - 1 - w->cells_before + i] : 0;
+
+        tide_buf_varint(out, (int64_t)ids[i] - before);
+    }
     return tide_spill_put(w->runs.spill, &w->runs.rows, diag);
 }
 
@@ -253,6 +254,7 @@ static enum tide_err series_begin(struct tide_block_index_writer *w, uint32_t ke
     if (err != TIDE_OK)
         return err;
     w->first_cell = w->cell_count;
+    w->cells_before = w->pair_count;
     w->pair_count = labels.count;
     w->cell_count += labels.count;
     w->cells[w->cell_count++] = SERIES_END;

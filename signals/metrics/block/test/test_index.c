@@ -5,13 +5,16 @@
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
 #include "tide/block/cursor.h"
+#include "tide/blockfile/spill_file.h"
 
 #include <setjmp.h>
 #include <stdarg.h>
 
 #include <cmocka.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define SEED 7u
@@ -420,6 +423,42 @@ static void test_index__selections_and_lists_equal_the_model(void **state)
     queries_check(1, false, 25);
 }
 
+/* The temporary file has many runs, and is large enough to be discarded in several parts. */
+static void test_index__only_what_was_read_is_discarded(void **state)
+{
+    (void)state;
+    world_make(mixed_labels, 10000);
+    assert_int_equal(build(1u << 18, 0), TIDE_OK);
+    verify();
+    queries_check(1u << 26, false, 10);
+}
+
+static void test_index__a_temporary_file_shrinks_while_it_is_read(void **state)
+{
+    const int fd = open("/dev/null", O_RDONLY); /* The file gets the lowest free descriptor. */
+    const uint32_t records = 1u << 17;
+    struct tide_spill_stream stream = {0};
+    struct tide_spill *spill;
+    struct stat status;
+
+    (void)state;
+    assert_int_equal(close(fd), 0);
+    assert_int_equal(tide_spill_new(world.path, 0, &spill), TIDE_OK);
+    for (uint32_t i = 0; i < records; i++) {
+        tide_buf_u64(&stream.buf, i * UINT64_C(0x9e3779b97f4a7c15));
+        assert_int_equal(tide_spill_put(spill, &stream, NULL), TIDE_OK);
+    }
+    assert_int_equal(tide_spill_close(spill, &stream, NULL), TIDE_OK);
+    for (uint32_t i = 0; i < records; i++) {
+        assert_int_equal(tide_spill_get(spill, &stream, NULL), TIDE_OK);
+        assert_int_equal(tide_get_u64(&stream.rest), i * UINT64_C(0x9e3779b97f4a7c15));
+    }
+    assert_int_equal(fstat(fd, &status), 0);
+    assert_true(status.st_size >= records * 8 && status.st_blocks * 512 < status.st_size / 4);
+    tide_spill_stream_deinit(&stream);
+    tide_spill_free(spill);
+}
+
 static void test_index__deep_trees_equal_the_model(void **state)
 {
     struct tide_block *block;
@@ -699,6 +738,8 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_index__selections_and_lists_equal_the_model),
+        cmocka_unit_test(test_index__only_what_was_read_is_discarded),
+        cmocka_unit_test(test_index__a_temporary_file_shrinks_while_it_is_read),
         cmocka_unit_test(test_index__deep_trees_equal_the_model),
         cmocka_unit_test(test_index__a_cursor_gives_series_in_order),
         cmocka_unit_test(test_index__times_of_downsampled_blocks_are_within_aggregates),

@@ -1,5 +1,6 @@
 /* Temporary streams of records for an external sort. They are kept in memory up to a limit, and
- * then in one unlinked file, compressed. One thread. */
+ * then in one unlinked file, compressed. The disk space of what has been read is freed, so the file
+ * shrinks while the result of the sort grows. One thread. */
 #ifndef TIDE_BLOCKFILE_SPILL_FILE_H
 #define TIDE_BLOCKFILE_SPILL_FILE_H
 
@@ -19,6 +20,8 @@ struct tide_spill_stream {
     struct tide_reader rest; /* The reader takes them from here. */
     struct tide_spill_frame *frames;
     size_t frame_count, frame_capacity, next_frame;
+    /* The range of the file that the last frames were read from, as far as it still takes space. */
+    uint64_t read_from, read_end;
 };
 void tide_spill_stream_deinit(struct tide_spill_stream *stream);
 
