@@ -399,6 +399,16 @@ class Export(unittest.TestCase):
             asked = sum(n for name, n in tide.metrics().items() if name.startswith("tide_http_requests_total"))
             self.assertLess(asked, 2000)  # The range has 236,000 partitions of two hours.
 
+    def test_the_search_for_the_first_sample_selects_no_series(self):
+        """Each partition has as many series as a query may select. A longer time range has more."""
+        with Tidemark(config="query: {max_fetched_series_per_query: 10}") as tide:
+            body = b"".join(v1_series({"__name__": "m", "pod": str(n)}, [((START + n // 10 * 2 * HOUR) * 1000, 1.0)]) for n in range(50))
+            self.assertEqual(tide.write(body).status, 204)
+            self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+            status, said = move("export", url_of(tide), "--from", "0", "--match", 'm{pod=~"[0-9]+"}', self.folder + "/data")
+            self.assertEqual(status, 0, said)
+            self.assertIn("wrote 50 samples in 5 blocks", said)
+
     def test_nothing_is_no_block(self):
         status, said = self.export(start=START - 10 * HOUR, end=START)
         self.assertEqual((status, said), (0, "wrote 0 samples in 0 blocks\n"))

@@ -1,5 +1,6 @@
 #include "cli.h"
 
+#include "api.h"
 #include "http_client.h"
 #include "options.h"
 #include "tide/base/clock.h"
@@ -18,8 +19,10 @@
 
 /* The time range of one block, as Prometheus makes them. */
 #define SLICE_MS INT64_C(7200000)
-/* The longest time range of one request, in slices, while no samples are found. */
+/* The longest time range that is skipped at once, in slices. */
 #define SLICES_MAX 65536
+/* The longest response with one label name. It may have a warning for each shard. */
+#define LABELS_BYTES_MAX ((size_t)16 << 20)
 
 enum { EXIT_DONE = 0, EXIT_FAILED = 1 };
 
@@ -47,10 +50,10 @@ struct export
     struct tide_read_query queries[TIDE_READ_QUERIES_MAX]; /* Their matchers, and a slice. */
     size_t query_count;
     struct tide_arena *matchers;
+    struct tide_buf parameters; /* The selectors for a URL, each after "&match[]=". */
 
     int64_t start_ms, end_ms; /* The time range of the request, without its end. */
-    bool is_slice; /* The range is one slice. Else the request only asks whether it has samples. */
-    struct tide_buf stream; /* Received bytes that are not a whole frame yet. */
+    struct tide_buf stream;   /* Received bytes that are not a whole frame yet. */
     struct tide_arena *frame;
     struct tide_tsdb_writer *writer; /* NULL: no samples of the slice have come yet. */
     uint64_t samples, blocks;
@@ -74,8 +77,6 @@ static enum tide_err add_series(struct export *export, const struct tide_read_se
 {
     enum tide_err err = TIDE_OK;
 
-    if (!export->is_slice)
-        return TIDE_ERR_CANCELED;
     if (query_index >= export->query_count)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the response does not match the request");
     /* A series that an earlier selector matches as well has come with that one. */
@@ -153,8 +154,7 @@ static enum tide_err end_slice(struct export *export, struct tide_diag *diag)
     return TIDE_OK;
 }
 
-/* Requests the samples of the time range and writes them as a block. Returns TIDE_ERR_CANCELED if
- * the range has samples but is longer than a slice. */
+/* Requests the samples of the time range and writes them as a block. */
 static enum tide_err export_slice(struct export *export, struct tide_diag *diag)
 {
     const struct tide_read_request request = {export->queries, export->query_count, true};
@@ -185,6 +185,40 @@ static enum tide_err export_slice(struct export *export, struct tide_diag *diag)
 }
 
 /* ---- All ---- */
+
+static enum tide_err take_labels(void *context, struct tide_slice bytes, struct tide_diag *diag)
+{
+    struct export *export = context;
+
+    (void)diag;
+    tide_buf_slice(&export->stream, bytes);
+    return export->stream.len > LABELS_BYTES_MAX ? TIDE_ERR_TOO_LARGE
+                                                 : tide_buf_ok(&export->stream);
+}
+
+/* Finds out whether the time range is certain to have no samples. It asks for label names, because
+ * a read would make the server sort all series of the range, which may be years long. A refusal or
+ * a warning leaves the question open. */
+static enum tide_err check_empty(struct export *export, bool *is_empty, struct tide_diag *diag)
+{
+    const struct http_sink sink = {begin_slice, take_labels, export};
+    struct http_answer answer = {.status = 0};
+    struct tide_buf path = {0};
+    enum tide_err err;
+
+    tide_buf_printf(&path, "/api/v1/labels?limit=1&start=%.3f&end=%.3f",
+                    (double)export->start_ms / 1000, (double)(export->end_ms - 1) / 1000);
+    tide_buf_slice(&path, tide_buf_view(&export->parameters));
+    tide_buf_byte(&path, 0);
+    err = export->parameters.failed ? TIDE_ERR_NO_MEMORY : tide_buf_ok(&path);
+    if (err == TIDE_OK)
+        err = http_client_get(export->client, (const char *)path.ptr, &sink, &answer, diag);
+    *is_empty =
+        answer.status == 200 && tide_slice_eq(tide_buf_view(&export->stream),
+                                              TIDE_SLICE("{\"status\":\"success\",\"data\":[]}"));
+    tide_buf_deinit(&path);
+    return err;
+}
 
 /* Refuses a folder that has blocks of this time range already. Otherwise the samples would be there
  * twice until Prometheus merges the blocks. */
@@ -224,19 +258,18 @@ static enum tide_err export_all(struct export *export, int64_t from_ms, int64_t 
     while (err == TIDE_OK && export->start_ms < to_ms) {
         const int64_t in_slice = (export->start_ms % SLICE_MS + SLICE_MS) % SLICE_MS;
         const uint64_t blocks = export->blocks;
+        bool is_empty = true;
 
         export->end_ms = export->start_ms - in_slice + slices * SLICE_MS;
-        export->is_slice = slices == 1;
         if (export->end_ms > to_ms)
             export->end_ms = to_ms;
-        err = export_slice(export, diag);
-        if (err == TIDE_ERR_CANCELED && !export->is_slice) {
-            slices /= 2;
-            err = TIDE_OK;
-            continue;
-        }
+        err = slices == 1 ? export_slice(export, diag) : check_empty(export, &is_empty, diag);
         if (err != TIDE_OK)
             break; /* An export can be continued at start_ms. */
+        if (!is_empty) {
+            slices /= 2;
+            continue;
+        }
         if (export->blocks > blocks)
             slices = 1;
         else if (slices < SLICES_MAX)
@@ -263,6 +296,8 @@ static enum tide_err add_selector(struct export *export, const char *text, struc
 
     if (err != TIDE_OK)
         return err;
+    tide_buf_str(&export->parameters, "&match%5B%5D=");
+    api_escape(&export->parameters, text);
     export->queries[export->query_count++] =
         (struct tide_read_query){.matchers = selector->root->u.selector.matchers,
                                  .matcher_count = selector->root->u.selector.matcher_count};
@@ -349,6 +384,7 @@ int export_cli(int argc, char **argv)
     for (size_t i = 0; i < export.query_count; i++)
         tide_promql_release(&export.selectors[i]);
     tide_buf_deinit(&export.stream);
+    tide_buf_deinit(&export.parameters);
     tide_arena_free(export.matchers);
     tide_arena_free(export.frame);
     return status;
