@@ -414,6 +414,11 @@ void tide__handle_active_queries(void *context, struct tide_http_exchange *x);
 void tide__handle_top_queries(void *context, struct tide_http_exchange *x);
 void tide__handle_cancel(void *context, struct tide_http_exchange *x);
 void tide__handle_unused_metrics(void *context, struct tide_http_exchange *x);
+/* Gets the series that the cardinality endpoints count: those with samples between the parameters
+ * `start` and `end`, by default in the tenant's last day of samples. Errors: TIDE_ERR_INVALID, and
+ * those of the source. */
+TIDE_CHECK_RESULT enum tide_err tide__cardinality_select(struct call *call,
+                                                         struct tide_select *out);
 void tide__handle_tsdb(void *context, struct tide_http_exchange *x);
 void tide__handle_slos(void *context, struct tide_http_exchange *x);
 void tide__handle_targets_metadata(void *context, struct tide_http_exchange *x);

@@ -119,7 +119,8 @@ def ask_all(node, data, others=True):
     get("metadata", limit=1)
     if others:
         get("status/tsdb")
-        get("status/tsdb", limit=1000)
+        get("status/tsdb", limit=1000, start=0)
+        get("status/tsdb", limit=1000, **spans["old"])
     for name, span in spans.items():
         for streamed in (False, True):
             start, end = (round(span.get(key, default) * 1000) for key, default in (("start", data.old / 1000), ("end", data.now / 1000)))

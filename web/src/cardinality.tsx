@@ -180,8 +180,8 @@ function Everything() {
   return (
     <>
       <dl class="facts">
-        <div class="fact"><dt>series</dt><dd>{countText(total)}</dd></div>
-        <div class="fact"><dt>samples</dt><dd>{countText(headStats.numSamples)}</dd></div>
+        <div class="fact"><dt>series in the last day</dt><dd>{countText(total)}</dd></div>
+        <div class="fact"><dt>all samples</dt><dd>{countText(headStats.numSamples)}</dd></div>
         <div class="fact"><dt>label pairs</dt><dd>{countText(headStats.numLabelPairs)}</dd></div>
         <div class="fact"><dt>oldest sample</dt><dd>{timeText(headStats.minTime / 1000).slice(0, 16)}</dd></div>
       </dl>

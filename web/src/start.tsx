@@ -45,7 +45,7 @@ function Ideas({ statistics, metadata }: { statistics: Statistics; metadata: Met
   return (
     <div class="start">
       <section>
-        <h2>{plural(count, "series", "series")} in the store. Begin with one of the largest metrics:</h2>
+        <h2>{plural(count, "series", "series")} in the last day of samples. Begin with one of the largest metrics:</h2>
         <ul class="ideas">{largest.filter((one) => !isPart(one.name)).slice(0, IDEAS).map(({ name, value }) => {
           const known = about(metadata, name);
           const idea = suggest(seriesText({ __name__: name }), typeOf(name, known?.type));

@@ -153,8 +153,10 @@ static void write_strings(struct list *strings, uint64_t limit)
 /* Gathers the values of the label name, or all label names when it is empty, of all selections.
  * Returns TIDE_END when that went well. */
 static enum tide_err gather_strings(struct tide_slice name, int64_t start_ms, int64_t end_ms,
-                                    struct list *strings)
+                                    uint64_t limit, struct list *strings)
 {
+    /* One more shows that the response is truncated. */
+    const size_t text_limit = limit > 0 && limit < SIZE_MAX ? (size_t)limit + 1 : 0;
     struct selection selection;
     enum tide_err err = TIDE_OK;
     size_t at = 0;
@@ -167,7 +169,8 @@ static enum tide_err gather_strings(struct tide_slice name, int64_t start_ms, in
         err = tide__list_fetch(strings,
                                &(struct tide_source_request){.kind = TIDE_REQUEST_LABELS,
                                                              .select = selection.select,
-                                                             .name = name},
+                                                             .name = name,
+                                                             .text_limit = text_limit},
                                tide__take_text);
         tide__selection_end(&selection);
     }
@@ -187,7 +190,7 @@ static void respond_strings(struct call *call, struct tide_slice name)
         err = tide__call_partial(call);
     if (err == TIDE_OK) {
         do
-            err = gather_strings(name, start_ms, end_ms, &strings);
+            err = gather_strings(name, start_ms, end_ms, limit, &strings);
         while (tide__call_retry(call, &err));
     }
     if (err == TIDE_END)

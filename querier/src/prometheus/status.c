@@ -10,6 +10,45 @@
 
 /* ---- status/tsdb ---- */
 
+/* Series are counted for this long by default. With churn, counting all that ever existed would
+ * take time and memory in proportion to the retention, and say little about the present. */
+#define CARDINALITY_MS INT64_C(86400000)
+
+static bool take_stats(void *context, const union tide_source_response *response)
+{
+    tide_source_stats_add(context, &response->stats);
+    return true;
+}
+
+static enum tide_err fetch_stats(struct call *call, const struct tide_select *select,
+                                 struct tide_source_stats *out)
+{
+    const struct tide_source *source = call->querier->options.source;
+    const struct tide_source_request request = {.kind = TIDE_REQUEST_STATS, .select = *select};
+
+    *out = TIDE_SOURCE_STATS_NONE;
+    return source->request(source->context, &request, &call->limits,
+                           (struct tide_response_sink){out, take_stats}, &call->diag);
+}
+
+enum tide_err tide__cardinality_select(struct call *call, struct tide_select *out)
+{
+    struct tide_source_stats stats;
+    int64_t newest_ms;
+    enum tide_err err;
+
+    *out = (struct tide_select){.tenant = call->tenant, .present = true};
+    err = tide__param_range(call, true, &out->mint_ms, &out->maxt_ms);
+    if (err != TIDE_OK || tide__param_text(call, "start").len > 0)
+        return err;
+    err = fetch_stats(call, &(struct tide_select){.tenant = call->tenant}, &stats);
+    newest_ms = stats.max_ms < call->begun_wall_ms ? stats.max_ms : call->begun_wall_ms;
+    newest_ms = newest_ms < out->maxt_ms ? newest_ms : out->maxt_ms;
+    if (newest_ms > out->mint_ms + CARDINALITY_MS)
+        out->mint_ms = newest_ms - CARDINALITY_MS;
+    return err;
+}
+
 static bool take_pair(void *context, const union tide_source_response *response)
 {
     const struct tide_label *pair = &response->pair.pair;
@@ -90,13 +129,12 @@ static void write_counted(struct response *response, const char *key, struct lis
 }
 
 /* Writes how many series each metric has, or each label pair. */
-static enum tide_err write_pairs(struct response *response, const char *key, bool metrics,
-                                 uint64_t limit)
+static enum tide_err write_pairs(struct response *response, const struct tide_select *select,
+                                 const char *key, bool metrics, uint64_t limit)
 {
     struct call *call = response->call;
     struct list list = {.call = call, .item_bytes = sizeof(struct tide_pair_count)};
-    struct tide_source_request source_request = {.kind = TIDE_REQUEST_PAIRS,
-                                                 .select.tenant = call->tenant};
+    struct tide_source_request source_request = {.kind = TIDE_REQUEST_PAIRS, .select = *select};
     enum tide_err err;
 
     if (metrics)
@@ -110,12 +148,10 @@ static enum tide_err write_pairs(struct response *response, const char *key, boo
 
 /* Counts the distinct values of each label name, and their bytes. Several shards have the same
  * values, so the values are gathered, not their numbers added. */
-static enum tide_err count_values(struct call *call, struct list *counts, struct list *bytes)
+static enum tide_err count_values(struct call *call, const struct tide_select *select,
+                                  struct list *counts, struct list *bytes)
 {
-    struct tide_source_request source_request = {
-        .kind = TIDE_REQUEST_LABELS,
-        .select = {
-            .tenant = call->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX, .present = true}};
+    struct tide_source_request source_request = {.kind = TIDE_REQUEST_LABELS, .select = *select};
     struct list names = {.call = call, .item_bytes = sizeof(struct tide_slice)};
     enum tide_err err = tide__list_fetch(&names, &source_request, tide__take_text);
     const struct tide_slice *name = tide__list_sort_texts(&names);
@@ -141,12 +177,6 @@ static enum tide_err count_values(struct call *call, struct list *counts, struct
     return err;
 }
 
-static bool take_stats(void *context, const union tide_source_response *response)
-{
-    tide_source_stats_add(context, &response->stats);
-    return true;
-}
-
 static void write_head_stats(struct tide_json *json, const struct tide_source_stats *stats,
                              uint64_t label_pairs)
 {
@@ -162,20 +192,18 @@ static void write_head_stats(struct tide_json *json, const struct tide_source_st
 
 /* The results that are gathered before the response begins. */
 struct tsdb {
+    struct tide_select select;
     struct tide_source_stats stats;
     struct list values, bytes; /* Items are struct tide_pair_count, one a label name. */
 };
 
 static enum tide_err gather_tsdb(struct call *call, struct tsdb *tsdb)
 {
-    const struct tide_source *source = call->querier->options.source;
-    const struct tide_source_request source_request = {.kind = TIDE_REQUEST_STATS,
-                                                       .select.tenant = call->tenant};
-    enum tide_err err =
-        source->request(source->context, &source_request, &call->limits,
-                        (struct tide_response_sink){&tsdb->stats, take_stats}, &call->diag);
+    enum tide_err err = tide__cardinality_select(call, &tsdb->select);
 
-    return err == TIDE_OK ? count_values(call, &tsdb->values, &tsdb->bytes) : err;
+    if (err == TIDE_OK)
+        err = fetch_stats(call, &tsdb->select, &tsdb->stats);
+    return err == TIDE_OK ? count_values(call, &tsdb->select, &tsdb->values, &tsdb->bytes) : err;
 }
 
 static enum tide_err write_tsdb(struct call *call, struct tsdb *tsdb, uint64_t limit)
@@ -190,11 +218,11 @@ static enum tide_err write_tsdb(struct call *call, struct tsdb *tsdb, uint64_t l
     tide__response_begin(&response, call);
     tide_json_object_begin(&response.json);
     write_head_stats(&response.json, &tsdb->stats, label_pairs);
-    err = write_pairs(&response, "seriesCountByMetricName", true, limit);
+    err = write_pairs(&response, &tsdb->select, "seriesCountByMetricName", true, limit);
     write_counted(&response, "labelValueCountByLabelName", &tsdb->values, limit);
     write_counted(&response, "memoryInBytesByLabelName", &tsdb->bytes, limit);
     if (err == TIDE_OK)
-        err = write_pairs(&response, "seriesCountByLabelValuePair", false, limit);
+        err = write_pairs(&response, &tsdb->select, "seriesCountByLabelValuePair", false, limit);
     tide_json_object_end(&response.json);
     if (err == TIDE_OK)
         tide__response_end(&response, NULL, 0, NULL, 0);
@@ -207,7 +235,7 @@ static enum tide_err write_tsdb(struct call *call, struct tsdb *tsdb, uint64_t l
 static enum tide_err respond_tsdb(struct call *call, uint64_t limit)
 {
     const struct list none = {.call = call, .item_bytes = sizeof(struct tide_pair_count)};
-    struct tsdb tsdb = {.stats = TIDE_SOURCE_STATS_NONE, .values = none, .bytes = none};
+    struct tsdb tsdb = {.values = none, .bytes = none};
     enum tide_err err = gather_tsdb(call, &tsdb);
 
     if (err == TIDE_OK)

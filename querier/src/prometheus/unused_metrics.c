@@ -161,14 +161,14 @@ static void merge(struct list *metrics)
 
 static enum tide_err gather(struct call *call, struct list *metrics, int64_t *since_ms)
 {
-    const struct tide_source_request source_request = {.kind = TIDE_REQUEST_PAIRS,
-                                                       .select.tenant = call->tenant,
-                                                       .name = TIDE_SLICE(TIDE_LABEL_METRIC)};
+    struct tide_source_request source_request = {.kind = TIDE_REQUEST_PAIRS,
+                                                 .name = TIDE_SLICE(TIDE_LABEL_METRIC)};
     struct tide_slice tenants = call->tenant, tenant;
-    enum tide_err err;
+    enum tide_err err = tide__cardinality_select(call, &source_request.select);
 
     tide__list_empty(metrics);
-    err = tide__list_fetch(metrics, &source_request, take_metric);
+    if (err == TIDE_OK)
+        err = tide__list_fetch(metrics, &source_request, take_metric);
     merge(metrics);
     while (err == TIDE_OK && tide_tenant_next(&tenants, &tenant))
         err = look_up(call, tenant, metrics, since_ms);

@@ -1,4 +1,5 @@
-/* Counts the series of heads and blocks, each once, in all and by label pair. */
+/* Counts the series that heads and blocks have in a time range, each once, in all and by label
+ * pair. */
 #include "storage_private.h"
 
 #include "tide/base/mem.h"
@@ -38,14 +39,22 @@ static enum tide_err request_recent(const struct tide_storage *storage,
     return err == TIDE_OK ? tide__block_list_finish(list) : err;
 }
 
-/* Selects all series that have a sample. */
+/* Returns whether the counts that heads keep are those that a selection asks for. */
+static bool heads_suffice(const struct tide_select *select, const struct tide_source_stats *heads,
+                          const struct tide__block_list *list)
+{
+    return !select->present || (list->block_count == 0 && heads->min_ms >= select->mint_ms &&
+                                heads->max_ms <= select->maxt_ms);
+}
+
+/* Selects all series that have a sample in the time range. */
 static enum tide_err select_all(struct tide_storage *storage, const struct tide_select *select,
                                 struct tide_query_limits *limits, struct tide_series_set **out,
                                 struct tide_diag *diag)
 {
     const struct tide_select all = {.tenant = select->tenant,
-                                    .mint_ms = INT64_MIN,
-                                    .maxt_ms = INT64_MAX,
+                                    .mint_ms = select->mint_ms,
+                                    .maxt_ms = select->maxt_ms,
                                     .present = true,
                                     .any_order = true,
                                     .shards = select->shards,
@@ -65,7 +74,7 @@ enum tide_err tide__storage_stats(struct tide_storage *storage,
     enum tide_err err =
         request_recent(storage, &request->select, limits, &response.stats, &list, diag);
 
-    if (err == TIDE_OK && list.block_count > 0)
+    if (err == TIDE_OK && !heads_suffice(&request->select, &response.stats, &list))
         err = select_all(storage, &request->select, limits, &set, diag);
     for (size_t i = 0; i < list.block_count; i++) {
         const struct tide_block_entry *entry = &list.blocks[i];
@@ -179,12 +188,12 @@ enum tide_err tide__storage_pairs(struct tide_storage *storage,
     struct tide_source_stats stats;
     struct tide__block_list list;
     enum tide_err err = request_recent(storage, &request->select, limits, &stats, &list, diag);
-    const bool blocks = list.block_count > 0;
+    const bool is_of_heads = heads_suffice(&request->select, &stats, &list);
 
     tide__block_list_deinit(&list);
     if (err != TIDE_OK)
         return err;
-    if (!blocks) /* Heads keep these counts. */
+    if (is_of_heads)
         return storage->recent->request(storage->recent->context, request, limits, sink, diag);
     err = select_all(storage, &request->select, limits, &set, diag);
     if (err == TIDE_OK)

@@ -161,9 +161,11 @@ enum tide_err tide__storage_labels(struct tide_storage *storage,
                                    struct tide_diag *diag)
 {
     const struct tide_source *recent = storage->recent;
-    struct labels l = {
-        .request = request,
-        .collector = {.sink = tide_response_text, .sink_context = &sink, .limits = limits}};
+    struct labels l = {.request = request,
+                       .collector = {.sink = tide_response_text,
+                                     .sink_context = &sink,
+                                     .limits = limits,
+                                     .text_limit = request->text_limit}};
     struct tide_source_request both = *request;
     enum tide_err err = tide__block_query_begin(&l.query, storage, &request->select, limits);
 

@@ -1028,6 +1028,16 @@ static void test_storage__statistics_are_those_of_blocks_too(void **state)
     store_make(3, BY_TIME, 4);
     storage = storage_new(ROOM);
     source = tide_storage_source(storage);
+    /* The ruler asks for the time range alone, which the catalog has: no series is selected. */
+    assert_int_equal(
+        source.request(source.context,
+                       &(struct tide_source_request){.kind = TIDE_REQUEST_STATS, .select = select},
+                       &(struct tide_query_limits){.memory_bytes_max = 1},
+                       (struct tide_response_sink){&stats, add_stats}, &diag),
+        TIDE_OK);
+    assert_int_equal(stats.min_ms, recent.entries[1].min_ms);
+    stats = TIDE_SOURCE_STATS_NONE;
+    select.present = true;
     assert_int_equal(
         source.request(source.context,
                        &(struct tide_source_request){.kind = TIDE_REQUEST_STATS, .select = select},

@@ -10,6 +10,9 @@ struct tide_label_collector {
     tide_string_sink sink; /* The caller sets the sink and its context, and zeroes the rest. */
     void *sink_context;
     struct tide_query_limits *limits; /* Charged with the memory of the texts, unless NULL. */
+    /* Only this many texts are needed, the first in bytewise order; 0: all. Most later ones are
+     * then neither kept nor emitted, but count as emitted. Not for collectors with candidates. */
+    size_t text_limit;
 
     struct tide_symbols seen;
     struct tide_buf states; /* One byte for each text in seen. */
@@ -18,7 +21,9 @@ struct tide_label_collector {
     uint32_t guess;
     /* Candidates that were added and not emitted since the caller last set this to 0. */
     size_t open;
-    bool stopped; /* The sink has returned false. */
+    size_t bound;       /* The number of the last text that is needed, plus 1; 0 if unknown. */
+    size_t bound_texts; /* How many texts there were when it was found. */
+    bool stopped;       /* The sink has returned false. */
     uint64_t charged;
     enum tide_err err; /* The first failure; later calls do nothing. */
 };

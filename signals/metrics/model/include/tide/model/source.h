@@ -213,7 +213,9 @@ enum tide_request_kind {
     /* Gets the metadata of the metric `name`, or of all metrics. Several shards may return the same
      * metric. */
     TIDE_REQUEST_METADATA,
-    /* Gets statistics of the tenant in several parts, which tide_source_stats_add() adds up. */
+    /* Gets statistics of the tenant in several parts, which tide_source_stats_add() adds up. This
+     * request and the next count only the series of heads, which is fast. With select.present, a
+     * source that has blocks counts all series with a sample between mint_ms and maxt_ms. */
     TIDE_REQUEST_STATS,
     /* Gets the number of series for each label pair, or for the pairs with the label `name`. The
      * same pair may occur several times, and the caller must add up its counts. */
@@ -235,6 +237,9 @@ struct tide_source_request {
     struct tide_select select;
     /* A label name, a metric name, an encoded pushdown request, or empty. */
     struct tide_slice name;
+    /* For labels: only this many texts are needed, the first in bytewise order. The source may
+     * return others as well. 0 means all. */
+    size_t text_limit;
     bool columns; /* The caller accepts partial results in columnar form. Older queriers do not. */
     /* In a cluster, requests with the same affinity go to the same replicas. 0: to any. */
     uint64_t affinity;
