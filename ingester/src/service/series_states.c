@@ -42,14 +42,17 @@ static struct head **use_heads(struct shard_state *state, const Shard__Request *
 
     pthread_rwlock_rdlock(&state->lock);
     heads = tide_arena_new_array(arena, state->head_count + 1, sizeof(struct head *));
+    if (heads == NULL) {
+        pthread_rwlock_unlock(&state->lock);
+        return NULL;
+    }
     TIDE__EACH_HEAD (head, state)
-        if (heads != NULL && head->signal->series_states != NULL &&
+        if (head->signal->series_states != NULL &&
             (tenant.len == 0 || tide_slice_eq(head->tenant, tenant)) &&
             compare_to_cursor(head, request->cursor) >= 0)
             heads[(*count)++] = tide__state_head_ref(head);
     pthread_rwlock_unlock(&state->lock);
-    if (heads != NULL)
-        qsort(heads, *count, sizeof(struct head *), compare_heads);
+    qsort(heads, *count, sizeof(struct head *), compare_heads);
     return heads;
 }
 
@@ -129,7 +132,7 @@ static enum tide_err list_heads(struct listing *l, const Shard__Request *request
             compare_to_cursor(heads[i], request->cursor) == 0 ? request->cursor->position : 0;
         err = list_head(l);
     }
-    for (size_t i = 0; i < count; i++)
+    for (size_t i = 0; heads != NULL && i < count; i++)
         tide__state_head_unref(heads[i]);
     tide__state_unref(state);
     return err;
