@@ -51,10 +51,14 @@ export async function renderUpgrade(values, running) {
     }
 }
 
-/** Writes the files of the ConfigMaps to `dir`, where pods have /etc/tidemark. */
+/** Returns the text of the configuration, which is the same for all roles. */
+export const configFile = (objects) => objects.find((o) => o.kind === "StatefulSet").spec.template.metadata.annotations["tidemark/config"];
+
+/** Writes the configuration and the rules to `dir`, where pods have /etc/tidemark. */
 export function writeFiles(objects) {
-    for (const {kind, metadata, data} of objects.filter((o) => o.kind === "ConfigMap")) {
-        const folder = join(dir, metadata.name.endsWith("-rules") ? "rules" : "config");
+    const files = {config: {"tidemark.yaml": configFile(objects)}, rules: objects.find((o) => o.kind === "ConfigMap")?.data ?? {}};
+    for (const [volume, data] of Object.entries(files)) {
+        const folder = join(dir, volume);
         rmSync(folder, {recursive: true, force: true});
         mkdirSync(folder);
         for (const [name, text] of Object.entries(data)) writeFileSync(join(folder, name), text.replaceAll("/etc/tidemark/", `${dir}/`));

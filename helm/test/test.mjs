@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import test, {before} from "node:test";
 import {parseAllDocuments} from "yaml";
-import {dir, helm, render, renderUpgrade, run, writeFiles, writeSecrets} from "./chart.mjs";
+import {configFile, dir, helm, render, renderUpgrade, run, writeFiles, writeSecrets} from "./chart.mjs";
 import {addressErrors, podOf, referenceErrors, schemaErrors, securityErrors} from "./objects.mjs";
 
 before(writeSecrets);
@@ -29,7 +29,7 @@ async function configErrors(objects) {
     return errors;
 }
 
-const configOf = (objects) => parseAllDocuments(objects.find((o) => o.data?.["tidemark.yaml"]).data["tidemark.yaml"])[0].toJS();
+const configOf = (objects) => parseAllDocuments(configFile(objects))[0].toJS();
 
 async function allErrors(objects) {
     return [

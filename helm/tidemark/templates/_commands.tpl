@@ -19,11 +19,9 @@ containers:
 volumes: {{ concat (include "tidemark.volumes" .files | fromYamlArray) $values.volumes | default list | toJson }}
 {{- end }}
 
-{{- /* The same for `tidemark cluster`. Takes {root, args}. The pod needs "tidemark.clusterAnnotation", which holds its configuration:
-the ConfigMap belongs to the running revision, and may be the very mistake that a rollback undoes. */ -}}
+{{- /* The same for `tidemark cluster`. Takes {root, args}. The pod needs "tidemark.clusterAnnotation", which holds its configuration. */ -}}
 {{- define "tidemark.clusterCommand" -}}
-{{- $file := dict "path" "tidemark.yaml" "fieldRef" (dict "fieldPath" "metadata.annotations['tidemark/config']") -}}
-{{- $files := set (include "tidemark.clusterFiles" .root | fromYaml) "config" (dict "downwardAPI" (dict "items" (list $file))) -}}
+{{- $files := include "tidemark.clusterFiles" .root | fromYaml -}}
 {{- $args := concat (list "cluster") .args (list "--config.file=/etc/tidemark/config/tidemark.yaml") -}}
 {{- include "tidemark.command" (dict "root" .root "args" $args "files" $files) -}}
 {{- end }}

@@ -6,9 +6,11 @@
 {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
 {{- end }}
 
-{{- /* What `tidemark cluster` needs, as {name: volume}. Each volume is mounted at /etc/tidemark/NAME. */ -}}
+{{- /* What `tidemark cluster` needs, as {name: volume}. Each volume is mounted at /etc/tidemark/NAME.
+A pod has its configuration in an annotation. A ConfigMap would change under the old pods of a rolling upgrade, and one that restarted could
+find a file that is invalid, or that names a Secret which it lacks. */ -}}
 {{- define "tidemark.clusterFiles" -}}
-config: {configMap: {name: {{ include "tidemark.fullname" . }}}}
+config: {downwardAPI: {items: [{path: tidemark.yaml, fieldRef: {fieldPath: "metadata.annotations['tidemark/config']"}}]}}
 {{- with .Values.tls.secret }}
 tls: {secret: {secretName: {{ . }}}}
 {{- end }}
@@ -48,7 +50,8 @@ metadata:
     app.kubernetes.io/component: {{ $role }}
     {{- with $root.Values.podLabels }}{{ toYaml . | nindent 4 }}{{ end }}
   annotations:
-    checksum/config: {{ include "tidemark.config" $root | sha256sum }}
+    tidemark/config: |
+      {{- include "tidemark.config" $root | nindent 6 }}
     {{- if $hasRules }}
     checksum/rules: {{ toJson $root.Values.rules | sha256sum }}
     {{- end }}
