@@ -147,13 +147,23 @@ test("an upgrade that restarts ingesters waits while one is down, unless that is
 });
 
 test("an upgrade is refused if the running pods cannot follow it", async () => {
-    const [started, stopped] = [await running({}), await running({ingester: {replicas: 4, stopped: true}}, 0)];
-    await assert.rejects(renderUpgrade({tls: secrets.tls}, [started]), /Stop them first/);
-    await assert.rejects(renderUpgrade({joinToken: secrets.joinToken}, [started]), /Stop them first/);
+    const started = await running({});
     await assert.rejects(renderUpgrade({ingester: {persistence: {size: "1Ti"}}}, [started]), /Larger volumes/);
     await assert.rejects(renderUpgrade({mode: "single"}, [started]), /has the data/);
-    await assert.rejects(renderUpgrade({}, [stopped]), /cannot be drained/);
-    await renderUpgrade({...secrets, ingester: {replicas: 4}}, [stopped]);
+});
+
+test("TLS and the join token are turned on and off one step at a time", async () => {
+    const step = (mode, optional) => ({tls: {...secrets.tls, mode}, joinToken: {...secrets.joinToken, optional}});
+    const [off, first, second, last] = [{}, step("allow", true), step("prefer", false), step("require", false)];
+    const pod = async (name, values, more) => ({apiVersion: "v1", kind: "Pod", metadata: {...podOf(await running(values)).metadata, name, ...more}});
+    const [a, b, c, d] = [await pod("a", off), await pod("b", first), await pod("c", second), await pod("d", last)];
+    await renderUpgrade(first, [a, c]);
+    await renderUpgrade(second, [b, d]);
+    await assert.rejects(renderUpgrade({tls: secrets.tls}, [a]), /"off" of `tls`, and cannot talk to pods with "require"/);
+    await assert.rejects(renderUpgrade({joinToken: secrets.joinToken}, [a]), /"off" of `joinToken`/);
+    await assert.rejects(renderUpgrade(first, [d]), /"require" of `tls`/);
+    await assert.rejects(renderUpgrade(last, [b, c]), /the pod b /); // The upgrade before has not finished.
+    await renderUpgrade(last, [await pod("stopping", off, {deletionTimestamp: "2026-01-01T00:00:00Z"}), await pod("foreign", off, {labels: {}})]);
 });
 
 test("new rules restart only the pods that evaluate them", async () => {

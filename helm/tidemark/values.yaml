@@ -32,11 +32,12 @@ s3:
   secret: ""                 # the name of a Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; default: the role of the service account
 
 # The name of a Secret with ca.crt, tls.crt and tls.key, as cert-manager makes them: mutual TLS between all processes.
-# The certificate must be for serverName.
-tls: {secret: "", serverName: tidemark}
+# The certificate must be for serverName. A running cluster goes through the modes allow and prefer first (helm/README.md).
+tls: {secret: "", serverName: tidemark, mode: require}
 
 # The name of a Secret with `token`, at least 16 characters. Processes without this token cannot join the cluster.
-joinToken: {secret: ""}
+# In a running cluster, it is optional first.
+joinToken: {secret: "", optional: false}
 
 # The name of a Secret with web.yaml (docs/security.md) and the files that it names: HTTPS, users and rights. Set https if web.yaml
 # has a tls_server_config. Clients without a certificate must be allowed, because the probes of Kubernetes have none.
@@ -45,7 +46,6 @@ web: {secret: "", https: false}
 # Each ingester has a part of the data on its own volume. If you lower `replicas`, the data is moved first (helm/README.md).
 ingester:
   replicas: 3                # at least config.cluster.replication_factor, which is 3 by default
-  stopped: false             # true stops all ingesters, and keeps their volumes. Needed to add or remove tls or joinToken.
   persistence:               # To change it later, see helm/README.md.
     size: 50Gi
     storageClass: ""         # default: that of the Kubernetes cluster

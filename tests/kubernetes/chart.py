@@ -30,6 +30,8 @@ from waiting import wait_until
 SOAK_SECONDS = int(os.environ.get("SOAK_SECONDS", "0"))
 # With these requests, five ingesters fit on four nodes with two cores, and all pods fit while a node is drained.
 SMALL = {role: {"resources": {"requests": {"cpu": "100m", "memory": "256Mi"}}} for role in ("ingester", "distributor", "querier", "ruler", "compactor")}
+# Here, the Services learn at once of a pod that stops. This saves 24 s in each rolling upgrade.
+QUICK = {**SMALL, "config": {"http": {"shutdown_delay": "2s"}}}
 RULES = {"test.yml": {"groups": [{"name": "test", "interval": "5s", "rules": [{"record": "recorded", "expr": "vector(time())"},
                                                                               {"alert": "Always", "expr": "vector(1)"}]}]}}
 kubernetes = None
@@ -132,7 +134,7 @@ class Defaults(Installed):
 class Incidents(Installed):
     @classmethod
     def values(cls):
-        return SMALL
+        return QUICK
 
     def test_drained_node(self):
         release = self.release
@@ -208,15 +210,19 @@ def contents(files):
 
 @unittest.skipIf(SOAK_SECONDS, "the soak runs")
 class SecuredLater(Installed):
-    def test_tls_and_join_token_need_a_stop(self):
+    @classmethod
+    def values(cls):
+        return QUICK
+
+    def test_tls_and_join_token_are_turned_on_in_steps(self):
         release = self.release
         secrets, _ = cluster_secrets(release)
         for key, value in secrets.items():
-            self.assert_refused({key: value}, "ingester.stopped")
+            self.assert_refused({key: value}, "one step in each upgrade")
         with release.under_load():
-            release.upgrade({"ingester": {"stopped": True}}, options=[])
-            release.kubectl("wait", "pod", "--selector=app.kubernetes.io/component=ingester", "--for=delete", WAIT[1])
-            release.upgrade({"ingester": {"stopped": False}, **secrets})
+            for step in ({"tls": {**secrets["tls"], "mode": "allow"}, "joinToken": {**secrets["joinToken"], "optional": True}},
+                         {"tls": {"mode": "prefer"}, "joinToken": {"optional": False}}, {"tls": {"mode": "require"}}):
+                release.upgrade(step)
             release.settle()
         pods, running = release.uids(), release.revision()
         self.assertIn(NAME + "-drain", release.helm("rollback", "1", *WAIT, check=False).stderr)

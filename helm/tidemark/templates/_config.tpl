@@ -7,9 +7,12 @@
   {{- $cluster := dict "seeds" (splitList "," $seeds) "tcp_port" 9096 -}}
   {{- if .Values.tls.secret -}}
     {{- $tls := dict "ca_file" "/etc/tidemark/tls/ca.crt" "cert_file" "/etc/tidemark/tls/tls.crt" "key_file" "/etc/tidemark/tls/tls.key" -}}
-    {{- $_ := set $cluster "tls" (set $tls "server_name" .Values.tls.serverName) -}}
+    {{- $_ := set $cluster "tls" (merge $tls (dict "server_name" .Values.tls.serverName "mode" .Values.tls.mode)) -}}
   {{- end -}}
-  {{- if .Values.joinToken.secret }}{{ $_ := set $cluster "join_token_file" "/etc/tidemark/join/token" }}{{ end -}}
+  {{- if .Values.joinToken.secret -}}
+    {{- $_ := set $cluster "join_token_file" "/etc/tidemark/join/token" -}}
+    {{- $_ := set $cluster "join_token_optional" .Values.joinToken.optional -}}
+  {{- end -}}
   {{- /* A pod that stops gets requests until all nodes know of it. */ -}}
   {{- $_ := set $config "http" (dict "shutdown_delay" "10s") -}}
   {{- $_ := set $config "cluster" $cluster -}}

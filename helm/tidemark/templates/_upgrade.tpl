@@ -3,9 +3,7 @@
 {{- /* The annotations of the StatefulSet, with which the next upgrade compares its own. */ -}}
 {{- define "tidemark.annotations" -}}
 {{- $role := ternary "single" "ingester" (eq .Values.mode "single") -}}
-{{- $cluster := include "tidemark.config" . | fromYaml | dig "cluster" dict -}}
 tidemark/replicas: {{ eq $role "single" | ternary 1 .Values.ingester.replicas | quote }}
-tidemark/authentication: "tls={{ not (empty (dig "tls" "ca_file" "" $cluster)) }} joinToken={{ not (empty $cluster.join_token_file) }}"
 checksum/persistence: {{ (index .Values $role).persistence | toJson | sha256sum }}
 checksum/pod: {{ include "tidemark.pod" (dict "root" . "role" $role) | sha256sum }}
 {{- end }}
@@ -24,7 +22,7 @@ checksum/pod: {{ include "tidemark.pod" (dict "root" . "role" $role) | sha256sum
 {{- /* The ingesters that the upgrade removes, as a JSON array of their addresses. */ -}}
 {{- define "tidemark.removed" -}}
 {{- $running := include "tidemark.running" . | fromJson -}}
-{{- /* The first number is 0 while they are stopped, and the second one does not know of `kubectl scale`. */ -}}
+{{- /* The two numbers differ after `kubectl scale`. */ -}}
 {{- $before := max (dig "spec" "replicas" 0 $running) (dig "metadata" "annotations" "tidemark/replicas" 0 $running) -}}
 {{- if and (eq .Values.mode "cluster") (gt $before (int64 .Values.ingester.replicas)) -}}
 {{ slice (include "tidemark.addresses" (list . $before) | splitList ",") (int .Values.ingester.replicas) | toJson }}
@@ -37,10 +35,41 @@ waits only for those that it has replaced. So the last one may be down, as it is
 {{- $running := include "tidemark.running" . | fromJson -}}
 {{- $ready := dig "status" "readyReplicas" 0 $running | int -}}
 {{- $replicas := dig "spec" "replicas" 0 $running | int -}}
-{{- if and (gt $ready 0) (lt $ready $replicas) (not .Values.ingester.stopped) (include "tidemark.changes" (list . "checksum/pod")) -}}
+{{- if and (gt $ready 0) (lt $ready $replicas) (include "tidemark.changes" (list . "checksum/pod")) -}}
   {{- $last := lookup "v1" "Pod" .Release.Namespace (printf "%s-%d" $running.metadata.name (sub $replicas 1)) -}}
   {{- $lastIsReady := dig "status" "containerStatuses" (list dict) $last | first | dig "ready" false -}}
   {{- if or $lastIsReady (lt (add1 $ready) $replicas) }}true{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{- /* How far TLS and the join token are turned on, as JSON. Takes the text of a configuration. */ -}}
+{{- define "tidemark.authentication" -}}
+{{- $cluster := fromYaml . | dig "cluster" dict -}}
+{{- $tls := dig "tls" "ca_file" "" $cluster | empty | ternary "off" (dig "tls" "mode" "require" $cluster) -}}
+{{- $token := empty $cluster.join_token_file | ternary "off" (empty $cluster.join_token_optional | ternary "required" "optional") -}}
+{{- dict "tls" $tls "joinToken" $token | toJson -}}
+{{- end }}
+
+{{- /* Fails if the new pods could not talk to one that runs. Processes can if they are at most one step apart. */ -}}
+{{- define "tidemark.checkAuthentication" -}}
+{{- $steps := dict "tls" (list "off" "allow" "prefer" "require") "joinToken" (list "off" "optional" "required") -}}
+{{- $new := include "tidemark.authentication" (include "tidemark.config" .) | fromJson -}}
+{{- $release := include "tidemark.release" . | fromYaml -}}
+{{- range $pod := lookup "v1" "Pod" .Release.Namespace "" | dig "items" list -}}
+  {{- $labels := $pod.metadata.labels | default dict -}}
+  {{- $config := dig "metadata" "annotations" "tidemark/config" "" $pod -}}
+  {{- $hasEnded := or $pod.metadata.deletionTimestamp (has (dig "status" "phase" "" $pod) (list "Succeeded" "Failed")) -}}
+  {{- $hasRole := has (get $labels "app.kubernetes.io/component") (list "ingester" "distributor" "querier" "ruler" "compactor") -}}
+  {{- if and $config $hasRole (not $hasEnded) (deepEqual (pick $labels "app.kubernetes.io/name" "app.kubernetes.io/instance") $release) -}}
+    {{- range $key, $old := include "tidemark.authentication" $config | fromJson -}}
+      {{- $order := get $steps $key -}}
+      {{- range $index, $step := $order -}}
+        {{- if and (eq $step $old) (not (has (get $new $key) (slice $order (max 0 (sub $index 1)) (min (len $order) (add $index 2))))) -}}
+          {{- fail (printf "the pod %s has the step %q of `%s`, and cannot talk to pods with %q. Take one step in each upgrade (%s), and let it finish: see \"Secrets\" in helm/README.md" $pod.metadata.name $old $key (get $new $key) (join ", " $order)) -}}
+        {{- end -}}
+      {{- end -}}
+    {{- end -}}
+  {{- end -}}
 {{- end -}}
 {{- end }}
 
@@ -48,7 +77,6 @@ waits only for those that it has replaced. So the last one may be down, as it is
 {{- define "tidemark.checkUpgrade" -}}
 {{- $name := include "tidemark.statefulSet" . -}}
 {{- $running := include "tidemark.running" . | fromJson -}}
-{{- $isStopped := eq (dig "spec" "replicas" 1 $running | int) 0 -}}
 {{- if and .Release.IsUpgrade (not $running) -}}
   {{- range lookup "apps/v1" "StatefulSet" .Release.Namespace "" | dig "items" list -}}
     {{- $labels := .metadata.labels | default dict -}}
@@ -60,10 +88,5 @@ waits only for those that it has replaced. So the last one may be down, as it is
 {{- if include "tidemark.changes" (list . "checksum/persistence") -}}
   {{- fail (printf "Kubernetes cannot change `persistence` of the StatefulSet %s. See \"Larger volumes\" in helm/README.md" $name) -}}
 {{- end -}}
-{{- if and (include "tidemark.changes" (list . "tidemark/authentication")) (not $isStopped) -}}
-  {{- fail "ingesters with and without `tls.secret` or `joinToken.secret` cannot talk to each other. Stop them first with `ingester.stopped`: see \"Secrets\" in helm/README.md" -}}
-{{- end -}}
-{{- if and $isStopped (include "tidemark.removed" . | fromJsonArray) -}}
-  {{- fail "stopped ingesters cannot be drained. Start all of them before you lower `ingester.replicas`" -}}
-{{- end -}}
+{{- if .Release.IsUpgrade }}{{ include "tidemark.checkAuthentication" . }}{{ end -}}
 {{- end }}

@@ -40,7 +40,7 @@ metadata:
   annotations: {{- include "tidemark.annotations" . | nindent 4 }}
 spec:
   serviceName: {{ $name }}
-  replicas: {{ if eq $role "single" }}1{{ else if $settings.stopped }}0{{ else }}{{ $settings.replicas }}{{ end }}
+  replicas: {{ if eq $role "single" }}1{{ else }}{{ $settings.replicas }}{{ end }}
   # All start at once, because the first ones wait for each other. A new version still replaces one after the other.
   podManagementPolicy: Parallel
   selector:
