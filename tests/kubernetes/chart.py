@@ -4,7 +4,9 @@
 
 PACKAGES names a folder with the output of scripts/package.sh. Without it, the packages are built.
 SOAK_SECONDS runs the soak instead of the other tests."""
+import collections
 import hashlib
+import itertools
 import json
 import os
 import pathlib
@@ -71,6 +73,12 @@ class Installed(unittest.TestCase):
         if len(result.failures + result.errors) > before:
             print(self.release.describe())
 
+    def kill(self, name):
+        """Kills the process of a pod, and waits until it is ready again."""
+        pod = self.release.pods()[name]
+        kubernetes.kill(pod)
+        wait_until(lambda: is_restarted(pod, self.release.pods()[name]) or time.sleep(1), name + " is not ready again")
+
     def assert_passes_helm_test(self):
         self.assertIn("read it back", self.release.helm("test", "--logs"))
 
@@ -87,6 +95,8 @@ class Defaults(Installed):
     def test_helm_test_writes_and_reads(self):
         release = self.release
         self.assertEqual(len({node["zone"] for node in release.settle()} - {""}), 3)
+        for pod in release.pods("querier").values():
+            self.assertIn("--zone=" + pod["spec"]["nodeName"].replace("node", "zone"), kubernetes.arguments(pod))
         self.assert_passes_helm_test()
         self.assertEqual(len(release.querier.query("tidemark_smoke_test", time.time(), "helm-test")), 1)
         release.upgrade({"distributor": {"replicas": 0}})
@@ -94,7 +104,7 @@ class Defaults(Installed):
         self.assertIn("test-write-and-read", release.helm("test", check=False).stderr)
         release.helm("rollback", *WAIT)
 
-    def test_rolling_upgrade_scaling_and_rollbacks(self):
+    def test_rolling_upgrade_split_scaling_and_rollbacks(self):
         release = self.release
         first, pods = release.revision(), release.uids()
         with release.under_load():
@@ -102,6 +112,7 @@ class Defaults(Installed):
             release.settle()
             self.assertFalse(pods & release.uids())
 
+            release.split()  # One shard has no replicas for the fourth and the fifth.
             release.upgrade({"ingester": {"replicas": 5}})
             release.settle(5)
             release.helm("rollback", *WAIT)
@@ -172,7 +183,9 @@ class Incidents(Installed):
         last = INGESTERS + "-2"
         with release.under_load():
             release.upgrade({"config": {"retention": "13m"}}, options=[])
-            wait_until(lambda: release.kubectl("get", "pod", last, "--ignore-not-found", "--output=jsonpath={..lastState..exitCode}") == "1")
+            wait_until(lambda: release.kubectl("get", "pod", last, "--ignore-not-found", "--output=jsonpath={..lastState..exitCode}") == "1"
+                       or time.sleep(1))
+            self.kill(INGESTERS + "-0")  # It still has the old configuration.
             release.helm("rollback", *WAIT)
             release.settle()
 
@@ -296,13 +309,14 @@ class Secured(WithEverything):
         self.release.settle()
         self.assert_rules_are_evaluated()
 
-    def test_rolling_upgrade_and_scaling_with_blocks_in_s3(self):
+    def test_split_rolling_upgrade_and_scaling_with_blocks_in_s3(self):
         release = self.release
         with release.under_load() as load:
             load.wait_for_progress()
             reply = release.querier.request("POST", "/api/v1/admin/compact?wait=true")
             self.assertLess(reply.status, 300, reply)
             self.assertGreater(release.querier.get("/api/v1/admin/blocks").json()["data"]["blocks"], 0)
+            release.split()
             release.upgrade({"ingester": {"replicas": 4}, "config": {"query": {"timeout": "1m"}}})
             release.settle(4)
             release.upgrade({"ingester": {"replicas": 3}})
@@ -312,7 +326,7 @@ class Secured(WithEverything):
 
 @unittest.skipUnless(SOAK_SECONDS, "needs SOAK_SECONDS")
 class Soak(WithEverything):
-    """Kills a pod every five minutes, and upgrades after a third of the time. The alerts of docs/alerts.yaml watch the cluster."""
+    """Kills a pod every five minutes, splits a shard, and upgrades after a third of the time. The alerts of docs/alerts.yaml watch the cluster."""
     tenant = "_tidemark"
     KILL_EVERY_S = 300
     # The load adds a few MiB of samples, lines and spans in an hour, and each restarted process adds its own series.
@@ -326,28 +340,41 @@ class Soak(WithEverything):
         return {**values, "volumes": [{"name": "alerts", "configMap": {"name": "alerts"}}], "volumeMounts": [{"name": "alerts", "mountPath": "/etc/alerts"}]}
 
     def test_soak(self):
-        release, started = self.release, time.time()
-        victims = []
-        events = sorted([(at, "kill") for at in range(self.KILL_EVERY_S // 2, SOAK_SECONDS, self.KILL_EVERY_S)] + [(SOAK_SECONDS // 3, "upgrade"), (SOAK_SECONDS, "end")])
-        with release.under_load():
-            for at, event in events:
-                time.sleep(max(0, started + at - time.time()))
-                if event == "kill":
-                    # Each pod in turn, or TidemarkRestartingFrequently would be right.
-                    victims = victims or random.Random(SEED + at).sample(range(len(release.pods())), len(release.pods()))
-                    name, pod = sorted(release.pods().items())[victims.pop()]
-                    kubernetes.kill(pod)
-                    wait_until(lambda: is_restarted(pod, release.pods()[name]) or time.sleep(1))
-                    event += " " + name
-                elif event == "upgrade":
-                    release.upgrade({"config": {"query": {"timeout": "1m"}}})
-                release.settle()
-                print("%4d s: %s; settled after %.0f s" % (at, event, time.time() - started - at))
-        release.cluster("digest")
-        self.assert_rules_are_evaluated()
-        growth = self.memory_growth(started)
-        self.assertEqual({alert["labels"]["alertname"] for _, alert in self.alertmanager.alerts}, {"Always"})
-        self.assertEqual({role: mib for role, mib in growth.items() if mib > self.GROWTH_MIB_MAX}, {})
+        started = time.time()
+        # Each check is reported, also if an earlier one has failed.
+        with self.subTest("nothing is lost"):
+            with self.release.under_load():
+                self.cause_events(started)
+            self.release.cluster("digest")
+        with self.subTest("no false alert"):
+            self.assert_rules_are_evaluated()
+            fired = {(alert["labels"]["alertname"], alert["labels"].get("instance")) for _, alert in self.alertmanager.alerts}
+            print("alerts: %s" % sorted(fired, key=str))
+            right = {("TidemarkRestartingFrequently", name + ":9009") for name, count in self.restarts.items() if count > 2}
+            self.assertEqual(fired - right, {("Always", None)})
+        with self.subTest("memory is flat"):
+            self.assertEqual({role: mib for role, mib in self.memory_growth(started).items() if mib > self.GROWTH_MIB_MAX}, {})
+
+    def cause_events(self, started):
+        """Every other victim is an ingester. Counts in `restarts` how often each name of a pod has got a new process."""
+        release, self.restarts = self.release, collections.Counter()
+        rng, roles = random.Random(SEED), itertools.cycle(role for other in SMALL if other != "ingester" for role in ("ingester", other))
+        kills = [(at, "kill") for at in range(self.KILL_EVERY_S // 2, SOAK_SECONDS, self.KILL_EVERY_S)]
+        for at, event in sorted([*kills, (SOAK_SECONDS // 6, "split"), (SOAK_SECONDS // 3, "upgrade"), (SOAK_SECONDS, "end")]):
+            time.sleep(max(0, started + at - time.time()))
+            if event == "kill":
+                names = sorted(release.pods(next(roles)))
+                name = min(rng.sample(names, len(names)), key=self.restarts.__getitem__)
+                self.restarts[name] += 1
+                self.kill(name)
+                event += " " + name
+            elif event == "split":
+                release.split()
+            elif event == "upgrade":
+                self.restarts.update(list(release.pods("ingester")))  # The pods of other roles get new names.
+                release.upgrade({"config": {"query": {"timeout": "1m"}}})
+            release.settle()
+            print("%4d s: %s; settled after %.0f s, with %d shards" % (at, event, time.time() - started - at, release.shard_count()))
 
     def memory_growth(self, started):
         """Prints the memory of the largest process of each role in six periods. Returns {role: MiB} by which the last exceeds the first half."""

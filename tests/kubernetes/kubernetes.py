@@ -172,7 +172,15 @@ class Kubernetes:
         node.start("kubelet", "--config", self.write(name + "/kubelet.json", KUBELET), "--kubeconfig", os.environ["KUBECONFIG"], "--node-ip", address,
                    "--node-labels=topology.kubernetes.io/zone=zone%d" % number, "--housekeeping-interval=1m", log=folder / "kubelet.log")
 
-    def kill(self, pod):
-        """Sends SIGKILL to the process of a pod, which is an object of the API. The kubelet starts it again."""
+    def ctr(self, pod, *words):
+        """Runs a command of containerd for the container of a pod, which is an object of the API."""
         container = pod["status"]["containerStatuses"][0]["containerID"].removeprefix("containerd://")
-        run(*self.nodes[pod["spec"]["nodeName"]].words("ctr", "--namespace=k8s.io", "tasks", "kill", "--signal=KILL", container))
+        return run(*self.nodes[pod["spec"]["nodeName"]].words("ctr", "--namespace=k8s.io", *words, container))
+
+    def arguments(self, pod):
+        """Returns the command line of a pod, with the values of its variables."""
+        return json.loads(self.ctr(pod, "containers", "info"))["Spec"]["process"]["args"]
+
+    def kill(self, pod):
+        """Sends SIGKILL to the process of a pod. The kubelet starts it again."""
+        self.ctr(pod, "tasks", "kill", "--signal=KILL")

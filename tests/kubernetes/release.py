@@ -3,6 +3,7 @@ import contextlib
 import http.client
 import json
 import pathlib
+import ssl
 import time
 
 from kubernetes import run
@@ -94,9 +95,27 @@ class Release:
         wait_until(lambda: all(map(is_ready, self.pods().values())) or time.sleep(1), self.describe)
         return wait_until(active, lambda: self.cluster("status", check=False))
 
+    def shard_count(self):
+        return len(json.loads(self.cluster("status", "--json", "--wait"))["shards"])
+
+    def split(self):
+        """Splits the first shard. That is refused while a replica has not reported on the current map."""
+        before = self.shard_count()
+        wait_until(lambda: self.cluster("split", "0", "--wait", check=False).returncode == 0, lambda: self.cluster("split", "0", check=False))
+        assert self.shard_count() > before
+
     def describe(self):
-        logs = self.kubectl("logs", "--selector=app.kubernetes.io/instance=metrics", "--prefix", "--tail=5", "--ignore-errors", check=False)
-        return self.kubectl("get", "pods,jobs,pvc", "--output=wide") + self.kubectl("events", "--types=Warning")[-3000:] + logs.stdout
+        """Returns the state of the pods, why they are not ready, and the ends of their logs."""
+        logs = self.kubectl("logs", "--selector=app.kubernetes.io/instance=metrics", "--prefix", "--tail=20", "--ignore-errors", check=False)
+        reasons = ["%s: %s\n" % (name, self.readiness(pod)) for name, pod in self.pods().items() if not is_ready(pod)]
+        return "".join([self.kubectl("get", "pods,jobs,pvc", "--output=wide"), *reasons, self.kubectl("events", "--types=Warning")[-3000:], logs.stdout])
+
+    def readiness(self, pod):
+        tls = self.querier.tls and ssl._create_unverified_context()  # The certificate does not have the address.
+        try:
+            return Service(pod["status"]["podIP"], tls).request("GET", "/-/ready", timeout=5)
+        except (KeyError, OSError, http.client.HTTPException) as error:
+            return repr(error)
 
     def uninstall(self):
         self.helm("uninstall", check=False)
