@@ -32,6 +32,12 @@ static struct tide__traces_row *row_of(const struct tide__traces_rows *rows,
     return row->cells == NULL ? NULL : row;
 }
 
+/* -0 is below 0. With fmin() and fmax(), the order of the spans and the processor would decide. */
+static bool is_below(double a, double b)
+{
+    return a < b || (a == b && signbit(a));
+}
+
 static void merge(const struct tide__traces_rows *rows, struct tide__traces_row *row, size_t step,
                   struct tide__traces_cell more)
 {
@@ -40,9 +46,9 @@ static void merge(const struct tide__traces_rows *rows, struct tide__traces_row 
     if (cell->count == 0)
         cell->value = more.value;
     else if (rows->function == TIDE_TRACEQL_MIN)
-        cell->value = fmin(cell->value, more.value);
+        cell->value = is_below(more.value, cell->value) ? more.value : cell->value;
     else if (rows->function == TIDE_TRACEQL_MAX)
-        cell->value = fmax(cell->value, more.value);
+        cell->value = is_below(cell->value, more.value) ? more.value : cell->value;
     else
         cell->value += more.value;
     cell->count += more.count;

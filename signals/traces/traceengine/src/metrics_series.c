@@ -119,8 +119,8 @@ static double quantile_of(struct tide__traces_row *const *rows, size_t count, si
     for (size_t i = 0; i < count; i++) {
         const double own = (double)rows[i]->cells[step].count;
 
-        if (rank <= own)
-            return bound_of(rows[i]) * exp2(rank / own - 1);
+        if (rank <= own) /* libm's exp2() has other last bits on arm64 than on amd64. */
+            return bound_of(rows[i]) * pow(2, rank / own - 1);
         rank -= own;
     }
     return NAN;

@@ -40,6 +40,18 @@ static double go_cosh(double v)
     return fabs(v) > 21 ? grown * 0.5 : (grown + 1 / grown) * 0.5;
 }
 
+/* The formulas of Go and of libm. libm's own acosh() has other last bits on arm64 than on amd64. */
+static double go_acosh(double v)
+{
+    const double t = v - 1;
+
+    if (v >= 0x1p28)
+        return log(v) + log(2);
+    if (v > 2)
+        return log(2 * v - 1 / (v + sqrt(v * v - 1)));
+    return v < 1 ? (double)NAN : log1p(t + sqrt(2 * t + t * t));
+}
+
 /* Each function has its own loop, so that the compiler can vectorize it. The loop also computes
  * absent values: their memory is initialised, and skipping them would cost more. */
 #define MAP(name, expression)                                                                      \
@@ -71,7 +83,7 @@ MAP(sinh, go_sinh(v))
 MAP(cosh, go_cosh(v))
 MAP(tanh, tanh(v))
 MAP(asinh, asinh(v))
-MAP(acosh, acosh(v))
+MAP(acosh, go_acosh(v))
 MAP(atanh, atanh(v))
 MAP(rad, v *PI / 180)
 MAP(deg, v * 180 / PI)

@@ -51,9 +51,10 @@ static double value_at(const struct tide_histogram *h, const struct tide__hist_b
         return b->lower + (b->upper - b->lower) * share;
     log_lower = log2(fabs(b->lower));
     log_upper = log2(fabs(b->upper));
+    /* libm's exp2() has other last bits on arm64 than on amd64, and its pow() does not. */
     if (b->lower > 0)
-        return exp2(log_lower + (log_upper - log_lower) * share);
-    return -exp2(log_upper + (log_lower - log_upper) * (1 - share));
+        return pow(2, log_lower + (log_upper - log_lower) * share);
+    return -pow(2, log_upper + (log_lower - log_upper) * (1 - share));
 }
 
 double tide__hist_quantile(const struct tide_histogram *h, double q)
