@@ -9,9 +9,9 @@ from tidemark import PROGRAM
 ENV = dict({name: value for name, value in os.environ.items() if not name.upper().startswith("AWS_")}, no_proxy="*", **KEYS)
 
 
-def start(command, node, place, *args, env=None):
+def start(command, node, place, *args, env=None, program=PROGRAM):
     """Starts `tidemark backup` or `tidemark restore`."""
-    return subprocess.Popen([PROGRAM, command, "--to" if command == "backup" else "--from", place, "--url",
+    return subprocess.Popen([program, command, "--to" if command == "backup" else "--from", place, "--url",
                              "http://%s:%d" % (node.host, node.port), *args],
                             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, env=dict(ENV, **(env or {})))
 
