@@ -10,7 +10,6 @@ set -eu
 cd "$(dirname "$0")/.."
 
 package=$1 program=$2 version_min=$3 suites=$4 cache=$5
-keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 
 unavailable() {
     echo "get-debian: $package: $1" >&2
@@ -28,26 +27,13 @@ if [ -x "$binary" ] && "$binary" --version >/dev/null 2>&1; then
 fi
 
 command -v apt-get >/dev/null || unavailable "this machine has no apt"
-[ -r "$keyring" ] || unavailable "the keyring of the Debian archive is not installed"
-mirror=$(scripts/debian-mirror.sh) || unavailable "the apt sources have no Debian 12 mirror"
 
-# apt's configuration, lists and downloads are in $cache/apt.
 apt=$cache/apt
-mkdir -p "$apt/lists/partial" "$apt/archives/partial" "$apt/preferences.d" "$apt/sources.d"
-: >"$apt/status"
-: >"$apt/preferences"
-private_apt() {
-    command=$1
-    shift
-    "$command" -qq -o "Dir::Etc::sourcelist=$apt/sources.list" -o "Dir::Etc::sourceparts=$apt/sources.d" \
-        -o "Dir::Etc::preferences=$apt/preferences" -o "Dir::Etc::preferencesparts=$apt/preferences.d" \
-        -o "Dir::State=$apt" -o "Dir::State::lists=$apt/lists" -o "Dir::State::status=$apt/status" \
-        -o "Dir::Cache=$apt" -o "Dir::Cache::archives=$apt/archives" -o Acquire::Languages=none \
-        -o Acquire::IndexTargets::deb::Contents-deb::DefaultEnabled=false -o APT::Sandbox::User= "$@"
-}
+mkdir -p "$apt"
+scripts=$PWD/scripts
+private_apt() { "$scripts/private-apt.sh" "$apt" "$suite" "$@"; }
 
 for suite in $suites; do
-    echo "deb [signed-by=$keyring] $mirror $suite main" >"$apt/sources.list"
     private_apt apt-get update >"$apt/log" 2>&1 || continue
     version=$(private_apt apt-cache policy "$package" 2>/dev/null | awk '$1 == "Candidate:" { print $2 }')
     dpkg --compare-versions "${version:-0}" ge "$version_min" || continue
