@@ -23,6 +23,10 @@ add_compile_definitions(_POSIX_C_SOURCE=200809L)
 find_program(TIDE_LLD ld.lld)
 if(TIDE_LLD)
     add_link_options(-fuse-ld=lld)
+    if(CMAKE_CROSSCOMPILING) # In PATH, a cross compiler only looks for a linker with the name of its target.
+        file(CREATE_LINK ${TIDE_LLD} ${CMAKE_BINARY_DIR}/ld.lld SYMBOLIC)
+        add_link_options(-B${CMAKE_BINARY_DIR})
+    endif()
 endif()
 # Results must be the same bits everywhere: no fused multiply-add where the source has two operations.
 add_compile_options(-ffp-contract=off -fno-omit-frame-pointer)
@@ -47,6 +51,9 @@ endif()
 add_library(tide_test_options INTERFACE)
 target_include_directories(tide_test_options INTERFACE ${CMAKE_SOURCE_DIR}/tests/support)
 target_compile_options(tide_test_options INTERFACE -O0 $<$<C_COMPILER_ID:GNU>:-Wno-format-truncation>)
+if(CMAKE_CROSSCOMPILING_EMULATOR)
+    target_compile_definitions(tide_test_options INTERFACE TEST_EMULATOR="${CMAKE_CROSSCOMPILING_EMULATOR}")
+endif()
 
 # tide_library(NAME [DEPS tide libraries] [PACKAGES pkg-config modules] [LIBS plain libraries])
 # Takes all *.c and *.cc below src/, exports include/, builds test/test_*.c as cmocka tests and fuzz/fuzz_*.c as fuzz targets.

@@ -20,7 +20,7 @@ install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs/dashboards DESTINATION share/doc/tide
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION share/doc/tidemark RENAME copyright)
 target_link_options(tidemark PRIVATE LINKER:--dependency-file=${CMAKE_CURRENT_BINARY_DIR}/linked.d)
 add_custom_command(OUTPUT copyright.linked DEPENDS tidemark licenses.py
-    COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/licenses.py linked.d copyright.linked)
+    COMMAND python3 ${CMAKE_CURRENT_SOURCE_DIR}/licenses.py linked.d copyright.linked ${CMAKE_SYSROOT})
 add_custom_target(licenses DEPENDS copyright.linked)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/copyright.linked DESTINATION share/doc/tidemark)
 if(TIDE_WEB)

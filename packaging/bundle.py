@@ -1,8 +1,9 @@
-"""Makes an OCI image and an archive from the Debian package and the shared libraries of this machine that the program needs.
+"""Makes an OCI image and an archive from the Debian package and the shared libraries that the program needs.
 
-    bundle.py PACKAGE.deb LAUNCHER OUT
+    bundle.py PACKAGE.deb LAUNCHER OUT [SYSROOT]
 
-Writes OUT/tidemark-VERSION-image.tar, OUT/image (the same root file system for the Dockerfile) and OUT/tidemark-VERSION-linux-amd64.tar.gz.
+Writes the image and the archive that scripts/package.sh lists, and OUT/image, the same root file system for the Dockerfile. The libraries
+are those of this machine, or those of a sysroot of scripts/get-arm64-sysroot.sh.
 All files get the time SOURCE_DATE_EPOCH, so the same commit gives the same bytes on the same version of Debian.
 """
 import gzip
@@ -34,20 +35,24 @@ IMAGE_FILES = {
 }
 
 
-def shared_libraries(program):
+def output(*words):
+    return subprocess.run(words, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def shared_libraries(program, sysroot):
     """Returns the paths of the dynamic loader and of all libraries that it loads for the program."""
-    lines = subprocess.run(["ldd", program], check=True, capture_output=True, text=True).stdout
+    lines = output(sysroot + "/run", "-E", "LD_TRACE_LOADED_OBJECTS=1", program) if sysroot else output("ldd", program)
     if "not found" in lines:
         sys.exit("bundle: a library is missing:\n" + lines)
-    return sorted(set(re.findall(r"(?:=> |^\s+)(/\S+)", lines, re.M)))
+    return sorted({sysroot + path for path in re.findall(r"(?:=> |^\s+)(/\S+)", lines, re.M)})
 
 
-def copy_licences(package, files, target):
+def copy_licences(package, files, sysroot, target):
     """Copies the licences of the program from its package, and adds those of the files that are bundled with it."""
     target.mkdir(parents=True, exist_ok=True)
     for licence in package.glob("usr/share/doc/tidemark/copyright*"):
         shutil.copy(licence, target)
-    text = licenses.notice("This package contains files of these Debian source packages.", files)
+    text = licenses.notice("This package contains files of these Debian source packages.", files, sysroot)
     (target / "copyright.bundled").write_text(text, encoding="utf-8")
 
 
@@ -71,14 +76,14 @@ def tar(root, prefix=""):
     return out.getvalue()
 
 
-def make_image_root(package, root):
+def make_image_root(package, sysroot, root):
     program = package / "usr/bin/tidemark"
-    libraries = shared_libraries(program)
+    libraries = shared_libraries(program, sysroot)
     copy(program, root / "usr/bin/tidemark")
     for file in ["/etc/ssl/certs/ca-certificates.crt", *libraries]:
-        copy(file, root / file[1:])
+        copy(file, root / file.removeprefix(sysroot)[1:])
     # The file with the certificates is generated, and so of no package.
-    copy_licences(package, ["/usr/sbin/update-ca-certificates", *libraries], root / "usr/share/doc/tidemark")
+    copy_licences(package, ["/usr/sbin/update-ca-certificates", *libraries], sysroot, root / "usr/share/doc/tidemark")
     for name, text in IMAGE_FILES.items():
         (root / name).write_text(text, encoding="ascii")
     (root / DATA).mkdir(parents=True)
@@ -86,7 +91,7 @@ def make_image_root(package, root):
         os.chown(root / DATA, USER, USER)  # For the Dockerfile. In a tar file, tar() sets it.
 
 
-def make_image_layout(layer, version, revision, layout):
+def make_image_layout(layer, version, revision, architecture, layout):
     """Writes an OCI image with one layer. Its file manifest.json is for `docker load` before version 25."""
     date = time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(SECONDS))
 
@@ -98,7 +103,7 @@ def make_image_layout(layer, version, revision, layout):
     (layout / "blobs/sha256").mkdir(parents=True)
     layers = [blob("layer.v1.tar+gzip", gzip.compress(layer, 6, mtime=0))]
     config = blob("config.v1+json", json.dumps({
-        "created": date, "architecture": "amd64", "os": "linux",
+        "created": date, "architecture": architecture, "os": "linux",
         "config": {"User": SETTINGS["USER"], "Entrypoint": json.loads(SETTINGS["ENTRYPOINT"]), "Cmd": json.loads(SETTINGS["CMD"]),
                    "Env": SETTINGS["ENV"].split(), "ExposedPorts": {SETTINGS["EXPOSE"]: {}}, "Volumes": {"/" + DATA: {}},
                    "Labels": {"org.opencontainers.image.title": "Tidemark", "org.opencontainers.image.version": version,
@@ -115,9 +120,9 @@ def make_image_layout(layer, version, revision, layout):
         (layout / name).write_text(json.dumps(content), encoding="ascii")
 
 
-def make_archive_root(package, launcher, root):
+def make_archive_root(package, launcher, sysroot, root):
     program = package / "usr/bin/tidemark"
-    libraries = shared_libraries(program)
+    libraries = shared_libraries(program, sysroot)
     copy(launcher, root / "bin/tidemark")
     copy(program, root / "lib/tidemark/tidemark")
     for library in libraries:
@@ -126,23 +131,24 @@ def make_archive_root(package, launcher, root):
             (root / "lib/tidemark/loader").mkdir()
             (root / "lib/tidemark/loader/tidemark").symlink_to("../" + os.path.basename(library))
     shutil.copytree(package / "usr/share", root / "share")
-    copy_licences(package, libraries, root / "share/doc/tidemark")
+    copy_licences(package, libraries, sysroot, root / "share/doc/tidemark")
 
 
 def main():
-    deb, launcher, out = sys.argv[1], sys.argv[2], pathlib.Path(sys.argv[3])
+    deb, launcher, out, sysroot = sys.argv[1], sys.argv[2], pathlib.Path(sys.argv[3]), "".join(sys.argv[4:])
+    architecture = output("dpkg-deb", "--field", deb, "Architecture").strip()
     image_root = out / "image"
     shutil.rmtree(image_root, ignore_errors=True)
     with tempfile.TemporaryDirectory() as name:
         package, layout, archive = (pathlib.Path(name) / part for part in ("package", "layout", "archive"))
         subprocess.run(["dpkg-deb", "-x", deb, package], check=True)
-        about = subprocess.run([package / "usr/bin/tidemark", "--version"], check=True, capture_output=True, text=True).stdout
+        about = output(sysroot + "/run" if sysroot else "env", package / "usr/bin/tidemark", "--version")
         version, revision = re.match(r"tidemark (\S+) \(commit ([^,]+),", about).groups()
-        make_image_root(package, image_root)
-        make_image_layout(tar(image_root), version, revision, layout)
-        (out / ("tidemark-%s-image.tar" % version)).write_bytes(tar(layout))
-        make_archive_root(package, launcher, archive)
-        (out / ("tidemark-%s-linux-amd64.tar.gz" % version)).write_bytes(
+        make_image_root(package, sysroot, image_root)
+        make_image_layout(tar(image_root), version, revision, architecture, layout)
+        (out / ("tidemark-%s-image%s.tar" % (version, "" if architecture == "amd64" else "-" + architecture))).write_bytes(tar(layout))
+        make_archive_root(package, launcher, sysroot, archive)
+        (out / ("tidemark-%s-linux-%s.tar.gz" % (version, architecture))).write_bytes(
             gzip.compress(tar(archive, "tidemark-%s/" % version), 6, mtime=0))
 
 

@@ -1,8 +1,9 @@
 """Collects the licences of the Debian packages from which some files come.
 
-    licenses.py DEPENDENCY_FILE OUT
+    licenses.py DEPENDENCY_FILE OUT [SYSROOT]
 
 The dependency file is the linker's list of all that it has read. It covers static libraries, and also those whose headers have inline code.
+Files in the sysroot of a cross build are of the packages that scripts/get-arm64-sysroot.sh has unpacked, and the others of this machine.
 """
 import os
 import pathlib
@@ -13,27 +14,33 @@ import sys
 COMMON = pathlib.Path("/usr/share/common-licenses")
 
 
-def owners(files):
+def dpkg_query(root, *arguments, check):
+    return subprocess.run(["dpkg-query", "--admindir=%s/var/lib/dpkg" % root, *arguments], check=check, capture_output=True, text=True).stdout
+
+
+def owners(files, root):
     """Returns the names of the packages that have the files. Exits if a file is of no package, because its licence is then unknown."""
     def merged(path):
-        return os.path.normpath(path).removeprefix("/usr")  # Debian 12 lists some files under /lib and some under /usr/lib.
+        return os.path.normpath(path).removeprefix(root).removeprefix("/usr")  # Debian 12 lists some files under /lib and some under /usr/lib.
 
     wanted = {merged(file) for file in files}
     # It fails for the spelling that a package does not have.
-    lines = subprocess.run(["dpkg-query", "-S", *wanted, *["/usr" + file for file in wanted]], check=False, capture_output=True, text=True).stdout
+    lines = dpkg_query(root, "-S", *[root + prefix + file for file in wanted for prefix in ("", "/usr")], check=False)
     found = {merged(path): package for package, path in re.findall(r"^(\S+): (/.*)$", lines, re.M)}
     if wanted - set(found):
         sys.exit("licenses: no Debian package has " + ", ".join(sorted(wanted - set(found))))
     return sorted(set(found.values()))
 
 
-def notice(introduction, files):
+def notice(introduction, files, sysroot):
     """Returns a text with the source packages of the files and their versions, their copyright files, and the licences to which these refer."""
-    lines = subprocess.run(["dpkg-query", "-W", "-f", "${Package} ${source:Package} ${source:Version}\n", *owners(files)], check=True,
-                           capture_output=True, text=True).stdout
-    texts = {}
-    for package, source in (line.split(" ", 1) for line in lines.splitlines()):
-        texts.setdefault(source, pathlib.Path("/usr/share/doc", package, "copyright").read_text(encoding="utf-8", errors="replace"))
+    by_root, texts = {}, {}
+    for file in files:
+        by_root.setdefault(sysroot if file.startswith(sysroot) else "", []).append(file)
+    for root, its_files in by_root.items():
+        lines = dpkg_query(root, "-W", "-f", "${Package} ${source:Package} ${source:Version}\n", *owners(its_files, root), check=True)
+        for package, source in (line.split(" ", 1) for line in lines.splitlines()):
+            texts.setdefault(source, pathlib.Path(root + "/usr/share/doc", package, "copyright").read_text(encoding="utf-8", errors="replace"))
     sections = sorted(texts.items())
     summary = "%s\n`apt-get source NAME=VERSION` downloads their source code.\n\n%s\n" % (introduction, "\n".join(sorted(texts)))
     # Outside of Debian, the files to which the copyright files refer do not exist. LGPL-3 builds on GPL-3.
@@ -46,7 +53,8 @@ def main():
     words = pathlib.Path(sys.argv[1]).read_text(encoding="utf-8").split()
     # The files of the build have relative paths.
     files = [word for word in words if word.startswith("/") and not word.endswith(":")]
-    pathlib.Path(sys.argv[2]).write_text(notice("Tidemark is linked with libraries of these Debian source packages.", files), encoding="utf-8")
+    text = notice("Tidemark is linked with libraries of these Debian source packages.", files, "".join(sys.argv[3:]))
+    pathlib.Path(sys.argv[2]).write_text(text, encoding="utf-8")
 
 
 if __name__ == "__main__":

@@ -2,6 +2,7 @@
 # Installs the Debian packages that are needed to build Tidemark, and those of the given groups. Exits immediately if they are installed.
 #
 #   scripts/install-deps.sh [GROUP...]
+#   scripts/install-deps.sh --libraries    only prints the packages of the libraries, except libraft-dev
 #
 #   quickstart   Prometheus, its node exporter and Alertmanager
 #   package      what scripts/package.sh needs
@@ -11,16 +12,18 @@
 #   bootstrap    what makes and boots a bare Debian
 #   kubernetes   a container runtime and the network tools of Kubernetes
 #   clang        clang-tidy, and clang with libFuzzer
+#   arm64        the cross compiler and qemu-user
 #
 # libraft-dev must be version 0.22.x, which Debian 12 has in its backports suite. The script adds that suite with the mirror in this
 # machine's apt sources.
 set -eu
 
-packages="
-    cmake ninja-build gcc g++ pkg-config git python3 ca-certificates
+libraries="
     libsimdjson-dev libsnappy-dev liblz4-dev zlib1g-dev libisal-dev libzstd-dev libevent-dev libnghttp2-dev libwslay-dev libxxhash-dev libroaring-dev
     libre2-dev libutf8proc-dev libyaml-dev libjansson-dev libjemalloc-dev libuv1-dev libgrpc-dev libssl-dev
-    libcurl4-openssl-dev libexpat1-dev libprotobuf-c-dev protobuf-c-compiler librocksdb-dev"
+    libcurl4-openssl-dev libexpat1-dev libprotobuf-c-dev librocksdb-dev"
+[ "${1:-}" != --libraries ] || { echo "$libraries"; exit 0; }
+packages="cmake ninja-build gcc g++ pkg-config git python3 ca-certificates protobuf-c-compiler $libraries"
 # Some machines have Node.js from another source, which conflicts with Debian's npm.
 command -v npm >/dev/null || packages="$packages nodejs npm"
 for group in "$@"; do
@@ -33,6 +36,7 @@ for group in "$@"; do
     bootstrap) more="iproute2 mmdebstrap" ;;
     kubernetes) more="conntrack containerd containernetworking-plugins iproute2 iptables openssl python3-swift runc" ;;
     clang) more="clang clang-tidy libclang-rt-14-dev" ;;
+    arm64) more="g++-aarch64-linux-gnu qemu-user" ;;
     *) echo "install-deps: unknown group \"$group\"" >&2; exit 2 ;;
     esac
     packages="$packages $more"

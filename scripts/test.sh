@@ -17,6 +17,7 @@
 #   containers  the image in Docker and Podman
 #   kubernetes  the Helm chart on a real Kubernetes
 #   seaweedfs   the tests of S3 with SeaweedFS
+#   arm64       a cross build under qemu-user: unit tests, PromQL conformance, packages, and the same files and answers as on amd64
 #
 # --changed runs only the tests that the differences from COMMIT can affect. The default is HEAD: what is not committed yet.
 # TEST_SEED sets the seed of the random system tests. docs/testing.md lists the long modes.
@@ -151,6 +152,16 @@ step_seaweedfs() {
     run_or_skip tests/deploy/seaweedfs.py
 }
 
+step_arm64() {
+    say "arm64 under qemu-user"
+    scripts/get-arm64-sysroot.sh
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    build arm64
+    run_tests arm64 "$cores" -L unit
+    ctest --preset arm64 -R '^conformance/test_promqltest$' --no-tests=error
+    PYTHONPATH=tests/support:tests/conformance python3 tests/deploy/arm64.py
+}
+
 # Starts clang-tidy, which uses only the time that the other steps leave.
 tidy_start() {
     build release proto_generated
@@ -188,6 +199,7 @@ for step in $steps; do
     systemd | containers) packages="$packages package bootstrap" ;;
     kubernetes) packages="$packages kubernetes" ;;
     seaweedfs) packages="$packages unit" ;;
+    arm64) packages="$packages unit package arm64" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *) echo "test: unknown step \"$step\"; see --help" >&2; exit 2 ;;
     esac

@@ -19,11 +19,18 @@ add_library(moved_clock MODULE support/moved_clock.c)
 add_library(passed_time MODULE support/moved_clock.c)
 target_compile_definitions(passed_time PRIVATE MOVED_CLOCK_WAITS)
 
+set(program $<TARGET_FILE:tidemark>)
+if(CMAKE_CROSSCOMPILING_EMULATOR)
+    file(GENERATE OUTPUT ${program}-emulated CONTENT "#!/bin/sh\nexec '${CMAKE_CROSSCOMPILING_EMULATOR}' '${program}' \"$@\"\n"
+        FILE_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE)
+    string(APPEND program -emulated)
+endif()
+
 # Several run at the same time. Each has its own processes, ports and directories.
 function(system_test name)
     add_test(NAME ${name} COMMAND ${ARGN} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
     set_tests_properties(${name} PROPERTIES TIMEOUT 1800 LABELS system
-        ENVIRONMENT "TIDEMARK=$<TARGET_FILE:tidemark>;OBJECT_TOOL=$<TARGET_FILE:object_tool>;SLOW_DISK=$<TARGET_FILE:slow_disk>;SYNCED=$<TARGET_FILE:synced>;MOVED_CLOCK_LIBRARY=$<TARGET_FILE:moved_clock>;PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support")
+        ENVIRONMENT "TIDEMARK=${program};OBJECT_TOOL=$<TARGET_FILE:object_tool>;SLOW_DISK=$<TARGET_FILE:slow_disk>;SYNCED=$<TARGET_FILE:synced>;MOVED_CLOCK_LIBRARY=$<TARGET_FILE:moved_clock>;PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support")
 endfunction()
 
 file(GLOB python_tests CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} */test_*.py)

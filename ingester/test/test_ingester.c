@@ -7,13 +7,13 @@
 
 #include <cmocka.h>
 
+#include "support_exec.h"
 #include "support_ingester.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -226,12 +226,12 @@ static void crash_child(const char *dir)
 /* Runs a child of this program on the store's folder until it has killed itself. */
 static void crash(struct store *store, char *kind)
 {
-    extern char **environ;
-    char *arguments[] = {kind, store->dir, NULL};
-    pid_t child;
+    const pid_t child = fork();
     int status;
 
-    assert_int_equal(posix_spawn(&child, "/proc/self/exe", NULL, NULL, arguments, environ), 0);
+    assert_true(child >= 0);
+    if (child == 0)
+        test_exec_self(kind, store->dir);
     assert_int_equal(waitpid(child, &status, 0), child);
     assert_true(WIFSIGNALED(status));
 }
@@ -989,9 +989,9 @@ int main(int argc, char **argv)
         TEST(writers_and_checkpoints_at_once_lose_nothing),
     };
 
-    if (argc == 2 && strcmp(argv[0], "crash") == 0)
-        crash_child(argv[1]);
-    if (argc == 2 && strcmp(argv[0], "crash with rules") == 0)
-        crash_child_with_settings(argv[1]);
+    if (argc == 3 && strcmp(argv[1], "crash") == 0)
+        crash_child(argv[2]);
+    if (argc == 3 && strcmp(argv[1], "crash with rules") == 0)
+        crash_child_with_settings(argv[2]);
     return cmocka_run_group_tests_name("ingester", tests, NULL, NULL);
 }

@@ -32,6 +32,9 @@ static void test_mem_reserve__nothing_is_begun_without_a_reserve(void **state)
     struct rlimit before, none;
 
     (void)state;
+#ifdef TEST_EMULATOR
+    skip(); /* qemu-user ignores RLIMIT_AS. */
+#endif
     assert_true(tide_mem_is_available());
     /* Uses the reserve, which cannot be made again without address space. */
     assert_int_equal(getrlimit(RLIMIT_AS, &before), 0);

@@ -98,10 +98,14 @@ static void test_metrics__histograms_are_cumulative(void **state)
 
 static void test_metrics__tells_of_the_process(void **state)
 {
-    char *text = exposition();
     double now = (double)tide_clock_wall_ms() / 1000;
+    char *text;
 
     (void)state;
+#ifdef TEST_EMULATOR
+    skip(); /* qemu-user shows a /proc/self/stat with zeros. */
+#endif
+    text = exposition();
     assert_true(value_of(text, "process_cpu_seconds_total") >= 0);
     assert_true(value_of(text, "process_resident_memory_bytes") > 100000);
     assert_true(value_of(text, "process_virtual_memory_bytes") > 1000000);

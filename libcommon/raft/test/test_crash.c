@@ -7,6 +7,7 @@
 
 #include <cmocka.h>
 
+#include "support_exec.h"
 #include "support_raft.h"
 
 #include "tide/base/clock.h"
@@ -183,8 +184,7 @@ static void run_and_kill(const char *dir, unsigned run_ms, uint64_t acked[GROUP_
     assert_true(child >= 0);
     if (child == 0) {
         close(pipe_fds[0]);
-        execl("/proc/self/exe", "test_crash", "--child", dir, fd_text, (char *)NULL);
-        _exit(127);
+        test_exec_self(dir, fd_text);
     }
     close(pipe_fds[1]);
     while (read(pipe_fds[0], &ack, sizeof(ack)) == (ssize_t)sizeof(ack)) {
@@ -242,7 +242,7 @@ int main(int argc, char **argv)
         cmocka_unit_test(test_crash__loses_and_repeats_nothing_acknowledged),
     };
 
-    if (argc == 4 && strcmp(argv[1], "--child") == 0)
-        return child_main(argv[2], atoi(argv[3]));
+    if (argc == 3)
+        return child_main(argv[1], atoi(argv[2]));
     return cmocka_run_group_tests(tests, NULL, NULL);
 }
