@@ -18,21 +18,29 @@ struct digits {
 
 static void digits_of(double magnitude, struct digits *out)
 {
-    char text[32];
-    size_t len = tide__double_to_text(magnitude, text);
-    size_t at = 0;
+    char text[32] = ""; /* D.DDDe+XX or De+XX; the exponent has two or three digits. */
+    const size_t len = tide__double_to_text(magnitude, text);
+    size_t at = text[len - 4] == 'e' ? len - 4 : len - 5;
     int exponent = 0;
     bool negative;
 
-    out->count = 0;
-    for (; text[at] != 'e'; at++)
-        if (text[at] != '.')
-            out->text[out->count++] = text[at];
+    out->count = at == 1 ? 1 : (int)at - 1;
+    out->text[0] = text[0];
+    memcpy(out->text + 1, text + 2, 16); /* A fixed size is fastest. */
     at++;
     negative = text[at++] == '-';
     for (; at < len; at++)
         exponent = exponent * 10 + (text[at] - '0');
     out->point = (negative ? -exponent : exponent) + 1;
+}
+
+static size_t digit_count(uint64_t v)
+{
+    size_t count = 1;
+
+    for (; v >= 10000; v /= 10000)
+        count += 4;
+    return count + (v >= 10) + (v >= 100) + (v >= 1000);
 }
 
 char *tide_number_put_u64(char *to, uint64_t v)
@@ -41,17 +49,15 @@ char *tide_number_put_u64(char *to, uint64_t v)
                                 "25262728293031323334353637383940414243444546474849"
                                 "50515253545556575859606162636465666768697071727374"
                                 "75767778798081828384858687888990919293949596979899";
-    char text[20];
-    size_t at = sizeof(text);
+    char *const end = to + digit_count(v), *at = end;
 
     for (; v >= 10; v /= 100) {
         at -= 2;
-        memcpy(text + at, pairs + 2 * (v % 100), 2);
+        memcpy(at, pairs + 2 * (v % 100), 2);
     }
-    if (v > 0 || at == sizeof(text))
-        text[--at] = (char)('0' + v);
-    memcpy(to, text + at, sizeof(text) - at);
-    return to + sizeof(text) - at;
+    if (at > to)
+        *to = (char)('0' + v);
+    return end;
 }
 
 static char *put_zeros(char *to, int count)

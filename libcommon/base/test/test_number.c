@@ -133,6 +133,23 @@ static void test_number__formats_as_go_does(void **state)
                     TIDE_NUMBER_TEXT_MAX);
 }
 
+static void test_number__writes_integers_of_each_length(void **state)
+{
+    uint64_t power = 1;
+
+    (void)state;
+    for (int digits = 1; digits <= 21; digits++, power *= 10) {
+        for (uint64_t less = 0; less < 2; less++) {
+            const uint64_t v = (digits == 21 ? UINT64_MAX : power) - less;
+            char text[24] = "", expected[24];
+            const int len = snprintf(expected, sizeof(expected), "%llu", (unsigned long long)v);
+
+            assert_ptr_equal(tide_number_put_u64(text, v), text + len);
+            assert_string_equal(text, expected);
+        }
+    }
+}
+
 /* All forms read back as the same bits, by our reader and by the C library's. Values of all
  * magnitudes, and round decimals, whose shortest form must be the decimal itself. */
 static void test_number__reads_back_every_form(void **state)
@@ -411,6 +428,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_number__formats_as_go_does),
+        cmocka_unit_test(test_number__writes_integers_of_each_length),
         cmocka_unit_test(test_number__reads_back_every_form),
         cmocka_unit_test(test_number__parses_gos_syntax),
         cmocka_unit_test(test_number__parses_integers_in_range_only),
