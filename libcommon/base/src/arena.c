@@ -10,6 +10,7 @@
 /* The first chunk stays below malloc's mmap threshold, so that an arena per request costs two cheap
  * calls. Later chunks double in size, so that big queries need few. */
 #define CHUNK_BYTES_FIRST ((size_t)32 << 10)
+#define CHUNK_BYTES_SMALL ((size_t)4 << 10)
 #define CHUNK_BYTES_MAX ((size_t)1 << 20)
 #define ALIGN_BYTES ((size_t)16)
 
@@ -26,11 +27,12 @@ struct tide_arena {
     struct chunk *chunks; /* Newest first. The chunk that the arena began with is the last. */
     size_t bytes;
     size_t bytes_max;
+    bool begins_small;
 };
 
 static bool add_chunk(struct tide_arena *arena, size_t bytes_min)
 {
-    size_t wanted = arena->chunks == NULL ? CHUNK_BYTES_FIRST : arena->chunks->bytes * 2;
+    size_t wanted = arena->chunks == NULL ? 0 : arena->chunks->bytes * 2;
     size_t left = arena->bytes_max - arena->bytes;
     struct chunk *chunk;
 
@@ -39,6 +41,10 @@ static bool add_chunk(struct tide_arena *arena, size_t bytes_min)
     bytes_min += sizeof(*chunk);
     if (bytes_min > left)
         return false;
+    if (arena->chunks == NULL && arena->begins_small && bytes_min <= CHUNK_BYTES_SMALL)
+        wanted = CHUNK_BYTES_SMALL;
+    else if (wanted < CHUNK_BYTES_FIRST)
+        wanted = CHUNK_BYTES_FIRST;
     if (wanted > CHUNK_BYTES_MAX)
         wanted = CHUNK_BYTES_MAX;
     if (wanted > left)
@@ -64,6 +70,15 @@ struct tide_arena *tide_arena_new(size_t bytes_max)
     if (arena == NULL)
         return NULL;
     arena->bytes_max = bytes_max > 0 ? bytes_max : SIZE_MAX;
+    return arena;
+}
+
+struct tide_arena *tide_arena_new_small(void)
+{
+    struct tide_arena *arena = tide_arena_new(0);
+
+    if (arena != NULL)
+        arena->begins_small = true;
     return arena;
 }
 

@@ -380,6 +380,19 @@ static void test_arena__reuse_keeps_the_newest_chunk(void **state)
     tide_arena_free(arena);
 }
 
+static void test_arena__a_small_one_begins_small_and_grows(void **state)
+{
+    struct tide_arena *arena = tide_arena_new_small();
+
+    (void)state;
+    assert_non_null(tide_arena_alloc(arena, 100));
+    assert_in_range(tide_arena_bytes(arena), 100, 4096);
+    for (int i = 0; i < 1000; i++)
+        memset(tide_arena_alloc(arena, 160), 1, 160);
+    assert_in_range(tide_arena_bytes(arena), 160000, 2 * 160000);
+    tide_arena_free(arena);
+}
+
 static void test_arena__copies_prints_and_zeroes(void **state)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -437,6 +450,7 @@ int main(void)
         cmocka_unit_test(test_arena__memory_is_apart_aligned_and_stays),
         cmocka_unit_test(test_arena__never_holds_more_than_its_bound),
         cmocka_unit_test(test_arena__reuse_keeps_the_newest_chunk),
+        cmocka_unit_test(test_arena__a_small_one_begins_small_and_grows),
         cmocka_unit_test(test_arena__copies_prints_and_zeroes),
         cmocka_unit_test(test_buf__keeps_what_stood_before_a_failed_append),
         cmocka_unit_test(test_arena__survives_each_failed_allocation),

@@ -3,6 +3,7 @@
  */
 #include "read_private.h"
 
+#include "tide/base/arena.h"
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -26,7 +27,7 @@ TIDE_COUNTER(needed_bytes, "tide_block_needed_bytes_total", "",
 #define LONE_TIMES_BYTES (128u << 10)
 /* Pages stay pinned between reads while a query uses less than its memory limit divided by this. */
 #define KEPT_PAGES_PART 4
-/* Smaller amounts are not charged, because the arena has that much room anyway. */
+/* Smaller amounts are not charged, because that would take longer than reading them. */
 #define CHARGE_BYTES_MIN (32u << 10)
 /* A cursor reads this many chunks whatever their size. Shorter reads would decode the same chunks
  * repeatedly, and a merge would write them in fragments. */
@@ -571,7 +572,7 @@ static enum tide_err reader_new(struct tide__block_set *set, struct tide_batch *
     rd->set_id = set->id;
     rd->limits = set->limits;
     rd->keeps = batch->keeps;
-    rd->times.arena = batch->keeps ? tide_arena_new(0) : batch->arena;
+    rd->times.arena = batch->keeps ? tide_arena_new_small() : batch->arena;
     tide__pins_init(&rd->pins, set->block);
     rd->pins.missed = read_ahead;
     rd->pins.context = rd;

@@ -3,6 +3,7 @@
  * they are. */
 #include "merge_private.h"
 
+#include "tide/base/arena.h"
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
@@ -397,7 +398,7 @@ static enum tide_err input_read(struct reader *rd, uint32_t number, int64_t mint
     enum tide_err err;
 
     if (batch->arena == NULL) {
-        batch->arena = tide_arena_new(0);
+        batch->arena = tide_arena_new_small();
         if (batch->arena == NULL)
             return TIDE_ERR_NO_MEMORY;
         batch->keeps = true;
