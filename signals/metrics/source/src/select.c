@@ -5,15 +5,22 @@
 
 #include "tide/base/mem.h"
 
+#include <stdatomic.h>
+
 #define HASHES_AT_ONCE 256u
+/* The hashes of this many series, counted in each of their blocks, are kept for the merge. They
+ * take 2 MiB, only while series are selected, and are not charged: no query should fail for them.
+ * The merge gets further ones from the blocks again. */
+#define KEPT_HASHES_MAX (((size_t)2 << 20) / (sizeof(uint32_t) + sizeof(uint64_t)))
 /* What the blocks of one selection prefetch at a time takes at most the size of the page cache
  * divided by this. */
 #define PREFETCH_CACHE_PART 8u
 
 /* The inputs of one block. */
 struct selected {
-    size_t first;    /* Where they begin among all inputs. */
-    uint64_t digest; /* The sum of the fingerprints of their series. */
+    size_t first;     /* Where they begin among all inputs. */
+    uint64_t digest;  /* The sum of the fingerprints of their series. */
+    uint64_t *hashes; /* Owns the fingerprints and keys of the first input. May be NULL. */
 };
 
 struct selection {
@@ -22,6 +29,7 @@ struct selection {
     uint64_t prefetch_bytes;         /* For each remote block. */
     struct selected *blocks;         /* One more than there are blocks. */
     struct tide_merge_input *inputs; /* One for each aggregate of each block. Some have no set. */
+    atomic_size_t hashes_wanted; /* Series of the blocks that have asked to keep their hashes. */
 };
 
 /* ---- One input ---- */
@@ -84,21 +92,23 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
 }
 
 /* Finds the range of an input's keys. It is taken from the series, not from the block's shard, so
- * that it holds however shards were split or restored. */
+ * that it holds however shards were split or restored. If `kept` is not NULL, the input's
+ * fingerprints and then its keys are left there. */
 static enum tide_err input_hashes(const struct tide__block_query *a, struct tide_merge_input *input,
-                                  uint64_t *digest)
+                                  uint64_t *kept, uint64_t *digest)
 {
     struct tide_series_set *set = input->set;
+    uint32_t *kept_keys = kept == NULL ? NULL : (uint32_t *)(void *)(kept + set->count);
     uint32_t min_key = UINT32_MAX, max_key = 0;
     enum tide_err err = TIDE_OK;
 
     for (size_t first = 0, count; err == TIDE_OK && first < set->count; first += count) {
-        uint32_t keys[HASHES_AT_ONCE];
-        uint64_t fingerprints[HASHES_AT_ONCE];
+        uint32_t own_keys[HASHES_AT_ONCE], *keys = kept == NULL ? own_keys : kept_keys + first;
+        uint64_t own[HASHES_AT_ONCE], *fingerprints = kept == NULL ? own : kept + first;
 
         count = set->count - first < HASHES_AT_ONCE ? set->count - first : HASHES_AT_ONCE;
         err = set->ops->hashes(set, first, count, a->storage->identity_seed, keys,
-                               digest == NULL ? NULL : fingerprints);
+                               digest == NULL && kept == NULL ? NULL : fingerprints);
         for (size_t i = 0; err == TIDE_OK && i < count; i++) {
             min_key = keys[i] < min_key ? keys[i] : min_key;
             max_key = keys[i] > max_key ? keys[i] : max_key;
@@ -108,6 +118,8 @@ static enum tide_err input_hashes(const struct tide__block_query *a, struct tide
     }
     input->min_key = min_key;
     input->max_key = max_key;
+    input->keys = kept_keys;
+    input->fingerprints = kept;
     return err;
 }
 
@@ -177,6 +189,20 @@ static void input_free(struct tide_merge_input *input)
     input->set = NULL;
 }
 
+/* Makes room for the hashes of an input of block i. Returns NULL if they are not kept. */
+static uint64_t *hashes_room(struct selection *s, size_t i, const struct tide_merge_input *input)
+{
+    const size_t count = input->set->count;
+
+    if (count == 0 || !input->by_labels || s->query.list.block_count == 1 ||
+        s->blocks[i].hashes != NULL ||
+        atomic_fetch_add_explicit(&s->hashes_wanted, count, memory_order_relaxed) + count >
+            KEPT_HASHES_MAX)
+        return NULL;
+    s->blocks[i].hashes = tide_mem_alloc(count * (sizeof(uint64_t) + sizeof(uint32_t)));
+    return s->blocks[i].hashes;
+}
+
 /* Loads what the merge will need of an input, while other threads wait for other blocks. */
 static enum tide_err input_prepare(struct selection *s, size_t i, struct tide_merge_input *input)
 {
@@ -191,7 +217,8 @@ static enum tide_err input_prepare(struct selection *s, size_t i, struct tide_me
     }
     if (a->parallel && input->prefetch_series > 0 && !s->select.present)
         set->ops->prefetch(set, 0, input->prefetch_series, s->select.mint_ms, s->select.maxt_ms);
-    return input_hashes(a, input, a->parallel ? &s->blocks[i].digest : NULL);
+    return input_hashes(a, input, hashes_room(s, i, input),
+                        a->parallel ? &s->blocks[i].digest : NULL);
 }
 
 /* Loads the first labels of a block, unless the next block of its shard has the same series. The
@@ -349,6 +376,8 @@ enum tide_err tide__storage_select(void *context, const struct tide_select *sele
     else if (set != NULL)
         set->ops->free(set);
     tide_mem_free(s.inputs);
+    for (size_t i = 0; s.blocks != NULL && i < s.query.list.block_count; i++)
+        tide_mem_free(s.blocks[i].hashes);
     tide_mem_free(s.blocks);
     tide__block_query_end(&s.query);
     return err;

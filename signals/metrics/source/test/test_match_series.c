@@ -27,7 +27,8 @@ struct input {
 static char texts[SERIES][8];
 static bool has[INPUTS][SERIES];
 static struct input inputs[INPUTS];
-static size_t decoded;
+static size_t decoded, hashed;
+static bool gives_hashes; /* Those of blocks are passed to the merge. */
 
 /* Has nothing to do with the order of the labels, and some series share one. */
 static uint32_t key_of(uint32_t n)
@@ -72,6 +73,7 @@ static enum tide_err input_hashes(struct tide_series_set *set, size_t first, siz
                                   uint64_t seed, uint32_t *keys, uint64_t *fingerprints)
 {
     assert_true(first + count <= set->count);
+    hashed += count;
     for (size_t i = 0; i < count; i++) {
         keys[i] = key_of(input_of(set)->numbers[first + i]);
         /* Some are equal, too, but not those of equal keys. */
@@ -178,6 +180,8 @@ static struct tide_series_set *merge(enum fleet fleet, enum tide_merge_order ord
                                      bool refuses, struct tide_query_limits *limits)
 {
     const struct tide_merge_options options = {.order = order, .limits = limits};
+    static uint32_t keys[INPUTS][SERIES];
+    static uint64_t fingerprints[INPUTS][SERIES];
     struct tide_merge_input given[INPUTS];
     struct tide_series_set *set;
 
@@ -198,9 +202,15 @@ static struct tide_series_set *merge(enum fleet fleet, enum tide_merge_order ord
             if (has[p][n] && p != HEAD && key_of(n) > given[p].max_key)
                 given[p].max_key = key_of(n);
         }
+        if (gives_hashes && p != HEAD) {
+            input_hashes(&input->base, 0, input->base.count, 0, keys[p], fingerprints[p]);
+            given[p].keys = keys[p];
+            given[p].fingerprints = fingerprints[p];
+        }
     }
-    decoded = 0;
+    decoded = hashed = 0;
     assert_int_equal(tide_merge_sets(&options, given, INPUTS, &set), TIDE_OK);
+    memset(fingerprints, 0, sizeof(fingerprints)); /* They were only borrowed. */
     return set;
 }
 
@@ -281,6 +291,20 @@ static void test_match_series__each_order_has_each_series_once(void **state)
     }
 }
 
+static void test_match_series__given_hashes_are_used_until_inputs_are_sorted(void **state)
+{
+    gives_hashes = true;
+    test_match_series__each_order_has_each_series_once(state);
+    for (unsigned fleet = 0; fleet < FLEETS; fleet++) {
+        struct tide_series_set *set =
+            merge((enum fleet)fleet, TIDE_MERGE_ANY_ORDER, false, false, NULL);
+
+        assert_int_equal(hashed, 0);
+        set->ops->free(set);
+    }
+    gives_hashes = false;
+}
+
 static void test_match_series__labels_are_decoded_only_where_inputs_differ(void **state)
 {
     static const size_t most[] = {[STABLE] = 0, [CHURNING] = SERIES / 4, [MOSTLY] = 400};
@@ -321,6 +345,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_match_series__each_order_has_each_series_once),
+        cmocka_unit_test(test_match_series__given_hashes_are_used_until_inputs_are_sorted),
         cmocka_unit_test(test_match_series__labels_are_decoded_only_where_inputs_differ),
         cmocka_unit_test(test_match_series__a_series_is_read_from_its_inputs_alone),
     };

@@ -107,12 +107,19 @@ static void *array_new(struct match *m, size_t count, size_t bytes_each, enum ti
     return array;
 }
 
-static enum tide_err hashes_get(struct match *m, struct tide_series_set *set, size_t first,
-                                size_t count, struct hashes out)
+static enum tide_err hashes_get(struct match *m, uint32_t number, size_t first, size_t count,
+                                struct hashes out)
 {
     const struct tide__merge *merge = m->merge;
+    const struct tide__merge_input *input = &merge->inputs[number];
+    struct tide_series_set *set = input->set;
     enum tide_err err = tide_query_check(merge->limits);
 
+    if (input->keys != NULL) {
+        memcpy(out.keys, input->keys + first, count * sizeof(*out.keys));
+        memcpy(out.fingerprints, input->fingerprints + first, count * sizeof(*out.fingerprints));
+        return err;
+    }
     if (err == TIDE_OK && set->ops->hashes != NULL)
         return set->ops->hashes(set, first, count, merge->identity_seed, out.keys,
                                 out.fingerprints);
@@ -220,9 +227,9 @@ static enum tide_err probe_begin(struct match *m)
     probe->taken = array_new(m, probe->count, sizeof(*probe->taken), &err);
     probe->order = array_new(m, probe->count, sizeof(*probe->order), &err);
     for (size_t i = 0; err == TIDE_OK && i < probe->count; i += CHUNK_SERIES)
-        err =
-            hashes_get(m, set, i, probe->count - i < CHUNK_SERIES ? probe->count - i : CHUNK_SERIES,
-                       (struct hashes){probe->hashes.keys + i, probe->hashes.fingerprints + i});
+        err = hashes_get(m, probe->input, i,
+                         probe->count - i < CHUNK_SERIES ? probe->count - i : CHUNK_SERIES,
+                         (struct hashes){probe->hashes.keys + i, probe->hashes.fingerprints + i});
     for (size_t i = 0; err == TIDE_OK && i < probe->count; i++) {
         size_t slot = slot_of(probe, probe->hashes.fingerprints[i]);
 
@@ -314,7 +321,7 @@ static enum tide_err cursor_fill(struct match *m, struct cursor *c)
     c->count = c->set->count - c->first < CHUNK_SERIES ? c->set->count - c->first : CHUNK_SERIES;
     if (c->count == 0)
         return TIDE_OK;
-    err = hashes_get(m, c->set, c->first, c->count, (struct hashes){c->keys, c->fingerprints});
+    err = hashes_get(m, c->input, c->first, c->count, (struct hashes){c->keys, c->fingerprints});
     return err == TIDE_OK && !m->by_labels ? cursor_verify(m, c, last_key) : err;
 }
 
@@ -382,8 +389,9 @@ static inline struct filter_word *filter_word(const struct match *m, uint64_t fi
     return &m->filter[(hash >> 32) * m->filter_words >> 32];
 }
 
-static enum tide_err filter_add(struct match *m, struct tide_series_set *set)
+static enum tide_err filter_add(struct match *m, uint32_t input)
 {
+    const struct tide_series_set *set = m->merge->inputs[input].set;
     enum tide_err err = TIDE_OK;
 
     for (size_t first = 0, count; err == TIDE_OK && first < set->count; first += count) {
@@ -391,7 +399,7 @@ static enum tide_err filter_add(struct match *m, struct tide_series_set *set)
         uint64_t fingerprints[CHUNK_SERIES], bits;
 
         count = set->count - first < CHUNK_SERIES ? set->count - first : CHUNK_SERIES;
-        err = hashes_get(m, set, first, count, (struct hashes){keys, fingerprints});
+        err = hashes_get(m, input, first, count, (struct hashes){keys, fingerprints});
         for (size_t i = 0; err == TIDE_OK && i < count; i++) {
             struct filter_word *word = filter_word(m, fingerprints[i], &bits);
 
@@ -413,7 +421,7 @@ static enum tide_err filter_make(struct match *m, size_t count)
     m->filter_words = series / FILTER_WORD_SERIES + 1;
     m->filter = array_new(m, m->filter_words, sizeof(*m->filter), &err);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
-        err = filter_add(m, m->cursors[i].set);
+        err = filter_add(m, m->cursors[i].input);
     return err;
 }
 
@@ -692,6 +700,7 @@ static enum tide_err match_by_identity(struct tide__merge *merge)
         struct tide_series_set *set = merge->inputs[i].set;
 
         merge->inputs[i].by_labels = false;
+        tide__merge_hashes_forget(&merge->inputs[i]);
         if (set->ops->sort != NULL)
             err = set->ops->sort(set);
     }

@@ -19,10 +19,19 @@ struct tide__merge_input {
     size_t prefetch_series;
     size_t end_row; /* From this row of the table on, it has no series. */
     uint32_t min_key, max_key;
+    /* See tide_merge_input. NULL once the set is sorted, and after the first match. */
+    const uint32_t *keys;
+    const uint64_t *fingerprints;
     int64_t min_ms, max_ms, resolution_ms, samples_max_ms;
     uint32_t *tombstones; /* The numbers of those that may delete some of its samples. */
     size_t tombstone_count;
 };
+
+static inline void tide__merge_hashes_forget(struct tide__merge_input *input)
+{
+    input->keys = NULL;
+    input->fingerprints = NULL;
+}
 
 /* Marks which of 64 consecutive merged series, a row of the table, one input has. */
 struct tide__merge_word {

@@ -381,6 +381,8 @@ static enum tide_err inputs_take(struct tide__merge *merge, const struct tide_me
             .prefetch_series = inputs[i].prefetch_series,
             .min_key = inputs[i].min_key,
             .max_key = inputs[i].max_key == 0 ? UINT32_MAX : inputs[i].max_key,
+            .keys = inputs[i].keys,
+            .fingerprints = inputs[i].fingerprints,
             .resolution_ms = inputs[i].resolution_ms,
             .samples_max_ms = inputs[i].samples_max_ms,
             .min_ms = known ? inputs[i].min_ms : INT64_MIN,
@@ -398,7 +400,11 @@ static enum tide_err merge_build(struct tide__merge *merge, enum tide_merge_orde
 
     if (err == TIDE_OK)
         err = tide__merge_charge(merge, merge->input_count * sizeof(*merge->inputs));
-    return err == TIDE_OK ? tide__merge_match(merge, order) : err;
+    if (err == TIDE_OK)
+        err = tide__merge_match(merge, order);
+    for (size_t i = 0; i < merge->input_count; i++) /* They were borrowed. */
+        tide__merge_hashes_forget(&merge->inputs[i]);
+    return err;
 }
 
 enum tide_err tide_merge_sets(const struct tide_merge_options *options,

@@ -23,6 +23,10 @@ struct tide_merge_input {
     /* The range of its order keys, both inclusive; both 0 if it is not known. Inputs whose ranges
      * do not overlap, such as those of different shards, are not compared with each other. */
     uint32_t min_key, max_key;
+    /* Only with by_labels: what set->ops->hashes gives for all its series, if the caller has that
+     * already; or both NULL. Borrowed during tide_merge_sets(). */
+    const uint32_t *keys;
+    const uint64_t *fingerprints;
     /* Above 0 if its samples are in a remote store. When a reader has had to wait for the store,
      * this many next series of the set are prefetched, together with those of other inputs. */
     size_t prefetch_series;
