@@ -64,6 +64,7 @@ struct tide__page {
     uint32_t column_count;
     uint32_t chunk_count;
     bool is_converted;
+    size_t content_bytes;
     uint32_t *first_chunks; /* series + 1 items. */
     struct tide__chunk *chunks;
     struct tide__column *columns;

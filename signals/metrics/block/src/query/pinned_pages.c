@@ -92,8 +92,23 @@ static struct tide__page *converted(struct tide_block *block, struct tide__page 
     return other;
 }
 
+/* Prefetches where a series of the page probably has its chunks, their columns and their values.
+ * Following the references to them would miss the processor's cache four times in a row. Always
+ * inlined, like tide__chunk_range_fetch(). */
+static inline __attribute__((always_inline)) void series_fetch(const struct tide__page *page,
+                                                               uint32_t series)
+{
+    const uint64_t index = series - page->first_series;
+    const struct tide__chunk *chunk = &page->chunks[index * page->chunk_count / page->series];
+
+    __builtin_prefetch(&page->first_chunks[index]);
+    __builtin_prefetch(chunk);
+    __builtin_prefetch(&page->columns[index * page->column_count / page->series]);
+    __builtin_prefetch(page->content + index * page->content_bytes / page->series);
+}
+
 static enum tide_err page_pin(struct tide__pins *pins, const struct tide__table_entry *entry,
-                              struct tide_diag *diag)
+                              uint32_t series, struct tide_diag *diag)
 {
     struct tide_cached_page *cached;
     struct tide__page *page;
@@ -109,6 +124,7 @@ static enum tide_err page_pin(struct tide__pins *pins, const struct tide__table_
         return tide_diag_err(diag, TIDE_ERR_CORRUPT,
                              "block: the page at offset %llu does not match its page table entry",
                              (unsigned long long)entry->extent.offset);
+    series_fetch(page, series);
     return TIDE_OK;
 }
 
@@ -143,7 +159,7 @@ enum tide_err tide__pins_seek(struct tide__pins *pins, uint32_t series, struct t
                             sizeof(*pins->pages));
     for (size_t i = 0; err == TIDE_OK && i < table->group_count; i++)
         if (table->group[i].max_ms >= pins->mint_ms && table->group[i].min_ms <= pins->maxt_ms)
-            err = page_pin(pins, &table->group[i], diag);
+            err = page_pin(pins, &table->group[i], series, diag);
     if (err == TIDE_OK)
         err = slots_grow(pins);
     if (err != TIDE_OK)

@@ -92,7 +92,8 @@ struct tide__page *tide__page_new(const struct tide__page *like, size_t content_
                                 .first_series = like->first_series,
                                 .series = like->series,
                                 .column_count = like->column_count,
-                                .chunk_count = like->chunk_count};
+                                .chunk_count = like->chunk_count,
+                                .content_bytes = content_bytes};
     page->chunks = (void *)(page + 1);
     page->columns = (void *)(page->chunks + page->chunk_count);
     page->first_chunks = (void *)(page->columns + page->column_count);
