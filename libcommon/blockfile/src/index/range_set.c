@@ -9,6 +9,8 @@
 #define CAPACITY_MIN 4u
 /* Below this, qsort() is faster than a radix sort. */
 #define RADIX_SORT_MIN 128u
+/* Up to this many items, calling a comparison function takes longer than moving them. */
+#define INSERTION_SORT_MAX 96u
 
 /* The smallest array is not charged, because that would take longer than using it. */
 static int64_t charge_of(size_t capacity)
@@ -80,9 +82,23 @@ static int items_compare(const void *a, const void *b)
     return (x > y) - (x < y);
 }
 
+static void insertion_sort(uint64_t *items, size_t count)
+{
+    for (size_t i = 1; i < count; i++) {
+        const uint64_t item = items[i];
+        size_t at = i;
+
+        for (; at > 0 && items[at - 1] > item; at--)
+            items[at] = items[at - 1];
+        items[at] = item;
+    }
+}
+
 void tide_ranges_sort_items(uint64_t *items, uint64_t *spare, size_t count)
 {
-    if (count < RADIX_SORT_MIN)
+    if (count <= INSERTION_SORT_MAX)
+        insertion_sort(items, count);
+    else if (count < RADIX_SORT_MIN)
         qsort(items, count, sizeof(*items), items_compare);
     else
         tide_sort_by_key(items, spare, count);
