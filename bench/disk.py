@@ -144,9 +144,9 @@ def bytes_in(*folders):
 
 
 def settle_tidemark(server):
-    """Returns the size of the valid blocks. The blocks they were merged from are removed an hour later."""
+    """Returns the size of the tenant's blocks in the catalog. Those with Tidemark's own metrics are not among them."""
     post(server.port, "/api/v1/admin/compact?wait=true")
-    blocks = compare.Client(server.port).get("/api/v1/admin/blocks")["data"]
+    blocks = compare.Client(server.port).get("/api/v1/status/blocks")["data"]
     return blocks["bytes"]
 
 
