@@ -177,8 +177,7 @@ static enum tide_err make_backup(struct backup *backup, uint32_t keep, struct ti
     if (backup->result.manifest->lacks_series_states)
         fprintf(stderr,
                 "tidemark backup: sums of deltas and the state of HA deduplication take more than "
-                "%zu MiB. "
-                "The backup has all samples, but this state only for some series\n",
+                "%zu MiB. The backup has all samples, but this state only for some series\n",
                 TIDE_BACKUP_STATE_BYTES_MAX >> 20);
     return keep == 0 || backup->result.skipped > 0
                ? TIDE_OK
