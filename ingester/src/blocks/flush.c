@@ -134,7 +134,8 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, i
     publish.keeps_idle = true;
     if (tide_format() >= TIDE_FORMAT_ACTIVE_SERIES)
         publish.active_since_ms = m->active_since_ms;
-    tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
+    tide__item_write(publish.active_since_ms != 0 ? TIDE__ITEM_PUBLISH_ACTIVE : TIDE__ITEM_PUBLISH,
+                     &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));
     item.failed = item.failed || m->blocks.failed;
     return tide__shard_propose_wait(m->shard, &item, NULL);

@@ -132,6 +132,7 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
     case TIDE__ITEM_SEAL:
         return tide__apply_seal(shard, index, message);
     case TIDE__ITEM_PUBLISH:
+    case TIDE__ITEM_PUBLISH_ACTIVE:
         return tide__apply_publish(shard, message, outcome);
     case TIDE__ITEM_REPLACE:
         return tide__apply_replace(shard, message, outcome);

@@ -31,6 +31,7 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
     case TIDE__ITEM_SEAL:
         return &store__seal__descriptor;
     case TIDE__ITEM_PUBLISH:
+    case TIDE__ITEM_PUBLISH_ACTIVE:
         return &store__publish__descriptor;
     case TIDE__ITEM_REPLACE:
         return &store__replace__descriptor;

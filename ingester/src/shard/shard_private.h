@@ -578,8 +578,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_QUOTAS 0x8du             /* Quotas */
 #define TIDE__ITEM_LOGS_SETTINGS 0x8eu      /* Settings, also with the retention of logs */
 #define TIDE__ITEM_SPLIT 0x8fu              /* Split */
+#define TIDE__ITEM_PUBLISH_ACTIVE 0x90u     /* Publish, with active_since_ms */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_SPLIT
+#define TIDE__ITEM_LAST TIDE__ITEM_PUBLISH_ACTIVE
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
