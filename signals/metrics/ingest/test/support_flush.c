@@ -13,6 +13,19 @@
 
 int64_t flush_now_ms;
 
+/* A background thread writes the first reading of the clock. A flush that came before it would let
+ * idle series with old samples expire at that reading. */
+static void await_time(struct store *store)
+{
+    const int64_t deadline_ms = tide_clock_mono_ms() + 300000;
+
+    for (uint32_t id = 0; id < STORE_SHARDS; id++)
+        while (atomic_load(&store->ingester->shards[id]->state->now_ms) == INT64_MIN) {
+            assert_true(tide_clock_mono_ms() < deadline_ms);
+            tide_clock_sleep_ms(1);
+        }
+}
+
 int flush_setup(void **state)
 {
     static struct flush_store a;
@@ -27,6 +40,7 @@ int flush_setup(void **state)
     a.store.options.objects = a.objects;
     a.store.options.flush_delay_ms = HOUR_MS;
     store_open(&a.store);
+    await_time(&a.store);
     *state = &a;
     return 0;
 }
