@@ -5,6 +5,7 @@ import functools
 import itertools
 import json
 import os
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -20,42 +21,57 @@ CONFIG = "blocks: {flush_delay: 3h, downsample: %s}\n"
 SETTLE_S = 12  # The allocator returns freed memory after about ten seconds.
 # A block has about this many samples of each series when the head writes it. With fewer, series would count for too much.
 SCRAPES = 480
+SPLIT_SHARDS = 4  # The splits of three nodes arrive at this number.
 ROUNDS = 9
 ROWS_DAYS = 56
 
-# Queries of years.py that the long query of the model stands for, with the series that they select for each pod.
-GRAPHS = {"one service": lambda run: 1, "one metric": lambda run: run["services"], "p99 by service": lambda run: 10 * run["services"]}
+# Queries of years.py that the long query of the model stands for: how many series they select of each pod of how many services.
+GRAPHS = {"one service": lambda run: (1, 1), "one metric": lambda run: (1, run["services"]), "p99 by service": lambda run: (10, run["services"])}
 SERIES_PER_POD = 100
+CLUSTER_SHARDS = 16
+# years.py compacts everything. The model does that only with samples of this age.
+MERGED_DAYS = 14
 TOLERANCE = 0.15
-# The size of a sample depends on its values, so it is an input. Those of years.py compress better than the default assumes.
-YEARS_BLOCK_BYTES = 0.572
+# The size of a value depends on the data, so it is an input. Those of years.py compress better than the default assumes.
+YEARS_BLOCK_BYTES = 0.606
 
-# A figure of years.py: the servers for which it counts, the costs that are fitted to it, and functions that take it from the output of
-# `tidemark capacity` and from the measurements. A figure may depend on the costs of those before it.
-Figure = collections.namedtuple("Figure", "name servers costs predicted measured")
+
+def query_megabytes_of(plan):
+    return (plan["longQuery"]["memoryBytes"] + plan["longQuery"]["cachedBytes"]) / 1e6
+
+
+# A figure of years.py: the servers for which it counts, the costs that are fitted to it, those of them that differ in a cluster, and
+# functions that take it from the output of `tidemark capacity` and from the measurements. It may depend on the costs of those before it.
+Figure = collections.namedtuple("Figure", "name servers costs cluster_costs predicted measured")
 LOCAL = ("tidemark", "cluster")
+IMPORT_COSTS = ("import_cpu", "create_cpu", "index_cpu")
 LOAD_FIGURES = [
-    Figure("blocks, MB", LOCAL, ("block_bytes", "index_bytes", "create_bytes"),
+    Figure("blocks, MB", LOCAL, ("block_bytes", "index_bytes"), (),
            lambda plan: days_of(plan) * plan["blocks"]["samplesBytesPerDay"] / 1e6, lambda run: run["blocks_bytes"] / 1e6),
-    Figure("import, CPU s", LOCAL, ("import_cpu", "create_cpu", "index_cpu"),
+    Figure("import, CPU s", LOCAL, IMPORT_COSTS, IMPORT_COSTS,
            lambda plan: days_of(plan) * plan["blocks"]["importCpuSecondsPerDay"],
            lambda run: run["writing"]["cpu_s"] + run["compacting"]["cpu_s"]),
 ]
 QUERY_FIGURES = [
-    Figure("read, MB", LOCAL, ("cold_block_bytes", "cold_slice_bytes", "cold_entry_bytes"),
+    Figure("read, MB", LOCAL, ("lookup_bytes", "postings_bytes"), (),
            lambda plan: plan["longQuery"]["readBytes"] / 1e6, lambda query: query["cold"]["read_bytes"] / 1e6),
-    Figure("memory, MB", LOCAL, ("long_query_bytes", "long_entry_bytes", "long_series_bytes", "cached_bytes"),
-           lambda plan: (plan["longQuery"]["memoryBytes"] + plan["longQuery"]["cachedBytes"]) / 1e6,
-           lambda query: query["cold"]["memory_bytes"] / 1e6),
-    Figure("warm, CPU ms", LOCAL, ("long_block_cpu", "long_entry_cpu", "long_series_cpu", "long_step_cpu", "long_sample_cpu"),
+    Figure("block cache, MB", LOCAL, ("cached_block_bytes", "cached_bytes"), (),
+           lambda plan: plan["longQuery"]["cachedBytes"] / 1e6, lambda query: query["cold"]["cached_bytes"] / 1e6),
+    Figure("memory, MB", LOCAL,
+           ("long_query_bytes", "long_block_bytes", "long_buffer_bytes", "long_window_bytes", "long_sum_bytes"),
+           ("long_query_bytes", "long_sum_bytes"),
+           query_megabytes_of, lambda query: query["cold"]["memory_bytes"] / 1e6),
+    Figure("warm, CPU ms", LOCAL, ("long_query_cpu", "long_block_cpu", "long_entry_cpu", "long_label_cpu", "long_sample_cpu", "long_point_cpu"),
+           ("long_query_cpu", "long_block_cpu", "long_point_cpu"),
            lambda plan: plan["longQuery"]["warmCpuSeconds"] * 1e3, lambda query: query["warm"]["cpu_s"] * 1e3),
-    Figure("cold, CPU ms", LOCAL, ("cold_query_cpu", "cold_block_cpu", "cold_byte_cpu"),
+    Figure("cold, CPU ms", LOCAL, ("cold_query_cpu", "cold_block_cpu", "cold_byte_cpu"), ("cold_query_cpu", "cold_block_cpu"),
            lambda plan: plan["longQuery"]["coldCpuSeconds"] * 1e3, lambda query: query["cold"]["cpu_s"] * 1e3),
-    Figure("requests", ("s3",), ("s3_block_requests",),
+    Figure("requests", ("s3",), ("s3_block_requests",), (),
            lambda plan: plan["longQuery"]["s3Requests"], lambda query: query["cold"]["reads"]),
-    Figure("cold, CPU ms", ("s3",), ("s3_request_cpu",),
+    Figure("memory, MB", ("s3",), ("s3_connection_bytes",), (), query_megabytes_of, lambda query: query["cold"]["memory_bytes"] / 1e6),
+    Figure("cold, CPU ms", ("s3",), ("s3_request_cpu",), (),
            lambda plan: plan["longQuery"]["coldCpuSeconds"] * 1e3, lambda query: query["cold"]["cpu_s"] * 1e3),
-    Figure("cold, ms", ("s3",), ("s3_round_trips",),
+    Figure("cold, ms", ("s3",), ("s3_round_trips",), (),
            lambda plan: (plan["longQuery"]["coldCpuSeconds"] + plan["longQuery"]["s3WaitSeconds"]) * 1e3,
            lambda query: query["cold"]["wall_s"] * 1e3),
 ]
@@ -72,7 +88,7 @@ class Store:
             self.env = Tidemark(config=config)
             self.nodes = [self.env]
         else:
-            self.env = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=options.nodes, shards=16, checkpoint_threshold="64MiB", more=config)
+            self.env = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=options.nodes, shards=SPLIT_SHARDS, checkpoint_threshold="64MiB", more=config)
             self.nodes = list(self.env.nodes.values())
 
     def __enter__(self):
@@ -157,6 +173,8 @@ def measure_cores(options, costs):
         store.write(span, ROUNDS * interval + span)
         merge = (store.cpu_s(store.compact) / samples - build) / 2
         yield "block_cpu", build + 2 * merge
+        # The samples of a series are in about three chunks.
+        yield "block_bytes", (store.blocks()["bytes"] / options.series - costs["index_bytes"] - 3 * costs["chunk_bytes"]) / (2 * SCRAPES + ROUNDS)
 
 
 def measure_rows(options, costs):
@@ -205,26 +223,32 @@ def days_of(plan):
     return plan["load"]["longRangeSeconds"]["value"] / DAY_S
 
 
+def arguments_of(run):
+    pods = run["services"] * run["pods_per_service"]
+    return ("--series=%d" % (pods * SERIES_PER_POD), "--targets=%d" % pods, "--interval=%dms" % run["interval_ms"],
+            "--churn=0" if run["lifetime_ms"] == run["span_ms"] else "--lifetime=%dms" % run["lifetime_ms"],
+            "--retention=10y", "--long-range=%dms" % run["span_ms"], "--long-step=%dms" % run["step_ms"], "--long-offset=%dd" % MERGED_DAYS,
+            *(("--replicas=3", "--shards=%d" % CLUSTER_SHARDS) if run["server"] == "cluster" else ("--replicas=1",)),
+            "--store=s3" if run["server"] == "s3" else "--store=disk", "--cores=1000", "--memory=1TiB")
+
+
 def observations_of(path):
-    """Reads the output of `years.py --json`. Of several runs of one load, the last counts for each figure."""
-    found = {}
+    """Reads the output of `years.py --json`. Of several runs of one load, the least time and the median size count."""
+    found = collections.defaultdict(list)
     with open(path) as f:
         for run in map(json.loads, f):
-            series, span = run["services"] * run["pods_per_service"] * SERIES_PER_POD, "%dms" % run["span_ms"]
-            name = "%s %d series, %d days" % (run["load"], series, run["span_ms"] // (1000 * DAY_S))
-            arguments = ("--series", str(series), "--interval", "%dms" % run["interval_ms"], "--retention", span, "--long-range", span,
-                         "--churn=0" if run["lifetime_ms"] == run["span_ms"] else "--lifetime=%dms" % run["lifetime_ms"],
-                         "--replicas", "3" if run["server"] == "cluster" else "1", "--store", "s3" if run["server"] == "s3" else "disk",
-                         "--cores", "1000", "--memory", "1TiB")
-            parts = [("", LOAD_FIGURES, (), run)] + [
-                (query, QUERY_FIGURES, ("--long-series", str(selected(run) * run["pods_per_service"])), run["queries"][query])
-                for query, selected in GRAPHS.items() if query in run["queries"]]
+            pods = run["pods_per_service"]
+            name = "%s %d series, %d days" % (run["load"], run["services"] * pods * SERIES_PER_POD, run["span_ms"] // (1000 * DAY_S))
+            parts = [("", LOAD_FIGURES, (), run)]
+            for query in (query for query in GRAPHS if query in run["queries"]):
+                series, services = GRAPHS[query](run)
+                parts.append((query, QUERY_FIGURES, ("--long-series=%d" % (series * services * pods), "--long-groups=%d" % services),
+                              run["queries"][query]))
             for query, figures, more, measurements in parts:
                 for figure in figures:
                     if run["server"] in figure.servers and figure.measured(measurements) > 0:
-                        found[name, run["server"], query, figure.name] = Observation(name, run["server"], query, figure, arguments + more,
-                                                                                     figure.measured(measurements))
-    return list(found.values())
+                        found[name, run["server"], query, figure, arguments_of(run) + more].append(figure.measured(measurements))
+    return [Observation(*key, (min if key[3].name.endswith((" s", " ms")) else statistics.median)(values)) for key, values in found.items()]
 
 
 def kind_of(observation):
@@ -238,37 +262,37 @@ def predict(build, observation, costs):
 def least_squares(rows, targets):
     """Returns the x >= 0 that minimises |rows * x - targets|, by coordinate descent."""
     columns = list(zip(*rows))
-    x, rest = [0.0] * len(columns), list(targets)
-    for _, (i, column) in itertools.product(range(5000), enumerate(columns)):
-        if any(column):
-            step = max(-x[i], sum(a * r for a, r in zip(column, rest)) / sum(a * a for a in column))
-            x[i] += step
-            rest = [r - step * a for a, r in zip(column, rest)]
+    products = [[sum(a * b for a, b in zip(column, other)) for other in (*columns, targets)] for column in columns]
+    x = [0.0] * len(columns)
+    for _, (i, row) in itertools.product(range(5000), enumerate(products)):
+        if row[i] > 0:
+            x[i] = max(0, x[i] + (row[-1] - sum(a * value for a, value in zip(row, x))) / row[i])
     return x
 
 
-def fit(build, observations, costs):
-    """Changes the costs so that the relative errors are least. The model is only in the program, so the weight of each cost in a figure
-    is found by changing that cost a little."""
-    for figure in LOAD_FIGURES + QUERY_FIGURES:
-        rows, targets = [], []
-        for seen in (seen for seen in observations if seen.figure is figure):
-            base = predict(build, seen, costs)
-            steps = {name: costs[name] / 1000 or 1e-9 for name in figure.costs}
-            weights = [(predict(build, seen, {**costs, name: costs[name] + step}) - base) / step for name, step in steps.items()]
-            rows.append([weight / seen.value for weight in weights])
-            targets.append(1 - (base - sum(weight * costs[name] for weight, name in zip(weights, figure.costs))) / seen.value)
-        costs.update((name, float("%.3g" % value)) for name, value in zip(figure.costs, least_squares(rows, targets)))
+def fit(build, observations, names, costs):
+    """Changes the costs with these names so that the relative errors of one figure are least. The model is only in the program, so the
+    weight of each cost is found by changing that cost a little."""
+    rows, targets = [], []
+    for seen in observations:
+        base = predict(build, seen, costs)
+        steps = {name: costs[name] / 1000 or 1e-9 for name in names}
+        weights = [(predict(build, seen, {**costs, name: costs[name] + step}) - base) / step for name, step in steps.items()]
+        rows.append([weight / seen.value for weight in weights])
+        targets.append(1 - (base - sum(weight * costs[name] for weight, name in zip(weights, names))) / seen.value)
+    costs.update((name, float("%.3g" % value)) for name, value in zip(names, least_squares(rows, targets)))
 
 
 def compare_years(options):
     built_in = run_capacity(options.build, "--series", "1M")["costs"]
     costs = {kind: dict(built_in[kind], block_bytes=YEARS_BLOCK_BYTES) for kind in ("alone", "cluster")}
     if options.fit:
-        for kind, values in costs.items():
-            fit(options.build, [seen for seen in observations_of(options.fit) if kind_of(seen) == kind], values)
-        for figure in QUERY_FIGURES:  # Only a single process is measured with S3.
-            costs["cluster"].update((name, costs["alone"][name]) for name in figure.costs if "cluster" not in figure.servers)
+        observations = observations_of(options.fit)
+        for figure in LOAD_FIGURES + QUERY_FIGURES:
+            of_kind = {kind: [seen for seen in observations if seen.figure is figure and kind_of(seen) == kind] for kind in costs}
+            fit(options.build, of_kind["alone"], figure.costs, costs["alone"])
+            costs["cluster"].update((name, costs["alone"][name]) for name in figure.costs if name not in figure.cluster_costs)
+            fit(options.build, of_kind["cluster"], figure.cluster_costs, costs["cluster"])
         for name in (name for figure in LOAD_FIGURES + QUERY_FIGURES for name in figure.costs):
             print("YEARS_BLOCK_BYTES = %.3g" % costs["alone"][name] if name == "block_bytes" else
                   "X(%s, %.3g, %.3g)" % (name, costs["alone"][name], costs["cluster"][name]))

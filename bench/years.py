@@ -28,7 +28,7 @@ S3_LATENCY_MS = 20
 # A warm query is repeated until it has taken this long, at least three times.
 WARM_S = 0.5
 
-Cost = collections.namedtuple("Cost", "wall_s cpu_s read_bytes memory_bytes reads")
+Cost = collections.namedtuple("Cost", "wall_s cpu_s read_bytes memory_bytes reads cached_bytes", defaults=[0])
 
 
 def proc_field(pid, name, key):
@@ -48,6 +48,14 @@ class Deployment:
 
     def memory_bytes(self, key):
         return sum(proc_field(pid, "status", key) for pid in self.pids()) * 1024
+
+    def ports(self):
+        return [self.query_port]
+
+    def cached_bytes(self):
+        """Returns the size of Tidemark's block caches."""
+        pages = (compare.Client(port).raw("/metrics", {}).decode() for port in self.ports())
+        return sum(float(line.split()[1]) for page in pages for line in page.splitlines() if line.startswith("tide_block_cache_bytes "))
 
     def reset_memory_peak(self):
         for pid in self.pids():
@@ -129,6 +137,9 @@ class ThreeIngesters(Deployment):
     def pids(self):
         return [node.process.pid for node in self.cluster.nodes.values()]
 
+    def ports(self):
+        return [node.port for node in self.cluster.nodes.values()]
+
     def close(self):
         self.cluster.close()
 
@@ -196,6 +207,7 @@ def measure_query(store, query):
     store.start()
     client = compare.Client(store.query_port)
     body, cold = store.measure(lambda: client.raw(query.path, query.parameters))
+    cold = cold._replace(cached_bytes=store.cached_bytes())
     amplification, warm = read_amplification(client), []
     while len(warm) < 3 or sum(cost.wall_s for cost in warm) < WARM_S:
         warm.append(store.measure(lambda: client.raw(query.path, query.parameters))[1])
@@ -203,7 +215,7 @@ def measure_query(store, query):
 
 
 def append_json(path, load, fleet, stores, figures):
-    shape = {key: getattr(fleet, key) for key in ("services", "pods_per_service", "interval_ms", "span_ms", "lifetime_ms")}
+    shape = {key: getattr(fleet, key) for key in ("services", "pods_per_service", "interval_ms", "span_ms", "lifetime_ms", "step_ms")}
     with open(path, "a") as f:
         for name, store in stores.items():
             queries = {query: {"cold": costs[name][0]._asdict(), "warm": costs[name][1]._asdict()}

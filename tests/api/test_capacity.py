@@ -128,30 +128,65 @@ class Capacity(unittest.TestCase):
 
     def test_churn_costs_an_index_entry_for_each_new_series(self):
         args = ("--series", "10k", "--interval", "5m", "--retention", "28d", "--long-range", "28d", "--long-series", "100",
-                "--cost", "block_bytes=1", "--cost", "index_bytes=20", "--cost", "create_bytes=5")
+                "--cost", "block_bytes=1", "--cost", "chunk_bytes=5", "--cost", "index_bytes=20")
         calm, churn = ask(*args, "--churn", "0"), ask(*args, "--lifetime", "2h")
-        self.assertAlmostEqual(calm["blocks"]["samplesBytesPerDay"], 10000 * (288 + 20 / 14))
-        self.assertAlmostEqual(churn["blocks"]["samplesBytesPerDay"], 10000 * (288 + 20 / 14 + 25 * 12))
+        chunks = 288 / 480
+        self.assertAlmostEqual(calm["blocks"]["samplesBytesPerDay"], 10000 * (288 + 5 * chunks + 20 / 14))
+        self.assertAlmostEqual(churn["blocks"]["samplesBytesPerDay"], 10000 * (288 + 5 * (chunks + 12) + 20 * (1 / 14 + 12)))
         self.assertEqual([round(plan["longQuery"]["series"]) for plan in (calm, churn)], [100, 100 * (1 + 28 * 12)])
-        self.assertEqual(churn["longQuery"]["samples"], 100 * 28 * 288)
+        self.assertEqual(round(churn["longQuery"]["samples"]), 100 * 28 * 288)
         for key in ("cores", "memoryBytes", "diskBytes"):
             self.assertGreater(churn["eachNode"][key], calm["eachNode"][key], key)
         self.assertEqual(ask(*args, "--churn", "50%")["eachNode"], churn["eachNode"])
 
     def test_a_long_query_costs_what_it_selects(self):
-        args = ("--long-range", "1y", "--long-series", "100", "--series")
+        args = ("--long-range", "1y", "--long-series", "100", "--churn", "0", "--interval", "1m", "--replicas", "1", "--series")
         small, large = ask(*args, "100k"), ask(*args, "2M")
-        self.assertAlmostEqual(small["longQuery"]["coldCpuSeconds"], large["longQuery"]["coldCpuSeconds"])
+        for key in ("coldCpuSeconds", "readBytes", "memoryBytes"):
+            self.assertAlmostEqual(small["longQuery"][key] / large["longQuery"][key], 1, msg=key)
         self.assertLess(small["longQuery"]["warmCpuSeconds"], small["longQuery"]["coldCpuSeconds"])
         self.assertGreater(ask("--series", "2M", "--long-queries", "36000")["nodes"], ask("--series", "2M")["nodes"])
         self.assertIn("query.timeout", run("--series", "2M", "--long-series", "2M", "--long-range", "1y", "--long-queries", "0",
                                            "--churn", "0").stdout)
         self.assertNotIn("Warning", run(*args, "2M").stdout)
         for wrong, text in [(("--long-range", "2y"), "longer than the retention"), (("--long-series", "3M"), "more than all"),
+                            (("--long-offset", "1y"), "before the retention"), (("--targets", "3M"), "more than the series"),
                             (("--cost", "long_query_bytes=1e11"), "a long query alone"), (("--cost", "bytes=1"), "names no cost"), (("--cost", "block_bytes"), "NAME=NUMBER")]:
             done = run("--series", "2M", *wrong)
             self.assertEqual((done.returncode, done.stdout), (1, ""))
             self.assertIn(text, done.stderr)
+
+    def test_a_long_query_reads_whole_pages(self):
+        def read(*args):
+            return ask("--series", "10k", "--interval", "5m", "--long-offset", "14d", *args)["longQuery"]["readBytes"]
+
+        # The pods that replace one pod are in all pages of its metric.
+        self.assertGreater(read("--lifetime", "2h", "--long-series", "1"), 0.4 * read("--lifetime", "2h"))
+        self.assertLess(read("--churn", "0", "--long-series", "1"), 0.3 * read("--churn", "0"))
+
+    def test_a_long_query_opens_the_blocks_of_each_level(self):
+        def blocks(series, *args):
+            return ask("--series", series, "--replicas", "1", "--memory", "1TiB", "--cores", "100", *args)["longQuery"]["blocks"] / 4
+
+        self.assertEqual(blocks("100k", "--long-range", "12h"), 6)
+        self.assertEqual(blocks("100k", "--long-range", "7d", "--long-offset", "1d"), 7)
+        self.assertEqual(blocks("100k", "--long-range", "28d", "--long-offset", "14d"), 3)
+        # A block has at most 16 GiB, and here a shard has a little more than 2 GiB a day.
+        self.assertEqual(blocks("1600k", "--long-range", "28d", "--long-offset", "14d", "--cost", "block_bytes=1"), 5)
+
+    def test_a_cluster_splits_its_shards(self):
+        for args, shards in [(("--series", "1k"), 1), (("--series", "100k"), 4), (("--series", "2M", "--churn", "0"), 4), (("--series", "2M"), 8),
+                             (("--series", "100k", "--shards", "16"), 16), (("--series", "3M", "--replicas", "1"), 4)]:
+            self.assertEqual(ask(*args)["shards"], shards, args)
+
+    def test_a_node_has_whole_replicas(self):
+        plan = ask("--series", "1M", "--churn", "0", "--replicas", "1", "--memory", "1200MiB", "--cost", "series_bytes=1000",
+                   "--cost", "sample_bytes=0", "--long-series", "1")
+        self.assertEqual((plan["nodes"], plan["shards"], plan["longQuery"]["nodes"]), (2, 2, 2))
+        # On three nodes, one would have two of four shards.
+        plan = ask("--series", "1M", "--churn", "0", "--replicas", "1", "--memory", "1GiB", "--cost", "series_bytes=1000",
+                   "--cost", "sample_bytes=0", "--long-series", "1")
+        self.assertEqual((plan["nodes"], plan["shards"], plan["eachNode"]["seriesBytes"]), (4, 4, 250e6))
 
     def test_s3_has_one_copy_of_the_blocks_and_its_own_prices(self):
         prices = self.file({"currency": "EUR", "machines": [{"name": "a", "cores": 4, "memory_gib": 16, "month": 50}],
@@ -192,8 +227,9 @@ class Capacity(unittest.TestCase):
     def test_every_figure_says_where_it_is_from(self):
         plan = ask("--series", "1M", "--queries", "0")
         self.assertEqual({key: field["from"] for key, field in plan["load"].items()},
-                         {"series": "given", "intervalSeconds": "assumed", "retentionSeconds": "assumed", "churnPerHour": "assumed",
+                         {"series": "given", "targets": "assumed", "intervalSeconds": "assumed", "retentionSeconds": "assumed", "churnPerHour": "assumed",
                           "queriesPerSecond": "given", "samplesReadByQuery": "assumed", "longRangeSeconds": "assumed", "longSeries": "assumed",
+                          "longStepSeconds": "assumed", "longOffsetSeconds": "assumed", "longGroups": "assumed",
                           "longQueriesPerHour": "assumed", "samplesPerSecond": "calculated"})
         self.assertEqual([plan[key]["from"] for key in ("eachNode", "eachOtherNode", "costs")], ["calculated", "calculated", "measured"])
         self.assertTrue(plan["costs"]["reference"])
@@ -244,7 +280,7 @@ class Capacity(unittest.TestCase):
     def test_wrong_options_are_explained(self):
         for args, text in [([], "--series"), (["--series", "0"], "--series"), (["--series", "1M", "--replicas", "2"], "1, 3 or 5"),
                            (["--series", "1M", "--zones", "2"], "--zones"), (["--series", "1M", "--zones", "3", "--replicas", "1"], "--zones"),
-                           (["--series", "1M", "more"], "more"), (["--series", "1M", "--cores", "0"], "--cores"),
+                           (["--series", "1M", "--shards", "5000"], "at most 4096"), (["--series", "1M", "more"], "more"), (["--series", "1M", "--cores", "0"], "--cores"),
                            (["--series", "1M", "--churn", "2"], "such as 2%"), (["--series", "1M", "--store", "tape"], "disk or s3"),
                            (["--series", "1M", "--churn", "1%", "--lifetime", "1h"], "either"),
                            (["--series", "1M", "--retention-1h", "5y"], "--downsample"),
@@ -326,7 +362,8 @@ class Capacity(unittest.TestCase):
         url = self.serve(in_turn(pages))
         plan = ask("--from", url, "--watch", "1ms")
         self.assertEqual(plan["load"]["series"]["value"], 1500)
-        self.assertAlmostEqual(plan["blocks"]["samplesBytesPerDay"] / plan["load"]["samplesPerSecond"]["value"] / 86400, 1.5)
+        # Not exactly, because larger blocks reach their size limit after fewer days.
+        self.assertAlmostEqual(plan["blocks"]["samplesBytesPerDay"] / plan["load"]["samplesPerSecond"]["value"] / 86400, 1.5, places=3)
         self.assertEqual(plan["running"]["full"], [{"what": "the memory of b:9095", "atMs": 1790000000000},
                                                    {"what": "the disk of a:9095", "atMs": 1800000000000}])
         pages["/metrics"][:] = [page % 200, page % 300]

@@ -1,19 +1,29 @@
 """A long history is queried with a cache that is much smaller than its blocks, and a query reads only what it selects.
 bench/years.py measures the same at full size."""
 import time
+import json
+import subprocess
 import unittest
 import urllib.parse
 
 import years
-from tidemark import Tidemark, v1_series
+from tidemark import PROGRAM, Tidemark, v1_series
 
 CONFIG = "blocks: {cache_size: 4MiB}"
 READ_BYTES_MAX = 5000000
+# The series that some queries select, for `tidemark capacity`.
+SELECTED = {"one service": 10, "one metric": 200, "p99 by service": 2000}
 
 
 def read_bytes(tide):
     with open("/proc/%d/io" % tide.process.pid) as f:
         return next(int(line.split()[1]) for line in f if line.startswith("rchar"))
+
+
+def predicted_read_bytes(selected):
+    done = subprocess.run([PROGRAM, "capacity", "--json", "--series=20000", "--interval=1w", "--churn=0", "--retention=2y", "--replicas=1",
+                           "--long-range=56w", "--long-offset=14d", "--long-series=%d" % selected], capture_output=True, check=True)
+    return json.loads(done.stdout)["longQuery"]["readBytes"]
 
 
 class Years(unittest.TestCase):
@@ -40,8 +50,11 @@ class Years(unittest.TestCase):
                 tide.start().wait_for("/-/ready")
                 before = read_bytes(tide)
                 self.check(tide, query)
+                read = read_bytes(tide) - before
                 # A pod has a series in the pages of every metric, and in these small blocks that is nearly every page.
-                self.assertLess(read_bytes(tide) - before, 2 * stored if query.name == "one pod" else READ_BYTES_MAX)
+                self.assertLess(read, 2 * stored if query.name == "one pod" else READ_BYTES_MAX)
+                if query.name in SELECTED:  # The model has the layout of blocks, and must change with it.
+                    self.assertAlmostEqual(predicted_read_bytes(SELECTED[query.name]) / read, 1, delta=0.3)
 
     def test_series_that_are_replaced_every_two_hours(self):
         fleet = years.churn(series=300, days=4)

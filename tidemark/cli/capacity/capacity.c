@@ -4,12 +4,16 @@
 #include "cli.h"
 #include "tide/base/file.h"
 #include "tide/base/number.h"
+#include "tide/signal/routing.h"
 
 #include <math.h>
 #include <stdio.h>
 
 #define FILE_BYTES_MAX ((size_t)64 << 20)
 #define GIB 1073741824.0
+#define SERIES_PER_TARGET 100
+#define GRAPH_STEPS 720
+#define GRAPH_SERIES 100
 
 static const char usage[] =
     "Usage: tidemark capacity --series N [options]\n"
@@ -23,15 +27,13 @@ static const char usage[] =
     "\n"
     "Workload:\n"
     "  --series N             Active series, such as 100k or 2M.\n"
+    "  --targets N            Scrape targets, such as pods (default: 1 for 100 series).\n"
     "  --interval DURATION    Scrape interval (default: 15s).\n"
     "  --retention DURATION   Retention of samples (default: 1y).\n"
     "  --churn FRACTION       Series that are replaced per hour (default: 2%).\n"
     "  --lifetime DURATION    Instead of --churn: the lifetime of a series.\n"
     "  --queries N            Queries per second, including rules (default: 10).\n"
     "  --samples-read N       Samples read per query (default: one hour of 1,000 series).\n"
-    "  --long-range DURATION  Range of the longest graphs (default: 30d).\n"
-    "  --long-series N        Series that such a graph selects at a time (default: 1% of all).\n"
-    "  --long-queries N       Such graphs per hour (default: 60).\n"
     "  --from URL             Measure the workload of a running Prometheus, Mimir or Tidemark. "
     "If\n"
     "                         repeated, the workloads are added; name every distributor and "
@@ -40,6 +42,13 @@ static const char usage[] =
     "measured.\n"
     "  --watch DURATION       How long --from measures (default: 30s).\n"
     "  --tenant NAME, --http-config-file FILE  For --from, as in `tidemark import`.\n"
+    "The long query, a graph such as sum by (service) (rate(...)):\n"
+    "  --long-range DURATION  Its range (default: 30d).\n"
+    "  --long-step DURATION   Its step (default: a 720th of the range, at least the interval).\n"
+    "  --long-offset DURATION  It ends this long ago (default: now).\n"
+    "  --long-series N        Series that it selects at a time (default: one of each target).\n"
+    "  --long-groups N        Series in its result (default: 100).\n"
+    "  --long-queries N       Such graphs per hour (default: 60).\n"
     "Logs:\n"
     "  --logs SIZE            Uncompressed log lines per day, such as 200GB.\n"
     "  --logs-retention DURATION  Their retention (default: 30d).\n"
@@ -54,6 +63,7 @@ static const char usage[] =
     "  --retention-5m DURATION, --retention-1h DURATION  Its retention (default: as samples).\n"
     "Cluster:\n"
     "  --replicas N           Replication factor: 1, 3 or 5 (default: 3).\n"
+    "  --shards N             The setting `shards` (default: 4 in one process, 1 in a cluster).\n"
     "  --zones N              Tolerate the loss of one of N zones, not only of one node.\n"
     "  --cores N, --memory SIZE, --disk SIZE  Size of a machine (default: 4, 16GiB, and as much\n"
     "                         disk as needed).\n"
@@ -65,8 +75,10 @@ static const char usage[] =
     "  --json                 Print JSON.\n";
 
 struct arguments {
-    uint32_t series, long_series, replicas, zones, spans, spans_scanned;
-    int64_t interval_ms, retention_ms, lifetime_ms, long_range_ms, watch_ms;
+    uint32_t series, targets, long_series, long_groups, replicas, shards, zones, spans,
+        spans_scanned;
+    int64_t interval_ms, retention_ms, lifetime_ms, watch_ms;
+    int64_t long_range_ms, long_step_ms, long_offset_ms;
     int64_t row_retention_ms[CAPACITY_RESOLUTIONS];
     double churn, queries, samples_read, long_queries, cores; /* NAN: not given. */
     int64_t logs_retention_ms, traces_retention_ms;
@@ -113,6 +125,9 @@ static enum tide_err check_arguments(const struct arguments *a, struct tide_diag
                              "--retention-5m and --retention-1h need --downsample");
     if (a->replicas > 5 || a->replicas % 2 == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--replicas: must be 1, 3 or 5");
+    if (a->shards > TIDE_SHARDS_MAX)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--shards: must be at most %u",
+                             TIDE_SHARDS_MAX);
     if (a->zones > 0 && a->zones < 3)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "--zones: with fewer than 3, a majority of the replicas may fail");
@@ -135,12 +150,16 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
                *logs_retention = NULL, *traces_retention = NULL;
     const struct option_row rows[] = {
         {"--series", OPTION_COUNT, &a->series},
+        {"--targets", OPTION_COUNT, &a->targets},
         {"--interval", OPTION_DURATION, &a->interval_ms},
         {"--retention", OPTION_TEXT, &retention},
         {"--churn", OPTION_FRACTION, &a->churn},
         {"--lifetime", OPTION_DURATION, &a->lifetime_ms},
         {"--long-range", OPTION_DURATION, &a->long_range_ms},
+        {"--long-step", OPTION_DURATION, &a->long_step_ms},
+        {"--long-offset", OPTION_DURATION, &a->long_offset_ms},
         {"--long-series", OPTION_COUNT, &a->long_series},
+        {"--long-groups", OPTION_COUNT, &a->long_groups},
         {"--long-queries", OPTION_NUMBER, &a->long_queries},
         {"--store", OPTION_TEXT, &a->store},
         {"--downsample", OPTION_FLAG, &a->downsample},
@@ -159,6 +178,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct arguments *a,
         {"--tenant", OPTION_TEXT, &a->client.tenant},
         {"--http-config-file", OPTION_TEXT, &a->client.login},
         {"--replicas", OPTION_COUNT, &a->replicas},
+        {"--shards", OPTION_COUNT, &a->shards},
         {"--zones", OPTION_COUNT, &a->zones},
         {"--cores", OPTION_NUMBER, &a->cores},
         {"--memory", OPTION_BYTES, &a->memory_bytes},
@@ -197,6 +217,11 @@ static double seconds_of(int64_t ms)
     return ms == 0 ? NAN : (double)ms / 1000;
 }
 
+static double count_of(uint32_t count)
+{
+    return count == 0 ? NAN : (double)count;
+}
+
 /* Fills in what depends on the series and their retention, which may have been measured. */
 static enum tide_err find_history(const struct arguments *a, struct asked *asked,
                                   struct tide_diag *diag)
@@ -213,11 +238,24 @@ static enum tide_err find_history(const struct arguments *a, struct asked *asked
     }
     load->long_range_s =
         choose(seconds_of(a->long_range_ms), fmin(30 * 86400.0, kept_s), &asked->long_range);
-    load->long_series = choose(a->long_series == 0 ? NAN : (double)a->long_series,
-                               ceil(load->series / 100), &asked->long_series);
+    load->long_step_s =
+        choose(seconds_of(a->long_step_ms),
+               fmax(ceil(load->long_range_s / GRAPH_STEPS), load->interval_s), &asked->long_step);
+    load->long_offset_s = choose(seconds_of(a->long_offset_ms), 0, &asked->long_offset);
+    load->targets =
+        choose(count_of(a->targets), ceil(load->series / SERIES_PER_TARGET), &asked->targets);
+    load->long_series = choose(count_of(a->long_series), load->targets, &asked->long_series);
+    load->long_groups =
+        choose(count_of(a->long_groups), fmin(GRAPH_SERIES, fmin(load->long_series, load->targets)),
+               &asked->long_groups);
     load->long_queries_per_hour = choose(a->long_queries, 60, &asked->long_queries);
     if (load->long_range_s > kept_s)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--long-range: is longer than the retention");
+    if (load->long_offset_s + load->long_range_s > kept_s)
+        return tide_diag_err(diag, TIDE_ERR_INVALID,
+                             "--long-offset: the range would begin before the retention");
+    if (load->targets > load->series)
+        return tide_diag_err(diag, TIDE_ERR_INVALID, "--targets: are more than the series");
     if (load->long_series > load->series)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "--long-series: are more than all series");
     return TIDE_OK;
@@ -229,7 +267,7 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
     struct capacity_load *load = &asked->load;
     enum tide_err err = TIDE_OK;
 
-    load->series = choose(a->series == 0 ? NAN : (double)a->series, 0, &asked->series);
+    load->series = choose(count_of(a->series), 0, &asked->series);
     load->interval_s = choose(seconds_of(a->interval_ms), 15, &asked->interval);
     load->retention_s = choose(seconds_of(a->retention_ms), 365 * 86400.0, &asked->retention);
     load->churn_per_hour = choose(a->lifetime_ms > 0 ? 3600 / seconds_of(a->lifetime_ms) : a->churn,
@@ -249,6 +287,7 @@ static enum tide_err find_load(const struct arguments *a, struct asked *asked,
     load->traces.scanned_per_day = choose(a->spans_scanned == 0 ? NAN : a->spans_scanned * 86400.0,
                                           10 * load->traces.per_day, &asked->spans_scanned);
     load->replicas = a->replicas;
+    load->shards = a->shards;
     load->zones = a->zones;
     if (a->from.count > 0)
         err = live_usage_read(&a->from, &a->client, a->watch_ms, asked, running, diag);

@@ -13,8 +13,9 @@ enum origin { ORIGIN_ASSUMED, ORIGIN_GIVEN, ORIGIN_MEASURED, ORIGIN_CALCULATED }
 /* A load, and where each of its figures is from. */
 struct asked {
     struct capacity_load load;
-    enum origin series, interval, retention, churn, queries, samples_read;
-    enum origin row_retention[CAPACITY_RESOLUTIONS], long_range, long_series, long_queries;
+    enum origin series, targets, interval, retention, churn, queries, samples_read;
+    enum origin row_retention[CAPACITY_RESOLUTIONS], long_range, long_step, long_offset;
+    enum origin long_series, long_groups, long_queries;
     enum origin logs_retention, logs_scanned, traces_retention, spans_scanned;
 };
 

@@ -127,8 +127,9 @@ static void compare_history(const json_t *history, const struct capacity_model *
 
     if (number_of(history, "blocks_bytes") == 0 || load.interval_s == 0)
         return;
-    blocks =
-        capacity_blocks(&load, json_array_size(processes) > 1 ? &model->cluster : &model->alone);
+    blocks = json_array_size(processes) > 1
+                 ? capacity_blocks(&load, &model->cluster, CLUSTER_REPLICAS)
+                 : capacity_blocks(&load, &model->alone, 1);
     json_array_foreach(processes, i, process) sum->cpu += number_of(process, "cpu_s");
     sum->cpu_expected += days * blocks.import_cpu_per_day;
     sum->blocks = number_of(history, "blocks_bytes");
@@ -140,8 +141,9 @@ static void scale_blocks(struct capacity_costs *costs, double factor)
     if (!(factor > 0) || !isfinite(factor))
         return;
     costs->block_bytes *= factor;
+    costs->counter_bytes *= factor;
+    costs->chunk_bytes *= factor;
     costs->index_bytes *= factor;
-    costs->create_bytes *= factor;
     costs->row_bytes *= factor;
 }
 
@@ -153,9 +155,11 @@ void costs_fit_blocks(const json_t *blocks, const struct capacity_load *load,
     struct capacity_costs *both[] = {&model->alone, &model->cluster};
 
     for (size_t i = 0; i < 2 && samples >= load->series * SAMPLES_OF_SERIES; i++)
-        scale_blocks(both[i], (number_of(blocks, "bytes") - number_of(blocks, "logBytes") -
-                               number_of(blocks, "traceBytes")) /
-                                  (days * capacity_blocks(load, both[i]).samples_bytes_per_day));
+        scale_blocks(both[i],
+                     (number_of(blocks, "bytes") - number_of(blocks, "logBytes") -
+                      number_of(blocks, "traceBytes")) /
+                         (days * capacity_blocks(load, both[i], i == 0 ? 1 : CLUSTER_REPLICAS)
+                                     .samples_bytes_per_day));
 }
 
 static void apply(const struct comparison *sum, struct capacity_costs *costs)

@@ -30,19 +30,24 @@ struct capacity_bulk {
 
 struct capacity_load {
     double series;     /* Number of series that get samples now. */
+    double targets;    /* That have these series; at least 1, and at most `series`. */
     double interval_s; /* Between two samples of a series. */
     double retention_s;
     uint32_t replicas; /* 1, 3 or 5 */
     uint32_t zones;    /* Over which the nodes are spread. 0: a single node may fail, no zone. */
+    uint32_t shards;   /* 0: as many as Tidemark has by default. */
     double churn_per_hour; /* The part of the series that is replaced by new ones each hour. */
     double queries_per_s;
     double samples_read; /* By each query. */
     bool s3;             /* Blocks are stored there, and not on the disks of the replicas. */
     bool downsample;
     double row_retention_s[CAPACITY_RESOLUTIONS];
-    /* The long query: a graph such as sum by (service) (rate(…)) over data that is stored. */
-    double long_range_s;
-    double long_series; /* That it selects at one time; at most `series`. */
+    /* The long query: a graph such as sum by (service) (rate(…)) over data that is stored. If it
+     * selects more series than there are targets, these are the buckets of a histogram. */
+    double long_range_s, long_step_s;
+    double long_offset_s; /* It ends this long ago. */
+    double long_series;   /* That it selects at one time; at most `series`. */
+    double long_groups;   /* The series of its result. */
     double long_queries_per_hour;
     struct capacity_bulk logs, traces; /* `series` may be 0 if there are any. */
 };
@@ -61,12 +66,14 @@ struct capacity_blocks {
 
 /* What the long query costs. It is cold if none of its pages is in the block cache. */
 struct capacity_query {
-    double series, samples; /* In its whole range. */
-    double row_s;           /* The resolution that it reads; 0: it reads only raw samples. */
+    double nodes;                   /* That evaluate it together. */
+    double series, samples, blocks; /* In its whole range. */
+    double row_s; /* The resolution that it reads; 0: it reads only raw samples. */
     double cold_cpu_s, warm_cpu_s;
-    double memory_bytes;             /* Its own. */
-    double read_bytes, cached_bytes; /* Cold: from blocks, and what that adds to the cache. */
-    double s3_requests, s3_wait_s;   /* Cold; 0 without S3. */
+    double read_bytes; /* Cold, from blocks. */
+    /* On each of these nodes: its own memory, and what it adds to the cache if it is cold. */
+    double memory_bytes, cached_bytes;
+    double s3_requests, s3_wait_s; /* Cold; 0 without S3. */
 };
 
 struct capacity_s3 {
@@ -74,7 +81,7 @@ struct capacity_s3 {
     double writes, reads; /* Requests a month: PUT and LIST, and GET. */
 };
 
-/* The resources that a node needs. */
+/* The resources that a node with the most replicas needs. */
 struct capacity_use {
     double cores, memory_bytes, disk_bytes;
     /* Parts of the memory: the head's series, its sealed chunks in the kernel's page cache, and the
@@ -85,7 +92,7 @@ struct capacity_use {
 };
 
 struct capacity_plan {
-    uint32_t nodes;
+    uint32_t nodes, shards;
     uint32_t failing;  /* Nodes that may fail at the same time; 0 if there are no replicas. */
     double disk_bytes; /* Size of each node's disk. */
     struct capacity_use normal;   /* The need of each node, … */
@@ -95,8 +102,9 @@ struct capacity_plan {
     struct capacity_s3 s3; /* Zero without S3. */
 };
 
+/* Calculates the blocks of a load that is stored on so many nodes. */
 struct capacity_blocks capacity_blocks(const struct capacity_load *load,
-                                       const struct capacity_costs *costs);
+                                       const struct capacity_costs *costs, uint32_t nodes);
 
 /* How full a node may be after a failure. Tidemark moves samples into blocks early when memory is
  * fuller, and moves replicas away from disks that are fuller. */

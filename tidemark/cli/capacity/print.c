@@ -19,7 +19,7 @@ struct row {
     enum { ROW_COUNT, ROW_SECONDS, ROW_SHARE, ROW_BYTES } kind;
     enum origin origin;
 };
-#define METRIC_ROWS 12
+#define METRIC_ROWS 16
 #define BULK_ROWS 3
 #define ROWS_MAX (METRIC_ROWS + 2 * BULK_ROWS)
 
@@ -29,6 +29,7 @@ static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
     const struct capacity_load *load = &asked->load;
     const struct row all[METRIC_ROWS] = {
         {"series", "series", load->series, ROW_COUNT, asked->series},
+        {"targets", "targets", load->targets, ROW_COUNT, asked->targets},
         {"interval of samples", "intervalSeconds", load->interval_s, ROW_SECONDS, asked->interval},
         {"retention", "retentionSeconds", load->retention_s, ROW_SECONDS, asked->retention},
         {"series replaced an hour", "churnPerHour", load->churn_per_hour, ROW_SHARE, asked->churn},
@@ -37,7 +38,10 @@ static size_t load_rows(const struct answer *answer, struct row rows[ROWS_MAX])
          asked->samples_read},
         {"range of a long query", "longRangeSeconds", load->long_range_s, ROW_SECONDS,
          asked->long_range},
+        {"its step", "longStepSeconds", load->long_step_s, ROW_SECONDS, asked->long_step},
+        {"its offset", "longOffsetSeconds", load->long_offset_s, ROW_SECONDS, asked->long_offset},
         {"series it selects", "longSeries", load->long_series, ROW_COUNT, asked->long_series},
+        {"series in its result", "longGroups", load->long_groups, ROW_COUNT, asked->long_groups},
         {"long queries an hour", "longQueriesPerHour", load->long_queries_per_hour, ROW_COUNT,
          asked->long_queries},
         {"samples a second", "samplesPerSecond", load->series / load->interval_s, ROW_COUNT,
@@ -182,8 +186,9 @@ static void print_nodes(const struct answer *answer)
     const struct capacity_use *normal = &plan->normal, *degraded = &plan->degraded;
     char received[48], sent[48];
 
-    printf("%u %s%s%s, calculated for each:\n\n", plan->nodes, plan->nodes == 1 ? "node" : "nodes",
-           machine->name[0] != '\0' ? " of type " : "", machine->name);
+    printf("%u %s%s%s with %u shard%s, calculated for each node:\n\n", plan->nodes,
+           plan->nodes == 1 ? "node" : "nodes", machine->name[0] != '\0' ? " of type " : "",
+           machine->name, plan->shards, plan->shards == 1 ? "" : "s");
     printf("%-7s %9s %9s %8s", "", "needs", "has", "full");
     if (plan->failing > 0)
         printf("   if %u fail%s", plan->failing, plan->failing == 1 ? "s" : "");
@@ -226,9 +231,8 @@ static void print_parts(const struct answer *answer)
         printf(", downsampled %s (%s a day)", bytes_text(blocks->rows_bytes, a),
                bytes_text(blocks->rows_bytes_per_day, b));
     printf(". Compaction needs %s on each node.\n", bytes_text(plan->normal.compaction_bytes, a));
-    printf(
-        "That is with %.2f bytes a sample, which depends on your values (--cost block_bytes=…).\n",
-        (plan->nodes == 1 ? answer->model->alone : answer->model->cluster).block_bytes);
+    printf("That is with %.2f bytes a value, which depends on your data (--cost block_bytes=…).\n",
+           (plan->nodes == 1 ? answer->model->alone : answer->model->cluster).block_bytes);
     if (answer->asked->load.s3)
         printf("S3: %s, with %s writes and at most %s reads a month.\n",
                bytes_text(plan->s3.bytes, a), count_text(plan->s3.writes, b),
@@ -240,29 +244,31 @@ static void print_parts(const struct answer *answer)
 static void print_query(const struct answer *answer)
 {
     const struct capacity_query *q = &answer->plan->query;
-    char a[65], b[48], c[48];
+    char a[65], b[48], c[48], d[48];
 
-    printf("\nA long query over %s reads %s samples of %s series",
+    printf("\nA long query over %s reads %s samples of %s series in %s blocks",
            duration_text(answer->asked->load.long_range_s, a), count_text(q->samples, b),
-           count_text(q->series, c));
+           count_text(q->series, c), count_text(round(q->blocks), d));
     if (q->row_s > 0)
         printf(", downsampled to %s (max_source_resolution=auto)", duration_text(q->row_s, a));
     printf(":\n\nCPU time  %s cold, %s warm\n", time_text(q->cold_cpu_s, a),
            time_text(q->warm_cpu_s, b));
-    printf("memory    %s, and %s in the block cache\n", bytes_text(q->memory_bytes, a),
+    printf("memory    %s, and %s in the block cache", bytes_text(q->memory_bytes, a),
            bytes_text(q->cached_bytes, b));
-    printf("read      %s cold", bytes_text(q->read_bytes, a));
+    if (q->nodes > 1)
+        printf(", on each of %.0f nodes", q->nodes);
+    printf("\nread      %s cold", bytes_text(q->read_bytes, a));
     if (answer->asked->load.s3)
         printf(", in %s requests to S3, which add %s at a latency of %s",
                count_text(q->s3_requests, a), time_text(q->s3_wait_s, b),
                time_text(CAPACITY_S3_LATENCY_S, c));
     printf("\n");
-    if (q->cold_cpu_s / answer->machine->cores + q->s3_wait_s > QUERY_TIMEOUT_S)
-        printf("Warning: even with all cores of a node it takes longer than the default of "
+    if (q->cold_cpu_s / q->nodes / answer->machine->cores + q->s3_wait_s > QUERY_TIMEOUT_S)
+        printf("Warning: even with all cores of its nodes it takes longer than the default of "
                "query.timeout.\nRaise that limit, downsample, or use a recording rule.\n");
     if (q->memory_bytes > QUERY_BYTES_MAX)
         printf("Warning: it may need more than the default of query.max_memory_per_query.\n"
-               "Raise that limit, or select fewer series.\n");
+               "Raise that limit, or use fewer groups or steps.\n");
 }
 
 static void print_bulk_blocks(const char *name, const char *capitalized,
@@ -379,6 +385,7 @@ static void json_nodes(struct tide_json *json, const struct answer *answer)
     const struct capacity_plan *plan = answer->plan;
 
     tide_json_field_u64(json, "nodes", plan->nodes);
+    tide_json_field_u64(json, "shards", plan->shards);
     tide_json_field_object(json, "machine");
     tide_json_field_str(json, "name", answer->machine->name);
     field_number(json, "cores", answer->machine->cores);
@@ -420,8 +427,10 @@ static void json_query(struct tide_json *json, const struct capacity_query *quer
 {
     tide_json_field_object(json, "longQuery");
     tide_json_field_str(json, "from", origin_text(ORIGIN_CALCULATED));
+    field_number(json, "nodes", query->nodes);
     field_number(json, "series", query->series);
     field_number(json, "samples", query->samples);
+    field_number(json, "blocks", query->blocks);
     field_number(json, "rowSeconds", query->row_s);
     field_number(json, "coldCpuSeconds", query->cold_cpu_s);
     field_number(json, "warmCpuSeconds", query->warm_cpu_s);
