@@ -207,6 +207,9 @@ class Capacity(unittest.TestCase):
         self.assertLess(rows["nodes"] * rows["eachNode"]["diskBytes"], samples["nodes"] * samples["eachNode"]["diskBytes"] / 4)
         self.assertGreater(rows["blocks"]["rowsBytes"], 0)
         self.assertLess(rows["longQuery"]["samples"], samples["longQuery"]["samples"] / 50)
+        # Aggregates cost more than samples, so five of these are read faster than an interval.
+        month = ("--series", "1M", "--interval", "1m", "--churn", "0", "--long-offset", "14d")
+        self.assertGreater(ask(*month, "--downsample")["longQuery"]["warmCpuSeconds"], ask(*month)["longQuery"]["warmCpuSeconds"])
         self.assertEqual([ask("--series", "1M", "--downsample", "--long-range", length)["longQuery"]["rowSeconds"]
                           for length in ("7d", "30d", "1y")], [0, 300, 3600])
 

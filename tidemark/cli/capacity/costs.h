@@ -28,6 +28,7 @@
     X(long_entry_cpu, 2.5e-07, 2.5e-07)                                                            \
     X(long_label_cpu, 9.78e-07, 9.78e-07)                                                          \
     X(long_sample_cpu, 1.81e-09, 1.81e-09)                                                         \
+    X(long_row_cpu, 2.1e-07, 2.1e-07)                                                              \
     X(long_point_cpu, 1.63e-07, 4.58e-07)                                                          \
     X(cold_query_cpu, 0.00256, 0)                                                                  \
     X(cold_block_cpu, 3.25e-05, 0.000169)                                                          \

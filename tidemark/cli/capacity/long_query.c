@@ -50,6 +50,7 @@ struct reading {
     double postings_blocks; /* Of these, those in which postings select the series. */
     double selected_blocks; /* Those that have a selected series. */
     double entries, short_entries, samples; /* Selected. */
+    double rows; /* Downsampled intervals, once for all series that share their timestamps. */
     /* The pages, which also have other series. */
     double chunks, columns, chunk_bytes, series_bytes, values_bytes;
 };
@@ -113,6 +114,7 @@ static void add_period(const struct capacity_load *load, const struct capacity_c
     const double slice_s = period.row_s > 0 ? CHUNK_ROWS * period.row_s : capacity_slice_s(load);
     const double samples = aggregates * block_s / interval_s / generations;
     const double chunks = aggregates * (1 + fmax(0, block_s / slice_s - 1) / generations);
+    const double columns = shards * has_any(per_target, shards) / per_target; /* For each chunk. */
     /* The sum of n increments varies by the square root of n. */
     const double sample_bytes = costs->counter_bytes + log2(interval_s / load->interval_s) / 2 / 8;
     const double chunk_bytes = samples / chunks * sample_bytes + costs->chunk_bytes;
@@ -128,8 +130,9 @@ static void add_period(const struct capacity_load *load, const struct capacity_c
     sum->selected_blocks += selected_blocks * aggregates;
     sum->entries += selected_blocks * selected * aggregates;
     sum->samples += selected_blocks * selected * samples;
+    sum->rows += aggregates > 1 ? selected_blocks * selected * samples / aggregates * columns : 0;
     sum->chunks += read;
-    sum->columns += read * shards * has_any(per_target, shards) / per_target;
+    sum->columns += read * columns;
     sum->chunk_bytes += read * chunk_bytes;
     sum->series_bytes +=
         selected_blocks * fmin(all_series, rows_read(selected, metric, runs, LEAF_ROWS)) *
@@ -213,7 +216,8 @@ struct capacity_query capacity_long_query(const struct capacity_load *load,
         .cached_bytes = fmin(parsed_bytes / nodes, CAPACITY_CACHE_BYTES),
         .warm_cpu_s = costs->long_query_cpu + r.selected_blocks * costs->long_block_cpu +
                       r.entries * costs->long_entry_cpu + r.short_entries * costs->long_label_cpu +
-                      r.samples * costs->long_sample_cpu + points * costs->long_point_cpu};
+                      r.samples * costs->long_sample_cpu + r.rows * costs->long_row_cpu +
+                      points * costs->long_point_cpu};
 
     q.cold_cpu_s =
         q.warm_cpu_s + costs->cold_query_cpu + r.blocks * costs->cold_block_cpu + parse_cpu_s;
