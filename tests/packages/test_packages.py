@@ -173,6 +173,12 @@ class Files(unittest.TestCase):
             unit.write_text(text.replace("/usr/bin/tidemark", os.path.abspath(PROGRAM)), encoding="ascii")
             self.assertEqual(run("systemd-analyze", "verify", "--man=no", "--recursive-errors=no", unit), "")
 
+    def test_the_program_is_hardened(self):
+        """libraft brings symbols of the stack protector into any build, so the compiler's options in the debug information are read."""
+        elf = run("readelf", "--wide", "--program-headers", "--dynamic", "--dyn-syms", "--string-dump=.debug_str", PROGRAM)
+        expected = [r"Flags:.* PIE", "GNU_RELRO", "BIND_NOW", r"GNU_STACK .* RW +0", "-fstack-protector-strong", "__realpath_chk"]
+        self.assertEqual([pattern for pattern in expected if not re.search(pattern, elf)], [])
+
     def test_every_option_is_in_the_manual_and_completed(self):
         completed = set(re.findall(r"--[a-z.-]*[a-z]", (ROOT / "packaging/completion.bash").read_text(encoding="ascii")))
         manual = (ROOT / "packaging/tidemark.1").read_text(encoding="ascii").replace("\\-", "-")
