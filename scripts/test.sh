@@ -156,7 +156,8 @@ step_arm64() {
     say "arm64 under qemu-user"
     scripts/get-arm64-sysroot.sh
     [ -n "${TIDEMARK:-}" ] || build release tidemark
-    build arm64
+    build arm64 tidemark
+    build arm64 unit_tests
     run_tests arm64 "$cores" -L unit
     ctest --preset arm64 -R '^conformance/test_promqltest$' --no-tests=error
     PYTHONPATH=tests/support:tests/conformance python3 tests/deploy/arm64.py
