@@ -88,3 +88,10 @@ void *tide_proto_read_new(const ProtobufCMessageDescriptor *type, struct tide_sl
         *err = TIDE_OK;
     return message;
 }
+
+const char *tide_proto_enum_name(const ProtobufCEnumDescriptor *type, int value)
+{
+    const ProtobufCEnumValue *found = protobuf_c_enum_descriptor_get_value(type, value);
+
+    return found != NULL ? found->name : "UNKNOWN";
+}

@@ -316,13 +316,12 @@ static bool only_reads_quotas(const Shard__Request *request)
 
 static bool is_allowed(const struct tide_rpc_call *call, const Shard__Request *request)
 {
-    const ProtobufCEnumValue *kind = protobuf_c_enum_descriptor_get_value(
-        &shard__request__method__descriptor,
-        only_reads_quotas(request) ? SHARD__REQUEST__METHOD__USAGE : (int)request->ask);
+    const int method =
+        only_reads_quotas(request) ? SHARD__REQUEST__METHOD__USAGE : (int)request->ask;
     char operation[64];
 
     (void)snprintf(operation, sizeof(operation), TIDE_SHARD_METHOD "/%s",
-                   kind != NULL ? kind->name : "UNKNOWN");
+                   tide_proto_enum_name(&shard__request__method__descriptor, method));
     return tide_rpc_call_admits(call, operation);
 }
 

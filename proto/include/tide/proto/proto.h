@@ -34,6 +34,10 @@ void *tide_proto_read(const ProtobufCMessageDescriptor *type, struct tide_slice 
 void *tide_proto_read_new(const ProtobufCMessageDescriptor *type, struct tide_slice bytes,
                           struct tide_arena **arena, enum tide_err *err);
 
+/* Returns the name of a value of an enumeration, as the .proto file spells it, or "UNKNOWN". The
+ * text is static. */
+const char *tide_proto_enum_name(const ProtobufCEnumDescriptor *type, int value);
+
 /* Convert fields of type bytes. The results are borrowed. */
 static inline ProtobufCBinaryData tide_proto_bytes(struct tide_slice s)
 {
