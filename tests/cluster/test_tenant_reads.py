@@ -33,6 +33,20 @@ class Reading(unittest.TestCase):
         """Repeats a check until all processes have heard of a change."""
         return eventually(lambda: check(*args, **params))
 
+    def test_a_filtered_head_and_a_block_have_a_series_once(self):
+        """The head has samples older than a selector's retention, so it is read through a filter."""
+        old = int(time.time() * 1000) - 5 * 86_400_000
+
+        def write(ms):
+            body = b"".join(v1_series({"__name__": "late", "n": str(n)}, [(ms, 1.0)]) for n in range(20))
+            self.assertEqual(self.cluster.distributors[0].write(body, tenant="late").status, 204)
+
+        write(old)
+        self.assertEqual(self.querier.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+        write(old + 1000)
+        reply = self.querier.get("/api/v1/query", tenant="late", query="count_values('samples', count_over_time(late[6d]))")
+        self.assertEqual([(row["metric"], row["value"][1]) for row in reply.json()["data"]["result"]], [({"samples": "2"}, "20")])
+
     def test_selectors(self):
         kept = Kept(self, int(time.time() * 1000))
         kept.write(self.cluster.distributors[0])

@@ -328,6 +328,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
     struct config config;
     enum tide_err err;
 
+    pushdown_identity_seed_set(self->pushdown, self->identity.seed);
     tide_peerstore_node_set(self->blocks, self->identity.node);
     tide_peerstore_suspect_handler_set(self->blocks, block_suspect, self);
     cluster_settings_apply_map(self->cluster_settings, map);

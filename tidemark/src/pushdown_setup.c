@@ -26,7 +26,7 @@ enum tide_err pushdown_open(const struct config *config, struct cluster_settings
 
     if (pushdown == NULL)
         return TIDE_ERR_NO_MEMORY;
-    storage.recent = heads; /* Its sets know the order of series, so the storage needs no seed. */
+    storage.recent = heads;
     err = tide_storage_new(&storage, &pushdown->storage);
     if (err == TIDE_OK)
         err = tide_engine_new(&engine, &pushdown->engine);
@@ -44,6 +44,11 @@ enum tide_err pushdown_open(const struct config *config, struct cluster_settings
     }
     *out = pushdown;
     return TIDE_OK;
+}
+
+void pushdown_identity_seed_set(struct pushdown *pushdown, uint64_t identity_seed)
+{
+    tide_storage_identity_seed_set(pushdown->storage, identity_seed);
 }
 
 void pushdown_close(struct pushdown *pushdown)

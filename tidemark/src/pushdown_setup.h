@@ -14,6 +14,9 @@ TIDE_CHECK_RESULT enum tide_err pushdown_open(const struct config *config,
                                               struct cluster_settings *cluster_settings,
                                               const struct tide_source *heads,
                                               struct pushdown **out);
+/* Call it before the heads first answer. Without the seed, a series of a head is not always
+ * recognised in the blocks. */
+void pushdown_identity_seed_set(struct pushdown *pushdown, uint64_t identity_seed);
 void pushdown_close(struct pushdown *pushdown); /* NULL is allowed. */
 /* Returns a source that handles pushdown requests, and forwards everything else to the heads. */
 const struct tide_source *pushdown_source(const struct pushdown *pushdown);

@@ -62,6 +62,11 @@ enum tide_err tide_storage_new(const struct tide_storage_options *options,
     return TIDE_OK;
 }
 
+void tide_storage_identity_seed_set(struct tide_storage *storage, uint64_t identity_seed)
+{
+    storage->identity_seed = identity_seed;
+}
+
 void tide_storage_free(struct tide_storage *storage)
 {
     if (storage == NULL)

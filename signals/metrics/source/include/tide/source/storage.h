@@ -25,6 +25,10 @@ TIDE_CHECK_RESULT enum tide_err tide_storage_new(const struct tide_storage_optio
 /* Frees the storage. All sets of its source must have been freed. NULL is allowed. */
 void tide_storage_free(struct tide_storage *storage);
 
+/* Sets the seed, for a process that learns it only when it joins the cluster. Call it before
+ * `recent` first answers. */
+void tide_storage_identity_seed_set(struct tide_storage *storage, uint64_t identity_seed);
+
 /* Returns the source, which lives as long as the storage. Each call sees a consistent snapshot of
  * heads and blocks.
  *
