@@ -163,5 +163,16 @@ class Agree(unittest.TestCase):
         self.assertIn(lost[0].rpc, text)
 
 
+class NewCluster(unittest.TestCase):
+    def test_the_retention_holds_for_the_first_write(self):
+        """It reaches the leaders of the shards as soon as they are elected."""
+        with Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, more="retention: 30d") as cluster:
+            old = body("old", int(time.time() * 1000) - 1000 * HOUR_MS, series=100)
+            while (reply := cluster.distributors[0].write(old)).status == 503:
+                pass
+            self.assertEqual(reply.status, 400, reply)
+            self.assertIn(b"100 of 100", reply.body)
+
+
 if __name__ == "__main__":
     unittest.main()

@@ -65,6 +65,27 @@ static enum tide_err check_remote(struct tide_ingester *ingester, struct write *
     return err;
 }
 
+/* The leader of a shard of a new cluster logs the settings and the time shortly after its election.
+ * A push before them would pass all limits, and samples past the retention would be acknowledged
+ * and then deleted. Returns TIDE_ERR_UNAVAILABLE until then, and the sender retries. */
+static enum tide_err check_initialized(struct tide_shard *shard)
+{
+    struct shard_state *state;
+    bool is_initialized;
+
+    if (shard->ingester->replicas == NULL || !tide__shard_proposes(shard) ||
+        atomic_load_explicit(&shard->is_initialized, memory_order_relaxed))
+        return TIDE_OK;
+    state = tide__shard_state(shard);
+    pthread_rwlock_rdlock(&state->lock);
+    is_initialized = state->settings.tenants_max != TIDE__TENANTS_MAX_NONE &&
+                     atomic_load_explicit(&state->now_ms, memory_order_relaxed) != INT64_MIN;
+    pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    atomic_store_explicit(&shard->is_initialized, is_initialized, memory_order_relaxed);
+    return is_initialized ? TIDE_OK : TIDE_ERR_UNAVAILABLE;
+}
+
 /* Returns TIDE_ERR_BUSY for a push that the state machine would reject until a flush has ended, so
  * that its retries do not fill the Raft log. */
 static enum tide_err check_deferred(struct tide_shard *shard, struct write *write)
@@ -111,6 +132,8 @@ void tide__write_submit(struct tide_ingester *ingester, struct write *write)
 
     if (err == TIDE_OK)
         err = check_remote(ingester, write);
+    if (err == TIDE_OK)
+        err = check_initialized(shard);
     if (err == TIDE_OK)
         err = check_deferred(shard, write);
     if (err == TIDE_OK) {

@@ -168,6 +168,8 @@ struct tide_shard {
 
     /* The settings of the options must be written into the log again. Relaxed. */
     _Atomic bool settings_failed;
+    /* A push has found settings and a time in the log. Relaxed. */
+    _Atomic bool is_initialized;
     _Atomic bool leads;     /* Relaxed: a hint, since the log decides. */
     _Atomic uint32_t needs; /* First byte of the log item of a newer program before which the shard
                                has stopped; 0: it has not. Relaxed. */
