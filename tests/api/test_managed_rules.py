@@ -254,7 +254,8 @@ class Limits(Client):
         self.assertEqual(self.post("g0", large, interval="1h").status, 202)  # In place of itself.
         self.assertEqual(self.post("g0", large, "b", "1h").status, 202)
 
-    SLOW = '{{ range 3000 }}{{ $x := query "count_over_time(vector(1)[1d:100ms]) < 0" }}{{ end }}'
+    # Takes about a minute. No two of its queries are the same, or the results cache would answer them.
+    SLOW = '{{ range 3000 }}{{ $x := printf "count_over_time(vector(%d + %v)[1d:100ms]) < 0" . now | query }}{{ end }}'
 
     def test_threads(self):
         self.start("query: {threads: 1, timeout: 10m}")
