@@ -9,7 +9,7 @@ import unittest
 from cluster import Cluster
 from moving import Refusing
 from object_store import Server
-from tidemark import v1_series
+from tidemark import snappy, v1_series
 from waiting import answered, wait_until
 
 HOUR_MS = 3600 * 1000
@@ -87,6 +87,21 @@ class SeriesLimits(SplitTest):
         self.assertEqual(self.node.write(body, tenant="small").status, 204)
         self.assertEqual(self.offer("small", "a", 10), 0)
         self.cluster.compare_digests()
+
+
+class Positions(SplitTest):
+    def test_one_split_halves_the_series_although_another_tenant_writes_more(self):
+        self.start()
+        busy = snappy(v1_series({"__name__": "busy"}, [(NOW_MS - 5000 + n, n / 7) for n in range(5000)]))
+        for _ in range(200):
+            self.assertEqual(answered(lambda: self.node.write(busy, tenant="busy", compress=False)).status, 204)
+        self.assertEqual(self.offer("many", "x", 6000), 6000)
+
+        def series_of_shards():
+            series = [shard["series"] for shard in self.cluster.status()["shards"]]
+            return series if sum(series) == 6001 and max(series) < 4000 else None
+
+        self.assertEqual(len(wait_until(series_of_shards)), 2)
 
 
 class Blocks(SplitTest):

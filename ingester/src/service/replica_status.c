@@ -67,7 +67,8 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
     if (!out->leads || shard->write_rate.epoch != state->routing_epoch)
         shard->write_rate = (struct write_rate){.epoch = state->routing_epoch};
     if (out->leads) {
-        out->split_position = tide__split_position(state);
+        out->split_position = tide__split_position(state, SPLIT_BY_BYTES);
+        out->series_split_position = tide__split_position(state, SPLIT_BY_SERIES);
         out->write_bytes_per_second = write_rate(shard);
     }
     tide__state_unref(state);

@@ -713,9 +713,10 @@ tide__apply_replace(struct tide_shard *shard, const Store__Replace *change, enum
 
 /* ---- split.c ---- */
 
-/* Returns the position that divides the shard's data most evenly without cutting a small tenant;
- * 0: there is none. Threads: any. */
-uint64_t tide__split_position(struct shard_state *state);
+enum split_measure { SPLIT_BY_BYTES, SPLIT_BY_SERIES };
+/* Returns the position that divides the shard most evenly without cutting a small tenant; 0: there
+ * is none. Threads: any. */
+uint64_t tide__split_position(struct shard_state *state, enum split_measure measure);
 /* Gives sink, which may be NULL, the blocks that have keys from a position on, and returns the hash
  * of their names. For the applier, or under state->lock. */
 uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,

@@ -35,23 +35,29 @@ static int by_hash(const void *a, const void *b)
     return x->hash < y->hash ? -1 : x->hash > y->hash;
 }
 
-/* Returns the weights of the tenants, sorted by hash, or NULL if there is no memory. The bytes
- * written count, too, because the heads of logs and traces are empty after each flush. */
-static struct tenant_weight *weights_new(struct shard_state *state, size_t *count, uint64_t *total)
+static uint64_t weight_of(const struct head *head, enum split_measure measure)
+{
+    const struct tide_head_usage usage = tide__state_head_usage(head);
+
+    if (measure == SPLIT_BY_SERIES)
+        return tide__is_bulk(head->signal) ? 0 : usage.series;
+    /* The bytes written count, too: the heads of logs and traces are empty after each flush. */
+    return 1 + usage.bytes + atomic_load_explicit(&head->written_bytes, memory_order_relaxed);
+}
+
+/* Returns the weights of the tenants, sorted by hash, or NULL if there is no memory. */
+static struct tenant_weight *weights_new(struct shard_state *state, enum split_measure measure,
+                                         size_t *count, uint64_t *total)
 {
     struct tenant_weight *list;
     size_t heads = 0;
 
     pthread_rwlock_rdlock(&state->lock);
     list = tide_mem_array(state->head_count, sizeof(*list));
-    TIDE__EACH_HEAD (head, state) {
-        const struct tide_head_usage usage = tide__state_head_usage(head);
-
+    TIDE__EACH_HEAD (head, state)
         if (list != NULL)
-            list[heads++] = (struct tenant_weight){
-                tide_tenant_hash(head->tenant),
-                1 + usage.bytes + atomic_load_explicit(&head->written_bytes, memory_order_relaxed)};
-    }
+            list[heads++] =
+                (struct tenant_weight){tide_tenant_hash(head->tenant), weight_of(head, measure)};
     pthread_rwlock_unlock(&state->lock);
     if (heads > 1)
         qsort(list, heads, sizeof(*list), by_hash);
@@ -85,12 +91,12 @@ static uint64_t position_in(const struct tide_shard_range *range, struct tenant_
                                                               (double)tenant.weight));
 }
 
-uint64_t tide__split_position(struct shard_state *state)
+uint64_t tide__split_position(struct shard_state *state, enum split_measure measure)
 {
     const struct tide_shard_range *range = &state->range;
     uint64_t total, below = 0, position = range->first + (range->last - range->first) / 2;
     size_t count, median = 0;
-    struct tenant_weight *list = weights_new(state, &count, &total);
+    struct tenant_weight *list = weights_new(state, measure, &count, &total);
 
     if (list == NULL)
         return 0;

@@ -43,7 +43,7 @@ static void report_shard(const struct tide_routing *routing, uint32_t number)
         report->n_members = shard->replica_count;
         report->series = c.series * tide_keys_count(keys) >> 32;
         report->write_bytes_per_second = c.bytes_per_second * tide_keys_count(keys) >> 32;
-        report->split_position =
+        report->split_position = report->series_split_position =
             tide_position(7, keys.first + (uint32_t)(tide_keys_count(keys) / 2));
         c.lists[node][c.reports[node].n_shards++] = report;
     }
@@ -123,6 +123,24 @@ static void shards_follow_size_load_and_nodes(void **state)
     assert_int_equal(shards_for(6, 0, 50000000), 8);
 }
 
+static uint64_t position_for(uint64_t series, uint64_t bytes_per_second)
+{
+    begin(3, series, bytes_per_second);
+    for (size_t i = 0; i < 3; i++) {
+        c.shards[i][0].series_split_position = 100;
+        c.shards[i][0].split_position = 200;
+    }
+    assert_true(step());
+    return c.map->shards[1].split.position;
+}
+
+static void a_split_halves_what_caused_it(void **state)
+{
+    (void)state;
+    assert_int_equal(position_for(100000, 1000), 100);
+    assert_int_equal(position_for(1000, 50000000), 200);
+}
+
 static void a_split_ends_when_the_new_shard_has_a_leader(void **state)
 {
     (void)state;
@@ -162,7 +180,7 @@ static void only_a_healthy_shard_is_split(void **state)
     c.map->format.level = TIDE_FORMAT_SPLITS - 1;
     assert_refused(TIDE_ERR_INVALID, "format level");
     for (size_t i = 0; i < 3; i++)
-        c.shards[i][0].split_position = 0;
+        c.shards[i][0].split_position = c.shards[i][0].series_split_position = 0;
     assert_refused(TIDE_ERR_INVALID, "too small");
 }
 
@@ -223,6 +241,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(shards_follow_size_load_and_nodes),
+        cmocka_unit_test(a_split_halves_what_caused_it),
         cmocka_unit_test(a_split_ends_when_the_new_shard_has_a_leader),
         cmocka_unit_test(a_split_delays_all_moves_but_those_from_decommissioned_nodes),
         cmocka_unit_test(a_new_replica_is_no_voter_before_its_log_is_durable),

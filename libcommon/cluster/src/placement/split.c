@@ -120,19 +120,15 @@ static void child_init(struct tide_cluster_map *map, struct tide_split split)
     map->is_splitting = true;
 }
 
-enum tide_err tide_placement_split(const struct tide_cluster_map *map,
-                                   const struct tide_placement_node *nodes, uint32_t node_count,
-                                   uint32_t shard, struct tide_cluster_map **out,
-                                   struct tide_diag *diag)
+static enum tide_err split_begin(const struct reports *reports, struct tide_split split,
+                                 struct tide_cluster_map **out, struct tide_diag *diag)
 {
-    const struct reports reports = {map, nodes, node_count};
-    struct tide_split split = {.parent = shard};
+    const struct tide_cluster_map *map = reports->map;
+    const uint32_t shard = split.parent;
     struct tide_shard_range range;
     const char *why;
     enum tide_err err;
 
-    if (shard >= map->shard_count)
-        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", shard);
     if (map->format.level < TIDE_FORMAT_SPLITS)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "splits need format level %u, but the cluster still uses level %u",
@@ -141,11 +137,10 @@ enum tide_err tide_placement_split(const struct tide_cluster_map *map,
         map->next_replica > UINT32_MAX - TIDE_CLUSTER_REPLICAS_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "a cluster has at most %u shards",
                              TIDE_SHARDS_MAX);
-    why = obstacle(&reports, shard);
+    why = obstacle(reports, shard);
     if (why != NULL)
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "shard %u cannot be split now: %s", shard,
                              why);
-    split.position = leader_of(&reports, shard)->split_position;
     err = range_of(map, shard, &range);
     if (err == TIDE_OK && (split.position <= range.first || split.position > range.last))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the range of shard %u is too small to split",
@@ -157,6 +152,22 @@ enum tide_err tide_placement_split(const struct tide_cluster_map *map,
     child_init(*out, split);
     (*out)->version++;
     return TIDE_OK;
+}
+
+enum tide_err tide_placement_split(const struct tide_cluster_map *map,
+                                   const struct tide_placement_node *nodes, uint32_t node_count,
+                                   uint32_t shard, struct tide_cluster_map **out,
+                                   struct tide_diag *diag)
+{
+    const struct reports reports = {map, nodes, node_count};
+    const Cluster__ShardReport *leader;
+
+    if (shard >= map->shard_count)
+        return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "there is no shard %u", shard);
+    leader = leader_of(&reports, shard);
+    return split_begin(&reports,
+                       (struct tide_split){shard, leader == NULL ? 0 : leader->split_position}, out,
+                       diag);
 }
 
 /* ---- Automatic splits ---- */
@@ -199,23 +210,26 @@ static struct thresholds thresholds_of(const struct reports *reports, uint32_t s
     return out;
 }
 
-/* Returns the shard that exceeds a threshold most and can be split; UINT32_MAX: there is none. */
-static uint32_t largest(const struct reports *reports, struct thresholds thresholds)
+/* Returns the split of the shard that exceeds a threshold most and can be split, at the position
+ * that halves what it has too much of. The position is 0 if there is no such shard. */
+static struct tide_split largest(const struct reports *reports, struct thresholds thresholds)
 {
-    uint32_t best = UINT32_MAX;
+    struct tide_split best = {0, 0};
     double best_excess = 1;
 
     for (uint32_t s = 0; s < reports->map->shard_count; s++) {
         const Cluster__ShardReport *leader = leader_of(reports, s);
-        double excess, by_load;
+        double by_series, by_load, excess;
+        uint64_t position;
 
-        if (leader == NULL || leader->split_position == 0)
+        if (leader == NULL)
             continue;
-        excess = (double)leader->series / thresholds.series;
+        by_series = (double)leader->series / thresholds.series;
         by_load = (double)leader->write_bytes_per_second / thresholds.bytes_per_second;
-        excess = by_load > excess ? by_load : excess;
-        if (excess > best_excess && obstacle(reports, s) == NULL) {
-            best = s;
+        excess = by_load > by_series ? by_load : by_series;
+        position = by_load > by_series ? leader->split_position : leader->series_split_position;
+        if (position != 0 && excess > best_excess && obstacle(reports, s) == NULL) {
+            best = (struct tide_split){s, position};
             best_excess = excess;
         }
     }
@@ -240,10 +254,11 @@ enum tide_err tide_placement_split_step(const struct tide_cluster_map *map,
             (*out)->version++;
         }
     } else if (!map->is_splitting && options->split_series > 0) {
-        const uint32_t shard = largest(&reports, thresholds_of(&reports, options->split_series));
+        const struct tide_split split =
+            largest(&reports, thresholds_of(&reports, options->split_series));
 
-        if (shard != UINT32_MAX)
-            err = tide_placement_split(map, nodes, node_count, shard, out, NULL);
+        if (split.position != 0)
+            err = split_begin(&reports, split, out, NULL);
     }
     return err == TIDE_ERR_NO_MEMORY ? err : TIDE_OK;
 }

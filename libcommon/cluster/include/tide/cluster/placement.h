@@ -42,7 +42,7 @@ TIDE_CHECK_RESULT enum tide_err tide_placement_step(const struct tide_cluster_ma
                                                     const struct tide_placement_options *options,
                                                     struct tide_cluster_map **out);
 
-/* Makes the next map, which begins to split a shard at the position that its leader has reported.
+/* Makes the next map, which begins to split a shard at the position that halves its bytes.
  * Errors with diag: TIDE_ERR_UNAVAILABLE, not now; TIDE_ERR_NOT_FOUND, TIDE_ERR_INVALID,
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_placement_split(const struct tide_cluster_map *map,
