@@ -287,7 +287,10 @@ static void test_grpc__heads_that_expand_much_take_several_turns(void **state)
     client_send(fd, (const char *)bytes.ptr, bytes.len);
     for (uint32_t id = 3; id < 100; id += 2)
         assert_int_equal(result_of(fd, id), 12);
-    assert_in_range(segments_received(fd) - segments, 5, 49);
+    segments = segments_received(fd) - segments;
+#ifndef TEST_EMULATOR /* qemu-user returns only the first four bytes of TCP_INFO. */
+    assert_in_range(segments, 5, 49);
+#endif
     send_call(fd, 101, "/t/Echo", MESSAGE);
     assert_int_equal(result_of(fd, 101), 0);
     tide_buf_deinit(&bytes);

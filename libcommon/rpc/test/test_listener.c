@@ -74,10 +74,13 @@ static void test_listener__an_endless_header_ends_its_connection(void **state)
     /* HEADERS, with a header "x" whose value has 1 GiB. */
     static const char begin[] = PREFACE "\0\0\11\1\0\0\0\0\1\0\1x\177\201\377\377\377\3";
     static uint8_t more[9 + 16384] = {0, 0x40, 0, 9, 0, 0, 0, 0, 1};
-    const int fd = rig_connect(rig.port);
-    int frames = 0;
+    int fd, frames = 0;
 
     (void)state;
+#ifdef TEST_EMULATOR
+    skip(); /* qemu-user returns only the first four bytes of TCP_INFO. */
+#endif
+    fd = rig_connect(rig.port);
     assert_int_equal(send(fd, begin, sizeof(begin) - 1, MSG_NOSIGNAL), sizeof(begin) - 1);
     while (!is_closed(fd) && send(fd, more, sizeof(more), MSG_NOSIGNAL) > 0) {
         assert_in_range(++frames, 0, 3000);
