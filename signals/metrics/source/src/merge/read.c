@@ -594,7 +594,7 @@ static size_t run_length(const struct reader *rd, size_t first, size_t count)
     run = AHEAD_SAMPLES / rd->mean_samples;
     run = run < announced ? run : announced;
     /* A read that went beyond the end of the run would make it be read again. */
-    return run > count && count > 0 ? run - run % count : count;
+    return run > count ? run - run % count : count;
 }
 
 static enum tide_err room_make(struct reader *rd, struct tide_arena *arena)
@@ -750,7 +750,7 @@ enum tide_err tide__merge_read(struct tide_series_set *set, size_t first, size_t
     struct tide_batch own = {.keeps = true, .ahead = batch->ahead, .diag = batch->diag};
     enum tide_err err = tide_query_check(merge->limits);
 
-    TIDE_ASSERT(first <= set->count && count <= set->count - first);
+    TIDE_ASSERT(first < set->count && count > 0 && count <= set->count - first);
     if (err != TIDE_OK)
         return err;
     if (batch->keeps)

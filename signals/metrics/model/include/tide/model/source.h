@@ -119,8 +119,9 @@ struct tide_series_set_ops {
     struct tide_slice (*label)(struct tide_series_set *set, size_t i, struct tide_slice name);
     enum tide_err (*label_values)(struct tide_series_set *set, size_t first, size_t count,
                                   struct tide_slice name, struct tide_slice *out);
-    /* Reads the samples with mint_ms <= time <= maxt_ms of `count` series, beginning with `first`,
-     * into the batch. Counts the samples and checks the limits that were given to `select`. */
+    /* Reads the samples with mint_ms <= time <= maxt_ms of `count` series, at least one,
+     * beginning with `first`, into the batch. Counts the samples and checks the limits that were
+     * given to `select`. */
     enum tide_err (*read)(struct tide_series_set *set, size_t first, size_t count, int64_t mint_ms,
                           int64_t maxt_ms, struct tide_batch *batch);
     void (*free)(struct tide_series_set *set);
