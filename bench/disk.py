@@ -24,7 +24,7 @@ from tidemark import snappy, v1_series  # noqa: E402
 AT_ONCE = 60
 # Every 15th scrape is used, which gives an interval of 15 s.
 STRIDE = 15
-SETTLE_MAX_S = 3600
+COMPACT_MAX_S = 3600
 
 
 # ---- Recording ----
@@ -129,7 +129,7 @@ def write(port, requests):
 # ---- Final compaction ----
 
 def post(port, path):
-    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=SETTLE_MAX_S)
+    connection = http.client.HTTPConnection("127.0.0.1", port, timeout=COMPACT_MAX_S)
     connection.request("POST", path)
     reply = connection.getresponse()
     text = reply.read()
@@ -143,23 +143,23 @@ def bytes_in(*folders):
                for name in names)
 
 
-def settle_tidemark(server):
+def compact_tidemark(server):
     """Returns the size of the tenant's blocks in the catalog. Those with Tidemark's own metrics are not among them."""
     post(server.port, "/api/v1/admin/compact?wait=true")
     blocks = compare.Client(server.port).get("/api/v1/status/blocks")["data"]
     return blocks["bytes"]
 
 
-def settle_prometheus(server):
+def compact_prometheus(server):
     """Takes a snapshot, which has all samples in blocks and no log."""
     name = json.loads(post(server.port, "/api/v1/admin/tsdb/snapshot"))["data"]["name"]
     return bytes_in(os.path.join(server.data, "snapshots", name))
 
 
-def settle_victoria_metrics(server):
+def compact_victoria_metrics(server):
     post(server.port, "/internal/force_flush")
     post(server.port, "/internal/force_merge")
-    deadline, before = time.monotonic() + SETTLE_MAX_S, None
+    deadline, before = time.monotonic() + COMPACT_MAX_S, None
     while time.monotonic() < deadline:
         now = bytes_in(os.path.join(server.data, "data"), os.path.join(server.data, "indexdb"))
         if now == before:
@@ -169,7 +169,7 @@ def settle_victoria_metrics(server):
     raise compare.Failed("victoria-metrics goes on merging")
 
 
-SETTLE = {"tidemark": settle_tidemark, "prometheus": settle_prometheus, "victoria-metrics": settle_victoria_metrics}
+COMPACT = {"tidemark": compact_tidemark, "prometheus": compact_prometheus, "victoria-metrics": compact_victoria_metrics}
 
 
 # ---- Reading back ----
@@ -204,12 +204,12 @@ def measure(name, command, always, series, requests, end_ms, directory):
         server.start()
         write(server.port, requests[:len(requests) // 2])
         if name == "tidemark":
-            SETTLE[name](server)  # Compact after half of the samples too, so that the final blocks are merged ones.
+            COMPACT[name](server)  # Compact after half of the samples too, so that the final blocks are merged ones.
         write(server.port, requests[len(requests) // 2:])
         before_s = server.cpu_s()
-        size = SETTLE[name](server)
-        figures = {"bytes a sample": size / samples, "CPU ns a sample to settle": (server.cpu_s() - before_s) / samples * 1e9,
-                   "samples that came back otherwise": count_wrong(compare.Client(server.port, **always), series, end_ms)}
+        size = COMPACT[name](server)
+        figures = {"bytes a sample": size / samples, "CPU ns a sample to compact": (server.cpu_s() - before_s) / samples * 1e9,
+                   "samples returned with another value": count_wrong(compare.Client(server.port, **always), series, end_ms)}
     finally:
         server.stop()
     return figures

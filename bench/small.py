@@ -105,7 +105,7 @@ class RecentLoad(compare.Load):
         return [
             ("series", "/api/v1/series", {"match[]": '{__name__!=""}', **window}),
             ("series of a metric", "/api/v1/series", {"match[]": METRIC, **window}),
-            ("metrics", "/api/v1/label/__name__/values", window),
+            ("all metric names", "/api/v1/label/__name__/values", window),
             ("instances of a metric", "/api/v1/label/instance/values", {"match[]": METRIC, **window}),
             ("services of a metric", "/api/v1/label/service/values", {"match[]": METRIC, **window}),
             ("label names of a metric", "/api/v1/labels", {"match[]": METRIC, **window}),

@@ -99,7 +99,7 @@ class Process(Deployment):
 
 class VictoriaMetrics(Process):
     def compact(self):
-        return disk.settle_victoria_metrics(self.server)
+        return disk.compact_victoria_metrics(self.server)
 
 
 class ProcessWithS3(Process):
