@@ -23,13 +23,13 @@ class Golden(unittest.TestCase):
                 golden.check(self, PROGRAM, pathlib.Path(folder, "golden"))
 
     def test_files_of_this_version_in_ten_years(self):
-        """If an answer depended on the date, the files of a release would fail some day."""
+        """If an answer depended on the date or on the folder, the files of a release would fail some day."""
         clock = Clock()
         self.addCleanup(clock.close)
         clock.move(10 * YEAR)
         with tempfile.TemporaryDirectory() as folder:
             golden.write(PROGRAM, pathlib.Path(folder, "golden"))
-            golden.check(self, PROGRAM, pathlib.Path(folder, "golden"), clock.env)
+            golden.check(self, PROGRAM, pathlib.Path(folder, "golden").rename(folder + "/moved"), clock.env)
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ else, and what is written here may change without a change of older files."""
 import contextlib
 import json
 import math
+import os
 import pathlib
 import random
 import re
@@ -118,8 +119,9 @@ def alerts(tide):
 
 @contextlib.contextmanager
 def running(program, folder, data, env=None):
-    tide = Tidemark(str(folder / data), args=["--config.file", str(folder / "tidemark.yaml")], env=env)
-    tide.program = program
+    # Alert state belongs to the path of its rule file, so that must be the same in any folder.
+    tide = Tidemark(str(folder / data), args=["--config.file", "tidemark.yaml"], prefix=["env", "-C", str(folder)], env=env)
+    tide.program = os.path.abspath(program)
     with tide:
         yield tide
 
