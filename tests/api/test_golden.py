@@ -15,8 +15,7 @@ RELEASES = pathlib.Path(__file__).resolve().parents[1] / "golden"
 class Golden(unittest.TestCase):
     def test_files_of_releases(self):
         archives = sorted(RELEASES.glob("*.tar.gz"))
-        if not archives:
-            self.skipTest("no version has been released")
+        self.assertTrue(archives)
         for path in archives:
             with self.subTest(path.name), tempfile.TemporaryDirectory() as folder, tarfile.open(path) as archive:
                 archive.extractall(folder)
