@@ -81,7 +81,8 @@ def measure_nodes(options):
     figures = run("cluster.py", "--build", options.build, "--only", "nodes", "--nodes", 3, "--nodes", 24, "--scrapes", 60,
                   "--series", options.scaled(100_000))[-1]
     names = {"c50_cpu_s": "CPU s per M samples, 50 connections", "c4_cpu_s": "CPU s per M samples, 4 connections",
-             "tenant_cpu_ms": "query of a small tenant, CPU ms", "idle_cpu_ms": "idle ingester, CPU ms a second"}
+             "query_cpu_ms": "query of a few series of this load, CPU ms", "tenant_cpu_ms": "query of a small tenant, CPU ms",
+             "idle_cpu_ms": "idle ingester, CPU ms a second"}
     return {f"{count} ingesters": {name: figures[f"nodes_{count}_{key}"] for key, name in names.items()} for count in (3, 24)}
 
 
