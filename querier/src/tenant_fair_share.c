@@ -95,7 +95,7 @@ struct tide_query_budget *tide__share_budget(struct share *share)
 
 unsigned tide__share_threads(struct tide_querier *querier)
 {
-    const unsigned threads = tide_engine_threads(querier->options.engine);
+    const unsigned threads = tide_thread_pool_threads(tide_engine_pool(querier->options.engine));
     uint64_t tenants;
 
     pthread_mutex_lock(&querier->share_lock);

@@ -264,8 +264,8 @@ static enum tide_err open_readers(struct node *self)
     err = pushdown_open(self->config, self->cluster_settings, &self->heads, &self->pushdown);
     if (err == TIDE_OK) {
         self->logs = (struct tide_logs_local){&self->logs_source, pushdown_engine(self->pushdown)};
-        self->traces =
-            (struct tide_traces_local){&self->traces_source, pushdown_engine(self->pushdown)};
+        self->traces = (struct tide_traces_local){
+            &self->traces_source, tide_engine_pool(pushdown_engine(self->pushdown))};
     }
     tide_metrics_register("tide_logs_query_");
     return err;

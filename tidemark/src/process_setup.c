@@ -322,7 +322,7 @@ static enum tide_err make_logs_engine(struct process *process)
 
 static enum tide_err make_traces_engine(struct process *process)
 {
-    struct tide_traces_engine_options options = {.local.engine = process->engine};
+    struct tide_traces_engine_options options = {.local.pool = tide_engine_pool(process->engine)};
 
     if (process->member != NULL)
         options = member_traces(process->member);

@@ -1,4 +1,4 @@
-tide_library(traceengine DEPS tracemodel tracechunk traceql promql scatter cluster proto)
+tide_library(traceengine DEPS tracemodel tracechunk traceql scatter cluster proto)
 
 # The tests' source tests hints as those of chunks do, and the fuzz target reads it as well.
 target_link_libraries(tide_traceengine_support PUBLIC tide_tracechunk_support)

@@ -107,14 +107,15 @@ enum tide_err tide__log_job_run(void *context, const struct tide_job *shared)
     const struct tide__task *task = context;
     const int64_t clock_ms = tide_clock_wall_ms();
     struct tide__request request = *task->request;
-    struct tide__job job = {.local = task->local,
-                            .request = &request,
-                            .shared = shared,
-                            .limits = shared->limits,
-                            .sink = shared->sink,
-                            .diag = shared->diag,
-                            .threads = tide_scan_threads(tide_engine_threads(task->local->engine),
-                                                         request.threads_max)};
+    struct tide__job job = {
+        .local = task->local,
+        .request = &request,
+        .shared = shared,
+        .limits = shared->limits,
+        .sink = shared->sink,
+        .diag = shared->diag,
+        .threads = tide_scan_threads(
+            tide_thread_pool_threads(tide_engine_pool(task->local->engine)), request.threads_max)};
     enum tide_err err = tide_query_memory_init(&job.memory, job.limits);
 
     request.tenant = shared->tenant;

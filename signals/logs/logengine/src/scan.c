@@ -136,7 +136,7 @@ enum tide_err tide__scan(struct tide__job *job, struct tide__consumer consumer)
     if (err != TIDE_OK)
         return err;
     tide_scan_init(&scan.shared, job->shared, &ops);
-    tide_engine_run_job(job->local->engine, job->threads, read_parts, &scan);
+    tide_thread_pool_run(tide_engine_pool(job->local->engine), job->threads, read_parts, &scan);
     scan.source.close(scan.source.state);
     return tide_scan_finish(&scan.shared);
 }

@@ -22,7 +22,7 @@
 #define SUBQUERY_STEP_MS_DEFAULT INT64_C(60000)
 
 struct tide_engine {
-    struct tide__pool *pool;
+    struct tide_thread_pool *pool;
     _Atomic int64_t lookback_ms;
     _Atomic int64_t subquery_step_ms;
     uint64_t matrix_bytes_max;
@@ -58,7 +58,8 @@ enum tide_err tide_engine_new(const struct tide_engine_options *options, struct 
     tide_metrics_register("tide_promql_split_");
     if (engine->uses_pushdown)
         tide_metrics_register("tide_promql_pushdown");
-    err = tide__pool_new(threads > TIDE__SLOTS_MAX ? TIDE__SLOTS_MAX : threads, &engine->pool);
+    err =
+        tide_thread_pool_new(threads > TIDE__SLOTS_MAX ? TIDE__SLOTS_MAX : threads, &engine->pool);
     if (options->cache_bytes_max > 0)
         tide_metrics_register("tide_promql_cache_");
     if (err == TIDE_OK && options->cache_bytes_max > 0)
@@ -75,7 +76,7 @@ void tide_engine_free(struct tide_engine *engine)
 {
     if (engine == NULL)
         return;
-    tide__pool_free(engine->pool);
+    tide_thread_pool_free(engine->pool);
     tide__results_cache_free(engine->results);
     tide_mem_free(engine);
 }
@@ -265,9 +266,9 @@ int64_t tide_engine_lookback_ms(const struct tide_engine *engine)
     return engine->lookback_ms;
 }
 
-unsigned tide_engine_threads(const struct tide_engine *engine)
+struct tide_thread_pool *tide_engine_pool(const struct tide_engine *engine)
 {
-    return tide__pool_threads(engine->pool);
+    return engine->pool;
 }
 
 void tide__engine_use_cache(const struct tide_engine *engine, struct tide__eval *eval)
@@ -292,7 +293,7 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
                                 const struct tide_source *source, struct tide_query_limits *limits,
                                 struct tide__result **out)
 {
-    const unsigned threads = tide__pool_threads(engine->pool);
+    const unsigned threads = tide_thread_pool_threads(engine->pool);
     struct tide__result *result = tide_mem_new(sizeof(*result));
     struct tide__eval *eval;
 
@@ -489,12 +490,6 @@ enum tide_err tide_engine_query_logs(struct tide_engine *engine,
     else
         tide__engine_end(eval, err, diag);
     return err;
-}
-
-void tide_engine_run_job(struct tide_engine *engine, unsigned threads_max,
-                         void (*job)(void *context, unsigned slot), void *context)
-{
-    tide__pool_run(engine->pool, threads_max, job, context);
 }
 
 uint64_t tide_engine_cache_item_bytes_max(const struct tide_engine *engine)

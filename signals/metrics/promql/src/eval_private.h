@@ -4,7 +4,6 @@
 
 #include "functions/functions_private.h"
 #include "matrix_private.h"
-#include "worker_pool_private.h"
 
 #include "tide/model/source.h"
 #include "tide/promql/logs.h"
@@ -73,7 +72,7 @@ struct tide__pushdown_state {
 };
 
 struct tide__eval {
-    struct tide__pool *pool;
+    struct tide_thread_pool *pool;
     unsigned slot_count;
     const struct tide_source *source;
     struct tide_logql_evaluator logql;

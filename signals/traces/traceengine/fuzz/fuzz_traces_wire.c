@@ -6,7 +6,6 @@
 #include "metrics_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/promql/engine.h"
 #include "tide/traceengine/read_ops.h"
 
 #define SECOND INT64_C(1000000000)
@@ -113,7 +112,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct fake_source fake;
 
     TIDE_ASSERT(input.arena != NULL);
-    TIDE_ASSERT(tide_engine_new(&(struct tide_engine_options){0}, &local->engine) == TIDE_OK);
+    TIDE_ASSERT(tide_thread_pool_new(1, &local->pool) == TIDE_OK);
     plain_seed(1);
     fake_init(&fake, plain_traces(input.arena), PLAIN_TRACES, 3);
     local->source = &fake.source;
@@ -123,7 +122,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         serve(&input);
     else
         query(&input);
-    tide_engine_free(local->engine);
+    tide_thread_pool_free(local->pool);
     tide_arena_free(input.arena);
     TIDE_ASSERT(input.limits.memory_bytes == 0);
     return 0;

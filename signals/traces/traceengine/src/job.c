@@ -1,6 +1,5 @@
 #include "job_private.h"
 
-#include "tide/promql/engine.h"
 #include "tide/scatter/scan.h"
 #include "tide/tracechunk/chunk.h"
 #include "tide/traceengine/read_ops.h"
@@ -56,7 +55,7 @@ static enum tide_err job_init(struct tide__traces_job *job)
     /* With one thread, the same tags are found each time before a bound is reached. */
     job->threads =
         request->kind == TIDE__SEARCH || request->kind >= TIDE__DEPENDENCIES
-            ? tide_scan_threads(tide_engine_threads(job->local->engine), request->threads_max)
+            ? tide_scan_threads(tide_thread_pool_threads(job->local->pool), request->threads_max)
             : 1;
     job->workers = tide_query_memory_array(&job->memory, job->threads, sizeof(*job->workers), &err);
     for (unsigned i = 0; job->workers != NULL && err == TIDE_OK && i < job->threads; i++) {

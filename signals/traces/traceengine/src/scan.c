@@ -1,7 +1,6 @@
-/* Reads the parts of a scan on the worker threads of the PromQL engine. */
+/* Reads the parts of a scan on the threads of a pool. */
 #include "job_private.h"
 
-#include "tide/promql/logs.h"
 #include "tide/scatter/scan.h"
 
 struct scan {
@@ -133,7 +132,7 @@ enum tide_err tide__traces_scan(struct tide__traces_job *job, struct tide__trace
     if (err != TIDE_OK)
         return err;
     tide_scan_init(&scan.shared, job->shared, &ops);
-    tide_engine_run_job(job->local->engine, job->threads, read_parts, &scan);
+    tide_thread_pool_run(job->local->pool, job->threads, read_parts, &scan);
     scan.source.close(scan.source.state);
     return tide_scan_finish(&scan.shared);
 }

@@ -12,7 +12,6 @@
 #include "job_private.h"
 
 #include "tide/base/mem.h"
-#include "tide/promql/engine.h"
 #include "tide/traceengine/read_ops.h"
 
 #include <stdio.h>
@@ -98,8 +97,7 @@ static int set_up(void **state)
     local.source = &fake.source;
     limits = (struct tide_query_limits){0};
     params = (struct tide_traces_params){.tenant = TIDE_SLICE("t"), .end_ns = 40 * S};
-    assert_int_equal(tide_engine_new(&(struct tide_engine_options){.threads = 3}, &local.engine),
-                     TIDE_OK);
+    assert_int_equal(tide_thread_pool_new(3, &local.pool), TIDE_OK);
     assert_int_equal(
         tide_traces_engine_new(&(struct tide_traces_engine_options){.local = local}, &engine),
         TIDE_OK);
@@ -122,7 +120,7 @@ static int tear_down(void **state)
     (void)state;
     begin("");
     tide_traces_engine_free(engine);
-    tide_engine_free(local.engine);
+    tide_thread_pool_free(local.pool);
     tide_arena_free(arena);
     return 0;
 }

@@ -867,7 +867,7 @@ enum tide_err tide__stream_run(struct tide__stream *stream, void *context,
         return err;
     (void)pthread_mutex_init(&job.lock, NULL);
     job.consumer = tide__node_enter(stream->eval, NULL);
-    tide__pool_run(stream->eval->pool, job.threads, job_run, &job);
+    tide_thread_pool_run(stream->eval->pool, job.threads, job_run, &job);
     tide__node_leave(stream->eval, job.consumer);
     (void)pthread_mutex_destroy(&job.lock);
     return job.err;

@@ -4,6 +4,7 @@
 #ifndef TIDE_PROMQL_ENGINE_H
 #define TIDE_PROMQL_ENGINE_H
 
+#include "tide/base/thread_pool.h"
 #include "tide/model/source.h"
 #include "tide/promql/ast.h"
 
@@ -45,8 +46,9 @@ void tide_engine_set_lookback(struct tide_engine *engine, int64_t lookback_ms);
 void tide_engine_set_subquery_step(struct tide_engine *engine, int64_t step_ms);
 /* Returns the maximum age of the newest sample in an instant vector. */
 int64_t tide_engine_lookback_ms(const struct tide_engine *engine);
-/* Returns how many threads may work on one query, the caller included. */
-unsigned tide_engine_threads(const struct tide_engine *engine);
+/* Returns the threads that work on queries, also on those for logs and traces. The engine owns
+ * them. */
+struct tide_thread_pool *tide_engine_pool(const struct tide_engine *engine);
 
 struct tide_engine_params {
     struct tide_slice expr;

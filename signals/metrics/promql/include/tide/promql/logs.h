@@ -1,5 +1,5 @@
-/* What the PromQL engine shares with the engine for logs: the function logql(), its worker threads
- * and its results cache. */
+/* What the PromQL engine shares with the engine for logs: the function logql() and its results
+ * cache. */
 #ifndef TIDE_PROMQL_LOGS_H
 #define TIDE_PROMQL_LOGS_H
 
@@ -38,12 +38,6 @@ TIDE_CHECK_RESULT enum tide_err
 tide_engine_query_logs(struct tide_engine *engine, const struct tide_engine_params *params,
                        struct tide_logql_evaluator evaluator, struct tide_query_limits *limits,
                        struct tide_engine_result **out, struct tide_diag *diag);
-
-/* Runs job(context, slot) in the calling thread with slot 0, and in idle worker threads with other
- * slots below threads_max, which is at most tide_engine_threads(). Returns when all calls have
- * returned. A job must return only if there is no work left. Threads: any. */
-void tide_engine_run_job(struct tide_engine *engine, unsigned threads_max,
-                         void (*job)(void *context, unsigned slot), void *context);
 
 /* ---- The results cache. Only the first function may be called without one. Threads: any. ---- */
 

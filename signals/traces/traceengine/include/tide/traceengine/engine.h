@@ -14,16 +14,16 @@
 #ifndef TIDE_TRACEENGINE_ENGINE_H
 #define TIDE_TRACEENGINE_ENGINE_H
 
+#include "tide/base/thread_pool.h"
 #include "tide/tracemodel/source.h"
 
 struct tide_cluster_view;
-struct tide_engine;
 struct tide_traces_engine;
 
 /* The traces of this process, and the threads that read them. Both are borrowed. */
 struct tide_traces_local {
     const struct tide_traces_source *source;
-    struct tide_engine *engine; /* The PromQL engine. Only its worker threads are used. */
+    struct tide_thread_pool *pool;
 };
 
 /* Everything is borrowed until the engine is freed. */

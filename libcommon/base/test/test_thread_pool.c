@@ -6,7 +6,7 @@
 
 #include <cmocka.h>
 
-#include "worker_pool_private.h"
+#include "tide/base/thread_pool.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/crash.h"
@@ -30,19 +30,19 @@ static void job(void *context, unsigned slot)
         tide_clock_sleep_ms(1);
 }
 
-static void test_worker_pool__a_crash_of_a_thread_has_the_note_of_the_caller(void **state)
+static void test_thread_pool__a_crash_of_a_thread_has_the_note_of_the_caller(void **state)
 {
     struct seen within = {.has_helped = false}, after = {.has_helped = false};
     struct tide_crash_scope scope;
-    struct tide__pool *pool;
+    struct tide_thread_pool *pool;
 
     (void)state;
-    assert_int_equal(tide__pool_new(2, &pool), TIDE_OK);
+    assert_int_equal(tide_thread_pool_new(2, &pool), TIDE_OK);
     tide_crash_scope_begin(&scope, TIDE_SLICE("group"));
-    tide__pool_run(pool, 2, job, &within);
+    tide_thread_pool_run(pool, 2, job, &within);
     tide_crash_scope_end(&scope);
-    tide__pool_run(pool, 2, job, &after);
-    tide__pool_free(pool);
+    tide_thread_pool_run(pool, 2, job, &after);
+    tide_thread_pool_free(pool);
     assert_true(tide_slice_eq(within.note, TIDE_SLICE("group")));
     assert_int_equal(after.note.len, 0);
 }
@@ -50,7 +50,7 @@ static void test_worker_pool__a_crash_of_a_thread_has_the_note_of_the_caller(voi
 int main(void)
 {
     const struct CMUnitTest tests[] = {
-        cmocka_unit_test(test_worker_pool__a_crash_of_a_thread_has_the_note_of_the_caller),
+        cmocka_unit_test(test_thread_pool__a_crash_of_a_thread_has_the_note_of_the_caller),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

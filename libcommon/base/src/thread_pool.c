@@ -1,4 +1,4 @@
-#include "worker_pool_private.h"
+#include "tide/base/thread_pool.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/crash.h"
@@ -17,7 +17,7 @@ struct pool_job {
     struct pool_job *next;
 };
 
-struct tide__pool {
+struct tide_thread_pool {
     /* Protects the members below. No other lock is taken while it is held; see docs/LOCKS.md. */
     pthread_mutex_t lock;
     pthread_cond_t work; /* Signals a new job, or `stop`. */
@@ -29,7 +29,7 @@ struct tide__pool {
     pthread_t *threads;
 };
 
-static struct pool_job *open_job_locked(struct tide__pool *pool)
+static struct pool_job *open_job_locked(struct tide_thread_pool *pool)
 {
     for (struct pool_job *job = pool->jobs; job != NULL; job = job->next)
         if (job->slot_next < job->slot_end)
@@ -51,7 +51,7 @@ static void help(const struct pool_job *job, unsigned slot)
 
 static void *pool_thread(void *argument)
 {
-    struct tide__pool *pool = argument;
+    struct tide_thread_pool *pool = argument;
 
     tide_thread_lower_priority();
     (void)pthread_mutex_lock(&pool->lock);
@@ -78,9 +78,9 @@ static void *pool_thread(void *argument)
     return NULL;
 }
 
-enum tide_err tide__pool_new(unsigned threads, struct tide__pool **out)
+enum tide_err tide_thread_pool_new(unsigned threads, struct tide_thread_pool **out)
 {
-    struct tide__pool *pool = tide_mem_new(sizeof(*pool));
+    struct tide_thread_pool *pool = tide_mem_new(sizeof(*pool));
 
     if (pool == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -94,7 +94,7 @@ enum tide_err tide__pool_new(unsigned threads, struct tide__pool **out)
     (void)pthread_cond_init(&pool->done, NULL);
     for (unsigned i = 0; i + 1 < threads; i++) {
         if (pthread_create(&pool->threads[i], NULL, pool_thread, pool) != 0) {
-            tide__pool_free(pool);
+            tide_thread_pool_free(pool);
             return TIDE_ERR_UNAVAILABLE;
         }
         pool->thread_count++;
@@ -103,7 +103,7 @@ enum tide_err tide__pool_new(unsigned threads, struct tide__pool **out)
     return TIDE_OK;
 }
 
-void tide__pool_free(struct tide__pool *pool)
+void tide_thread_pool_free(struct tide_thread_pool *pool)
 {
     if (pool == NULL)
         return;
@@ -121,13 +121,13 @@ void tide__pool_free(struct tide__pool *pool)
     tide_mem_free(pool);
 }
 
-unsigned tide__pool_threads(const struct tide__pool *pool)
+unsigned tide_thread_pool_threads(const struct tide_thread_pool *pool)
 {
     return pool->thread_count + 1;
 }
 
-void tide__pool_run(struct tide__pool *pool, unsigned threads_max,
-                    void (*job)(void *context, unsigned slot), void *context)
+void tide_thread_pool_run(struct tide_thread_pool *pool, unsigned threads_max,
+                          void (*job)(void *context, unsigned slot), void *context)
 {
     struct pool_job mine = {.run = job,
                             .context = context,
