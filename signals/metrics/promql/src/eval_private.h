@@ -143,7 +143,7 @@ struct tide__eval {
     struct tide_query_limits own_limits;
 };
 
-/* ---- engine.c, eval_query.c ---- */
+/* ---- memory.c ---- */
 
 /* Creates an arena that cannot exceed the memory limit of the query. Use it where memory is charged
  * only after allocation. If an allocation in it fails, return tide__arena_no_memory(), which
@@ -160,6 +160,8 @@ void tide__release(struct tide__eval *eval, uint64_t bytes);
  * TIDE_ERR_LIMIT. */
 TIDE_CHECK_RESULT enum tide_err
 tide__charge_arena(struct tide__eval *eval, const struct tide_arena *arena, uint64_t *charged);
+
+/* ---- engine.c, eval_query.c ---- */
 
 /* Frees the kept values and the selections that are newer than these. */
 void tide__eval_drop(struct tide__eval *eval, const struct tide__shared *shared,
