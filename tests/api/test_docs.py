@@ -21,7 +21,7 @@ def page(name):
 def route_paths():
     """Returns the paths in the route tables of the sources, and those of the web application."""
     paths = {"/", "/icon.svg"}
-    for source in ("querier/src/querier.c", "tidemark/admin/src/backup_api.c", "tidemark/src/http_routes.c", "distributor/src/logs/routes.c"):
+    for source in ("querier/src/querier.c", "tidemark/admin/src/backup_api.c", "tidemark/src/http_routes.c", "distributor/src/prometheus/routes.c", "distributor/src/logs/routes.c"):
         paths.update(re.findall(r'\{"[A-Z,]+",\s*"(/[^"]*)"', (ROOT / source).read_text(encoding="utf-8")))
     return paths
 

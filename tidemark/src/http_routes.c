@@ -16,7 +16,7 @@
 #define ROUTES_MAX                                                                                 \
     (TIDE_QUERIER_ROUTES_MAX + TIDE_RULER_ROUTES_MAX + TIDE_BACKUP_ROUTES_MAX +                    \
      TIDE_DASHBOARDS_ROUTES_MAX + TIDE_DISTRIBUTOR_LOG_ROUTES_MAX +                                \
-     TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX + 64)
+     TIDE_DISTRIBUTOR_TRACE_ROUTES_MAX + TIDE_DISTRIBUTOR_METRIC_ROUTES_MAX + 48)
 /* The longest body of a request that needs none. Some clients send one with each request. */
 #define IGNORED_BYTES_MAX 65536u
 /* How long status/cluster waits for the control leader. */
@@ -345,32 +345,9 @@ static size_t add_pages(struct process *process, struct tide_http_route *routes)
     return count;
 }
 
-static size_t add_write_routes(struct process *process, struct tide_http_route *routes)
+static size_t add_influx_routes(struct process *process, struct tide_http_route *routes)
 {
-    const size_t body_bytes_max = process->config->write_body_bytes_max;
-    const struct tide_http_route write[] = {
-        {"POST", "/api/v1/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
-         tide_distributor_write, process->distributor},
-        {"POST", "/api/v1/push", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
-         tide_distributor_write, process->distributor},
-        /* OpenTelemetry: the paths of Prometheus and Mimir, and the one that SDKs use by default.
-         */
-        {"POST", "/api/v1/otlp/v1/metrics", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
-         tide_distributor_otlp, process->distributor},
-        {"POST", "/otlp/v1/metrics", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
-         tide_distributor_otlp, process->distributor},
-        {"POST", "/v1/metrics", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
-         tide_distributor_otlp, process->distributor},
-        {"POST", "/api/v1/import/prometheus", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
-         tide_distributor_import, process->distributor},
-        {"POST,PUT,DELETE", "/api/v1/import/prometheus/**", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE,
-         body_bytes_max, tide_distributor_push, process->distributor},
-        {"POST,PUT,DELETE", "/metrics/**", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
-         tide_distributor_push, process->distributor},
-        {"POST", "/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
-         tide_distributor_influx, process->distributor},
-        {"POST", "/api/v2/write", TIDE_HTTP_WRITE, TIDE_HTTP_POOL_WRITE, body_bytes_max,
-         tide_distributor_influx, process->distributor},
+    const struct tide_http_route influx[] = {
         {"GET", "/ping", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
          handle_influx_ping, NULL},
         {"GET", "/health", TIDE_HTTP_PUBLIC, TIDE_HTTP_POOL_PROBE, IGNORED_BYTES_MAX,
@@ -378,9 +355,9 @@ static size_t add_write_routes(struct process *process, struct tide_http_route *
         {"POST", "/query", TIDE_HTTP_AUTHENTICATED, TIDE_HTTP_POOL_ADMIN, IGNORED_BYTES_MAX,
          handle_influx_query, NULL},
     };
-    const size_t count = sizeof(write) / sizeof(write[0]);
+    const size_t count = sizeof(influx) / sizeof(influx[0]);
 
-    memcpy(routes, write, sizeof(write));
+    memcpy(routes, influx, sizeof(influx));
     return count;
 }
 
@@ -433,13 +410,11 @@ enum tide_err process_start_server(struct process *process, struct tide_diag *di
     if (others != NULL)
         tide_diag_set(&not_found, "not found: this process only has the role %s. Send %s",
                       c->role_names, others);
-    if (process->distributor != NULL)
-        count += add_write_routes(process, &routes[count]);
-    if (options.grpc_listen != NULL)
-        routes[count++] = (struct tide_http_route){
-            TIDE_HTTP_GRPC,       TIDE_DISTRIBUTOR_OTLP_METHOD, TIDE_HTTP_WRITE,
-            TIDE_HTTP_POOL_WRITE, c->write_body_bytes_max,      tide_distributor_otlp_grpc,
-            process->distributor};
+    if (process->distributor != NULL) {
+        count += tide_distributor_metric_routes(process->distributor, c->write_body_bytes_max,
+                                                options.grpc_listen != NULL, &routes[count]);
+        count += add_influx_routes(process, &routes[count]);
+    }
     if (process->querier != NULL) {
         count += tide_querier_routes(process->querier, &routes[count]);
         count += tide_dashboards_routes(&process->dashboards, &routes[count]);

@@ -421,7 +421,7 @@ static void take(void *context, struct tide_http_exchange *x, struct tide__write
     tide__write(context, &caller, body, err, diag);
 }
 
-void tide_distributor_otlp(void *context, struct tide_http_exchange *x)
+void tide__handle_otlp(void *context, struct tide_http_exchange *x)
 {
     struct tide__write_body body = {0};
     struct tide_diag diag = {{0}};
@@ -432,7 +432,7 @@ void tide_distributor_otlp(void *context, struct tide_http_exchange *x)
     take(context, x, &body, tide_http_header(x, "Content-Encoding"), err, &diag);
 }
 
-void tide_distributor_otlp_grpc(void *context, struct tide_http_exchange *x)
+void tide__handle_otlp_grpc(void *context, struct tide_http_exchange *x)
 {
     struct tide__write_body body = {.protocol = &grpc_protocol};
     struct tide_diag diag = {{0}};

@@ -451,7 +451,7 @@ static const char *write_response(void *caller, int status, const char *text,
 const struct tide__protocol tide__remote_write = {
     .stage = stage_body, .print = print_series, .respond = write_response, .status_ok = 204};
 
-void tide_distributor_write(void *context, struct tide_http_exchange *x)
+void tide__handle_remote_write(void *context, struct tide_http_exchange *x)
 {
     const struct tide__write_caller caller = tide__http_caller(x);
     struct tide__write_body body = {.protocol = &tide__remote_write, .bytes = tide_http_body(x)};

@@ -1,5 +1,6 @@
 /* Requests with metrics as programs expose them, also those that are made for a Pushgateway. */
 #include "line_ingestion_private.h"
+#include "write_request_private.h"
 
 #include "tide/base/mem.h"
 #include "tide/base/utf8.h"
@@ -288,12 +289,12 @@ static enum tide_err read_group(struct tide__lines_params *head, struct tide_dia
     return err;
 }
 
-void tide_distributor_import(void *context, struct tide_http_exchange *x)
+void tide__handle_import(void *context, struct tide_http_exchange *x)
 {
     tide__lines_handle(context, x, &import_protocol, check_type);
 }
 
-void tide_distributor_push(void *context, struct tide_http_exchange *x)
+void tide__handle_pushgateway(void *context, struct tide_http_exchange *x)
 {
     const bool is_delete = tide_slice_eq(tide_http_method(x), TIDE_SLICE("DELETE"));
 

@@ -1,5 +1,6 @@
 /* Requests in InfluxDB's line protocol, as Telegraf, Proxmox and Home Assistant send them. */
 #include "line_ingestion_private.h"
+#include "write_request_private.h"
 
 #include "tide/codec/json.h"
 #include "tide/formats/influx.h"
@@ -134,7 +135,7 @@ static enum tide_err read_head(struct tide__lines_params *head, struct tide_diag
                          TIDE_SLICE_ARGS(unit));
 }
 
-void tide_distributor_influx(void *context, struct tide_http_exchange *x)
+void tide__handle_influx(void *context, struct tide_http_exchange *x)
 {
     tide__lines_handle(context, x, &influx_protocol, read_head);
 }

@@ -72,24 +72,11 @@ void tide_distributor_relabel_set(struct tide_distributor *distributor,
  * pushes. */
 void tide_distributor_free(struct tide_distributor *distributor);
 
-/* The handler of POST /api/v1/write; context is the distributor. Threads: any number at once. */
-void tide_distributor_write(void *context, struct tide_http_exchange *x);
-
-/* The handler of POST /api/v1/otlp/v1/metrics: OpenTelemetry metrics in protobuf or JSON; context
- * is the distributor. Threads: any number at once. */
-void tide_distributor_otlp(void *context, struct tide_http_exchange *x);
-
-/* The handler of OTLP over gRPC, and its method. Threads: any number at once. */
-#define TIDE_DISTRIBUTOR_OTLP_METHOD                                                               \
-    "/opentelemetry.proto.collector.metrics.v1.MetricsService/Export"
-void tide_distributor_otlp_grpc(void *context, struct tide_http_exchange *x);
-
-/* The handlers for lines of text, as docs/api.md describes them: Prometheus' text format and
- * OpenMetrics; the same for clients of a Pushgateway, whose path continues with `**`, as in
- * "/metrics/job/x"; and InfluxDB's line protocol. Threads: any number at once. */
-void tide_distributor_import(void *context, struct tide_http_exchange *x);
-void tide_distributor_push(void *context, struct tide_http_exchange *x);
-void tide_distributor_influx(void *context, struct tide_http_exchange *x);
+/* Writes the routes that receive samples, as docs/api.md describes them, and returns how many there
+ * are. with_grpc: the server has a port for gRPC. */
+#define TIDE_DISTRIBUTOR_METRIC_ROUTES_MAX 11u
+size_t tide_distributor_metric_routes(struct tide_distributor *distributor, size_t body_bytes_max,
+                                      bool with_grpc, struct tide_http_route *routes);
 
 /* Writes the routes that receive logs, as docs/logs/sending.md describes them, and returns how many
  * there are. with_grpc: the server has a port for gRPC. */
