@@ -14,3 +14,4 @@ foreach(folder IN ITEMS proto compactor ingester querier distributor ruler dashb
                         tidemark packaging tests bench)
     add_subdirectory(${folder})
 endforeach()
+tide_check_all_headers()

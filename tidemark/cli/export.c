@@ -157,7 +157,7 @@ static enum tide_err end_slice(struct export *export, struct tide_diag *diag)
 /* Requests the samples of the time range and writes them as a block. */
 static enum tide_err export_slice(struct export *export, struct tide_diag *diag)
 {
-    const struct tide_read_request request = {export->queries, export->query_count, true};
+    const struct tide_remote_read_request request = {export->queries, export->query_count, true};
     const struct http_sink sink = {begin_slice, take_bytes, export};
     struct http_answer answer = {.status = 0};
     struct tide_buf body = {0}, compressed = {0};
@@ -167,7 +167,7 @@ static enum tide_err export_slice(struct export *export, struct tide_diag *diag)
         export->queries[i].start_ms = export->start_ms;
         export->queries[i].end_ms = export->end_ms - 1;
     }
-    tide_read_request_encode(&request, &body);
+    tide_remote_read_request_encode(&request, &body);
     err = tide_buf_ok(&body);
     if (err == TIDE_OK)
         err = tide_write_compress(tide_buf_view(&body), &compressed);

@@ -45,7 +45,7 @@ struct node {
     struct tide_rpc_env *env;
     struct tide_cluster_view *view;
     struct tide_peerstore *blocks;
-    struct tide_identity identity;
+    struct tide_node_identity identity;
     struct tide_control *control;
     struct tide_rpc_server *server;
     struct tide_raft_rpc *peers;
@@ -475,7 +475,7 @@ struct tide_traces_local node_traces(const struct node *self)
     return self->traces;
 }
 
-const struct tide_identity *node_identity(const struct node *self)
+const struct tide_node_identity *node_identity(const struct node *self)
 {
     return &self->identity;
 }

@@ -32,7 +32,7 @@ const struct tide_source *node_source(const struct node *self);
 /* Return its logs and its traces, for the same purpose. */
 struct tide_logs_local node_logs(const struct node *self);
 struct tide_traces_local node_traces(const struct node *self);
-const struct tide_identity *node_identity(const struct node *self);
+const struct tide_node_identity *node_identity(const struct node *self);
 /* Applies the new map of the view. Threads: any. */
 void node_map_changed(struct node *self);
 /* Returns TIDE_OK if it takes writes and all its replicas follow a leader closely. */

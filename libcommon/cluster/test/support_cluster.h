@@ -25,7 +25,7 @@ struct rig_node {
     struct tide_cluster_view *view;
     struct tide_control *control;
     struct tide_rpc_server *server;
-    struct tide_identity identity;
+    struct tide_node_identity identity;
     struct tide_diag diag;
     enum tide_err err; /* Result of joining. */
     pthread_t thread;

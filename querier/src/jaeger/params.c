@@ -198,8 +198,8 @@ enum tide_err tide__jaeger_search(struct call *call, bool is_v3, bool whole_trac
         is_v3 ? v3_names(call) : (struct search_names){"service",     "operation", "minDuration",
                                                        "maxDuration", "tags",      "limit"};
     struct list tags = {.call = call, .item_bytes = sizeof(struct tide_attribute)};
-    struct tide_traces_filter filter = {.service = tide__param_text(call, names.service),
-                                        .name = tide__param_text(call, names.operation)};
+    struct tide_traces_criteria filter = {.service = tide__param_text(call, names.service),
+                                          .name = tide__param_text(call, names.operation)};
     struct traces_request request = {.kind = TIDE__TRACES_SEARCH,
                                      .search = {.filter = &filter, .whole_traces = whole_traces}};
     enum tide_err err = read_range(call, is_v3, &request.params.start_ns, &request.params.end_ns);

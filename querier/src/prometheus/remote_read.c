@@ -13,7 +13,7 @@
 
 struct reading {
     struct call *call;
-    struct tide_read_request request;
+    struct tide_remote_read_request request;
     struct tide_batch batch;
     uint64_t batch_charged;
     struct tide_sample *samples; /* tide_mem */
@@ -293,10 +293,11 @@ void tide__handle_remote_read(void *context, struct tide_http_exchange *x)
         err = tide_write_decompress(TIDE_ENCODING_SNAPPY, tide_http_body(x), REQUEST_BYTES_MAX,
                                     &body, &call.diag);
     if (err == TIDE_OK)
-        err = tide_read_request_parse(tide_buf_view(&body), call.arena, &r.request, &call.diag);
+        err = tide_remote_read_request_parse(tide_buf_view(&body), call.arena, &r.request,
+                                             &call.diag);
     if (err == TIDE_OK) {
         response(&r);
-        tide_read_request_release(&r.request);
+        tide_remote_read_request_release(&r.request);
     } else {
         tide__call_fail(&call, err);
     }

@@ -570,7 +570,7 @@ static enum tide_err lost_map(const struct tide_control *control, struct tide_di
 }
 
 /* Waits for a map. A node that has an identity has one in its directory, unless that is damaged. */
-static enum tide_err find_map(struct joiner *joiner, struct tide_identity *out,
+static enum tide_err find_map(struct joiner *joiner, struct tide_node_identity *out,
                               struct tide_diag *diag)
 {
     struct tide_control *control = joiner->control;
@@ -609,7 +609,7 @@ static enum tide_err find_map(struct joiner *joiner, struct tide_identity *out,
 }
 
 enum tide_err tide_control_join(struct tide_control *control, const _Atomic bool *stop,
-                                struct tide_identity *out, struct tide_diag *diag)
+                                struct tide_node_identity *out, struct tide_diag *diag)
 {
     struct joiner joiner = {.control = control, .stop = stop};
     enum tide_err err = joiner_init(&joiner);

@@ -11,7 +11,7 @@ struct tide_push_record *tide__record_of_push(struct tide_slice bytes,
                                               const struct tide_push_header *push);
 struct tide_push_record *tide__record_of_tombstone(const struct tide_tombstone *tombstone);
 /* Does the same for the bytes of a record. Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__record_read(const struct tide_push_format *format,
+TIDE_CHECK_RESULT enum tide_err tide__record_read(const struct tide_record_format *format,
                                                   enum tide_push_record_kind kind,
                                                   struct tide_slice bytes,
                                                   struct tide_push_record **out);

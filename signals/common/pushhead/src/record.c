@@ -110,7 +110,7 @@ static int64_t estimate_received(int64_t clock_ms)
     return clock_ms < now_ms - COMMIT_MS ? clock_ms + COMMIT_MS : now_ms;
 }
 
-enum tide_err tide__record_read(const struct tide_push_format *format,
+enum tide_err tide__record_read(const struct tide_record_format *format,
                                 enum tide_push_record_kind kind, struct tide_slice bytes,
                                 struct tide_push_record **out)
 {

@@ -24,7 +24,7 @@ uint64_t tide_push_heads_bulk_bytes(void *context)
 }
 
 struct applier {
-    const struct tide_push_format *format;
+    const struct tide_record_format *format;
     struct tide_shard *shard;
     struct tide_push_header push; /* From `decode`. */
 };

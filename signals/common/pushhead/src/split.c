@@ -2,7 +2,7 @@
 #include "pushhead_private.h"
 
 struct split {
-    const struct tide_push_format *format;
+    const struct tide_record_format *format;
     uint32_t key;
     bool upper;
     tide_push_cut_fn cut;

@@ -24,7 +24,7 @@ static bool read_header(struct tide_slice bytes, struct tide_push_header *out)
     return true;
 }
 
-static const struct tide_push_format push_format = {TIDE_SIGNAL_LOGS, read_header};
+static const struct tide_record_format push_format = {TIDE_SIGNAL_LOGS, read_header};
 
 /* ---- The state for an ingester ---- */
 

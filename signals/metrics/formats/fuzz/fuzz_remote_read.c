@@ -7,10 +7,10 @@
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
 static enum tide_err parse(struct tide_slice body, struct tide_arena *arena,
-                           struct tide_read_request *out)
+                           struct tide_remote_read_request *out)
 {
     struct tide_diag diag = {""};
-    enum tide_err err = tide_read_request_parse(body, arena, out, &diag);
+    enum tide_err err = tide_remote_read_request_parse(body, arena, out, &diag);
 
     TIDE_ASSERT(err == TIDE_OK || err == TIDE_ERR_INVALID || err == TIDE_ERR_NO_MEMORY);
     TIDE_ASSERT(err != TIDE_ERR_INVALID || diag.text[0] != '\0');
@@ -21,7 +21,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
     const struct tide_slice body = {data, size};
     struct tide_arena *arena = tide_arena_new(16u << 20);
-    struct tide_read_request a, b;
+    struct tide_remote_read_request a, b;
 
     if (arena == NULL)
         return 0;
@@ -34,9 +34,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         }
         if (parse(body, arena, &b) == TIDE_OK) {
             TIDE_ASSERT(a.query_count == b.query_count && a.streamed == b.streamed);
-            tide_read_request_release(&b);
+            tide_remote_read_request_release(&b);
         }
-        tide_read_request_release(&a);
+        tide_remote_read_request_release(&a);
     }
     tide_arena_free(arena);
     return 0;

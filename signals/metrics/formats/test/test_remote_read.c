@@ -21,7 +21,7 @@
 
 struct fixture {
     struct tide_arena *arena;
-    struct tide_read_request request;
+    struct tide_remote_read_request request;
     struct tide_diag diag;
 };
 
@@ -38,7 +38,7 @@ static int teardown(void **state)
 {
     struct fixture *f = *state;
 
-    tide_read_request_release(&f->request);
+    tide_remote_read_request_release(&f->request);
     tide_arena_free(f->arena);
     return 0;
 }
@@ -46,8 +46,8 @@ static int teardown(void **state)
 static enum tide_err parse(struct fixture *f, const char *bytes, size_t len)
 {
     f->diag.text[0] = '\0';
-    return tide_read_request_parse((struct tide_slice){(const uint8_t *)bytes, len}, f->arena,
-                                   &f->request, &f->diag);
+    return tide_remote_read_request_parse((struct tide_slice){(const uint8_t *)bytes, len},
+                                          f->arena, &f->request, &f->diag);
 }
 #define PARSE(f, literal) parse(f, "" literal, sizeof(literal) - 1)
 
@@ -124,7 +124,7 @@ static void test_read_request__errors_are_reported(void **state)
         many[i + 1] = 0;
     }
     assert_int_equal(parse(f, many, sizeof(many) - 2), TIDE_OK);
-    tide_read_request_release(&f->request);
+    tide_remote_read_request_release(&f->request);
     assert_int_equal(parse(f, many, sizeof(many)), TIDE_ERR_INVALID);
     assert_non_null(strstr(f->diag.text, "more than 64 queries"));
 }
@@ -144,10 +144,10 @@ static void test_read_request__encoded_it_is_the_same(void **state)
     struct tide_buf out = {0};
 
     for (int streamed = 0; streamed < 2; streamed++) {
-        const struct tide_read_request request = {queries, 2, streamed == 1};
+        const struct tide_remote_read_request request = {queries, 2, streamed == 1};
 
         out.len = 0;
-        tide_read_request_encode(&request, &out);
+        tide_remote_read_request_encode(&request, &out);
         assert_int_equal(tide_buf_ok(&out), TIDE_OK);
         assert_int_equal(parse(f, (const char *)out.ptr, out.len), TIDE_OK);
         assert_int_equal(f->request.streamed, streamed);
@@ -160,7 +160,7 @@ static void test_read_request__encoded_it_is_the_same(void **state)
             assert_true(tide_slice_eq(f->request.queries[0].matchers[i].name, matchers[i].name));
             assert_true(tide_slice_eq(f->request.queries[0].matchers[i].value, matchers[i].value));
         }
-        tide_read_request_release(&f->request);
+        tide_remote_read_request_release(&f->request);
     }
     tide_buf_deinit(&out);
 }

@@ -128,10 +128,10 @@ enum tide_err tide__traces_jaeger_filter(const struct tide__traces_request *requ
     add_intrinsic(&b, TIDE_TRACEQL_SPAN_START, TIDE_TRACEQL_LT,
                   tide_traceql_integer(TIDE_TRACEQL_INT, request->end_ns));
     for (struct tide_attribute tag; tide_attribute_next(&tags, &tag);) {
-        if (++count > TIDE_TRACES_FILTER_TAGS_MAX || tag.value.type != TIDE_ATTRIBUTE_STRING)
+        if (++count > TIDE_TRACES_CRITERIA_TAGS_MAX || tag.value.type != TIDE_ATTRIBUTE_STRING)
             return tide_diag_err(diag, TIDE_ERR_INVALID,
                                  "a search takes at most %u tags, whose values are strings",
-                                 TIDE_TRACES_FILTER_TAGS_MAX);
+                                 TIDE_TRACES_CRITERIA_TAGS_MAX);
         add_tag(&b, tag.key, tag.value.bytes);
     }
     *out = node_of(&b, (struct tide_traceql_node){.op = TIDE_TRACEQL_FILTER, .left = b.all});

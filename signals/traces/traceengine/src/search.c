@@ -244,7 +244,7 @@ static enum tide_err read_hits(struct tide__traces_result *result, struct hits *
 }
 
 static enum tide_err set_filter(struct tide__traces_result *result,
-                                const struct tide_traces_filter *filter, struct tide_buf *tags)
+                                const struct tide_traces_criteria *filter, struct tide_buf *tags)
 {
     struct tide__traces_request *request = &result->request;
     const struct tide_traceql_node *checked;

@@ -210,7 +210,7 @@ static const char *search(const char *expr, uint32_t limit)
         &limits, &result, &diag));
 }
 
-static const char *jaeger(struct tide_traces_filter filter, const char *key, const char *value)
+static const char *jaeger(struct tide_traces_criteria filter, const char *key, const char *value)
 {
     const struct tide_attribute tag = {tide_slice_str(key),
                                        {TIDE_ATTRIBUTE_STRING, .bytes = tide_slice_str(value)}};
@@ -408,7 +408,7 @@ static void test_search__reads_only_what_it_needs(void **state)
 
 static void test_search__takes_the_conditions_of_jaeger(void **state)
 {
-    const struct tide_traces_filter any = {0}, db = {.service = TIDE_SLICE("db")};
+    const struct tide_traces_criteria any = {0}, db = {.service = TIDE_SLICE("db")};
 
     (void)state;
     assert_string_equal(jaeger(db, "", ""), "#3;#2;#1;");
@@ -420,13 +420,13 @@ static void test_search__takes_the_conditions_of_jaeger(void **state)
     assert_string_equal(jaeger(db, "event", "retry"), "#2;");
     assert_string_equal(jaeger(any, "error", "true"), "#2;");
     assert_string_equal(
-        jaeger((struct tide_traces_filter){.name = TIDE_SLICE("GET")}, "error", "false"), "#1;");
+        jaeger((struct tide_traces_criteria){.name = TIDE_SLICE("GET")}, "error", "false"), "#1;");
     assert_string_equal(jaeger(any, "span.kind", "SERVER"), "#2;#1;");
     assert_string_equal(jaeger(any, "otel.scope.name", "lib"), "#3;#2;#1;");
     assert_string_equal(jaeger(any, "resource.service.name", "api"), "#1;");
     assert_string_equal(jaeger(any, "resource.code", "500"), "");
     assert_string_equal(
-        jaeger((struct tide_traces_filter){.duration_min_ns = 4 * MS, .duration_max_ns = 8 * MS},
+        jaeger((struct tide_traces_criteria){.duration_min_ns = 4 * MS, .duration_max_ns = 8 * MS},
                "", ""),
         "#3;#2;");
     params.end_ns = 20100 * MS;
@@ -683,7 +683,7 @@ static const char *some_query(int choice)
     case 0:
         return search("{ name =~ `G.*` } &>> {} | by(name) | count() > 0 | select(event.why)", 1);
     case 1:
-        return jaeger((struct tide_traces_filter){0}, "event", "retry");
+        return jaeger((struct tide_traces_criteria){0}, "event", "retry");
     case 2:
         return lookup(1);
     case 3:

@@ -32,7 +32,7 @@ static bool read_header(struct tide_slice bytes, struct tide_push_header *out)
     return true;
 }
 
-static const struct tide_push_format push_format = {TIDE_SIGNAL_TRACES, read_header};
+static const struct tide_record_format push_format = {TIDE_SIGNAL_TRACES, read_header};
 
 struct tide_traces_push tide__push_of(const struct tide_push_record *record)
 {

@@ -85,7 +85,7 @@ TIDE_CHECK_RESULT enum tide_err tide_control_new(const struct tide_control_optio
 TIDE_CHECK_RESULT enum tide_err tide_control_register(struct tide_control *control,
                                                       struct tide_rpc_server *server);
 
-struct tide_identity {
+struct tide_node_identity {
     uint8_t cluster_id[16];
     uint32_t node;
     uint64_t seed; /* Seeds the hash that identifies series. */
@@ -96,7 +96,7 @@ struct tide_identity {
  * TIDE_ERR_IO. */
 TIDE_CHECK_RESULT enum tide_err tide_control_join(struct tide_control *control,
                                                   const _Atomic bool *stop,
-                                                  struct tide_identity *out,
+                                                  struct tide_node_identity *out,
                                                   struct tide_diag *diag);
 /* Starts the threads of control. They open group 0 on node as soon as the map has a replica of it
  * here, and give every new map to the view. */

@@ -52,14 +52,15 @@ static enum tide_err choose_type(const Prometheus__ReadRequest *message, bool *s
                          "none of the accepted response types is supported");
 }
 
-enum tide_err tide_read_request_parse(struct tide_slice body, struct tide_arena *arena,
-                                      struct tide_read_request *out, struct tide_diag *diag)
+enum tide_err tide_remote_read_request_parse(struct tide_slice body, struct tide_arena *arena,
+                                             struct tide_remote_read_request *out,
+                                             struct tide_diag *diag)
 {
     enum tide_err err = TIDE_OK;
     const Prometheus__ReadRequest *message =
         tide_proto_read(&prometheus__read_request__descriptor, body, arena, &err);
 
-    *out = (struct tide_read_request){.queries = NULL};
+    *out = (struct tide_remote_read_request){.queries = NULL};
     if (err == TIDE_ERR_CORRUPT)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the read request is malformed");
     if (message == NULL)
@@ -87,18 +88,19 @@ enum tide_err tide_read_request_parse(struct tide_slice body, struct tide_arena 
         }
     }
     if (err != TIDE_OK)
-        tide_read_request_release(out);
+        tide_remote_read_request_release(out);
     return err;
 }
 
-void tide_read_request_release(struct tide_read_request *request)
+void tide_remote_read_request_release(struct tide_remote_read_request *request)
 {
     for (size_t i = 0; i < request->query_count; i++)
         tide_matchers_release(request->queries[i].matchers, request->queries[i].matcher_count);
     request->query_count = 0;
 }
 
-void tide_read_request_encode(const struct tide_read_request *request, struct tide_buf *out)
+void tide_remote_read_request_encode(const struct tide_remote_read_request *request,
+                                     struct tide_buf *out)
 {
     struct tide_arena *arena = tide_arena_new(0);
     Prometheus__ReadRequest__ResponseType type =

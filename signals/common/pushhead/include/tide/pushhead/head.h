@@ -14,7 +14,7 @@
 
 /* All heads of one signal in an ingester. */
 struct tide_push_heads {
-    const struct tide_push_format *format;
+    const struct tide_record_format *format;
     _Atomic uint64_t bytes, items; /* Relaxed, like the next two: they order nothing. */
     _Atomic uint64_t applied_items, flushed_items;
 };

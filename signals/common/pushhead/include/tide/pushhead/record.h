@@ -17,7 +17,7 @@ struct tide_push_header {
     uint64_t index_bytes;   /* Further memory that the signal needs for the push. */
 };
 
-struct tide_push_format {
+struct tide_record_format {
     enum tide_signal_id signal;
     /* Reads the header of a push, without decompressing. Returns false if it is invalid. */
     bool (*read)(struct tide_slice push, struct tide_push_header *out);

@@ -18,24 +18,26 @@ struct tide_read_query {
     size_t matcher_count;
 };
 
-struct tide_read_request {
+struct tide_remote_read_request {
     struct tide_read_query *queries;
     size_t query_count;
     bool streamed; /* The client prefers STREAMED_XOR_CHUNKS to SAMPLES. */
 };
 
 /* Decodes an uncompressed ReadRequest into arena. After success, the caller calls
- * tide_read_request_release() before it frees the arena.
+ * tide_remote_read_request_release() before it frees the arena.
  * Errors: TIDE_ERR_INVALID, with the reason in diag: the message is malformed, exceeds a limit
  * above, or accepts no known response type; TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide_read_request_parse(struct tide_slice body,
-                                                        struct tide_arena *arena,
-                                                        struct tide_read_request *out,
-                                                        struct tide_diag *diag);
-void tide_read_request_release(struct tide_read_request *request); /* May be called twice. */
+TIDE_CHECK_RESULT enum tide_err tide_remote_read_request_parse(struct tide_slice body,
+                                                               struct tide_arena *arena,
+                                                               struct tide_remote_read_request *out,
+                                                               struct tide_diag *diag);
+void tide_remote_read_request_release(
+    struct tide_remote_read_request *request); /* May be called twice. */
 /* Appends an uncompressed request. Only op, name and value of the matchers are used. Check
  * tide_buf_ok() afterwards. */
-void tide_read_request_encode(const struct tide_read_request *request, struct tide_buf *out);
+void tide_remote_read_request_encode(const struct tide_remote_read_request *request,
+                                     struct tide_buf *out);
 
 /* Appends one frame of a streamed response: its length, its checksum, and a ChunkedReadResponse for
  * query query_index with one series. The frame takes the samples from index first on, up to about 1

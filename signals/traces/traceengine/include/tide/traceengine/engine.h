@@ -46,7 +46,7 @@ void tide_traces_engine_free(struct tide_traces_engine *engine); /* NULL is allo
 /* The most steps of a metrics query. */
 #define TIDE_TRACES_STEPS_MAX 11001u
 /* The most tags of a filter. */
-#define TIDE_TRACES_FILTER_TAGS_MAX 100u
+#define TIDE_TRACES_CRITERIA_TAGS_MAX 100u
 /* The defaults of the limits on a trace. */
 #define TIDE_TRACES_SPANS_PER_TRACE 100000u
 #define TIDE_TRACES_BYTES_PER_TRACE ((size_t)64 << 20)
@@ -64,7 +64,7 @@ struct tide_traces_params {
 };
 
 /* Jaeger's search: one span starts in the range, and satisfies all of these. */
-struct tide_traces_filter {
+struct tide_traces_criteria {
     struct tide_slice service, name;          /* Empty: any. */
     int64_t duration_min_ns, duration_max_ns; /* Inclusive. 0: no bound. */
     /* All values are strings, and are compared with the text of an attribute of the span, of its
@@ -76,10 +76,10 @@ struct tide_traces_filter {
 };
 
 struct tide_traces_search {
-    const struct tide_traces_filter *filter; /* NULL: params->expr is used. */
-    uint32_t limit;                          /* Traces: from 1 to TIDE_TRACES_LIMIT_MAX. */
-    uint32_t spans_per_set_max;              /* Spans that a span set lists. May be 0. */
-    bool whole_traces;                       /* Sets `traces` as well. */
+    const struct tide_traces_criteria *filter; /* NULL: params->expr is used. */
+    uint32_t limit;                            /* Traces: from 1 to TIDE_TRACES_LIMIT_MAX. */
+    uint32_t spans_per_set_max;                /* Spans that a span set lists. May be 0. */
+    bool whole_traces;                         /* Sets `traces` as well. */
 };
 
 /* Where an attribute is. In the order of Tempo's responses. */
