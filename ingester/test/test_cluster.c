@@ -127,7 +127,7 @@ static void test_cluster__the_clocks_of_most_replicas_count(void **state)
     uint32_t leader;
 
     for (uint32_t node = 1; node <= 3; node++)
-        c->members[node - 1].options.ahead_max_ms = 60000;
+        c->members[node - 1].options.future_skew_ms_max = 60000;
     open_three(c);
     for (int n = 0; n < 20; n++) /* Also before a new leader has heard of any clock. */
         cluster_write(c, n, tide_clock_wall_ms(), 1);

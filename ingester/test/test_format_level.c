@@ -43,7 +43,7 @@ static void test_format_level__a_store_goes_back_until_the_next_level_begins(voi
     store_open(store);
     store_close(store);
     become_next(true);
-    store->options.format_after_ms = 3600000;
+    store->options.format_upgrade_delay_ms = 3600000;
     store_open(store);
     assert_int_equal(tide_format(), TIDE_FORMAT_LAST);
     store_close(store);
@@ -52,7 +52,7 @@ static void test_format_level__a_store_goes_back_until_the_next_level_begins(voi
     store_close(store);
 
     become_next(true);
-    store->options.format_after_ms = 0;
+    store->options.format_upgrade_delay_ms = 0;
     store_open(store);
     await_level(TIDE_FORMAT_LAST + 1);
     store_close(store);
@@ -68,7 +68,7 @@ static void test_format_level__a_new_store_has_the_newest_level(void **state)
     struct store *store = *state;
 
     become_next(true);
-    store->options.format_after_ms = 3600000;
+    store->options.format_upgrade_delay_ms = 3600000;
     store_open(store);
     assert_int_equal(tide_format(), TIDE_FORMAT_LAST + 1);
     store_close(store);

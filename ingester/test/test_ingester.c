@@ -560,7 +560,7 @@ static void test_ingester__samples_of_the_future_are_refused(void **state)
     struct store *store = *state;
     struct outcome out;
 
-    store->options.ahead_max_ms = 600000;
+    store->options.future_skew_ms_max = 600000;
     store_open(store);
     store_clock_set(store, NOW_MS);
     out = send_at(store, NOW_MS + 600000, NOW_MS);
@@ -582,7 +582,7 @@ static void test_ingester__samples_of_the_future_are_refused(void **state)
         store_clock_set(store, NOW_MS - 24 * HOUR_MS);
     }
     store_close(store);
-    store->options.ahead_max_ms = 0;
+    store->options.future_skew_ms_max = 0;
     store_open(store);
     out = send_at(store, NOW_MS + 100000 * HOUR_MS, NOW_MS);
     assert_int_equal(out.reject_count, 0);

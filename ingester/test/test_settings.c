@@ -25,7 +25,7 @@ static const struct tide_tenant_retention tenants[TENANTS] = {
 static const struct shard_settings settings = {.retention = {70, 900, {0, 0}, {0, 0}, {0, 0}},
                                                .tenants_max = 5,
                                                .series_max = 6,
-                                               .ahead_max_ms = 8,
+                                               .future_skew_ms_max = 8,
                                                .tenants = tenants,
                                                .tenant_count = TENANTS};
 
@@ -56,7 +56,7 @@ static void test_settings__come_back_with_the_sizes_of_a_shard(void **state)
     assert_int_equal(back.retention.bytes_max, 900 / 4);
     assert_int_equal(back.tenants_max, 5);
     assert_int_equal(back.series_max, 6);
-    assert_int_equal(back.ahead_max_ms, 8);
+    assert_int_equal(back.future_skew_ms_max, 8);
     assert_int_equal(
         tide__shard_settings_retention(&back, TIDE_SIGNAL_METRICS, TIDE_SLICE("a")).time_ms, 1000);
     assert_int_equal(
@@ -85,7 +85,7 @@ static void test_settings__that_cannot_be_are_refused(void **state)
         .retention = {1, 1, {0, 0}, {0, 0}, {0, 0}}};
     const struct shard_settings wrong[] = {{.tenants = twice, .tenant_count = 2},
                                            {.tenants = &nameless, .tenant_count = 1},
-                                           {.ahead_max_ms = -1},
+                                           {.future_skew_ms_max = -1},
                                            {.retention = {-1, 0, {0, 0}, {0, 0}}},
                                            {.retention = {0, 0, {0, -1}, {0, 0}}}};
     struct tide_buf bytes = {0};

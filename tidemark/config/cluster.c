@@ -69,7 +69,7 @@ static enum tide_err check_ports(const struct config *c, struct tide_diag *diag)
                  {"cluster.listen", is_ingester ? c->rpc_listen : NULL},
                  {"cluster.tcp_port", is_ingester ? tcp : NULL}};
 
-    snprintf(tcp, sizeof(tcp), "%.*s:%u", TIDE_SLICE_ARGS(host_of(c->rpc_listen)), c->stream_port);
+    snprintf(tcp, sizeof(tcp), "%.*s:%u", TIDE_SLICE_ARGS(host_of(c->rpc_listen)), c->tcp_port);
     for (size_t i = 1; i < sizeof(ports) / sizeof(ports[0]); i++)
         for (size_t k = 0; k < i; k++)
             if (ports[i].address != NULL && ports[k].address != NULL &&

@@ -39,7 +39,7 @@ static void set_computed_defaults(struct config *c)
         if (tide_slice_starts(tide_slice_str(value->key->name), TIDE_SLICE("cluster.")))
             c->in_cluster = true;
     c->shards = c->in_cluster ? 1 : 4;
-    c->http_drain_ms = c->in_cluster ? 2000 : 0;
+    c->http_shutdown_delay_ms = c->in_cluster ? 2000 : 0;
     c->query_concurrent_max = cores() * 2;
     c->query_threads = cores();
     c->query_total_memory_bytes_max = memory / 4;
@@ -79,11 +79,12 @@ static enum tide_err resolve_server(struct config *c, struct tide_diag *diag)
                            "without a path",
                            c->http_cors_origins);
     if (strcmp(resolution, "auto") == 0)
-        c->query_row_max_ms = tide_resolutions_ms[TIDE_RESOLUTIONS - 1];
-    else if (!tide_duration_parse_months(tide_slice_str(resolution), &c->query_row_max_ms))
+        c->query_source_resolution_ms_max = tide_resolutions_ms[TIDE_RESOLUTIONS - 1];
+    else if (!tide_duration_parse_months(tide_slice_str(resolution),
+                                         &c->query_source_resolution_ms_max))
         return config_fail(c->values, "query.max_source_resolution", diag,
                            "\"%s\" is not a duration, such as 5m or 1h, or auto", resolution);
-    if (c->metrics_interval_ms > 0 && c->metrics_interval_ms < SELF_SCRAPE_MS_MIN)
+    if (c->self_scrape_interval_ms > 0 && c->self_scrape_interval_ms < SELF_SCRAPE_MS_MIN)
         return config_fail(c->values, "self_scrape.interval", diag,
                            "\"%s\" is neither 0s nor at least 1s",
                            config_given(c->values, "self_scrape.interval")->text);

@@ -69,14 +69,14 @@ struct config {
     const char *data_dir;
     const char *role_names;
     uint32_t shards;
-    int64_t format_after_ms;
+    int64_t format_upgrade_delay_ms;
     int log_level;  /* enum tide_log_level */
     int log_format; /* enum tide_log_format */
 
     const char *http_listen, *http_cors_origins, *web_config_file;
     int http_admin; /* enum tide_http_admin */
     uint32_t http_threads, http_connections_max;
-    int64_t http_idle_timeout_ms, http_read_timeout_ms, http_drain_ms;
+    int64_t http_idle_timeout_ms, http_read_timeout_ms, http_shutdown_delay_ms;
     bool http_tenant_required, http_status_flags;
 
     struct tide_logs_discovery logs_discovery;
@@ -98,18 +98,18 @@ struct config {
     bool tracing_store;
     const char *tracing_endpoint;
     double tracing_sampling_fraction;
-    int64_t metrics_interval_ms;
+    int64_t self_scrape_interval_ms;
 
     uint32_t tenants_max, exemplars_per_tenant_max;
-    int64_t ahead_max_ms;
+    int64_t future_skew_ms_max;
 
     uint64_t checkpoint_log_bytes, disk_free_bytes_min, memory_bytes_max, copy_bytes_per_s;
 
     struct tide_bulk_options logs_share, traces_share;
 
     const char *blocks_store; /* NULL: "none", or not given on a process of a cluster. */
-    int64_t blocks_after_ms;
-    uint64_t blocks_cache_bytes_max, blocks_merge_bytes_per_s;
+    int64_t blocks_flush_delay_ms;
+    uint64_t blocks_cache_bytes_max, blocks_compaction_bytes_per_s;
     uint32_t blocks_compaction_concurrency;
     bool blocks_downsample;
     struct {
@@ -120,7 +120,7 @@ struct config {
     /* These are only meaningful if in_cluster is set. */
     struct config_strings seeds;
     const char *rpc_listen, *advertise, *zone, *join_token_file;
-    uint32_t replication, stream_port, moves_max, node_moves_max, split_series;
+    uint32_t replication, tcp_port, moves_max, node_moves_max, split_series;
     bool join_token_optional;
     int64_t dead_after_ms;
     struct config_tls tls;
@@ -129,9 +129,9 @@ struct config {
 
     uint32_t roles; /* Bits of enum config_role. */
     bool in_cluster;
-    bool blocks_store_is_default; /* blocks_store is the default directory in data_dir. */
-    int64_t query_row_max_ms;     /* query_max_source_resolution as a duration. */
-    const char *join_tokens;      /* One per line. A secret. */
+    bool blocks_store_is_default;           /* blocks_store is the default directory in data_dir. */
+    int64_t query_source_resolution_ms_max; /* query_max_source_resolution as a duration. */
+    const char *join_tokens;                /* One per line. A secret. */
     struct tide_tenant_relabel *tenant_relabel; /* NULL: written series keep their labels. */
     struct tide_limits_table limits;
     /* The retention of the tenants that are not in the list. */

@@ -98,7 +98,7 @@ static const struct config_key keys[] = {
      .help = "Series that are kept for a shorter or longer time than the others. A tenant's list "
              "replaces the global one.",
      .tenant = "retention_selectors", .items = &selectors, .max = CONFIG_SELECTORS_MAX},
-    {"format_upgrade_delay", CONFIG_DURATION, AT(format_after_ms), "1d", CONFIG_CLUSTER_WIDE,
+    {"format_upgrade_delay", CONFIG_DURATION, AT(format_upgrade_delay_ms), "1d", CONFIG_CLUSTER_WIDE,
      .help = "After an upgrade, new storage formats are written once all processes have run the "
              "new version for this long. Until then the upgrade can be rolled back.",
      .also_known_as = "format_after"},
@@ -149,7 +149,7 @@ static const struct config_key keys[] = {
     {"http.read_timeout", CONFIG_DURATION, AT(http_read_timeout_ms), "1m", 0,
      .help = "The time in which a request must arrive completely.",
      .min = 1000, .also_known_as = "request_timeout"},
-    {"http.shutdown_delay", CONFIG_DURATION, AT(http_drain_ms), NULL, 0,
+    {"http.shutdown_delay", CONFIG_DURATION, AT(http_shutdown_delay_ms), NULL, 0,
      .help = "After SIGTERM, requests are still accepted for this long while `/-/ready` returns "
              "503.",
      .default_help = "0s; 2s in a cluster", .also_known_as = "drain_time"},
@@ -363,7 +363,7 @@ static const struct config_key keys[] = {
      CONFIG_CLUSTER_WIDE | CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of exemplars that are kept per tenant.",
      .max = 100000000, .also_known_as = "exemplars_per_tenant_max"},
-    {"limits.max_future_skew", CONFIG_DURATION, AT(ahead_max_ms), "10m", SHARED,
+    {"limits.max_future_skew", CONFIG_DURATION, AT(future_skew_ms_max), "10m", SHARED,
      .help = "Samples further in the future are rejected. 0 means no limit.",
      .also_known_as = "ahead_max creation_grace_period"},
     /* When one tenant changes, all of them are written to the Raft log of every shard. */
@@ -482,7 +482,7 @@ static const struct config_key keys[] = {
 
     /* ---- self_scrape, tracing ---- */
 
-    {"self_scrape.interval", CONFIG_DURATION, AT(metrics_interval_ms), "15s", 0,
+    {"self_scrape.interval", CONFIG_DURATION, AT(self_scrape_interval_ms), "15s", 0,
      .help = "How often the process stores its own metrics in the tenant `_tidemark`: at least 1s, "
              "or 0 for never.",
      .flag = "--self-scrape.interval", .also_known_as = "metrics"},
@@ -519,7 +519,7 @@ static const struct config_key keys[] = {
              "ingesters' own disks, or `none` to keep all samples in memory. After a change, "
              "existing blocks are migrated to the new store.",
      .default_help = "`blocks` in `data_dir`; `cluster` in a cluster"},
-    {"blocks.flush_delay", CONFIG_DURATION, AT(blocks_after_ms), "1h", CONFIG_CLUSTER_WIDE,
+    {"blocks.flush_delay", CONFIG_DURATION, AT(blocks_flush_delay_ms), "1h", CONFIG_CLUSTER_WIDE,
      .help = "Samples are flushed from memory to a block this long after the end of their two-hour "
              "partition.",
      .also_known_as = "after"},
@@ -532,7 +532,7 @@ static const struct config_key keys[] = {
      .help = "The number of shards that this process compacts at a time.",
      .max = TIDE_COMPACTOR_THREADS_MAX,
      .default_help = "the number of cores, or half of a CPU quota"},
-    {"blocks.compaction_rate_limit", CONFIG_SIZE, AT(blocks_merge_bytes_per_s), NULL, 0,
+    {"blocks.compaction_rate_limit", CONFIG_SIZE, AT(blocks_compaction_bytes_per_s), NULL, 0,
      .help = "The bytes per second of all compactions of this process together.",
      .min = 64 * KIB, .default_help = "no limit", .also_known_as = "merge_bytes_per_s"},
     {"blocks.downsample", CONFIG_BOOL, AT(blocks_downsample), "false", SHARED,
@@ -625,7 +625,7 @@ static const struct config_key keys[] = {
     {"cluster.listen", CONFIG_ADDRESS, AT(rpc_listen), ":9095", 0,
      .help = "The address of an ingester's RPC server.",
      .flag = "--rpc-listen"},
-    {"cluster.tcp_port", CONFIG_INTEGER, AT(stream_port), "0", 0,
+    {"cluster.tcp_port", CONFIG_INTEGER, AT(tcp_port), "0", 0,
      .help = "The port of an ingester's TCP transport, which carries its data streams. 0 selects "
              "any free port.",
      .max = 65535, .also_known_as = "stream_port"},

@@ -222,7 +222,7 @@ static enum tide_err open_remote(struct member *member)
      * Each process may write its own metrics. */
     if ((member->config->roles & (CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_RULER |
                                   CONFIG_ROLE_QUERIER | CONFIG_ROLE_INGESTER)) != 0 ||
-        member->config->metrics_interval_ms > 0 || member->config->tracing_store)
+        member->config->self_scrape_interval_ms > 0 || member->config->tracing_store)
         err = tide_push_client_new(&sink, &member->sink);
     if (err == TIDE_OK &&
         ((member->config->roles & CONFIG_ROLE_DISTRIBUTOR) != 0 || member->config->tracing_store))

@@ -421,7 +421,7 @@ struct tide_write_window cluster_settings_write_window(void *context, struct tid
         tide_retention_for(
             tide_retention_of(now->tenants, now->tenant_count, now->retention, tenant), signal)
             .time_ms;
-    window.ahead_ms_max = now->ahead_max_ms;
+    window.ahead_ms_max = now->future_skew_ms_max;
     pthread_mutex_unlock(&cluster_settings->lock);
     return window;
 }

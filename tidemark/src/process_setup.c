@@ -25,31 +25,31 @@ static uint32_t loop_threads(uint32_t cores)
 struct tide_ingester_options process_ingester_options(const struct config *config,
                                                       struct tide_objects *objects)
 {
-    return (struct tide_ingester_options){.data_dir = config->data_dir,
-                                          .shard_count = config->shards,
-                                          .loop_threads = loop_threads(config->query_threads),
-                                          .retention = config->retention,
-                                          .tenants = config->tenants,
-                                          .tenant_count = config->tenant_count,
-                                          .selectors = config->selectors,
-                                          .downsamples = config->blocks_downsample &&
-                                                         config->blocks_store != NULL,
-                                          .checkpoint_log_bytes = config->checkpoint_log_bytes,
-                                          .disk_free_bytes_min = config->disk_free_bytes_min,
-                                          .bulk[TIDE_SIGNAL_LOGS] = config->logs_share,
-                                          .bulk[TIDE_SIGNAL_TRACES] = config->traces_share,
-                                          .format_after_ms = config->format_after_ms,
-                                          /* One more for TIDE_TENANT_INTERNAL. */
-                                          .tenants_max = config->tenants_max + 1,
-                                          .ahead_max_ms = config->ahead_max_ms,
-                                          .limits = config->limits,
-                                          .signals = *process_signals(),
-                                          .exemplars_max = config->exemplars_per_tenant_max,
-                                          .objects = objects,
-                                          .flush_delay_ms = config->blocks_after_ms,
-                                          .copy_bytes_per_s = config->copy_bytes_per_s,
-                                          .memory_percent = memory_percent,
-                                          .memory_room = memory_available};
+    return (struct tide_ingester_options){
+        .data_dir = config->data_dir,
+        .shard_count = config->shards,
+        .loop_threads = loop_threads(config->query_threads),
+        .retention = config->retention,
+        .tenants = config->tenants,
+        .tenant_count = config->tenant_count,
+        .selectors = config->selectors,
+        .downsamples = config->blocks_downsample && config->blocks_store != NULL,
+        .checkpoint_log_bytes = config->checkpoint_log_bytes,
+        .disk_free_bytes_min = config->disk_free_bytes_min,
+        .bulk[TIDE_SIGNAL_LOGS] = config->logs_share,
+        .bulk[TIDE_SIGNAL_TRACES] = config->traces_share,
+        .format_upgrade_delay_ms = config->format_upgrade_delay_ms,
+        /* One more for TIDE_TENANT_INTERNAL. */
+        .tenants_max = config->tenants_max + 1,
+        .future_skew_ms_max = config->future_skew_ms_max,
+        .limits = config->limits,
+        .signals = *process_signals(),
+        .exemplars_max = config->exemplars_per_tenant_max,
+        .objects = objects,
+        .flush_delay_ms = config->blocks_flush_delay_ms,
+        .copy_bytes_per_s = config->copy_bytes_per_s,
+        .memory_percent = memory_percent,
+        .memory_room = memory_available};
 }
 
 struct tide_compactor_options process_compactor_options(const struct config *config,
@@ -60,7 +60,7 @@ struct tide_compactor_options process_compactor_options(const struct config *con
                                            .objects = cluster_settings_objects(cluster_settings),
                                            .identity_seed = identity_seed,
                                            .threads = config->blocks_compaction_concurrency,
-                                           .bytes_per_s = config->blocks_merge_bytes_per_s,
+                                           .bytes_per_s = config->blocks_compaction_bytes_per_s,
                                            .memory_bytes_max =
                                                config->memory_bytes_max / MERGE_MEMORY_PART,
                                            .downsamples = cluster_settings_downsamples,
@@ -185,7 +185,7 @@ struct tide_querier_limits process_query_limits(const struct config *config)
 {
     return (struct tide_querier_limits){.timeout_ms = config->query_timeout_ms,
                                         .lookback_ms = config->query_lookback_ms,
-                                        .resolution_max_ms = config->query_row_max_ms,
+                                        .resolution_max_ms = config->query_source_resolution_ms_max,
                                         .memory_bytes_max = config->query_memory_bytes_max,
                                         .samples_max = config->query_samples_max,
                                         .series_max = config->query_series_max,

@@ -282,7 +282,7 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
             companion->stop(companion->context);
         systemd_notify("STOPPING=1");
         tide_self_scrape_end(process.own_metrics); /* Others of a cluster may soon stop, too. */
-        wait_shutdown_delay(config->http_drain_ms);
+        wait_shutdown_delay(config->http_shutdown_delay_ms);
         /* It stopped itself. The exit status tells a supervisor that this was a failure. */
         if (process.member != NULL && tide_cluster_view_excluded(member_view(process.member), diag))
             err = TIDE_ERR_NEWER;

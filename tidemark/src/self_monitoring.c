@@ -45,7 +45,7 @@ enum tide_err process_start_telemetry(struct process *process)
     char instance[300];
     const struct tide_self_scrape_options metrics = {.sink = process->sink,
                                                      .identity_seed = process->identity_seed,
-                                                     .interval_ms = c->metrics_interval_ms,
+                                                     .interval_ms = c->self_scrape_interval_ms,
                                                      .instance = instance,
                                                      .has_room = has_room,
                                                      .context = process};
@@ -60,7 +60,7 @@ enum tide_err process_start_telemetry(struct process *process)
     instance_write(process, instance, sizeof(instance));
     if (c->tracing_endpoint != NULL || c->tracing_store)
         err = tide_tracing_start(&tracing);
-    if (err == TIDE_OK && c->metrics_interval_ms > 0)
+    if (err == TIDE_OK && c->self_scrape_interval_ms > 0)
         err = tide_self_scrape_new(&metrics, &process->own_metrics);
     return err;
 }

@@ -15,10 +15,11 @@ TIDE_COUNTER(applied_pushes, "tide_ingester_pushes_applied_total", "",
 /* Returns the time after which samples are rejected, given what the clock shows. */
 static int64_t newest_accepted(const struct shard_state *state, int64_t clock_ms)
 {
-    const int64_t ahead_max_ms = state->settings.ahead_max_ms;
+    const int64_t future_skew_ms_max = state->settings.future_skew_ms_max;
 
-    return ahead_max_ms == 0 || clock_ms > INT64_MAX - ahead_max_ms ? INT64_MAX
-                                                                    : clock_ms + ahead_max_ms;
+    return future_skew_ms_max == 0 || clock_ms > INT64_MAX - future_skew_ms_max
+               ? INT64_MAX
+               : clock_ms + future_skew_ms_max;
 }
 
 int64_t tide__backfill_before(const struct tide_ingester *ingester,

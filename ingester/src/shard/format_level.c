@@ -45,7 +45,7 @@ void tide__format_keep(struct tide_ingester *ingester)
     struct tide_diag diag = {{0}};
 
     if (!tide_format_step(&ingester->format, tide_format_supported(), now_ms - ingester->format_ms,
-                          ingester->options.format_after_ms))
+                          ingester->options.format_upgrade_delay_ms))
         return;
     if (format_write(ingester, &diag) != TIDE_OK) {
         ingester->format = before; /* The wait continues until the new level can be saved. */

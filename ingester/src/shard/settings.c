@@ -327,7 +327,7 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     out->retention = retention;
     out->tenants_max = settings->tenants_max;
     out->series_max = settings->series_max;
-    out->ahead_max_ms = settings->ahead_max_ms;
+    out->future_skew_ms_max = settings->future_skew_ms_max;
     out->n_tenants = count;
     out->tenants = list;
     out->downsamples = settings->downsamples;
@@ -463,12 +463,12 @@ enum tide_err tide__shard_settings_from_message(const Store__Settings *message,
 {
     struct shard_settings settings = {.tenants_max = message->tenants_max,
                                       .series_max = message->series_max,
-                                      .ahead_max_ms = message->ahead_max_ms,
+                                      .future_skew_ms_max = message->future_skew_ms_max,
                                       .downsamples = message->downsamples,
                                       .has_grace_for_parts = message->has_grace_for_parts};
     enum tide_err err = retention_from_message(message->retention, &settings.retention);
 
-    if (err == TIDE_OK && settings.ahead_max_ms < 0)
+    if (err == TIDE_OK && settings.future_skew_ms_max < 0)
         err = TIDE_ERR_CORRUPT;
     if (err == TIDE_OK &&
         (message->n_tenants > 0 || message->series != NULL || message->n_selectors > 0)) {

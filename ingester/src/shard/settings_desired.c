@@ -55,7 +55,7 @@ enum tide_err tide__desired_settings_set(struct tide_ingester *ingester,
     ingester->options.tenants_max = options->tenants_max;
     ingester->options.limits = (struct tide_limits_table){
         .others = options->limits.others, .tenants = limits, .count = options->limits.count};
-    ingester->options.ahead_max_ms = options->ahead_max_ms;
+    ingester->options.future_skew_ms_max = options->future_skew_ms_max;
     pthread_mutex_unlock(&ingester->settings_lock);
     tide_arena_free(before);
     tide__selector_retention_unref(selector_set_before);
@@ -80,7 +80,7 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
     pthread_mutex_lock(&ingester->settings_lock);
     settings.retention = options->retention;
     settings.tenants_max = options->tenants_max;
-    settings.ahead_max_ms = options->ahead_max_ms;
+    settings.future_skew_ms_max = options->future_skew_ms_max;
     settings.tenants = options->tenants;
     settings.tenant_count = options->tenant_count;
     settings.selectors = tide__selector_retention_table(ingester->selector_set);

@@ -48,7 +48,7 @@ struct shard_settings {
     uint32_t series_max; /* Limit for one tenant in this shard. */
     /* The limits of series in all shards together: see quota_private.h. Others are not set. */
     struct tide_limits_table series;
-    int64_t ahead_max_ms; /* Samples further ahead of the clock are rejected. 0: none are. */
+    int64_t future_skew_ms_max; /* Samples further ahead of the clock are rejected. 0: none are. */
     const struct tide_tenant_retention *tenants; /* By rising name, each once. */
     size_t tenant_count;
     struct selector_table selectors;

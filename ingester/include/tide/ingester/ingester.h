@@ -138,11 +138,11 @@ struct tide_ingester_options {
                                       much and by the size of the last checkpoint. */
     uint64_t disk_free_bytes_min;  /* Writes are rejected while less is free. */
     struct tide_bulk_options bulk[TIDE_SIGNALS]; /* For each bulk signal. */
-    int64_t format_after_ms; /* Without a cluster: how long a new program runs before it writes in a
-                                new format level (tide/base/format.h). */
+    int64_t format_upgrade_delay_ms; /* Without a cluster: how long a new program runs before it
+                                writes in a new format level (tide/base/format.h). */
     uint32_t tenants_max;
-    int64_t ahead_max_ms;      /* Samples further ahead of the clock are rejected. 0: none are. */
-    int64_t (*clock_ms)(void); /* Without a cluster: the wall clock. NULL: tide_clock_wall_ms(). */
+    int64_t future_skew_ms_max; /* Samples further ahead of the clock are rejected. 0: none are. */
+    int64_t (*clock_ms)(void);  /* Without a cluster: the wall clock. NULL: tide_clock_wall_ms(). */
     struct tide_limits_table limits; /* Limits on series of each tenant. Copied. */
     uint32_t exemplars_max;       /* For the metrics signal: limit for each tenant in all shards. */
     struct tide_objects *objects; /* The object store, borrowed; the same for all nodes of a
@@ -166,8 +166,8 @@ struct tide_ingester_options {
 TIDE_CHECK_RESULT enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
                                                    struct tide_ingester **out,
                                                    struct tide_diag *diag);
-/* Changes retention, tenants, selectors, downsamples, tenants_max, limits and ahead_max_ms to those
- * of options; its other fields are ignored. The leader of each shard writes them into its log
+/* Changes retention, tenants, selectors, downsamples, tenants_max, limits and future_skew_ms_max to
+ * those of options; its other fields are ignored. The leader of each shard writes them into its log
  * shortly afterwards, and they apply from that entry on. If they would delete existing data of the
  * shard, the previous retention applies for another hour. Threads: any. Errors: TIDE_ERR_NO_MEMORY:
  * nothing changes. */

@@ -355,7 +355,7 @@ static void test_ha_dedup__rejects_name_the_place_in_the_push(void **state)
     struct request request;
     struct outcome out;
 
-    store->options.ahead_max_ms = 1000;
+    store->options.future_skew_ms_max = 1000;
     store_open(store);
     send(store, "a", 1, NOW_MS - 500, 1);
     send(store, "a", 1, NOW_MS, 1);
