@@ -260,7 +260,7 @@ static enum tide_err publish(struct run *run, struct tide_diag *diag)
             with[count++] = result->blocks[i].entry;
         err = replace(run, with, count, diag);
     }
-    if (err == TIDE_OK || (result->from_catalog && err != TIDE_ERR_BUSY))
+    if (err == TIDE_OK || (result->from_catalog && err != TIDE_ERR_CONFLICT))
         return err;
     /* The catalog certainly does not list the new objects. */
     for (size_t i = 0; i < named; i++) {

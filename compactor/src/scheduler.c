@@ -95,7 +95,7 @@ static void job_run(struct turn *turn, const struct tide__job *job)
     tide__status_end(slot, &result, err);
     if (err != TIDE_OK && err != TIDE_END && err != TIDE_ERR_CANCELED) {
         tide_diag_set(&diag, "%s", tide_err_text(err));
-        if (err != TIDE_ERR_BUSY || !result.from_catalog)
+        if (err != TIDE_ERR_CONFLICT || !result.from_catalog)
             tide__status_failure(c, turn->shard->number, job->tenant, diag.text);
     }
     pthread_mutex_lock(&c->lock);

@@ -61,7 +61,7 @@ static struct tide_metric *outcome_of(enum tide_err err, bool from_catalog)
         return &merges_done;
     if (err == TIDE_END)
         return &merges_needless;
-    return err == TIDE_ERR_BUSY && from_catalog ? &merges_conflicted : &merges_failed;
+    return err == TIDE_ERR_CONFLICT && from_catalog ? &merges_conflicted : &merges_failed;
 }
 
 /* Writes are not compared with blocks, so no sender has been told of these samples. */

@@ -167,7 +167,7 @@ static enum tide_err replace(void *context, uint32_t shard, const Store__Replace
     pthread_mutex_lock(&s->lock);
     if (change->seen <= s->split_index) {
         pthread_mutex_unlock(&s->lock);
-        return TIDE_ERR_BUSY;
+        return TIDE_ERR_CONFLICT;
     }
     for (size_t i = 0; i < change->n_names; i++)
         for (size_t k = 0; k < s->block_count; k++)

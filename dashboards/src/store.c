@@ -186,7 +186,7 @@ static enum tide_err encode(struct tide_slice tenant, const struct tide__dashboa
     return err;
 }
 
-/* Makes one attempt to write an entry. Errors: TIDE_ERR_BUSY, another client was quicker. */
+/* Makes one attempt to write an entry. Errors: TIDE_ERR_CONFLICT, another client was quicker. */
 static enum tide_err try_put(const struct tide_kv *kv, struct usage usage, struct tide_slice value,
                              uint64_t expected, uint64_t *version, struct tide_diag *diag)
 {
@@ -218,7 +218,7 @@ enum tide_err tide__dashboard_store_put(const struct tide_kv *kv, struct tide_sl
                               .all_count = 1,
                               .all_bytes = value.len};
 
-    for (int i = 0; i < TRIES && err == (i == 0 ? TIDE_OK : TIDE_ERR_BUSY); i++) {
+    for (int i = 0; i < TRIES && err == (i == 0 ? TIDE_OK : TIDE_ERR_CONFLICT); i++) {
         if (diag != NULL)
             diag->text[0] = '\0';
         err = try_put(kv, own, tide_buf_view(&value), expected, version, diag);

@@ -94,7 +94,7 @@ static enum tide_err put_filled(void *context, struct tide_slice key, struct tid
 {
     (void)key, (void)value, (void)diag;
     *version = seen + 1;
-    return ((struct filled *)context)->conflicts-- > 0 ? TIDE_ERR_BUSY : TIDE_OK;
+    return ((struct filled *)context)->conflicts-- > 0 ? TIDE_ERR_CONFLICT : TIDE_OK;
 }
 
 static enum tide_err upload(struct tide_json_reader *reader, struct filled filled, const char *text)
@@ -116,7 +116,7 @@ static void test_store__keeps_to_its_limits(void **state)
         {"a", 3, 1 << 20, 0, TIDE_OK},   {"a", 4, 1 << 20, 0, TIDE_ERR_INVALID},
         {"ab", 63, 1 << 20, 0, TIDE_OK}, {"ab", 64, 1 << 20, 0, TIDE_ERR_INVALID},
         {"ab", 19999, 1, 0, TIDE_OK},    {"ab", 20000, 1, 0, TIDE_ERR_INVALID},
-        {"a", 0, 0, 4, TIDE_OK},         {"a", 0, 0, 5, TIDE_ERR_BUSY}};
+        {"a", 0, 0, 4, TIDE_OK},         {"a", 0, 0, 5, TIDE_ERR_CONFLICT}};
 
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++)
         assert_int_equal(upload(*state, cases[i], "{\"title\": \"new\"}"), cases[i].expected);

@@ -392,7 +392,7 @@ static int64_t retry_at(const struct write_request *request)
 {
     if (request->err == TIDE_ERR_STALE_ROUTING)
         return tide__request_reroute_at(&request->base);
-    if (request->err == TIDE_ERR_BUSY)
+    if (request->err == TIDE_ERR_OVERLOADED)
         return tide__request_retry_at(&request->base, 1, BLOCKS_PAUSE_MS_MIN, BLOCKS_PAUSE_MS_MAX);
     if (request->err == TIDE_OK && request->refused_why == TIDE_ERR_SERIES_SCARCE)
         return tide__request_retry_at(&request->base, 2, SCARCE_PAUSE_MS_MIN, SCARCE_PAUSE_MS_MAX);
@@ -414,7 +414,7 @@ static void finish(struct write_request *request)
                        request->reference_lost && !request->body.with_labels;
 
     request->sends_rest =
-        request->err == TIDE_ERR_BUSY && request->pushes_left == request->pushes_failed;
+        request->err == TIDE_ERR_OVERLOADED && request->pushes_left == request->pushes_failed;
     request->base.due_ms = again ? 0 : retry_at(request);
     if (request->sends_rest && request->base.due_ms != 0) {
         tide__slow_add(&request->base);
@@ -427,7 +427,7 @@ static void finish(struct write_request *request)
         request->outcome.client_errors.counts[TIDE__CLIENT_ERROR_LIMIT]++;
         tide_diag_set(&request->outcome.diag, "no more tenants are accepted (limits.max_tenants)");
     }
-    if (request->err == TIDE_ERR_BUSY)
+    if (request->err == TIDE_ERR_OVERLOADED)
         tide_diag_set(&request->outcome.diag,
                       "old samples have to wait until blocks are written: send again");
     if (again || request->base.due_ms != 0 ||

@@ -398,7 +398,7 @@ static void test_logs__pushes_that_have_to_wait_keep_their_order(void **state)
     char stored[300];
 
     (void)state;
-    w.why = TIDE_ERR_BUSY;
+    w.why = TIDE_ERR_OVERLOADED;
     w.failures = 2;
     assert_int_equal(send_large_request(), 400);
     expect_in_response("max_log_entry_size");

@@ -126,7 +126,7 @@ static int write_one(struct world *w)
 
 static void test_write__waits_until_a_shard_takes_old_samples(void **state)
 {
-    struct world w = {.why = TIDE_ERR_BUSY, .failures = 3};
+    struct world w = {.why = TIDE_ERR_OVERLOADED, .failures = 3};
 
     (void)state;
     assert_int_equal(write_one(&w), 204);
@@ -136,7 +136,7 @@ static void test_write__waits_until_a_shard_takes_old_samples(void **state)
 /* The others have their samples in their logs already. */
 static void test_write__sends_again_only_what_came_back(void **state)
 {
-    struct world w = {.why = TIDE_ERR_BUSY, .failures = 2, .series = 26, .returns = true};
+    struct world w = {.why = TIDE_ERR_OVERLOADED, .failures = 2, .series = 26, .returns = true};
 
     (void)state;
     assert_int_equal(write_one(&w), 204);
@@ -156,7 +156,7 @@ static void test_write__answers_other_errors_at_once(void **state)
 /* Otherwise requests that wait for one shard would take the room of all others. */
 static void test_write__waits_only_while_others_find_room(void **state)
 {
-    struct world w = {.why = TIDE_ERR_BUSY, .failures = 1, .inflight_bytes = 1};
+    struct world w = {.why = TIDE_ERR_OVERLOADED, .failures = 1, .inflight_bytes = 1};
 
     (void)state;
     assert_int_equal(write_one(&w), 503);

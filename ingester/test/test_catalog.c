@@ -247,13 +247,13 @@ static void change_list(struct model *m, const struct merge *merge, const Store_
     const bool due = is_due(m, merge, change);
     const enum tide_err err = tide__catalog_change(&m->blocks, 0, change);
 
-    assert_true(due ? err == TIDE_OK : err == TIDE_ERR_BUSY || err == TIDE_END);
+    assert_true(due ? err == TIDE_OK : err == TIDE_ERR_CONFLICT || err == TIDE_END);
     m->done += due;
     m->refused += !due;
     check(m);
     if (err == TIDE_OK && draw(m, 3) == 0) /* The response was lost. */
         assert_int_not_equal(tide__catalog_change(&m->blocks, 0, change),
-                             change->n_with == 0 ? TIDE_OK : TIDE_ERR_BUSY);
+                             change->n_with == 0 ? TIDE_OK : TIDE_ERR_CONFLICT);
 }
 
 /* Replaces the sources by one block or two; or downsamples the only source, or gives it a newer
@@ -380,7 +380,7 @@ static void test_catalog__refuse_an_index_of_the_future(void **state)
     change.n_with = 1;
     change.with = tide_block_entries_to_messages(&entry, 1, arena);
     change.seen = blocks.last + 2;
-    assert_int_equal(tide__catalog_change(&blocks, 0, &change), TIDE_ERR_BUSY);
+    assert_int_equal(tide__catalog_change(&blocks, 0, &change), TIDE_ERR_CONFLICT);
     change.seen = blocks.last + 1;
     assert_int_equal(tide__catalog_change(&blocks, 0, &change), TIDE_OK);
     tide__catalog_deinit(&blocks);

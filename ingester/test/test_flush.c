@@ -286,9 +286,9 @@ static void test_flush__samples_that_come_meanwhile_stay(void **state)
     assert_true(tide_hash128_eq(before, after));
 
     for (uint32_t shard = 0; shard < STORE_SHARDS; shard++) {
-        assert_int_equal(publish(a, shard, seals[shard] + 1, NULL), TIDE_ERR_BUSY);
+        assert_int_equal(publish(a, shard, seals[shard] + 1, NULL), TIDE_ERR_CONFLICT);
         assert_int_equal(publish(a, shard, seals[shard], NULL), TIDE_OK);
-        assert_int_equal(publish(a, shard, seals[shard], NULL), TIDE_ERR_BUSY);
+        assert_int_equal(publish(a, shard, seals[shard], NULL), TIDE_ERR_CONFLICT);
     }
     {
         char expected[256];
@@ -313,7 +313,7 @@ static void test_flush__a_seal_that_ends_changes_nothing(void **state)
         const uint64_t index = store_seal(&a->store, shard, flush_now_ms);
 
         store_seal(&a->store, shard, INT64_MIN);
-        assert_int_equal(publish(a, shard, index, NULL), TIDE_ERR_BUSY);
+        assert_int_equal(publish(a, shard, index, NULL), TIDE_ERR_CONFLICT);
     }
     assert_non_null(strstr(read_all(&a->store, "t", "x"), ":1\n"));
 }
@@ -430,7 +430,7 @@ static void test_flush__a_replacement_counts_only_for_what_is_there(void **state
     assert_int_equal(count_blocks(a).tombstones, 1);
     /* One of the new blocks is not there any more. */
     assert_int_equal(tide_objects_remove(a->objects, "t/0/merged-2.block", NULL), TIDE_OK);
-    assert_int_equal(replace(a, seen, gone, with, 2), TIDE_ERR_BUSY);
+    assert_int_equal(replace(a, seen, gone, with, 2), TIDE_ERR_CONFLICT);
     put_object(a, "t/0/merged-2.block");
     assert_int_equal(replace(a, seen, gone, with, 2), TIDE_OK);
     names.count = 0;
@@ -446,7 +446,7 @@ static void test_flush__a_replacement_counts_only_for_what_is_there(void **state
     assert_int_equal(replace(a, seen, with[0].name, NULL, 0), TIDE_OK);
     assert_int_equal(replace(a, seen, gone, with, 2), TIDE_OK);
     assert_int_equal(replace(a, seen, with[1].name, NULL, 0), TIDE_OK);
-    assert_int_equal(replace(a, seen, gone, with, 2), TIDE_ERR_BUSY);
+    assert_int_equal(replace(a, seen, gone, with, 2), TIDE_ERR_CONFLICT);
 }
 
 static bool has_object(struct flush_store *a, const char *name)

@@ -291,11 +291,11 @@ static void test_flush_policy__refused_samples_are_logged_once(void **state)
     assert_int_equal(tide_raft_group_call(store.ingester->shards[id]->group, fill_up,
                                           store.ingester->shards[id]),
                      TIDE_OK);
-    assert_int_equal(write_at(&store, now_ms - 2 * DAY_MS, now_ms, false), TIDE_ERR_BUSY);
+    assert_int_equal(write_at(&store, now_ms - 2 * DAY_MS, now_ms, false), TIDE_ERR_OVERLOADED);
     pthread_mutex_lock(&store.ingester->lock); /* The time is never written into the log. */
     assert_int_equal(tide_ingester_digest_request(store.ingester, id, &before), TIDE_OK);
     for (int i = 0; i < 3; i++)
-        assert_int_equal(write_at(&store, now_ms - 2 * DAY_MS, now_ms, true), TIDE_ERR_BUSY);
+        assert_int_equal(write_at(&store, now_ms - 2 * DAY_MS, now_ms, true), TIDE_ERR_OVERLOADED);
     assert_int_equal(tide_ingester_digest_request(store.ingester, id, &after), TIDE_OK);
     pthread_mutex_unlock(&store.ingester->lock);
     assert_int_equal(after, before + 1);

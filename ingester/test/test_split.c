@@ -233,7 +233,7 @@ static enum tide_err replace(const Store__Replace *change)
     return err;
 }
 
-/* After TIDE_ERR_BUSY, a compactor deletes its new blocks. */
+/* After TIDE_ERR_CONFLICT, a compactor deletes its new blocks. */
 static void test_split__a_compaction_is_rejected_only_if_it_was_not_made(void **unused)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -246,7 +246,7 @@ static void test_split__a_compaction_is_rejected_only_if_it_was_not_made(void **
     late = compact(arena);
     split();
     assert_int_equal(replace(&made), TIDE_OK); /* The first response was lost. */
-    assert_int_equal(replace(&late), TIDE_ERR_BUSY);
+    assert_int_equal(replace(&late), TIDE_ERR_CONFLICT);
     tide_arena_free(arena);
 }
 

@@ -331,9 +331,9 @@ static enum tide_err write_tenant(struct tide_metric_usage *usage, const struct 
 {
     const struct tide_slice tenant = tenant_of(changes);
     char key[TIDE_TENANT_BYTES_MAX + 16];
-    enum tide_err err = TIDE_ERR_BUSY;
+    enum tide_err err = TIDE_ERR_CONFLICT;
 
-    for (int i = 0; i < TRIES && err == TIDE_ERR_BUSY; i++) {
+    for (int i = 0; i < TRIES && err == TIDE_ERR_CONFLICT; i++) {
         struct tide_arena *arena = tide_arena_new(0);
         const Usage__Metrics *metrics;
         struct tide_buf bytes = {0};

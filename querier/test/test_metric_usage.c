@@ -32,7 +32,7 @@ static enum tide_err put(void *context, struct tide_slice key, struct tide_slice
     assert_true(tide_slice_eq(key, TIDE_SLICE("usage/t")));
     if (w->others > 0) {
         w->others--;
-        return TIDE_ERR_BUSY;
+        return TIDE_ERR_CONFLICT;
     }
     assert_int_equal(seen, w->version);
     tide_buf_reset(&w->value);

@@ -518,8 +518,8 @@ static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **
 bool tide__rule_error_is_transient(enum tide_err err)
 {
     return err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_NOT_LEADER || err == TIDE_ERR_CANCELED ||
-           err == TIDE_ERR_BUSY || err == TIDE_ERR_MEMORY_SHORT || err == TIDE_ERR_SERIES_SCARCE ||
-           err == TIDE_ERR_NO_MEMORY;
+           err == TIDE_ERR_OVERLOADED || err == TIDE_ERR_MEMORY_SHORT ||
+           err == TIDE_ERR_SERIES_SCARCE || err == TIDE_ERR_NO_MEMORY;
 }
 
 /* Stores the results that wait for it. Errors: those of pushes, with diag. */

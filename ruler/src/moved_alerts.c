@@ -149,7 +149,7 @@ void tide__moved_alerts_keep(const struct tide_ruler *ruler, const Ruler__Manage
     removed_key(names.tenant, key);
     if (!lost.failed && lost.len > 0 && lost.len <= REMOVED_BYTES_MAX)
         for (int i = 0; i < ATTEMPTS_MAX; i++)
-            if (add_removed(ruler, key, tide_buf_view(&lost)) != TIDE_ERR_BUSY)
+            if (add_removed(ruler, key, tide_buf_view(&lost)) != TIDE_ERR_CONFLICT)
                 break;
     tide_buf_deinit(&lost);
 }

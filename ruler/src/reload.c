@@ -245,7 +245,7 @@ static void forget_states(struct tide_ruler *ruler)
         const struct tide_slice key = tide_get_bytes(&r);
 
         err = kv->remove(kv->context, key, tide_get_u64(&r), NULL);
-        if (err == TIDE_ERR_BUSY) /* Another ruler was quicker. */
+        if (err == TIDE_ERR_CONFLICT) /* Another ruler was quicker. */
             err = TIDE_OK;
     }
     tide_buf_deinit(&f.keys);

@@ -82,7 +82,7 @@ static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *dia
     if (err == TIDE_OK)
         err = kv->put(kv->context, key, (struct tide_slice){0}, version, &version, diag);
     tide_worker_wake(ruler->managed->worker);
-    return err == TIDE_ERR_BUSY ? TIDE_OK : err; /* Another change was recorded since. */
+    return err == TIDE_ERR_CONFLICT ? TIDE_OK : err; /* Another change was recorded since. */
 }
 
 /* ---- Lists ---- */

@@ -369,9 +369,9 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
         tide__rule_group_notify(&run->state, &env, eval_time_ns, add_notification, &notifications);
     if (err == TIDE_OK)
         err = tide__run_save(ruler, run, diag);
-    if (err == TIDE_ERR_BUSY)
+    if (err == TIDE_ERR_CONFLICT)
         run->loaded = false; /* The KV entry says where to continue. */
-    if (err == TIDE_OK || (tells && err != TIDE_ERR_BUSY && run->failures >= FAILURES_MAX))
+    if (err == TIDE_OK || (tells && err != TIDE_ERR_CONFLICT && run->failures >= FAILURES_MAX))
         send_notifications(ruler, run->state.group, &notifications);
     else if (tells)
         tide__rule_group_undo_notify(&run->state, eval_time_ns);
@@ -382,8 +382,8 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
 
 static void note_failure(struct tide__run *run, enum tide_err err, const struct tide_diag *diag)
 {
-    /* Busy: another ruler has evaluated the group, while both thought that it was theirs. */
-    if (run->failures++ == 0 && err != TIDE_ERR_CANCELED && err != TIDE_ERR_BUSY)
+    /* A conflict: another ruler has evaluated the group, while both thought that it was theirs. */
+    if (run->failures++ == 0 && err != TIDE_ERR_CANCELED && err != TIDE_ERR_CONFLICT)
         tide_log(TIDE_LOG_WARN, "ruler", "failed to evaluate a rule group; retrying",
                  "file=%.*s group=%.*s error=%s", TIDE_SLICE_ARGS(run->state.group->file),
                  TIDE_SLICE_ARGS(run->state.group->name),

@@ -194,7 +194,7 @@ static enum tide_err renew(struct tide__sharding *sharding)
     own_key(sharding->ruler, key);
     err = kv->put(kv->context, tide_slice_str(key), (struct tide_slice){0}, sharding->own_version,
                   &sharding->own_version, NULL);
-    if (err != TIDE_ERR_BUSY)
+    if (err != TIDE_ERR_CONFLICT)
         return err;
     /* An earlier attempt succeeded without a response, or the KV entry was removed. */
     sharding->own_version = 0;

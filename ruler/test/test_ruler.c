@@ -59,7 +59,7 @@ static enum tide_err put(void *context, struct tide_slice key, struct tide_slice
 {
     struct world *w = context;
     struct kv_entry *kv_entry;
-    enum tide_err err = TIDE_ERR_BUSY;
+    enum tide_err err = TIDE_ERR_CONFLICT;
 
     (void)diag;
     pthread_mutex_lock(&w->lock);
@@ -91,7 +91,7 @@ static enum tide_err remove_document(void *context, struct tide_slice key, uint6
     if (is_current)
         kv_entry->version = 0;
     pthread_mutex_unlock(&w->lock);
-    return is_current ? TIDE_OK : TIDE_ERR_BUSY;
+    return is_current ? TIDE_OK : TIDE_ERR_CONFLICT;
 }
 
 static enum tide_err list(void *context, struct tide_slice prefix, tide_kv_sink sink,

@@ -28,7 +28,7 @@ static int64_t turn(void *context)
     if (err != TIDE_OK)
         tide_metric_add(&failed_steps, 1);
     /* Shards respond with these two while they flush. */
-    if (err != TIDE_OK && err != TIDE_ERR_BUSY && err != TIDE_ERR_LIMIT &&
+    if (err != TIDE_OK && err != TIDE_ERR_OVERLOADED && err != TIDE_ERR_LIMIT &&
         tide_clock_mono_ms() >= self->next_log_ms) {
         self->next_log_ms = tide_clock_mono_ms() + LOG_INTERVAL_MS;
         tide_log(TIDE_LOG_WARN, "tidemark", "failed to write span metrics, will retry", "error=%s",

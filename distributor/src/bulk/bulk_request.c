@@ -120,7 +120,7 @@ static enum tide_err reroute(struct bulk_request *request, struct tide_routing r
 
 static bool is_transient(enum tide_err err)
 {
-    return err == TIDE_OK || err == TIDE_ERR_BUSY || err == TIDE_ERR_STALE_ROUTING;
+    return err == TIDE_OK || err == TIDE_ERR_OVERLOADED || err == TIDE_ERR_STALE_ROUTING;
 }
 
 /* Responds after a round, or queues the next one. */
@@ -139,7 +139,8 @@ static void end_round(struct bulk_request *request)
             err = push->err;
     }
     request->base.due_ms =
-        err == TIDE_ERR_BUSY ? tide__request_retry_at(&request->base, 2, PAUSE_MS_MIN, PAUSE_MS_MAX)
+        err == TIDE_ERR_OVERLOADED
+            ? tide__request_retry_at(&request->base, 2, PAUSE_MS_MIN, PAUSE_MS_MAX)
         : err == TIDE_ERR_STALE_ROUTING ? tide__request_reroute_at(&request->base)
                                         : 0;
     if (is_done) {
@@ -147,7 +148,7 @@ static void end_round(struct bulk_request *request)
     } else if (err == TIDE_OK || request->base.due_ms != 0) {
         tide__slow_add(&request->base);
     } else {
-        if (err == TIDE_ERR_BUSY)
+        if (err == TIDE_ERR_OVERLOADED)
             tide_diag_set(&request->diag, "%s arrive faster than they can be stored: send again",
                           request->signal->name);
         if (err == TIDE_ERR_LIMIT)

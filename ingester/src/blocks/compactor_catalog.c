@@ -42,7 +42,7 @@ static enum tide_err catalog_list(void *context, uint32_t shard_id,
 
 /* Called if a new block is not in the store. Returns TIDE_OK if the shard no longer has all old
  * blocks. Then the change may have been made before, and a later compaction has replaced the new
- * block: the log decides. Returns TIDE_ERR_BUSY if the change surely was not made. */
+ * block: the log decides. Returns TIDE_ERR_CONFLICT if the change surely was not made. */
 static enum tide_err check_made(struct tide_ingester *ingester, uint32_t shard_id,
                                 const Store__Replace *change, struct tide_diag *diag)
 {
@@ -59,7 +59,7 @@ static enum tide_err check_made(struct tide_ingester *ingester, uint32_t shard_i
               tide__catalog_has(&pinned.pins[0].state->blocks, tide_proto_slice(change->names[i]));
     pthread_rwlock_unlock(&pinned.pins[0].state->lock);
     tide_pinned_release(&pinned);
-    return all ? TIDE_ERR_BUSY : TIDE_OK;
+    return all ? TIDE_ERR_CONFLICT : TIDE_OK;
 }
 
 /* Checks that the new blocks are valid and in the newest store. A compactor that was suspended for
@@ -101,7 +101,7 @@ static enum tide_err catalog_replace(void *context, uint32_t shard_id, const Sto
     if (err != TIDE_OK) {
         pthread_rwlock_unlock(&shard->ingester->publish_lock);
         tide__shard_release(shard);
-        return err == TIDE_ERR_BUSY ? err : TIDE_ERR_UNAVAILABLE;
+        return err == TIDE_ERR_CONFLICT ? err : TIDE_ERR_UNAVAILABLE;
     }
     tide__replaced_find(shard, change, &replaced);
     tide__item_write(TIDE__ITEM_REPLACE, change, &item);

@@ -504,7 +504,7 @@ enum tide_err tide_ingester_flush(struct tide_ingester *ingester, uint32_t id,
         job.active_since_ms = tide__flush_active_since(shard, state, job.signal);
         err = flush_shard(ingester->flusher, job, diag);
     }
-    if (err == TIDE_ERR_BUSY && tide__state_is_retired(state)) /* The sender tries again. */
+    if (err == TIDE_ERR_CONFLICT && tide__state_is_retired(state)) /* The sender tries again. */
         err = tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "a split has ended the flush");
     tide__state_unref(state);
     ingester->flusher->sweep_ms = 0; /* The next turn also removes unused objects. */

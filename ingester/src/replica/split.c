@@ -99,7 +99,8 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
     return err;
 }
 
-/* Errors: TIDE_ERR_BUSY, the blocks have changed meanwhile; those of the store and of the log. */
+/* Errors: TIDE_ERR_CONFLICT, the blocks have changed meanwhile; those of the store and of the log.
+ */
 static enum tide_err propose(struct tide_shard *shard, Store__Split *split, struct tide_diag *diag)
 {
     struct shard_state *state = tide__shard_state(shard);
@@ -143,7 +144,7 @@ static int64_t propose_turn(void *context)
         return POLL_MS;
     err = propose(shard, &split, &diag);
     tide__shard_release(shard);
-    if (err == TIDE_OK || err == TIDE_ERR_BUSY || err == TIDE_ERR_NOT_LEADER)
+    if (err == TIDE_OK || err == TIDE_ERR_CONFLICT || err == TIDE_ERR_NOT_LEADER)
         return POLL_MS;
     tide_log(TIDE_LOG_WARN, "ingester", "failed to split a shard; retrying", "shard=%u error=%s",
              parent, diag.text[0] != '\0' ? diag.text : tide_err_text(err));

@@ -104,11 +104,11 @@ enum tide_err tide__admit_bulk(struct tide_shard *shard, const struct tide_signa
     if (used >= share - share / RESERVE_DIVISOR && !is_exempt(shard, signal, push, used < share)) {
         tide__flusher_wake(ingester);
         tide_metric_add(is_logs ? &logs_by_memory : &traces_by_memory, 1);
-        return TIDE_ERR_BUSY;
+        return TIDE_ERR_OVERLOADED;
     }
     if (!take_queue_room(shard, signal->id, push.len)) {
         tide_metric_add(is_logs ? &logs_by_queue : &traces_by_queue, 1);
-        return TIDE_ERR_BUSY;
+        return TIDE_ERR_OVERLOADED;
     }
     return TIDE_OK;
 }

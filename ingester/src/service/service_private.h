@@ -37,7 +37,7 @@ tide__admit(struct tide_shard *shard, const struct tide_signal *signal, struct t
 
 /* ---- bulk_admission.c ---- */
 
-/* Does the same for a bulk signal. Errors: TIDE_ERR_BUSY: try again soon; TIDE_ERR_DISK_FULL.
+/* Does the same for a bulk signal. Errors: TIDE_ERR_OVERLOADED: try again soon; TIDE_ERR_DISK_FULL.
  * Threads: any. */
 TIDE_CHECK_RESULT enum tide_err tide__admit_bulk(struct tide_shard *shard,
                                                  const struct tide_signal *signal,

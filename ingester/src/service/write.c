@@ -86,8 +86,8 @@ static enum tide_err check_initialized(struct tide_shard *shard)
     return is_initialized ? TIDE_OK : TIDE_ERR_UNAVAILABLE;
 }
 
-/* Returns TIDE_ERR_BUSY for a push that the state machine would reject until a flush has ended, so
- * that its retries do not fill the Raft log. */
+/* Returns TIDE_ERR_OVERLOADED for a push that the state machine would reject until a flush has
+ * ended, so that its retries do not fill the Raft log. */
 static enum tide_err check_deferred(struct tide_shard *shard, struct write *write)
 {
     struct shard_state *state = tide__shard_state(shard);
@@ -99,7 +99,7 @@ static enum tide_err check_deferred(struct tide_shard *shard, struct write *writ
     if (cut_ms == INT64_MIN || !tide__shard_proposes(shard))
         return TIDE_OK;
     err = tide__write_check(shard->ingester, write, NULL);
-    return err == TIDE_OK && write->summary.min_ms < cut_ms ? TIDE_ERR_BUSY : err;
+    return err == TIDE_OK && write->summary.min_ms < cut_ms ? TIDE_ERR_OVERLOADED : err;
 }
 
 /* In a cluster, replaces the sender's clock in a push by the time of a quorum of the replicas. */

@@ -82,7 +82,7 @@ static enum tide_err apply_push(struct tide_shard *shard, uint64_t index, struct
         apply->result.err = TIDE_ERR_INVALID;
     else if (!tide__state_owns(shard->state, apply->tenant, apply->keys))
         apply->result.err = TIDE_ERR_STALE_ROUTING;
-    if (apply->result.err == TIDE_ERR_BUSY)
+    if (apply->result.err == TIDE_ERR_OVERLOADED)
         tide__defer_rejected(shard->state);
     if (apply->result.err == TIDE_OK)
         err = head_for(shard->state, signal, apply, &head);

@@ -152,9 +152,9 @@ TIDE_CHECK_RESULT enum tide_err tide__catalog_add_all(struct catalog *blocks, ui
                                                       Store__BlockEntry *const *entries,
                                                       size_t count);
 /* Replaces blocks by others, and removes the tombstones that no block needs any more. Returns
- * TIDE_END if the change was made before. Errors that leave everything as it was: TIDE_ERR_BUSY, it
- * does not fit the list any more; TIDE_ERR_LIMIT, there would be too many blocks. Others:
- * TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
+ * TIDE_END if the change was made before. Errors that leave everything as it was:
+ * TIDE_ERR_CONFLICT, it does not fit the list any more; TIDE_ERR_LIMIT, there would be too many
+ * blocks. Others: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__catalog_change(struct catalog *blocks, uint32_t shard,
                                                      const Store__Replace *change);
 

@@ -35,7 +35,7 @@ enum tide_err tide__catalog_add_all(struct catalog *blocks, uint32_t shard, uint
 static enum tide_err check_index(const struct catalog *blocks, const Store__Replace *change)
 {
     if (change->seen > blocks->last + 1) /* Deletions to come would not apply to the blocks. */
-        return TIDE_ERR_BUSY;
+        return TIDE_ERR_CONFLICT;
     for (size_t i = 0; i < change->n_with; i++) {
         const struct tide_block_entry *entry =
             tide__catalog_find(blocks, tide_proto_slice(change->with[i]->name));
@@ -44,11 +44,11 @@ static enum tide_err check_index(const struct catalog *blocks, const Store__Repl
             return TIDE_END;
     }
     if (change->seen < blocks->split_index) /* Its blocks may have keys of the other half. */
-        return TIDE_ERR_BUSY;
+        return TIDE_ERR_CONFLICT;
     return change->n_with > 0 &&
                    tide__catalog_use_index(blocks, tide_proto_slice(change->with[0]->tenant),
                                            tide_proto_slice(change->with[0]->name), change->seen)
-               ? TIDE_ERR_BUSY
+               ? TIDE_ERR_CONFLICT
                : TIDE_OK;
 }
 
@@ -63,7 +63,7 @@ static enum tide_err check(const struct catalog *blocks, const Store__Replace *c
     /* A compactor that lost the response retries. If one of its blocks is in the list, its change
      * was made, and it must not delete them. */
     if (old < change->n_names)
-        return new > 0 ? TIDE_END : TIDE_ERR_BUSY;
+        return new > 0 ? TIDE_END : TIDE_ERR_CONFLICT;
     if (change->n_with > change->n_names &&
         change->n_with - change->n_names > TIDE__BLOCKS_MAX - blocks->count)
         return TIDE_ERR_LIMIT;

@@ -12,9 +12,9 @@
 
 #include "tide/base/assert.h"
 
-/* Limit for one shard. Beyond it, pushes with such samples get TIDE_ERR_BUSY until the blocks are
- * published, and distributors send them again for a while. Putting this many samples back takes a
- * quarter of a second, in which the loop thread does nothing else; with more, other nodes could
+/* Limit for one shard. Beyond it, pushes with such samples get TIDE_ERR_OVERLOADED until the blocks
+ * are published, and distributors send them again for a while. Putting this many samples back takes
+ * a quarter of a second, in which the loop thread does nothing else; with more, other nodes could
  * take it for dead. */
 #define DEFERRED_SAMPLES_MAX 2000000u
 
@@ -151,7 +151,7 @@ enum tide_err tide__apply_publish(struct tide_shard *shard, const Store__Publish
         return err;
     if (publish->seal == 0 || publish->seal != state->seal.index ||
         publish->n_blocks > TIDE__BLOCKS_MAX - state->blocks.count) {
-        *outcome = TIDE_ERR_BUSY;
+        *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }
     TIDE_ASSERT(state->blocks.reserved_index != 0); /* The seal has reserved this index. */
@@ -205,7 +205,7 @@ enum tide_err tide__apply_replace(struct tide_shard *shard, const Store__Replace
         err = tide__grace_suspend_size_limits(state, tide_proto_slice(change->with[0]->tenant));
     if (err == TIDE_OK && change->n_with == 0)
         tide__state_prune(state); /* Compaction may have left nothing of a tenant. */
-    if (err == TIDE_ERR_BUSY || err == TIDE_ERR_LIMIT)
+    if (err == TIDE_ERR_CONFLICT || err == TIDE_ERR_LIMIT)
         *outcome = err;
     return err == TIDE_ERR_NO_MEMORY || err == TIDE_ERR_CORRUPT ? err : TIDE_OK;
 }

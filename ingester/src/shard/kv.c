@@ -125,7 +125,7 @@ enum tide_err tide__apply_put(struct tide_shard *shard, uint64_t index, const St
     enum tide_err err;
 
     if ((there ? kv->list[at]->version : 0) != put->seen || (put->remove && !there)) {
-        *outcome = TIDE_ERR_BUSY;
+        *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }
     if (!put->remove && ((!there && kv->count >= TIDE__KV_MAX) ||

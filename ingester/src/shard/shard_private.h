@@ -721,7 +721,7 @@ uint64_t tide__split_position(struct shard_state *state, enum split_measure meas
  * of their names. For the applier, or under state->lock. */
 uint64_t tide__split_blocks(const struct shard_state *state, uint64_t position,
                             const struct tide_catalog_sink *sink);
-/* Retires the state. *outcome: TIDE_ERR_BUSY if other blocks were copied than are needed now.
+/* Retires the state. *outcome: TIDE_ERR_CONFLICT if other blocks were copied than are needed now.
  * Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err
 tide__apply_split(struct tide_shard *shard, const Store__Split *split, enum tide_err *outcome);
@@ -733,8 +733,8 @@ TIDE_CHECK_RESULT enum tide_err tide__split_divide(const struct shard_state *who
 
 /* ---- kv.c ---- */
 
-/* Applies an item that writes a KV entry. *outcome: TIDE_ERR_BUSY if it has changed; TIDE_ERR_LIMIT
- * if the shard has too many. Errors: as tide__item_apply(). */
+/* Applies an item that writes a KV entry. *outcome: TIDE_ERR_CONFLICT if it has changed;
+ * TIDE_ERR_LIMIT if the shard has too many. Errors: as tide__item_apply(). */
 TIDE_CHECK_RESULT enum tide_err tide__apply_put(struct tide_shard *shard, uint64_t index,
                                                 const Store__Put *put, enum tide_err *outcome);
 

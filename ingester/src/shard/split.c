@@ -167,7 +167,7 @@ enum tide_err tide__apply_split(struct tide_shard *shard, const Store__Split *sp
         return TIDE_OK;
     }
     if (split->blocks_hash != tide__split_blocks(state, split->position, NULL)) {
-        *outcome = TIDE_ERR_BUSY;
+        *outcome = TIDE_ERR_CONFLICT;
         return TIDE_OK;
     }
     /* The blocks of a flush that is under way would have the data of both shards. */

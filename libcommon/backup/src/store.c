@@ -211,9 +211,9 @@ static enum tide_err publish(const struct store *store, const struct tide_block_
 {
     const int64_t deadline_ms = tide_clock_mono_ms() + TIDE_BLOCK_PUBLISH_MS;
     struct tide_arena *arena = tide_arena_new(0);
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_ERR_BUSY;
+    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_ERR_CONFLICT;
 
-    for (int i = 0; i < ATTEMPTS_MAX && err == TIDE_ERR_BUSY; i++) {
+    for (int i = 0; i < ATTEMPTS_MAX && err == TIDE_ERR_CONFLICT; i++) {
         Store__Replace change = STORE__REPLACE__INIT;
         Shard__Response *response = NULL;
         Shard__Request request;

@@ -36,6 +36,8 @@ static struct error_kind kind_of(enum tide_err err)
     case TIDE_ERR_NOT_LEADER:
     case TIDE_ERR_DISK_FULL:
     case TIDE_ERR_BUSY:
+    case TIDE_ERR_CONFLICT:
+    case TIDE_ERR_OVERLOADED:
     case TIDE_ERR_NEWER:
         return (struct error_kind){"unavailable", 503};
     default:

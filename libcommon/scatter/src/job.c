@@ -123,7 +123,7 @@ static enum tide_err send_result(void *context, struct tide_slice record)
 }
 
 /* A request gives up when the object store has stalled, so that it holds none of the threads that
- * queries over metrics need. It reports TIDE_ERR_BUSY, and the querier repeats it. */
+ * queries over metrics need. It reports TIDE_ERR_OVERLOADED, and the querier repeats it. */
 struct serving {
     atomic_bool has_given_up; /* Relaxed: it orders nothing. */
     void (*missing)(void *context, uint32_t shard, enum tide_err why, const char *detail);
@@ -143,7 +143,7 @@ static enum tide_err reason_of(const struct serving *serving, enum tide_err err)
 {
     return err == TIDE_ERR_UNAVAILABLE &&
                    atomic_load_explicit(&serving->has_given_up, memory_order_relaxed)
-               ? TIDE_ERR_BUSY
+               ? TIDE_ERR_OVERLOADED
                : err;
 }
 

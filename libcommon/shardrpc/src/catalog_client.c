@@ -58,7 +58,7 @@ static enum tide_err replace(void *context, uint32_t shard, const Store__Replace
     request.replace = (Store__Replace *)(uintptr_t)change;
     err = tide_shard_call_leader(catalog->view, &request, INT64_MAX,
                                  tide_clock_mono_ms() + REPLACE_MS, NULL, NULL, diag);
-    return err == TIDE_OK || err == TIDE_ERR_BUSY ? err : TIDE_ERR_UNAVAILABLE;
+    return err == TIDE_OK || err == TIDE_ERR_CONFLICT ? err : TIDE_ERR_UNAVAILABLE;
 }
 
 struct tide_catalog tide_cluster_catalog(struct tide_cluster_catalog *from)

@@ -26,6 +26,9 @@ enum tide_err tide_shard_call_node(struct tide_cluster_view *view, uint32_t node
     err = tide_buf_ok(&bytes);
     if (err == TIDE_OK)
         err = tide_rpc_call_wait(channel, TIDE_SHARD_METHOD, &bytes, timeout_ms, &response, diag);
+    /* A conflict arrives as BUSY. Only a catalog can be in use, by another compactor. */
+    if (err == TIDE_ERR_BUSY && request->ask != SHARD__REQUEST__METHOD__CATALOG)
+        err = TIDE_ERR_CONFLICT;
     if (err == TIDE_OK && out != NULL)
         *out = tide_proto_read(&shard__response__descriptor, tide_buf_view(&response), arena, &err);
     tide_buf_deinit(&bytes);

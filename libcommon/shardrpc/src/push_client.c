@@ -31,7 +31,7 @@
 #define SUSPECT_MS 250
 /* Pause of a push whose old samples have to wait until its shard has written blocks, which takes
  * seconds. */
-#define BUSY_MS 500
+#define OVERLOADED_MS 500
 
 TIDE_COUNTER(sent_pushes, "tide_shardrpc_pushes_sent_total", "",
              "Pushes sent to shards of other processes, including retries.");
@@ -280,7 +280,7 @@ static bool answered(struct push *push, enum tide_err err, int64_t now_ms)
     if (!sink->stopping && now_ms < push->deadline_ms &&
         tide__push_is_retryable(err, push->full_since_ms == 0 ? 0 : now_ms - push->full_since_ms)) {
         tide_metric_add(&retries, 1);
-        push->rest_ms = err == TIDE_ERR_BUSY ? now_ms + BUSY_MS : 0;
+        push->rest_ms = err == TIDE_ERR_OVERLOADED ? now_ms + OVERLOADED_MS : 0;
         park(push, err, now_ms);
         return false;
     }

@@ -228,7 +228,7 @@ bool tide__push_is_retryable(enum tide_err err, int64_t full_ms)
     switch (err) {
     case TIDE_ERR_NOT_LEADER:
     case TIDE_ERR_UNAVAILABLE:
-    case TIDE_ERR_BUSY:
+    case TIDE_ERR_OVERLOADED:
     case TIDE_ERR_TIMEOUT:
     case TIDE_ERR_CANCELED:
         return true;

@@ -48,7 +48,7 @@ static void mark_missing(struct tide__read_shard *wanted, enum tide_err why,
 static bool is_retryable(enum tide_err err)
 {
     return err == TIDE_ERR_NOT_LEADER || err == TIDE_ERR_UNAVAILABLE || err == TIDE_ERR_CANCELED ||
-           err == TIDE_ERR_BUSY;
+           err == TIDE_ERR_OVERLOADED;
 }
 
 /* ---- Sending requests ---- */
@@ -385,7 +385,7 @@ static enum tide_err take_responses(struct tide__read_round *round)
                                 call->detail[0] != '\0' ? call->detail : tide_err_text(call_err));
         for (size_t k = 0; k < call->shard_count; k++)
             mark_missing(wanted_of(round, call->shards[k]),
-                         call_err == TIDE_ERR_NOT_LEADER || call_err == TIDE_ERR_BUSY
+                         call_err == TIDE_ERR_NOT_LEADER || call_err == TIDE_ERR_OVERLOADED
                              ? call_err
                              : TIDE_ERR_UNAVAILABLE,
                          call->is_abandoned ? TIDE_SLICE("its node does not respond")
@@ -414,7 +414,7 @@ static bool keeps_waiting(const struct tide__read_round *round)
     const struct tide_waiter waiter = tide_query_waiter(round->fan->limits);
 
     for (size_t i = 0; i < round->wanted_count; i++)
-        if (!round->wanted[i].answered && round->wanted[i].why == TIDE_ERR_BUSY)
+        if (!round->wanted[i].answered && round->wanted[i].why == TIDE_ERR_OVERLOADED)
             return waiter.check(waiter.context, true) == TIDE_OK;
     return true;
 }
@@ -467,7 +467,7 @@ static enum tide_err fail_for(const struct tide__read_round *round,
             wanted->shard);
     }
     return tide_diag_err(fan->diag,
-                         wanted->why == TIDE_ERR_STALE_ROUTING || wanted->why == TIDE_ERR_BUSY
+                         wanted->why == TIDE_ERR_STALE_ROUTING || wanted->why == TIDE_ERR_OVERLOADED
                              ? TIDE_ERR_UNAVAILABLE
                              : wanted->why,
                          "shard %u: %s", wanted->shard,

@@ -450,7 +450,7 @@ static void test_push__a_busy_shard_is_asked_now_and_then(void **state)
     (void)state;
     node_start(&node, view, 1);
     fake_view_lead_all(view, 1);
-    node_mood(&node, MOOD_RESPONSES_ERR, TIDE_ERR_BUSY);
+    node_mood(&node, MOOD_RESPONSES_ERR, TIDE_ERR_OVERLOADED);
     send_push(remote, 1, TIDE_SLICE("old"), &old);
     wait_count(&old.times, 1);
     assert_int_not_equal(old.err, TIDE_OK);

@@ -28,9 +28,9 @@ enum tide_err tide_kv_replace(const struct tide_kv *kv, struct tide_slice key,
                               const struct tide_slice *value, struct tide_diag *diag)
 {
     const int tries = 5; /* Other clients may write the entry at the same time. */
-    enum tide_err err = TIDE_ERR_BUSY;
+    enum tide_err err = TIDE_ERR_CONFLICT;
 
-    for (int i = 0; i < tries && err == TIDE_ERR_BUSY; i++) {
+    for (int i = 0; i < tries && err == TIDE_ERR_CONFLICT; i++) {
         uint64_t version = 0;
 
         err = kv->get(kv->context, key, take_version, &version, diag);

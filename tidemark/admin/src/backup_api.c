@@ -251,9 +251,9 @@ static void take_version(void *context, const struct tide_kv_entry *entry)
 static enum tide_err put_rule_state(const struct tide_kv *kv, struct tide_slice key,
                                     struct tide_slice value, bool replaces, struct tide_diag *diag)
 {
-    enum tide_err err = TIDE_ERR_BUSY;
+    enum tide_err err = TIDE_ERR_CONFLICT;
 
-    for (int i = 0; i < TRIES && err == TIDE_ERR_BUSY; i++) {
+    for (int i = 0; i < TRIES && err == TIDE_ERR_CONFLICT; i++) {
         uint64_t version = 0;
 
         diag->text[0] = '\0';

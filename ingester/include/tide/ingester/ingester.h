@@ -110,8 +110,8 @@ struct tide_ingester_cluster {
     void (*answered)(void *context);
 };
 
-/* The share of a bulk signal (tide_signal.bulk_bytes). Beyond it, its pushes get TIDE_ERR_BUSY or
- * TIDE_ERR_DISK_FULL, so that they never keep those of other signals out. */
+/* The share of a bulk signal (tide_signal.bulk_bytes). Beyond it, its pushes get
+ * TIDE_ERR_OVERLOADED or TIDE_ERR_DISK_FULL, so that they never keep those of other signals out. */
 struct tide_bulk_options {
     /* Limit for its heads in all shards on this node, if there is an object store. 0: none. */
     uint64_t memory_bytes_max;

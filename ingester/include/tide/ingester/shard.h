@@ -40,7 +40,7 @@ struct tide_push_bounds {
     /* Items before this time are being flushed; INT64_MIN: none are. Those that arrive now are
      * deferred: they must survive tide_signal.flush_commit. */
     int64_t sealed_ms;
-    bool defer_is_full; /* Reject a push with such items with TIDE_ERR_BUSY. */
+    bool defer_is_full; /* Reject a push with such items with TIDE_ERR_OVERLOADED. */
 };
 
 /* Returns the bounds for a push whose sender's clock showed clock_ms. */

@@ -430,11 +430,11 @@ static void test_logingest__takes_only_its_share(void **state)
     remove_tree(path); /* Flushes fail. */
     while ((err = push_as("a", store.now_ms, 1)) == TIDE_OK)
         ;
-    assert_int_equal(err, TIDE_ERR_BUSY);
+    assert_int_equal(err, TIDE_ERR_OVERLOADED);
     assert_in_range(logs_state()->heads.bytes, 28u << 10, 30u << 10);
     assert_int_equal(push_as("small", store.now_ms, 1), TIDE_OK);
     atomic_store(&store.percent, 75);
-    assert_int_equal(push_as("other", store.now_ms, 1), TIDE_ERR_BUSY);
+    assert_int_equal(push_as("other", store.now_ms, 1), TIDE_ERR_OVERLOADED);
     atomic_store(&store.percent, 0);
     assert_int_equal(push_as("other", store.now_ms, 1), TIDE_OK);
 
@@ -460,7 +460,7 @@ static void test_logingest__a_full_shard_does_not_keep_others_out(void **state)
     atomic_fetch_add(&logs_state()->heads.bytes, 1u << 20);
     push(store.now_ms, 1);
     atomic_store(&store.percent, 85);
-    assert_int_equal(push_as("other", store.now_ms, 1), TIDE_ERR_BUSY);
+    assert_int_equal(push_as("other", store.now_ms, 1), TIDE_ERR_OVERLOADED);
     atomic_fetch_sub(&logs_state()->heads.bytes, 1u << 20);
 }
 

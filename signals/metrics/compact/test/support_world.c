@@ -240,12 +240,12 @@ static enum tide_err replace_locked(struct fake_catalog *f, const Store__Replace
 
     for (size_t i = 0; i < change->n_names; i++)
         if (entry_find(f, tide_proto_slice(change->names[i])) == NULL)
-            return TIDE_ERR_BUSY;
+            return TIDE_ERR_CONFLICT;
     for (size_t i = 0; i < f->entry_count && change->n_with > 0; i++)
         if (f->entries[i].entry.index == change->seen &&
             tide_slice_eq(tide_slice_str(f->entries[i].tenant),
                           tide_proto_slice(change->with[0]->tenant)))
-            return TIDE_ERR_BUSY;
+            return TIDE_ERR_CONFLICT;
     f->index += 2;
     if (change->n_names == 1 && change->n_with == 1 &&
         tide_slice_eq(first, tide_proto_slice(change->with[0]->name))) {

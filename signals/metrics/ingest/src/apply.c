@@ -108,7 +108,7 @@ enum tide_err tide__decode(void *context, struct tide_apply *apply)
     if (bounds->clock_is_behind && has_between(push, bounds->newest_ms, SENSIBLE_MS_MAX))
         apply->result.err = TIDE_ERR_CLOCK;
     else if (bounds->defer_is_full && tide__has_sealed(applier, push))
-        apply->result.err = TIDE_ERR_BUSY;
+        apply->result.err = TIDE_ERR_OVERLOADED;
     else
         apply->result.err = tide__overwrite_check(applier, push);
     return TIDE_OK;

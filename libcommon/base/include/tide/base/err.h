@@ -9,7 +9,11 @@
     __attribute__((format(printf, format_index, args_index)))
 
 /* One line per error: name, HTTP status of the reply, message. With a 4xx status the sender
- * must not repeat the request; with 429 and 5xx it may, later. */
+ * must not repeat the request; with 429 and 5xx it may, later.
+ *
+ * After BUSY, a lock, an address or a running operation is in the way. After CONFLICT, a change was
+ * based on an outdated state and was not made: read the state again. OVERLOADED is backpressure:
+ * repeat the same request after a pause. */
 #define TIDE_ERR_MAP(X)                                                                            \
     X(NO_MEMORY, 503, "out of memory")                                                             \
     X(IO, 500, "I/O error")                                                                        \
@@ -37,7 +41,9 @@
     X(NOT_LEADER, 503, "this node is not the leader")                                              \
     X(DISK_FULL, 503, "no disk space left")                                                        \
     X(MEMORY_SHORT, 503, "new series are rejected under memory pressure: retry later")             \
-    X(BUSY, 503, "in use by another process")                                                      \
+    X(BUSY, 503, "in use by another process or operation")                                         \
+    X(CONFLICT, 503, "conflicts with a concurrent change")                                         \
+    X(OVERLOADED, 503, "overloaded: retry later")                                                  \
     X(CLOCK, 503, "the server's clock is behind: correct it")                                      \
     X(STALE_ROUTING, 503, "the shard was split")                                                   \
     X(NEWER, 503, "written by a newer version of Tidemark")                                        \

@@ -200,10 +200,10 @@ struct tide_catalog {
      * removes unused objects. change->seen is the index that `list` returned, and the new blocks
      * get it. They must not have samples that were deleted before; later deletions apply to them. A
      * block may replace itself. Repeating a change has no effect and returns the same result.
-     * Errors: TIDE_ERR_BUSY if a block no longer exists, if another merge of the tenant has used
-     * this index, or if the object of a new block is missing; TIDE_ERR_LIMIT if there are too many
-     * blocks. In both cases nothing changed. TIDE_ERR_UNAVAILABLE: the change may or may not have
-     * been made. */
+     * Errors: TIDE_ERR_CONFLICT if a block no longer exists, if another merge of the tenant has
+     * used this index, or if the object of a new block is missing; TIDE_ERR_LIMIT if there are too
+     * many blocks. In both cases nothing changed. TIDE_ERR_UNAVAILABLE: the change may or may not
+     * have been made. */
     enum tide_err (*replace)(void *context, uint32_t shard, const struct Store__Replace *change,
                              struct tide_diag *diag);
     /* Returns whether the blocks of a shard, or its compactor, may have changed since the last call

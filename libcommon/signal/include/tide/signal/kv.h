@@ -24,7 +24,7 @@ struct tide_kv {
     /* Writes an entry by compare-and-swap, and blocks until a quorum has stored it.
      * seen     The expected version; 0: the key must not exist.
      * version  Set to the new version.
-     * Errors: TIDE_ERR_BUSY, the version differs; TIDE_ERR_TOO_LARGE; TIDE_ERR_LIMIT. After
+     * Errors: TIDE_ERR_CONFLICT, the version differs; TIDE_ERR_TOO_LARGE; TIDE_ERR_LIMIT. After
      * TIDE_ERR_UNAVAILABLE, TIDE_ERR_TIMEOUT or any other error, the entry may or may not have been
      * written. */
     enum tide_err (*put)(void *context, struct tide_slice key, struct tide_slice value,
@@ -45,7 +45,7 @@ struct tide_kv {
 };
 
 /* Writes an entry, or removes it if value is NULL, whatever its version is. Errors: those of put();
- * TIDE_ERR_BUSY only after several attempts; TIDE_ERR_NOT_FOUND, there is nothing to remove. */
+ * TIDE_ERR_CONFLICT only after several attempts; TIDE_ERR_NOT_FOUND, there is nothing to remove. */
 TIDE_CHECK_RESULT enum tide_err tide_kv_replace(const struct tide_kv *kv, struct tide_slice key,
                                                 const struct tide_slice *value,
                                                 struct tide_diag *diag);
