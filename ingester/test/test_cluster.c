@@ -159,7 +159,7 @@ static void note_kept(void *context, uint64_t applied)
     struct kept *kept = context;
 
     (void)applied;
-    kept->time_ms = kept->shard->state->settings.retention.time_ms;
+    kept->time_ms = kept->shard->state->settings.retention.of[TIDE_SIGNAL_METRICS].time_ms;
 }
 
 static bool all_have_their_retention(struct cluster *c, void *context)
@@ -174,7 +174,8 @@ static bool all_have_their_retention(struct cluster *c, void *context)
             if (tide_raft_group_call(kept.shard->group, note_kept, &kept) != TIDE_OK)
                 kept.time_ms = 0;
             tide__shard_release(kept.shard);
-            if (kept.time_ms != c->members[node - 1].options.retention.time_ms)
+            if (kept.time_ms !=
+                c->members[node - 1].options.retention.of[TIDE_SIGNAL_METRICS].time_ms)
                 return false;
         }
     }
@@ -187,7 +188,7 @@ static void test_cluster__a_shorter_retention_deletes_nothing_for_an_hour(void *
     struct cluster *c = *state;
 
     for (uint32_t node = 1; node <= 3; node++)
-        c->members[node - 1].options.retention.time_ms = 1000 * HOUR_MS;
+        c->members[node - 1].options.retention.of[TIDE_SIGNAL_METRICS].time_ms = 1000 * HOUR_MS;
     open_three(c);
     cluster_wait(c, all_have_their_retention, NULL, "the first retention is in force");
     for (int n = 0; n < 20; n++)
@@ -197,7 +198,7 @@ static void test_cluster__a_shorter_retention_deletes_nothing_for_an_hour(void *
     assert_int_equal(cluster_samples(c), 200);
     for (uint32_t node = 1; node <= 3; node++) {
         cluster_close(c, node);
-        c->members[node - 1].options.retention.time_ms = 2 * HOUR_MS;
+        c->members[node - 1].options.retention.of[TIDE_SIGNAL_METRICS].time_ms = 2 * HOUR_MS;
     }
     open_three(c);
     cluster_wait(c, all_have_their_retention, NULL, "the new retention is in force");

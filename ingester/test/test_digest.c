@@ -63,7 +63,7 @@ static void test_digest__is_the_same_after_a_checkpoint_and_after_a_replay(void 
     struct tide_hash128 before[STORE_SHARDS], after;
     const int64_t now_ms = 500000 * HOUR_MS;
 
-    store->options.retention.time_ms = 24 * HOUR_MS;
+    store->options.retention.of[TIDE_SIGNAL_METRICS].time_ms = 24 * HOUR_MS;
     store_open(store);
     fill(store, now_ms - 40 * HOUR_MS);
     fill(store, now_ms - 20 * HOUR_MS);

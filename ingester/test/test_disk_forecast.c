@@ -49,10 +49,10 @@ static struct catalog written(int64_t days, int64_t kept_days)
     return blocks;
 }
 
-static double full_in_days(const struct catalog *blocks, struct tide_retention retention,
+static double full_in_days(const struct catalog *blocks, struct tide_signal_retention retention,
                            const struct tide_forecast *others, uint64_t room_bytes)
 {
-    const struct shard_settings settings = {.retention = retention};
+    const struct shard_settings settings = {.retention.of[TIDE_SIGNAL_METRICS] = retention};
     const struct tide_shard_range range = tide_shard_range_initial(0, SHARDS);
     struct blocks_growth growth = {0};
     int64_t in_ms;
@@ -74,15 +74,16 @@ static void test_disk_forecast__fills_as_fast_as_blocks_come(void **state)
     for (int64_t days = 2; days < 800; days += 13) {
         struct catalog blocks = written(days, 0);
 
-        assert_days(full_in_days(&blocks, (struct tide_retention){0}, &nothing_seen, 100 * GIB),
-                    100);
+        assert_days(
+            full_in_days(&blocks, (struct tide_signal_retention){0}, &nothing_seen, 100 * GIB),
+            100);
         tide__catalog_deinit(&blocks);
     }
 }
 
 static void test_disk_forecast__never_fills_if_retention_comes_first(void **state)
 {
-    const struct tide_retention retention = {.time_ms = 90 * DAY_MS};
+    const struct tide_signal_retention retention = {.time_ms = 90 * DAY_MS};
     struct catalog young = written(30, 90);
 
     (void)state;
@@ -100,7 +101,7 @@ static void test_disk_forecast__never_fills_if_retention_comes_first(void **stat
 
 static void test_disk_forecast__never_fills_if_the_size_limit_comes_first(void **state)
 {
-    const struct tide_retention retention = {.bytes_max = 50 * GIB * SHARDS};
+    const struct tide_signal_retention retention = {.bytes_max = 50 * GIB * SHARDS};
     struct catalog blocks = written(30, 0);
 
     (void)state;
@@ -112,8 +113,8 @@ static void test_disk_forecast__never_fills_if_the_size_limit_comes_first(void *
 /* Downsampled blocks are a tenth of the size of their raw blocks. */
 static void test_disk_forecast__rows_may_be_kept_for_longer(void **state)
 {
-    const struct tide_retention retention = {.time_ms = 90 * DAY_MS,
-                                             .rows_ms = {0, TIDE_RETENTION_FOREVER}};
+    const struct tide_signal_retention retention = {.time_ms = 90 * DAY_MS,
+                                                    .rows_ms = {0, TIDE_RETENTION_FOREVER}};
     struct catalog blocks = written(400, 90);
 
     (void)state;
@@ -127,7 +128,8 @@ static void test_disk_forecast__rows_may_be_kept_for_longer(void **state)
 /* The list knows its size, however blocks leave it. */
 static void test_disk_forecast__the_list_adds_up_its_blocks(void **state)
 {
-    const struct shard_settings settings = {.retention = {.time_ms = 10 * DAY_MS}};
+    const struct shard_settings settings = {
+        .retention.of[TIDE_SIGNAL_METRICS] = {.time_ms = 10 * DAY_MS}};
     const struct expiry expiry = {.now_ms = 20030 * DAY_MS, .newest_ms = 20030 * DAY_MS};
     struct catalog blocks = written(30, 0);
 
@@ -150,10 +152,10 @@ static void test_disk_forecast__others_fill_it_as_well(void **state)
     (void)state;
     for (int64_t ms = 0; ms <= 5 * DAY_MS; ms += TIDE_FORECAST_STEP_MS)
         tide_forecast_observe(&others, 1 + ms, 7 * GIB + (uint64_t)ms * GIB / (uint64_t)DAY_MS);
-    assert_days(full_in_days(&blocks, (struct tide_retention){0}, &others, 100 * GIB), 50);
+    assert_days(full_in_days(&blocks, (struct tide_signal_retention){0}, &others, 100 * GIB), 50);
     /* Others were watched for five days only, so their growth does not count for a year. */
-    assert_days(full_in_days(&blocks, (struct tide_retention){0}, &others, 300 * GIB), 300);
-    assert_days(full_in_days(&blocks, (struct tide_retention){0}, &others, 0), 0);
+    assert_days(full_in_days(&blocks, (struct tide_signal_retention){0}, &others, 300 * GIB), 300);
+    assert_days(full_in_days(&blocks, (struct tide_signal_retention){0}, &others, 0), 0);
     tide__catalog_deinit(&blocks);
 }
 

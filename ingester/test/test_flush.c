@@ -669,7 +669,7 @@ static void test_flush__the_oldest_blocks_go_when_there_is_no_room(void **state)
     uint64_t index;
 
     store_close(&a->store);
-    a->store.options.retention.bytes_max = 1;
+    a->store.options.retention.of[TIDE_SIGNAL_METRICS].bytes_max = 1;
     a->store.options.tenants = &own;
     a->store.options.tenant_count = 1;
     store_open(&a->store);

@@ -366,7 +366,7 @@ static void test_ingester__samples_before_the_retention_are_refused(void **state
     struct outcome out;
     uint32_t shard, ref;
 
-    store->options.retention.time_ms = HOUR_MS;
+    store->options.retention.of[TIDE_SIGNAL_METRICS].time_ms = HOUR_MS;
     store_open(store);
     store_clock_set(store, now_ms);
     request_init(&request, store, "a");
@@ -389,7 +389,7 @@ static void test_ingester__what_the_retention_leaves_behind_is_dropped(void **st
     struct outcome out;
     uint32_t shard;
 
-    store->options.retention.time_ms = HOUR_MS;
+    store->options.retention.of[TIDE_SIGNAL_METRICS].time_ms = HOUR_MS;
     store_open(store);
     store_clock_set(store, start_ms);
     write_one(store, "a", "x", 1, start_ms, 1);
@@ -423,12 +423,13 @@ static void test_ingester__tenants_may_have_a_retention_of_their_own(void **stat
     struct store *store = *state;
     const int64_t start_ms = NOW_MS;
     const struct tide_tenant_retention own[2] = {
-        {.tenant = TIDE_SLICE("long"), .retention = {.time_ms = 100 * HOUR_MS}},
-        {.tenant = TIDE_SLICE("short"), .retention = {.time_ms = HOUR_MS}}};
+        {.tenant = TIDE_SLICE("long"),
+         .retention.of[TIDE_SIGNAL_METRICS] = {.time_ms = 100 * HOUR_MS}},
+        {.tenant = TIDE_SLICE("short"), .retention.of[TIDE_SIGNAL_METRICS] = {.time_ms = HOUR_MS}}};
     struct request request;
     struct outcome out;
 
-    store->options.retention.time_ms = 20 * HOUR_MS;
+    store->options.retention.of[TIDE_SIGNAL_METRICS].time_ms = 20 * HOUR_MS;
     store->options.tenants = own;
     store->options.tenant_count = 2;
     store_open(store);
@@ -461,7 +462,7 @@ static void test_ingester__a_retention_that_comes_back_drops_what_came_without_i
     struct outcome out;
 
     for (int round = 0; round < 3; round++) {
-        store->options.retention.time_ms = round == 1 ? 0 : HOUR_MS;
+        store->options.retention.of[TIDE_SIGNAL_METRICS].time_ms = round == 1 ? 0 : HOUR_MS;
         store_open(store);
         store_clock_set(store, now_ms);
         request_init(&request, store, "a");
@@ -484,7 +485,7 @@ static void test_ingester__a_clock_that_is_set_back_ends_no_writes(void **state)
     const int64_t start_ms = NOW_MS, wrong_ms = start_ms + 100000 * HOUR_MS;
     char line[64];
 
-    store->options.retention.time_ms = HOUR_MS;
+    store->options.retention.of[TIDE_SIGNAL_METRICS].time_ms = HOUR_MS;
     store_open(store);
     store_clock_set(store, wrong_ms);
     write_one(store, "a", "x", 1, wrong_ms, 1);
@@ -597,7 +598,7 @@ static void test_ingester__the_retention_goes_on_where_nobody_writes(void **stat
     for (int n = 0; n < 9; n++)
         write_one(store, "a", "x", n, 1000, n);
     store_close(store);
-    store->options.retention.time_ms = HOUR_MS;
+    store->options.retention.of[TIDE_SIGNAL_METRICS].time_ms = HOUR_MS;
     store_open(store);
     store_pass(store, TIDE__TIME_HELD_MS);
     assert_string_equal(read_all(store, "a", "x"), "");
@@ -676,7 +677,7 @@ static void crash_child_with_settings(const char *dir)
     uint32_t c, d;
 
     store_init_at(&store, dir);
-    store.options.retention.time_ms = HOUR_MS;
+    store.options.retention.of[TIDE_SIGNAL_METRICS].time_ms = HOUR_MS;
     store_open(&store);
     store_clock_set(&store, start_ms);
     write_first(&store, "a", start_ms);

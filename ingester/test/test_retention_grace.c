@@ -60,7 +60,7 @@ static uint64_t announced(struct flush_store *a)
 
 static void retention_set(struct flush_store *a, int64_t time_ms)
 {
-    a->store.options.retention.time_ms = time_ms;
+    a->store.options.retention.of[TIDE_SIGNAL_METRICS].time_ms = time_ms;
     store_reload(&a->store);
 }
 
@@ -88,7 +88,7 @@ static void test_retention_grace__lasts_an_hour_across_restarts(void **state)
     struct flush_store *a = *state;
 
     fill(a);
-    a->store.options.retention.time_ms = DAY_MS;
+    a->store.options.retention.of[TIDE_SIGNAL_METRICS].time_ms = DAY_MS;
     for (int round = 0; round < 2; round++) {
         restart(a);
         assert_int_equal(announced(a), 2 * SERIES);
@@ -162,8 +162,9 @@ static void test_retention_grace__keeps_the_previous_retention_in_force(void **s
 
 static void test_retention_grace__protects_what_any_setting_in_the_period_has_kept(void **state)
 {
-    static const struct tide_tenant_retention own = {.tenant = {(const uint8_t *)"stored", 6},
-                                                     .retention = {.time_ms = DAY_MS}};
+    static const struct tide_tenant_retention own = {
+        .tenant = {(const uint8_t *)"stored", 6},
+        .retention.of[TIDE_SIGNAL_METRICS] = {.time_ms = DAY_MS}};
     struct flush_store *a = *state;
 
     fill(a);
@@ -186,8 +187,9 @@ static void test_retention_grace__protects_what_any_setting_in_the_period_has_ke
 
 static void test_retention_grace__applies_to_single_tenants(void **state)
 {
-    static const struct tide_tenant_retention own = {.tenant = {(const uint8_t *)"stored", 6},
-                                                     .retention = {.time_ms = DAY_MS}};
+    static const struct tide_tenant_retention own = {
+        .tenant = {(const uint8_t *)"stored", 6},
+        .retention.of[TIDE_SIGNAL_METRICS] = {.time_ms = DAY_MS}};
     struct flush_store *a = *state;
 
     fill(a);
@@ -206,7 +208,8 @@ static void test_retention_grace__applies_to_a_size_that_only_later_blocks_excee
     struct flush_store *a = *state;
 
     fill(a);
-    a->store.options.retention.bytes_max = 1; /* The newest block always stays. */
+    a->store.options.retention.of[TIDE_SIGNAL_METRICS].bytes_max =
+        1; /* The newest block always stays. */
     store_reload(&a->store);
     assert_int_equal(announced(a), 0);
     for (int n = 0; n < SERIES; n++)
@@ -254,7 +257,7 @@ test_retention_grace__samples_wait_for_downsampling_until_that_is_turned_off(voi
 
     fill(a);
     a->store.options.downsamples = true;
-    a->store.options.retention.rows_ms[1] = TIDE_RETENTION_FOREVER;
+    a->store.options.retention.of[TIDE_SIGNAL_METRICS].rows_ms[1] = TIDE_RETENTION_FOREVER;
     retention_set(a, DAY_MS);
     assert_int_equal(announced(a), 0);
     store_pass(&a->store, 2 * HOUR_MS);

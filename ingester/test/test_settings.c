@@ -19,15 +19,16 @@
     }
 
 static const struct tide_tenant_retention tenants[TENANTS] = {
-    {.tenant = NAME("a"), .retention = {1000, 0, {0, 0}, {0, 0}, {0, 0}}},
-    {.tenant = NAME("a!"), .retention = {0, 300, {0, 0}, {0, 0}, {0, 0}}},
-    {.tenant = NAME("b"), .retention = {50, 7, {0, 0}, {0, 0}, {0, 0}}}};
-static const struct shard_settings settings = {.retention = {70, 900, {0, 0}, {0, 0}, {0, 0}},
-                                               .tenants_max = 5,
-                                               .series_max = 6,
-                                               .future_skew_ms_max = 8,
-                                               .tenants = tenants,
-                                               .tenant_count = TENANTS};
+    {.tenant = NAME("a"), .retention.of[TIDE_SIGNAL_METRICS] = {1000, 0, {0, 0}}},
+    {.tenant = NAME("a!"), .retention.of[TIDE_SIGNAL_METRICS] = {0, 300, {0, 0}}},
+    {.tenant = NAME("b"), .retention.of[TIDE_SIGNAL_METRICS] = {50, 7, {0, 0}}}};
+static const struct shard_settings settings = {
+    .retention.of[TIDE_SIGNAL_METRICS] = {70, 900, {0, 0}},
+    .tenants_max = 5,
+    .series_max = 6,
+    .future_skew_ms_max = 8,
+    .tenants = tenants,
+    .tenant_count = TENANTS};
 
 /* ---- In the log ---- */
 
@@ -52,8 +53,8 @@ static void test_settings__come_back_with_the_sizes_of_a_shard(void **state)
     (void)state;
     tide__shard_settings_write(&settings, 4, &bytes);
     assert_int_equal(settings_read(&bytes, &back), TIDE_OK);
-    assert_int_equal(back.retention.time_ms, 70);
-    assert_int_equal(back.retention.bytes_max, 900 / 4);
+    assert_int_equal(back.retention.of[TIDE_SIGNAL_METRICS].time_ms, 70);
+    assert_int_equal(back.retention.of[TIDE_SIGNAL_METRICS].bytes_max, 900 / 4);
     assert_int_equal(back.tenants_max, 5);
     assert_int_equal(back.series_max, 6);
     assert_int_equal(back.future_skew_ms_max, 8);
@@ -82,12 +83,12 @@ static void test_settings__that_cannot_be_are_refused(void **state)
     static const struct tide_tenant_retention twice[2] = {{.tenant = NAME("a")},
                                                           {.tenant = NAME("a")}};
     static const struct tide_tenant_retention nameless = {
-        .retention = {1, 1, {0, 0}, {0, 0}, {0, 0}}};
+        .retention.of[TIDE_SIGNAL_METRICS] = {1, 1, {0, 0}}};
     const struct shard_settings wrong[] = {{.tenants = twice, .tenant_count = 2},
                                            {.tenants = &nameless, .tenant_count = 1},
                                            {.future_skew_ms_max = -1},
-                                           {.retention = {-1, 0, {0, 0}, {0, 0}}},
-                                           {.retention = {0, 0, {0, -1}, {0, 0}}}};
+                                           {.retention.of[TIDE_SIGNAL_METRICS] = {-1, 0, {0, 0}}},
+                                           {.retention.of[TIDE_SIGNAL_METRICS] = {0, 0, {0, -1}}}};
     struct tide_buf bytes = {0};
     struct shard_settings back;
 
@@ -170,8 +171,9 @@ static void test_settings__the_oldest_go_until_the_rest_fits(void **state)
     (void)state;
     srand(1);
     for (int round = 0; round < 2000; round++) {
-        struct shard_settings by_size = {.retention = {.bytes_max = (uint64_t)(rand() % 600 + 1)},
-                                         .tenants = none};
+        struct shard_settings by_size = {
+            .retention.of[TIDE_SIGNAL_METRICS] = {.bytes_max = (uint64_t)(rand() % 600 + 1)},
+            .tenants = none};
         const int count = rand() % 9 + 1;
         int64_t times[10];
         uint64_t sizes[10], sum = 0;
@@ -187,7 +189,7 @@ static void test_settings__the_oldest_go_until_the_rest_fits(void **state)
             newest = times[n] > newest ? times[n] : newest;
             add(&blocks, "t", n, times[n], sizes[n]);
         }
-        while (sum > by_size.retention.bytes_max) {
+        while (sum > by_size.retention.of[TIDE_SIGNAL_METRICS].bytes_max) {
             int64_t oldest = INT64_MAX;
 
             for (int n = 0; n < count; n++)
@@ -214,7 +216,7 @@ static void test_settings__the_oldest_go_until_the_rest_fits(void **state)
 /* Block 3 has a sample of the far future. */
 static void test_settings__a_sample_of_the_future_makes_no_block_an_old_one(void **state)
 {
-    const struct shard_settings by_size = {.retention = {.bytes_max = 150}};
+    const struct shard_settings by_size = {.retention.of[TIDE_SIGNAL_METRICS] = {.bytes_max = 150}};
     const struct expiry expiry = {.now_ms = 100, .newest_ms = 100};
     struct catalog blocks = {0};
 
@@ -244,7 +246,8 @@ static void tell(void *context, struct tide_slice tenant, const struct expired_b
 
 static void test_settings__what_was_removed_is_told_with_the_reason(void **state)
 {
-    const struct shard_settings with = {.retention = {.time_ms = 50, .bytes_max = 250}};
+    const struct shard_settings with = {
+        .retention.of[TIDE_SIGNAL_METRICS] = {.time_ms = 50, .bytes_max = 250}};
     struct told told = {{0}};
     const struct expiry expiry = {.now_ms = 100, .newest_ms = 100, .gone = tell, .context = &told};
     struct catalog blocks = {0};
@@ -263,18 +266,18 @@ static void test_settings__what_was_removed_is_told_with_the_reason(void **state
 static void test_settings__know_when_they_keep_less(void **state)
 {
     struct shard_settings more = settings, less = settings;
-    const struct tide_tenant_retention own = {.tenant = NAME("new"),
-                                              .retention = {69, 900, {0, 0}, {0, 0}, {0, 0}}};
+    const struct tide_tenant_retention own = {
+        .tenant = NAME("new"), .retention.of[TIDE_SIGNAL_METRICS] = {69, 900, {0, 0}}};
 
     (void)state;
     assert_false(tide__shard_settings_keep_less(&settings, &settings));
-    more.retention.time_ms = 0; /* For ever. */
+    more.retention.of[TIDE_SIGNAL_METRICS].time_ms = 0; /* For ever. */
     assert_false(tide__shard_settings_keep_less(&settings, &more));
     assert_true(tide__shard_settings_keep_less(&more, &settings));
-    less.retention.bytes_max = 899;
+    less.retention.of[TIDE_SIGNAL_METRICS].bytes_max = 899;
     assert_true(tide__shard_settings_keep_less(&settings, &less));
     less = settings;
-    less.retention.rows_ms[1] = 60;
+    less.retention.of[TIDE_SIGNAL_METRICS].rows_ms[1] = 60;
     assert_true(tide__shard_settings_keep_less(&settings, &less));
     less = settings;
     less.tenants = &own; /* It had what all have; the others have less now, too. */
@@ -290,9 +293,11 @@ static void test_settings__know_when_they_keep_less(void **state)
 static void test_settings__know_how_long_rows_are_kept(void **state)
 {
     const struct tide_tenant_retention own = {
-        .tenant = NAME("a"), .retention = {0, 5, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}};
-    struct shard_settings with = {
-        .retention = {70, 900, {80, 0}, {0, 0}, {0, 0}}, .tenants = &own, .tenant_count = 1};
+        .tenant = NAME("a"),
+        .retention.of[TIDE_SIGNAL_METRICS] = {0, 5, {0, TIDE_RETENTION_FOREVER}}};
+    struct shard_settings with = {.retention.of[TIDE_SIGNAL_METRICS] = {70, 900, {80, 0}},
+                                  .tenants = &own,
+                                  .tenant_count = 1};
     struct tide_buf bytes = {0};
     struct shard_settings back;
 
@@ -327,28 +332,25 @@ static void add_with_rows(struct catalog *blocks)
 static void test_settings__rows_may_outlive_samples(void **state)
 {
     const struct {
-        struct tide_retention retention;
+        struct tide_signal_retention retention;
         int64_t now_ms;
         const char *kept;
     } cases[] = {
-        {{50, 0, {0, 0}, {0, 0}, {0, 0}}, 149, "012345"},
-        {{50, 0, {0, 0}, {0, 0}, {0, 0}}, 150, "345"},
-        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}, 150, "12345"},
-        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}, 250, "245"},
-        {{50, 0, {100, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}, 1000, "25"},
-        {{0, 0, {50, 0}, {0, 0}, {0, 0}}, 150, "02345"},
-        {{0, 0, {50, 50}, {0, 0}, {0, 0}},
-         150,
-         "02345"}, /* Else it is downsampled again and again. */
-        {{0, 239, {0, 0}, {0, 0}, {0, 0}},
-         150,
-         "12345"}, /* Raw blocks are deleted first when there is no room. */
-        {{0, 39, {0, 0}, {0, 0}, {0, 0}}, 150, "345"},
+        {{50, 0, {0, 0}}, 149, "012345"},
+        {{50, 0, {0, 0}}, 150, "345"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 150, "12345"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 250, "245"},
+        {{50, 0, {100, TIDE_RETENTION_FOREVER}}, 1000, "25"},
+        {{0, 0, {50, 0}}, 150, "02345"},
+        {{0, 0, {50, 50}}, 150, "02345"}, /* Else it is downsampled again and again. */
+        {{0, 239, {0, 0}}, 150, "12345"}, /* Raw blocks are deleted first when there is no room. */
+        {{0, 39, {0, 0}}, 150, "345"},
     };
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        const struct shard_settings with = {.retention = cases[i].retention};
+        const struct shard_settings with = {.retention.of[TIDE_SIGNAL_METRICS] =
+                                                cases[i].retention};
         struct catalog blocks = {0};
 
         add_with_rows(&blocks);
@@ -361,27 +363,26 @@ static void test_settings__rows_may_outlive_samples(void **state)
 static void test_settings__samples_stay_until_they_are_downsampled(void **state)
 {
     const struct {
-        struct tide_retention retention;
+        struct tide_signal_retention retention;
         int64_t late_max_ms; /* Of block 6, which is raw and not downsampled. */
         const char *kept;
     } cases[] = {
-        {{50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}}, 300, "256"},
-        {{50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
+        {{50, 0, {0, TIDE_RETENTION_FOREVER}}, 300, "256"},
+        {{50, 0, {0, TIDE_RETENTION_FOREVER}},
          150,
          "2356"}, /* It must be added to block 3 first. */
-        {{50, 0, {850, 0}, {0, 0}, {0, 0}}, 300, "46"},
-        {{50, 0, {0, 600}, {0, 0}, {0, 0}},
-         300,
-         ""}, /* Its downsampled blocks would be too old as well. */
-        {{50, 0, {0, 0}, {0, 0}, {0, 0}}, 300, ""},
-        {{0, 100, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
+        {{50, 0, {850, 0}}, 300, "46"},
+        {{50, 0, {0, 600}}, 300, ""}, /* Its downsampled blocks would be too old as well. */
+        {{50, 0, {0, 0}}, 300, ""},
+        {{0, 100, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}},
          -100,
          "123456"}, /* Nor for lack of room. */
     };
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        const struct shard_settings with = {.retention = cases[i].retention, .downsamples = true};
+        const struct shard_settings with = {.retention.of[TIDE_SIGNAL_METRICS] = cases[i].retention,
+                                            .downsamples = true};
         struct catalog blocks = {0};
 
         add_with_rows(&blocks);
@@ -395,29 +396,27 @@ static void test_settings__samples_stay_until_they_are_downsampled(void **state)
 static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(void **state)
 {
     const struct {
-        struct tide_retention previous, retention;
+        struct tide_signal_retention previous, retention;
         const char *kept;
     } cases[] = {
-        {{0, 0, {0, 0}, {0, 0}, {0, 0}}, {50, 0, {0, 0}, {0, 0}, {0, 0}}, "012345"},
-        {{0, 0, {0, 0}, {0, 0}, {0, 0}}, {0, 39, {0, 0}, {0, 0}, {0, 0}}, "012345"},
-        {{0, 0, {0, 0}, {0, 0}, {0, 0}}, {0, 0, {50, 0}, {0, 0}, {0, 0}}, "012345"},
-        {{0, 0, {0, 0}, {0, 0}, {0, 0}},
-         {50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
-         "1245"},
-        {{0, 0, {0, 0}, {0, 0}, {0, 0}},
-         {50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
-         "25"},
-        {{850, 0, {0, 0}, {0, 0}, {0, 0}}, {50, 0, {0, 0}, {0, 0}, {0, 0}}, "345"},
+        {{0, 0, {0, 0}}, {50, 0, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}}, {0, 39, {0, 0}}, "012345"},
+        {{0, 0, {0, 0}}, {0, 0, {50, 0}}, "012345"},
+        {{0, 0, {0, 0}}, {50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}}, "1245"},
+        {{0, 0, {0, 0}}, {50, 0, {0, TIDE_RETENTION_FOREVER}}, "25"},
+        {{850, 0, {0, 0}}, {50, 0, {0, 0}}, "345"},
         /* These downsampled blocks are the best that is left. */
-        {{50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
-         {50, 0, {0, TIDE_RETENTION_FOREVER}, {0, 0}, {0, 0}},
+        {{50, 0, {TIDE_RETENTION_FOREVER, TIDE_RETENTION_FOREVER}},
+         {50, 0, {0, TIDE_RETENTION_FOREVER}},
          "1245"},
     };
 
     (void)state;
     for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
-        const struct shard_settings previous = {.retention = cases[i].previous},
-                                    with = {.retention = cases[i].retention};
+        const struct shard_settings previous = {.retention.of[TIDE_SIGNAL_METRICS] =
+                                                    cases[i].previous},
+                                    with = {.retention.of[TIDE_SIGNAL_METRICS] =
+                                                cases[i].retention};
         struct catalog blocks = {0};
 
         add_with_rows(&blocks);
@@ -434,7 +433,7 @@ static void test_settings__only_what_has_a_replacement_goes_in_a_grace_period(vo
  * over, if its samples still exist. */
 static void test_settings__rows_leave_room_for_new_samples(void **state)
 {
-    const struct shard_settings with = {.retention = {.bytes_max = 500}};
+    const struct shard_settings with = {.retention.of[TIDE_SIGNAL_METRICS] = {.bytes_max = 500}};
     struct catalog blocks = {0};
     const int end = 100;
 

@@ -232,7 +232,8 @@ static size_t blocks_after(struct tide_shard *shard, int minutes)
 static void test_split_limits__an_uneven_half_has_an_hour_before_blocks_are_deleted(void **unused)
 {
     (void)unused;
-    parent.state->settings.retention.bytes_max = child.state->settings.retention.bytes_max = 400;
+    parent.state->settings.retention.of[TIDE_SIGNAL_METRICS].bytes_max =
+        child.state->settings.retention.of[TIDE_SIGNAL_METRICS].bytes_max = 400;
     cut(HALF);
     blocks_add(&parent, "t", TIDE_BLOCK_SHARE_WHOLE / 4);
     blocks_add(&child, "t", TIDE_BLOCK_SHARE_WHOLE / 4 * 3);
@@ -246,13 +247,13 @@ static void test_split_limits__an_uneven_half_has_an_hour_before_blocks_are_dele
 static void test_split_limits__another_tenant_keeps_its_whole_size_without_grace(void **unused)
 {
     const struct tide_tenant_retention own = {.tenant = TIDE_SLICE("u"),
-                                              .retention.bytes_max = 300};
+                                              .retention.of[TIDE_SIGNAL_METRICS].bytes_max = 300};
     struct tide_shard *shard;
 
     (void)unused;
     cut(HALF);
     shard = tide_keys_count(tide__state_keys(child.state, own.tenant)) > 0 ? &child : &parent;
-    shard->state->settings.retention.bytes_max = 400;
+    shard->state->settings.retention.of[TIDE_SIGNAL_METRICS].bytes_max = 400;
     shard->state->settings.tenants = &own;
     shard->state->settings.tenant_count = 1;
     blocks_add(shard, "t", TIDE_BLOCK_SHARE_WHOLE);
@@ -273,7 +274,7 @@ static void test_split_limits__a_rewritten_block_that_is_larger_gets_an_hour_too
     enum tide_err outcome = TIDE_OK;
 
     (void)unused;
-    child.state->settings.retention.bytes_max = 400;
+    child.state->settings.retention.of[TIDE_SIGNAL_METRICS].bytes_max = 400;
     cut(HALF);
     blocks_add(&child, "t", TIDE_BLOCK_SHARE_WHOLE / 2);
     split();

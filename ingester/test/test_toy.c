@@ -231,7 +231,7 @@ static void test_toy__expires_after_the_grace_period(void **state)
     node_flush(node);
     node_write(node, node->now_ms - 4 * DAY_MS, 10);
     node_write(node, node->now_ms, 10);
-    node->options.retention.logs.time_ms = DAY_MS;
+    node->options.retention.of[TIDE_SIGNAL_LOGS].time_ms = DAY_MS;
     node_open(node);
     node_pass(node, 0);
     node_expect(node, 20);

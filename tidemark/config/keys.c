@@ -12,6 +12,7 @@
 #define IN(type, member) offsetof(struct type, member), sizeof(((struct type *)NULL)->member)
 #define AT(member) IN(config, member)
 #define LIMIT(member) AT(defaults.limits.member)
+#define RETENTION(signal, member) AT(defaults.retention.of[TIDE_SIGNAL_##signal].member)
 #define LIST(member) offsetof(struct config, member), sizeof(void *)
 #define NO_MEMBER 0, 0
 #define CHOICES(...) ((const char *const[]){__VA_ARGS__, NULL})
@@ -86,12 +87,12 @@ static const struct config_key keys[] = {
     {NULL, CONFIG_STRING, AT(defaults.name), NULL, CONFIG_REQUIRED,
      .help = "The tenant ID, as in the `X-Scope-OrgID` header.",
      .tenant = "name"},
-    {"retention", CONFIG_RETENTION, AT(defaults.retention.time_ms), "0s", SHARED,
+    {"retention", CONFIG_RETENTION, RETENTION(METRICS, time_ms), "0s", SHARED,
      .help = "Older samples are rejected and deleted. 0 keeps samples forever. A shorter retention "
              "deletes existing data only after a grace period of one hour.",
      .tenant = "retention", .flag = "--retention",
      .also_known_as = "retention_period compactor_blocks_retention_period"},
-    {"retention_size", CONFIG_SIZE, AT(defaults.retention.bytes_max), "0", SHARED,
+    {"retention_size", CONFIG_SIZE, RETENTION(METRICS, bytes_max), "0", SHARED,
      .help = "If a tenant's blocks exceed this size, the oldest are deleted. 0 means no limit.",
      .tenant = "retention_size", .also_known_as = "retention_bytes"},
     {"retention_selectors", CONFIG_LIST, LIST(defaults.retention_selectors), NULL, SHARED,
@@ -392,11 +393,11 @@ static const struct config_key keys[] = {
 
     /* ---- logs: storage ---- */
 
-    {"logs.retention", CONFIG_RETENTION, AT(defaults.retention.logs.time_ms), NULL, SHARED,
+    {"logs.retention", CONFIG_RETENTION, RETENTION(LOGS, time_ms), NULL, SHARED,
      .help = "Older log lines are rejected and deleted. 0 keeps them forever. `retention` does not "
              "apply to logs. A shorter retention deletes only after a grace period of one hour.",
      .tenant = "logs_retention", .default_help = "forever"},
-    {"logs.retention_size", CONFIG_SIZE, AT(defaults.retention.logs.bytes_max), NULL, SHARED,
+    {"logs.retention_size", CONFIG_SIZE, RETENTION(LOGS, bytes_max), NULL, SHARED,
      .help = "If a tenant's blocks of logs exceed this size, the oldest are deleted. 0 means no "
              "limit.",
      .tenant = "logs_retention_size", .default_help = "no limit"},
@@ -419,11 +420,11 @@ static const struct config_key keys[] = {
 
     /* ---- traces: storage ---- */
 
-    {"traces.retention", CONFIG_RETENTION, AT(defaults.retention.traces.time_ms), NULL, SHARED,
+    {"traces.retention", CONFIG_RETENTION, RETENTION(TRACES, time_ms), NULL, SHARED,
      .help = "Older spans are rejected and deleted. 0 keeps them forever. `retention` does not "
              "apply to traces. A shorter retention deletes only after a grace period of one hour.",
      .tenant = "traces_retention", .default_help = "forever", .also_known_as = "block_retention"},
-    {"traces.retention_size", CONFIG_SIZE, AT(defaults.retention.traces.bytes_max), NULL, SHARED,
+    {"traces.retention_size", CONFIG_SIZE, RETENTION(TRACES, bytes_max), NULL, SHARED,
      .help = "If a tenant's blocks of traces exceed this size, the oldest are deleted. 0 means no "
              "limit.",
      .tenant = "traces_retention_size", .default_help = "no limit"},
@@ -538,11 +539,11 @@ static const struct config_key keys[] = {
     {"blocks.downsample", CONFIG_BOOL, AT(blocks_downsample), "false", SHARED,
      .help = "Adds downsampled data at resolutions of 5 minutes and 1 hour to each two-week block "
              "range."},
-    {"blocks.retention_5m", CONFIG_RETENTION, AT(defaults.retention.rows_ms[0]), NULL,
+    {"blocks.retention_5m", CONFIG_RETENTION, RETENTION(METRICS, rows_ms[0]), NULL,
      SHARED | CONFIG_ZERO_IS_UNLIMITED,
      .help = "How long data downsampled to 5 minutes is kept. 0 keeps it forever.",
      .tenant = "retention_5m", .default_help = "as `retention`"},
-    {"blocks.retention_1h", CONFIG_RETENTION, AT(defaults.retention.rows_ms[1]), NULL,
+    {"blocks.retention_1h", CONFIG_RETENTION, RETENTION(METRICS, rows_ms[1]), NULL,
      SHARED | CONFIG_ZERO_IS_UNLIMITED,
      .help = "How long data downsampled to 1 hour is kept. 0 keeps it forever.",
      .tenant = "retention_1h", .default_help = "as `retention`"},

@@ -33,7 +33,7 @@ TIDE_CHECK_RESULT enum tide_err config_resolve_relabeling(struct config *c, stru
  * gets selectors that limit all other series to the original time. */
 TIDE_CHECK_RESULT enum tide_err
 config_resolve_selectors(struct config *c, const struct config_values *owner, const char *key,
-                         enum tide_signal_id signal, struct tide_retention *retention,
+                         enum tide_signal_id signal, struct tide_signal_retention *retention,
                          struct tide_selectors *out, struct tide_diag *diag);
 void config_selectors_release(struct config_selector *first); /* NULL is allowed. */
 

@@ -109,8 +109,8 @@ static enum tide_err add_others(struct tide_arena *arena, struct config_selector
 
 enum tide_err config_resolve_selectors(struct config *c, const struct config_values *owner,
                                        const char *key, enum tide_signal_id signal,
-                                       struct tide_retention *retention, struct tide_selectors *out,
-                                       struct tide_diag *diag)
+                                       struct tide_signal_retention *retention,
+                                       struct tide_selectors *out, struct tide_diag *diag)
 {
     const struct config_value *given = config_given(owner, key);
     struct tide_selector_retention *list =

@@ -35,28 +35,29 @@ static enum tide_err check_retention(const struct config *c, const struct config
 {
     static const char *const names[TIDE_RESOLUTIONS] = {"blocks.retention_5m",
                                                         "blocks.retention_1h"};
+    struct tide_signal_retention *metrics = &retention->of[TIDE_SIGNAL_METRICS];
 
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
         const struct config_key *key = config_key_find(c->values->table, tide_slice_str(names[i]));
 
-        if (retention->time_ms == 0 || retention->time_ms >= DOWNSAMPLING_RETENTION_MS_MIN ||
-            retention->rows_ms[i] <= retention->time_ms)
+        if (metrics->time_ms == 0 || metrics->time_ms >= DOWNSAMPLING_RETENTION_MS_MIN ||
+            metrics->rows_ms[i] <= metrics->time_ms)
             continue;
         if (config_value_of(values, key) != NULL)
             return config_fail(values, "retention", diag,
                                "must be 30d at least if %s is longer, because samples are "
                                "downsampled when they are some weeks old",
                                config_key_name(values->table, key));
-        retention->rows_ms[i] = 0; /* The inherited value is meant for longer retentions. */
+        metrics->rows_ms[i] = 0; /* The inherited value is meant for longer retentions. */
     }
-    if (retention->bytes_max > 0 && !has_blocks(c))
+    if (metrics->bytes_max > 0 && !has_blocks(c))
         return config_fail(values, "retention_size", diag,
                            "limits the size of blocks, but blocks.store is none");
-    if (retention->logs.bytes_max > 0 && !has_blocks(c))
+    if (retention->of[TIDE_SIGNAL_LOGS].bytes_max > 0 && !has_blocks(c))
         return config_fail(values,
                            values == c->values ? "logs.retention_size" : "logs_retention_size",
                            diag, "limits the size of blocks, but blocks.store is none");
-    if (retention->traces.bytes_max > 0 && !has_blocks(c))
+    if (retention->of[TIDE_SIGNAL_TRACES].bytes_max > 0 && !has_blocks(c))
         return config_fail(values,
                            values == c->values ? "traces.retention_size" : "traces_retention_size",
                            diag, "limits the size of blocks, but blocks.store is none");
@@ -77,7 +78,7 @@ static enum tide_err resolve_list(struct config *c, const struct config_values *
         return config_fail(owner, key, diag,
                            "samples are deleted when blocks are compacted, but blocks.store is "
                            "none");
-    return config_resolve_selectors(c, owner, key, signal, retention, out, diag);
+    return config_resolve_selectors(c, owner, key, signal, &retention->of[signal], out, diag);
 }
 
 static enum tide_err selectors_append(struct config *c, struct tide_selectors more,
@@ -125,7 +126,6 @@ static enum tide_err resolve_selectors(struct config *c, const struct config_val
                                        struct tide_retention *retention, struct tide_selectors *out,
                                        struct tide_diag *diag)
 {
-    struct tide_retention logs_retention = tide_retention_for(*retention, TIDE_SIGNAL_LOGS);
     struct tide_selectors logs = {NULL, 0};
     enum tide_err err = resolve_list(c, of_metrics, "retention_selectors", TIDE_SIGNAL_METRICS,
                                      retention, out, diag);
@@ -134,15 +134,17 @@ static enum tide_err resolve_selectors(struct config *c, const struct config_val
         err = resolve_list(c, of_logs,
                            of_logs == c->values ? "logs.retention_selectors"
                                                 : "logs_retention_selectors",
-                           TIDE_SIGNAL_LOGS, &logs_retention, &logs, diag);
-    retention->logs.time_ms = logs_retention.time_ms;
+                           TIDE_SIGNAL_LOGS, retention, &logs, diag);
     return err == TIDE_OK ? selectors_append(c, logs, out) : err;
 }
 
 static bool same_times(const struct tide_retention *a, const struct tide_retention *b)
 {
-    return a->time_ms == b->time_ms && a->logs.time_ms == b->logs.time_ms &&
-           memcmp(a->rows_ms, b->rows_ms, sizeof(a->rows_ms)) == 0;
+    const struct tide_signal_retention *x = &a->of[TIDE_SIGNAL_METRICS],
+                                       *y = &b->of[TIDE_SIGNAL_METRICS];
+
+    return x->time_ms == y->time_ms && memcmp(x->rows_ms, y->rows_ms, sizeof(x->rows_ms)) == 0 &&
+           a->of[TIDE_SIGNAL_LOGS].time_ms == b->of[TIDE_SIGNAL_LOGS].time_ms;
 }
 
 static bool same_sampling(const struct config_tenant *a, const struct config_tenant *b)
@@ -171,8 +173,8 @@ static enum tide_err resolve_retention(struct config *c, const struct config_val
                                 &out->retention, &out->selectors, diag);
         return err == TIDE_OK ? resolve_sampling(c, values, tenant, &out->selectors, diag) : err;
     }
-    out->retention.time_ms = c->retention.time_ms;
-    out->retention.logs.time_ms = c->retention.logs.time_ms;
+    out->retention.of[TIDE_SIGNAL_METRICS].time_ms = c->retention.of[TIDE_SIGNAL_METRICS].time_ms;
+    out->retention.of[TIDE_SIGNAL_LOGS].time_ms = c->retention.of[TIDE_SIGNAL_LOGS].time_ms;
     out->selectors = c->selectors;
     return TIDE_OK;
 }
@@ -182,12 +184,13 @@ static struct tide_tenant_retention self_retention(const struct config *c)
 {
     struct tide_tenant_retention self = {.tenant = TIDE_SLICE(TIDE_TENANT_INTERNAL),
                                          .retention = c->retention};
+    struct tide_signal_retention *metrics = &self.retention.of[TIDE_SIGNAL_METRICS];
 
-    if (self.retention.time_ms == 0 || self.retention.time_ms > SELF_RETENTION_MS)
-        self.retention.time_ms = SELF_RETENTION_MS;
+    if (metrics->time_ms == 0 || metrics->time_ms > SELF_RETENTION_MS)
+        metrics->time_ms = SELF_RETENTION_MS;
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
-        if (self.retention.rows_ms[i] > self.retention.time_ms)
-            self.retention.rows_ms[i] = 0;
+        if (metrics->rows_ms[i] > metrics->time_ms)
+            metrics->rows_ms[i] = 0;
     return self;
 }
 

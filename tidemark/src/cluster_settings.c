@@ -394,10 +394,9 @@ uint64_t cluster_settings_tenant_bytes_max(void *context, uint32_t shard, struct
     uint64_t bytes_max;
 
     pthread_mutex_lock(&cluster_settings->lock);
-    bytes_max = tide_retention_for(tide_retention_of(cluster_settings->now.tenants,
-                                                     cluster_settings->now.tenant_count,
-                                                     cluster_settings->now.retention, tenant),
-                                   signal)
+    bytes_max = tide_retention_of(cluster_settings->now.tenants, cluster_settings->now.tenant_count,
+                                  &cluster_settings->now.retention, tenant)
+                    ->of[signal]
                     .bytes_max;
     if (shard < cluster_settings->routing.shard_count) {
         const struct tide_shard_range range = tide_routing_range(&cluster_settings->routing, shard);
@@ -417,11 +416,10 @@ struct tide_write_window cluster_settings_write_window(void *context, struct tid
     struct tide_write_window window;
 
     pthread_mutex_lock(&cluster_settings->lock);
-    window.age_ms_max =
-        tide_retention_for(
-            tide_retention_of(now->tenants, now->tenant_count, now->retention, tenant), signal)
-            .time_ms;
-    window.ahead_ms_max = now->future_skew_ms_max;
+    window.age_ms_max = tide_retention_of(now->tenants, now->tenant_count, &now->retention, tenant)
+                            ->of[signal]
+                            .time_ms;
+    window.future_skew_ms_max = now->future_skew_ms_max;
     pthread_mutex_unlock(&cluster_settings->lock);
     return window;
 }

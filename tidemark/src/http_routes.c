@@ -236,7 +236,7 @@ static void handle_flags(void *context, struct tide_http_exchange *x)
     struct tide_buf body = {0};
     char retention[65];
 
-    retention[tide_duration_format(c->retention.time_ms, retention)] = '\0';
+    retention[tide_duration_format(c->retention.of[TIDE_SIGNAL_METRICS].time_ms, retention)] = '\0';
     tide_buf_printf(&body,
                     "{\"status\":\"success\",\"data\":{\"query.max-concurrency\":\"%u\","
                     "\"storage.tsdb.retention.time\":\"%s\",\"web.enable-admin-api\":\"%s\","

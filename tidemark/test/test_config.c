@@ -177,7 +177,8 @@ static void test_settings_carry_the_limits_of_every_tenant(void **state)
         assert_int_equal(of->query_threads, i + 1);
         assert_int_equal(of->samples_per_s_max, COUNT + i + 1);
     }
-    assert_int_equal(c.retention.time_ms, 0);            /* The cluster's value applies, */
+    assert_int_equal(c.retention.of[TIDE_SIGNAL_METRICS].time_ms,
+                     0);                                 /* The cluster's value applies, */
     assert_int_equal(c.blocks_cache_bytes_max, 3 << 20); /* but only to cluster-wide keys. */
     assert_int_equal(config_settings_normalize(tide_buf_view(&own.cluster_settings), &again, NULL),
                      TIDE_OK);

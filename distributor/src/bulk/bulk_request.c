@@ -281,9 +281,9 @@ static struct tide__bulk_rules rules_of(const struct bulk_request *request,
         window = options->window(options->window_context, base->tenant, request->signal->id);
     if (window.age_ms_max > 0 && window.age_ms_max < rules.now_ns / TIDE_NS_PER_MS)
         rules.min_ns = rules.now_ns - window.age_ms_max * TIDE_NS_PER_MS;
-    if (window.ahead_ms_max > 0 &&
-        window.ahead_ms_max < (rules.max_ns - rules.now_ns) / TIDE_NS_PER_MS)
-        rules.max_ns = rules.now_ns + window.ahead_ms_max * TIDE_NS_PER_MS;
+    if (window.future_skew_ms_max > 0 &&
+        window.future_skew_ms_max < (rules.max_ns - rules.now_ns) / TIDE_NS_PER_MS)
+        rules.max_ns = rules.now_ns + window.future_skew_ms_max * TIDE_NS_PER_MS;
     return rules;
 }
 

@@ -88,7 +88,7 @@ static double rate_of(const struct catalog *blocks, size_t first, size_t end,
 
 /* Returns how long the downsampled blocks of a tenant are kept, or its samples; INFINITY:
  * forever. */
-static double kept_ms(const struct tide_retention *retention, bool rows)
+static double kept_ms(const struct tide_signal_retention *retention, bool rows)
 {
     int64_t longest_ms = retention->time_ms;
 
@@ -111,7 +111,7 @@ void tide__blocks_growth_add(const struct catalog *blocks, const struct shard_se
         for (unsigned i = 0; i < 2 * TIDE_SIGNALS; i++) {
             const struct kind kind =
                 kind_of(blocks, first, end, (enum tide_signal_id)(i / 2), i % 2 == 1);
-            const struct tide_retention retention =
+            const struct tide_signal_retention retention =
                 tide__shard_settings_retention(settings, kind.signal, tenant);
             const double rate = rate_of(blocks, first, end, &kind);
             const uint64_t bytes_max = tide_shard_range_part(range, tide_tenant_hash(tenant),

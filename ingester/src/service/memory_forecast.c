@@ -39,9 +39,9 @@ static int64_t longest_retention(struct tide_ingester *ingester)
     int64_t longest_ms;
 
     pthread_mutex_lock(&ingester->settings_lock);
-    longest_ms = options->retention.time_ms;
+    longest_ms = options->retention.of[TIDE_SIGNAL_METRICS].time_ms;
     for (size_t i = 0; i < options->tenant_count && longest_ms > 0; i++) {
-        const int64_t time_ms = options->tenants[i].retention.time_ms;
+        const int64_t time_ms = options->tenants[i].retention.of[TIDE_SIGNAL_METRICS].time_ms;
 
         longest_ms = time_ms == 0 || time_ms > longest_ms ? time_ms : longest_ms;
     }

@@ -305,7 +305,7 @@ static int64_t later(int64_t a_ms, int64_t b_ms)
     return a_ms > b_ms ? a_ms : b_ms;
 }
 
-static struct kept_since kept_in_time(const struct tide_retention *retention, int64_t now_ms)
+static struct kept_since kept_in_time(const struct tide_signal_retention *retention, int64_t now_ms)
 {
     struct kept_since since = {.samples_ms = tide__time_before(now_ms, retention->time_ms)};
     int64_t *const longest_ms = &since.rows_ms[TIDE_RESOLUTIONS - 1];
@@ -386,7 +386,7 @@ static struct policy policy_of(const struct group *group, const struct shard_set
                                const struct expiry *expiry)
 {
     const struct tide_slice tenant = group->list[0]->entry.tenant;
-    const struct tide_retention retention =
+    const struct tide_signal_retention retention =
         tide__shard_settings_retention(settings, group->signal, tenant);
     uint64_t bytes_max = retention.bytes_max;
     struct policy p = {

@@ -227,14 +227,18 @@ enum tide_err tide__grace_suspend_size_limits(struct shard_state *state, struct 
 {
     struct shard_settings unlimited = state->settings;
     struct tide_retention own =
-        tide_retention_of(unlimited.tenants, unlimited.tenant_count, unlimited.retention, tenant);
+        *tide_retention_of(unlimited.tenants, unlimited.tenant_count, &unlimited.retention, tenant);
     struct tide_tenant_retention *tenants;
     size_t count = 0, i = 0;
+    bool has_limit = false;
     enum tide_err err;
 
-    if (own.bytes_max == 0 && own.logs.bytes_max == 0 && own.traces.bytes_max == 0)
+    for (size_t signal = 0; signal < TIDE_SIGNALS; signal++) {
+        has_limit = has_limit || own.of[signal].bytes_max > 0;
+        own.of[signal].bytes_max = 0;
+    }
+    if (!has_limit)
         return TIDE_OK;
-    own.bytes_max = own.logs.bytes_max = own.traces.bytes_max = 0;
     tenants = tide_mem_array(unlimited.tenant_count + 1, sizeof(*tenants));
     if (tenants == NULL)
         return TIDE_ERR_NO_MEMORY;

@@ -10,9 +10,10 @@ void tide__shard_settings_deinit(struct shard_settings *settings)
     *settings = (struct shard_settings){.arena = NULL};
 }
 
-struct tide_retention tide_retention_of(const struct tide_tenant_retention *tenants,
-                                        size_t tenant_count, struct tide_retention others,
-                                        struct tide_slice tenant)
+const struct tide_retention *tide_retention_of(const struct tide_tenant_retention *tenants,
+                                               size_t tenant_count,
+                                               const struct tide_retention *others,
+                                               struct tide_slice tenant)
 {
     size_t low = 0, high = tenant_count;
 
@@ -21,7 +22,7 @@ struct tide_retention tide_retention_of(const struct tide_tenant_retention *tena
         const int order = tide_slice_cmp(tenants[mid].tenant, tenant);
 
         if (order == 0)
-            return tenants[mid].retention;
+            return &tenants[mid].retention;
         if (order < 0)
             low = mid + 1;
         else
@@ -30,31 +31,19 @@ struct tide_retention tide_retention_of(const struct tide_tenant_retention *tena
     return others;
 }
 
-struct tide_retention tide_retention_for(struct tide_retention retention,
-                                         enum tide_signal_id signal)
+struct tide_signal_retention tide__shard_settings_retention(const struct shard_settings *settings,
+                                                            enum tide_signal_id signal,
+                                                            struct tide_slice tenant)
 {
-    if (signal == TIDE_SIGNAL_LOGS)
-        return (struct tide_retention){.time_ms = retention.logs.time_ms,
-                                       .bytes_max = retention.logs.bytes_max};
-    if (signal == TIDE_SIGNAL_TRACES)
-        return (struct tide_retention){.time_ms = retention.traces.time_ms,
-                                       .bytes_max = retention.traces.bytes_max};
-    return retention;
-}
-
-struct tide_retention tide__shard_settings_retention(const struct shard_settings *settings,
-                                                     enum tide_signal_id signal,
-                                                     struct tide_slice tenant)
-{
-    return tide_retention_for(
-        tide_retention_of(settings->tenants, settings->tenant_count, settings->retention, tenant),
-        signal);
+    return tide_retention_of(settings->tenants, settings->tenant_count, &settings->retention,
+                             tenant)
+        ->of[signal];
 }
 
 int64_t tide__shard_settings_downsampling_wait(const struct shard_settings *settings,
                                                enum tide_signal_id signal, struct tide_slice tenant)
 {
-    const struct tide_retention retention =
+    const struct tide_signal_retention retention =
         tide__shard_settings_retention(settings, signal, tenant);
     int64_t longest_ms = 0;
 
@@ -164,8 +153,8 @@ bool tide__shard_settings_keep_fewer_bytes(const struct shard_settings *before,
 static bool keeps_less(const struct shard_settings *old, const struct shard_settings *new,
                        enum tide_signal_id signal, struct tide_slice tenant)
 {
-    const struct tide_retention before = tide__shard_settings_retention(old, signal, tenant),
-                                after = tide__shard_settings_retention(new, signal, tenant);
+    const struct tide_signal_retention before = tide__shard_settings_retention(old, signal, tenant),
+                                       after = tide__shard_settings_retention(new, signal, tenant);
     bool less =
         is_less((uint64_t)after.time_ms, (uint64_t)before.time_ms) ||
         tide__shard_settings_keep_fewer_bytes(old, new, signal, tenant) ||
@@ -212,16 +201,16 @@ static void retention_to_message(const struct tide_retention *retention, uint32_
                                  bool omits_bulk, Store__Retention *out)
 {
     store__retention__init(out);
-    out->time_ms = retention->time_ms;
+    out->time_ms = retention->of[TIDE_SIGNAL_METRICS].time_ms;
     out->n_rows_ms = TIDE_RESOLUTIONS;
-    out->rows_ms = (int64_t *)(uintptr_t)retention->rows_ms;
-    out->bytes_max = share_of(retention->bytes_max, shards);
+    out->rows_ms = (int64_t *)(uintptr_t)retention->of[TIDE_SIGNAL_METRICS].rows_ms;
+    out->bytes_max = share_of(retention->of[TIDE_SIGNAL_METRICS].bytes_max, shards);
     if (omits_bulk)
         return;
-    out->logs_time_ms = retention->logs.time_ms;
-    out->logs_bytes_max = share_of(retention->logs.bytes_max, shards);
-    out->traces_time_ms = retention->traces.time_ms;
-    out->traces_bytes_max = share_of(retention->traces.bytes_max, shards);
+    out->logs_time_ms = retention->of[TIDE_SIGNAL_LOGS].time_ms;
+    out->logs_bytes_max = share_of(retention->of[TIDE_SIGNAL_LOGS].bytes_max, shards);
+    out->traces_time_ms = retention->of[TIDE_SIGNAL_TRACES].time_ms;
+    out->traces_bytes_max = share_of(retention->of[TIDE_SIGNAL_TRACES].bytes_max, shards);
 }
 
 struct tenant_message {
@@ -357,14 +346,16 @@ static enum tide_err retention_from_message(const Store__Retention *message,
     if (message == NULL || message->time_ms < 0 || message->logs_time_ms < 0 ||
         message->traces_time_ms < 0 || message->n_rows_ms > TIDE_RESOLUTIONS)
         return TIDE_ERR_CORRUPT;
-    *out = (struct tide_retention){.time_ms = message->time_ms,
-                                   .bytes_max = message->bytes_max,
-                                   .logs = {message->logs_time_ms, message->logs_bytes_max},
-                                   .traces = {message->traces_time_ms, message->traces_bytes_max}};
+    out->of[TIDE_SIGNAL_METRICS] = (struct tide_signal_retention){.time_ms = message->time_ms,
+                                                                  .bytes_max = message->bytes_max};
+    out->of[TIDE_SIGNAL_LOGS] = (struct tide_signal_retention){
+        .time_ms = message->logs_time_ms, .bytes_max = message->logs_bytes_max};
+    out->of[TIDE_SIGNAL_TRACES] = (struct tide_signal_retention){
+        .time_ms = message->traces_time_ms, .bytes_max = message->traces_bytes_max};
     for (size_t i = 0; i < message->n_rows_ms; i++) {
         if (message->rows_ms[i] < 0)
             return TIDE_ERR_CORRUPT;
-        out->rows_ms[i] = message->rows_ms[i];
+        out->of[TIDE_SIGNAL_METRICS].rows_ms[i] = message->rows_ms[i];
     }
     return TIDE_OK;
 }

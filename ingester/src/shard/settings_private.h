@@ -68,10 +68,10 @@ static inline int64_t tide__time_before(int64_t now_ms, int64_t time_ms)
                : now_ms - time_ms;
 }
 
-/* Returns the retention of a tenant for one signal: see tide_retention_for(). */
-struct tide_retention tide__shard_settings_retention(const struct shard_settings *settings,
-                                                     enum tide_signal_id signal,
-                                                     struct tide_slice tenant);
+/* Returns the retention of a tenant for one signal. */
+struct tide_signal_retention tide__shard_settings_retention(const struct shard_settings *settings,
+                                                            enum tide_signal_id signal,
+                                                            struct tide_slice tenant);
 
 /* Returns the time before which these settings delete the tenant's samples in memory; INT64_MIN:
  * they keep all. */

@@ -14,14 +14,11 @@ static int64_t longer(int64_t a_ms, int64_t b_ms)
     return (int64_t)higher((uint64_t)a_ms, (uint64_t)b_ms);
 }
 
-static struct tide_retention retention_union(struct tide_retention a, struct tide_retention b)
+static struct tide_signal_retention retention_union(struct tide_signal_retention a,
+                                                    struct tide_signal_retention b)
 {
-    struct tide_retention out = {.time_ms = longer(a.time_ms, b.time_ms),
-                                 .bytes_max = higher(a.bytes_max, b.bytes_max),
-                                 .logs = {longer(a.logs.time_ms, b.logs.time_ms),
-                                          higher(a.logs.bytes_max, b.logs.bytes_max)},
-                                 .traces = {longer(a.traces.time_ms, b.traces.time_ms),
-                                            higher(a.traces.bytes_max, b.traces.bytes_max)}};
+    struct tide_signal_retention out = {.time_ms = longer(a.time_ms, b.time_ms),
+                                        .bytes_max = higher(a.bytes_max, b.bytes_max)};
 
     /* Downsampled data without a retention of its own has that of the samples. */
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++) {
@@ -90,14 +87,6 @@ static bool selectors_union(const struct shard_settings *const both[2], struct t
     return out->list != NULL;
 }
 
-/* Returns the retention of a tenant for all signals. */
-static struct tide_retention retention_of(const struct shard_settings *settings,
-                                          struct tide_slice tenant)
-{
-    return tide_retention_of(settings->tenants, settings->tenant_count, settings->retention,
-                             tenant);
-}
-
 static bool tenants_union(const struct shard_settings *const both[2], struct shard_settings *out)
 {
     size_t count = 0;
@@ -110,10 +99,11 @@ static bool tenants_union(const struct shard_settings *const both[2], struct sha
     if (names == NULL || tenants == NULL || selectors == NULL)
         return false;
     for (size_t i = 0; i < count; i++) {
-        tenants[i] = (struct tide_tenant_retention){
-            .tenant = names[i],
-            .retention =
-                retention_union(retention_of(both[0], names[i]), retention_of(both[1], names[i]))};
+        tenants[i] = (struct tide_tenant_retention){.tenant = names[i]};
+        for (enum tide_signal_id signal = 0; signal < TIDE_SIGNALS; signal++)
+            tenants[i].retention.of[signal] =
+                retention_union(tide__shard_settings_retention(both[0], signal, names[i]),
+                                tide__shard_settings_retention(both[1], signal, names[i]));
         if (!selectors_union(both, names[i], out->arena, &selectors[i]))
             return false;
     }

@@ -26,7 +26,7 @@ struct tide_logs_discovery {
  * limit.
  */
 struct tide_write_window {
-    int64_t age_ms_max, ahead_ms_max;
+    int64_t age_ms_max, future_skew_ms_max;
 };
 
 struct tide_distributor_options {

@@ -15,23 +15,18 @@ struct tide_cluster_map;
 struct Cluster__Report;
 struct tide_quotas; /* tide/ingester/quotas.h */
 
-/* How long and how much data of a tenant is kept. Only `logs` applies to logs, and only `traces`
- * to traces. */
-struct tide_retention {
+/* How long and how much data of one signal is kept for a tenant. */
+struct tide_signal_retention {
     int64_t time_ms;    /* Older samples are rejected and dropped. 0: kept forever. */
     uint64_t bytes_max; /* Size limit for all its blocks. 0: none. Each shard has an equal share and
                            deletes its oldest blocks first, but keeps the newest. */
     /* The retention of downsampled blocks, for each of tide_resolutions_ms. 0: the same as time_ms.
-     * May be TIDE_RETENTION_FOREVER. */
+     * May be TIDE_RETENTION_FOREVER. Only metrics have such blocks. */
     int64_t rows_ms[TIDE_RESOLUTIONS];
-    struct {
-        int64_t time_ms;
-        uint64_t bytes_max;
-    } logs, traces;
 };
-/* Returns the retention of one signal, in the fields that are otherwise those of metrics. */
-struct tide_retention tide_retention_for(struct tide_retention retention,
-                                         enum tide_signal_id signal);
+struct tide_retention {
+    struct tide_signal_retention of[TIDE_SIGNALS];
+};
 #define TIDE_RETENTION_FOREVER INT64_MAX
 /* Series that are kept for a shorter time than the rest of their tenant. */
 struct tide_selector_retention {
@@ -53,9 +48,10 @@ struct tide_tenant_retention {
 
 /* Returns the retention of a tenant, or `others` if it is not in the list, which is sorted by name.
  */
-struct tide_retention tide_retention_of(const struct tide_tenant_retention *tenants,
-                                        size_t tenant_count, struct tide_retention others,
-                                        struct tide_slice tenant);
+const struct tide_retention *tide_retention_of(const struct tide_tenant_retention *tenants,
+                                               size_t tenant_count,
+                                               const struct tide_retention *others,
+                                               struct tide_slice tenant);
 
 /* A block on the disk of a node. */
 struct tide_block_file {

@@ -502,7 +502,7 @@ static void test_traceingest__drops_an_expired_block_from_catalog_and_index(void
     flush();
     assert_int_equal(indexed_blocks(), 1);
 
-    store.options.retention.traces.time_ms = hour_ms;
+    store.options.retention.of[TIDE_SIGNAL_TRACES].time_ms = hour_ms;
     pthread_mutex_lock(&store.ingester->lock); /* The background thread proposes under it. */
     assert_int_equal(tide_ingester_settings_set(store.ingester, &store.options), TIDE_OK);
     tide__shard_settings_propose(shard);
