@@ -55,7 +55,7 @@ static void ask(void)
     const struct tide_source *source = tide_pushdown_source(fuzz.sharded.pushdowns[0]);
     const struct tide_source_request request = {.kind = TIDE_REQUEST_PUSHDOWN,
                                                 .select = {.shards = &shard, .shard_count = 1},
-                                                .name = fuzz.bytes,
+                                                .pushdown.encoded = fuzz.bytes,
                                                 .columns = fuzz.bytes.len % 2 > 0};
     struct tide_query_limits limits = {.memory_bytes_max = MEMORY_MAX};
     struct tide_diag diag = {{0}};

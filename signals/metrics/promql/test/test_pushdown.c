@@ -515,7 +515,7 @@ static enum tide_err keep_request(void *context, const struct tide_source_reques
     (void)limits;
     (void)sink;
     (void)diag;
-    tide_buf_slice(context, request->name);
+    tide_buf_slice(context, request->pushdown.encoded);
     return TIDE_OK;
 }
 
@@ -544,7 +544,7 @@ static enum tide_err answer_from(const struct world *w, const struct tide_source
         tide_pushdown_source(pushdowns)->context,
         &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
                                       .select = {.shards = shards, .shard_count = 2},
-                                      .name = tide_buf_view(&request)},
+                                      .pushdown.encoded = tide_buf_view(&request)},
         limits, (struct tide_response_sink){told, count_answer}, NULL);
     tide_pushdown_free(pushdowns);
     tide_buf_deinit(&request);

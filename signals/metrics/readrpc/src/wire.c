@@ -24,7 +24,8 @@ enum tide_err tide__query_write(const struct tide_source_request *request, struc
     }
     query.n_matchers = select->matcher_count;
     query.kind = (Series__Query__Kind)request->kind;
-    query.name = tide_proto_bytes(request->name);
+    query.name = tide_proto_bytes(request->kind == TIDE_REQUEST_PUSHDOWN ? request->pushdown.encoded
+                                                                         : request->name);
     query.min_ms = select->mint_ms;
     query.max_ms = select->maxt_ms;
     query.present = select->present;
@@ -60,8 +61,11 @@ enum tide_err tide__query_read(struct tide_slice bytes, struct tide_arena *arena
                    .maxt_ms = query->max_ms,
                    .present = query->present,
                    .limit = query->limit > SIZE_MAX ? SIZE_MAX : (size_t)query->limit},
-        .name = tide_proto_slice(query->name),
         .columns = query->columns};
+    if (out->kind == TIDE_REQUEST_PUSHDOWN)
+        out->pushdown.encoded = tide_proto_slice(query->name);
+    else
+        out->name = tide_proto_slice(query->name);
     return TIDE_OK;
 }
 

@@ -274,7 +274,7 @@ static enum tide_err send_request(struct exchange *a)
             eval->source->context,
             &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
                                           .select = {.tenant = eval->tenant},
-                                          .name = tide_buf_view(&text),
+                                          .pushdown.encoded = tide_buf_view(&text),
                                           .columns = true,
                                           .affinity =
                                               request.params.no_cache ? 0 : affinity_of(eval)},

@@ -411,7 +411,7 @@ static enum tide_err serve_request(const struct tide_pushdown *pushdown,
         a.lost = tide_arena_new_array(arena, count, sizeof(*a.lost));
     }
     if (a.shards != NULL && a.lost != NULL)
-        err = tide__pushdown_request_read(request->name, arena, &a.pushdown_request);
+        err = tide__pushdown_request_read(request->pushdown.encoded, arena, &a.pushdown_request);
     if (err == TIDE_OK) {
         a.pushdown_request.params.tenant = request->select.tenant;
         if (count > 0)

@@ -221,11 +221,11 @@ enum tide_request_kind {
     /* Gets the number of series for each label pair, or for the pairs with the label `name`. The
      * same pair may occur several times, and the caller must add up its counts. */
     TIDE_REQUEST_PAIRS,
-    /* Evaluates subexpressions of a PromQL query over the series of the shards. `name` has the
-     * encoded query and subexpressions. Each response is a piece of a partial result, in `text`;
-     * their order has no meaning. Only promql decodes either of them (docs/format/pushdown.md). A
-     * source without pushdown fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if it
-     * only declines this request. */
+    /* Evaluates subexpressions of a PromQL query over the series of the shards. `pushdown` has the
+     * query and subexpressions. Each response is a piece of a partial result, in `text`; their
+     * order has no meaning. Only promql decodes either of them (docs/format/pushdown.md). A source
+     * without pushdown fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if it only
+     * declines this request. */
     TIDE_REQUEST_PUSHDOWN,
     /* Gets ingestion delays, and the late samples since the cursors in `name` (an array of struct
      * tide_arrivals_cursor). From now on, samples up to maxt_ms are late. Each shard that has the
@@ -233,11 +233,18 @@ enum tide_request_kind {
     TIDE_REQUEST_ARRIVALS
 };
 
+/* A query and the subexpressions to evaluate, as promql encodes them. */
+struct tide_pushdown_query {
+    struct tide_slice encoded;
+};
+
 struct tide_source_request {
     enum tide_request_kind kind;
     struct tide_select select;
-    /* A label name, a metric name, an encoded pushdown request, or empty. */
-    struct tide_slice name;
+    union {                     /* The kind determines the member. */
+        struct tide_slice name; /* A label name, a metric name, or empty. */
+        struct tide_pushdown_query pushdown;
+    };
     /* For labels: only this many texts are needed, the first in bytewise order. The source may
      * return others as well. 0 means all. */
     size_t text_limit;
