@@ -55,8 +55,7 @@ static void ask(void)
     const struct tide_source *source = tide_pushdown_source(fuzz.sharded.pushdowns[0]);
     const struct tide_source_request request = {.kind = TIDE_REQUEST_PUSHDOWN,
                                                 .select = {.shards = &shard, .shard_count = 1},
-                                                .pushdown.encoded = fuzz.bytes,
-                                                .columns = fuzz.bytes.len % 2 > 0};
+                                                .pushdown.encoded = fuzz.bytes};
     struct tide_query_limits limits = {.memory_bytes_max = MEMORY_MAX};
     struct tide_diag diag = {{0}};
     enum tide_err err = source->request(source->context, &request, &limits,

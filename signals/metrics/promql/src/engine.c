@@ -211,7 +211,6 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
         .subquery_step_ms = engine->subquery_step_ms,
         .resolution_max_ms = params->resolution_max_ms,
         .no_cache = params->no_cache || params->wants_sample_stats || params->explains,
-        .columns = true,
         .use_start_timestamps = engine->use_start_timestamps,
         .wants_sample_stats = params->wants_sample_stats,
         .explains = params->explains,

@@ -86,7 +86,6 @@ struct tide__eval {
      * steps that are evaluated together, so the result must not be cached. */
     bool reads_downsampled;
     atomic_bool is_incomplete; /* Some could not be read, so no result is kept. Relaxed. */
-    bool columns; /* States are written in columns. False if they are for an older querier. */
     bool use_start_timestamps; /* tide_engine_options explains it. */
     int64_t lookback_ms;
     int64_t subquery_step_ms;

@@ -48,7 +48,6 @@ static enum tide_err sharded_request(void *context, const struct tide_source_req
 
         own.select.shards = &i;
         own.select.shard_count = 1;
-        own.columns = request->columns && (sharded->requests + i) % 3 != 0; /* Or as before. */
         err = shard->request(shard->context, &own, &own_limits,
                              (struct tide_response_sink){&spoiled, take}, diag);
         TIDE_ASSERT(atomic_load(&own_limits.memory_bytes) == 0);

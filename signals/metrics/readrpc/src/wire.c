@@ -30,7 +30,7 @@ enum tide_err tide__query_write(const struct tide_source_request *request, struc
     query.max_ms = select->maxt_ms;
     query.present = select->present;
     query.limit = select->limit;
-    query.columns = request->columns;
+    query.columns = request->kind == TIDE_REQUEST_PUSHDOWN; /* 0.1.0 reads it. */
     tide_proto_write(&query, out);
     tide_arena_free(arena);
     return tide_buf_ok(out);
@@ -60,8 +60,7 @@ enum tide_err tide__query_read(struct tide_slice bytes, struct tide_arena *arena
                    .mint_ms = query->min_ms,
                    .maxt_ms = query->max_ms,
                    .present = query->present,
-                   .limit = query->limit > SIZE_MAX ? SIZE_MAX : (size_t)query->limit},
-        .columns = query->columns};
+                   .limit = query->limit > SIZE_MAX ? SIZE_MAX : (size_t)query->limit}};
     if (out->kind == TIDE_REQUEST_PUSHDOWN)
         out->pushdown.encoded = tide_proto_slice(query->name);
     else

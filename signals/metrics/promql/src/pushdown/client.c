@@ -275,7 +275,6 @@ static enum tide_err send_request(struct exchange *a)
             &(struct tide_source_request){.kind = TIDE_REQUEST_PUSHDOWN,
                                           .select = {.tenant = eval->tenant},
                                           .pushdown.encoded = tide_buf_view(&text),
-                                          .columns = true,
                                           .affinity =
                                               request.params.no_cache ? 0 : affinity_of(eval)},
             eval->limits, (struct tide_response_sink){a, take_response}, &diag);

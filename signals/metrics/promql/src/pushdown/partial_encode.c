@@ -14,8 +14,7 @@ struct writer {
     const struct tide_expr *expr;
     struct tide__partial_sink sink;
     struct tide_buf piece; /* HEAD_BYTES_MAX bytes, then the items. */
-    size_t count;
-    /* The labels of the items. NULL: none yet, or an older querier gets them with each item. */
+    /* The labels of the items. NULL: none yet. */
     struct tide_labels_encoder *labels;
 };
 
@@ -26,7 +25,6 @@ static void writer_reset(struct writer *w)
 
     tide_buf_reset(&w->piece);
     tide_buf_add(&w->piece, head, sizeof(head));
-    w->count = 0;
     tide_labels_encoder_free(w->labels);
     w->labels = NULL;
 }
@@ -46,13 +44,12 @@ static enum tide_err writer_flush(struct writer *w)
     const unsigned form = tide__has_group_states(w->expr) ? 0 : TIDE__FORM_ROWS;
     struct tide_buf head = {0};
     struct tide_slice piece;
-    enum tide_err err = TIDE_OK;
+    enum tide_err err;
 
-    tide_buf_byte(&head, (uint8_t)(w->labels != NULL ? form | TIDE__FORM_COLUMNS : form));
+    tide_buf_byte(&head, (uint8_t)(form | TIDE__FORM_COLUMNS));
     tide_buf_uvarint(&head, w->eval->grid->step_count);
-    tide_buf_uvarint(&head, w->labels != NULL ? item_bytes : w->count);
-    if (w->labels != NULL)
-        err = tide_labels_encoder_take(w->labels, &w->piece);
+    tide_buf_uvarint(&head, item_bytes);
+    err = tide_labels_encoder_take(w->labels, &w->piece);
     if (err == TIDE_OK)
         err = tide_buf_ok(&w->piece);
     if (err == TIDE_OK)
@@ -71,10 +68,6 @@ static enum tide_err writer_flush(struct writer *w)
 
 static enum tide_err item_begin(struct writer *w, struct tide_labels labels)
 {
-    if (!w->eval->columns) {
-        tide_labels_pack(labels, &w->piece);
-        return TIDE_OK;
-    }
     if (w->labels == NULL)
         w->labels = tide_labels_encoder_new();
     return w->labels == NULL ? TIDE_ERR_NO_MEMORY : tide_labels_encoder_add(w->labels, labels);
@@ -82,9 +75,8 @@ static enum tide_err item_begin(struct writer *w, struct tide_labels labels)
 
 static enum tide_err item_end(struct writer *w)
 {
-    const size_t labels = w->labels == NULL ? 0 : tide_labels_encoder_bytes(w->labels);
+    const size_t labels = tide_labels_encoder_bytes(w->labels);
 
-    w->count++;
     return w->piece.len + labels < PIECE_BYTES ? TIDE_OK : writer_flush(w);
 }
 
@@ -92,11 +84,11 @@ static void write_group(struct writer *w, const struct tide__group *group)
 {
     const enum tide_aggregate op = w->expr->u.aggregation.op;
     const size_t step_count = w->eval->grid->step_count;
-    const bool by_step = w->eval->columns && !tide__accumulator_has_columns(&group->accumulator);
+    const bool by_step = !tide__accumulator_has_columns(&group->accumulator);
 
     tide_buf_byte(&w->piece, (uint8_t)((group->drop_name ? TIDE__GROUP_DROPS_NAME : 0u) |
                                        (by_step ? TIDE__GROUP_BY_STEP : 0u)));
-    if (w->eval->columns && !by_step)
+    if (!by_step)
         tide__accumulator_write_columns(&group->accumulator, step_count, &w->piece);
     else
         tide__accumulator_write(op, &group->accumulator, 0, step_count, &w->piece);
@@ -169,7 +161,7 @@ static enum tide_err write_rows(struct writer *w, const struct tide__matrix *m)
 /* Sends what is left, and frees the writer. */
 static enum tide_err writer_end(struct writer *w, enum tide_err err)
 {
-    if (err == TIDE_OK && w->count > 0)
+    if (err == TIDE_OK && w->labels != NULL)
         err = writer_flush(w);
     tide_labels_encoder_free(w->labels);
     tide_buf_deinit(&w->piece);

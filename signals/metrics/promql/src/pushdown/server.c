@@ -33,7 +33,6 @@ struct lost {
 struct serving {
     const struct tide_pushdown *pushdown;
     struct tide__pushdown_request pushdown_request;
-    bool columns; /* The querier reads states in columns. */
     struct tide_query_limits *limits;
     struct tide_source source; /* Selects from `shards` only. */
     uint32_t *shards;
@@ -320,7 +319,6 @@ static enum tide_err evaluate(struct serving *a, struct tide_diag *diag)
     a->eval = eval;
     eval->subquery_step_ms = a->pushdown_request.subquery_step_ms;
     eval->use_start_timestamps = a->pushdown_request.use_start_timestamps;
-    eval->columns = a->columns;
     if (matrix_bytes_max > 0) {
         eval->interval = &interval;
         if (matrix_bytes_max < eval->matrix_bytes_max)
@@ -394,7 +392,7 @@ static enum tide_err serve_request(const struct tide_pushdown *pushdown,
                                    struct tide_diag *diag)
 {
     const size_t count = request->select.shard_count;
-    struct serving a = {.pushdown = pushdown, .limits = limits, .columns = request->columns};
+    struct serving a = {.pushdown = pushdown, .limits = limits};
     struct tide_arena *arena;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 

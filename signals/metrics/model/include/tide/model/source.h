@@ -248,7 +248,6 @@ struct tide_source_request {
     /* For labels: only this many texts are needed, the first in bytewise order. The source may
      * return others as well. 0 means all. */
     size_t text_limit;
-    bool columns; /* The caller accepts partial results in columnar form. Older queriers do not. */
     /* In a cluster, requests with the same affinity go to the same replicas. 0: to any. */
     uint64_t affinity;
 };
