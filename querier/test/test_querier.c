@@ -112,8 +112,7 @@ static void test_explain__tells_what_a_query_would_read(void **state)
     struct service *s = &((struct fixture *)*state)->service;
 
     service_expect_part(s, "/api/v1/explain?query=sum(x)&time=2", 200,
-                        "\"steps\":1,\"seriesMax\":2,\"samplesMax\":4,\"bytesMax\":64,"
-                        "\"memoryBytesMax\":");
+                        "\"steps\":1,\"seriesMax\":2,\"samplesMax\":4,\"bytesMax\":64,");
     service_expect_part(
         s, "/api/v1/explain?query=sum(x)&time=2", 200,
         "\"tree\":{\"type\":\"aggregation\",\"plan\":{\"evaluatedBy\":\"querier\"},");

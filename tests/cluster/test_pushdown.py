@@ -160,7 +160,7 @@ class Parts(unittest.TestCase):
                 # A chunk with timestamps of its own is counted as a whole, since it is not decoded.
                 self.assertGreaterEqual(plan["samplesMax"], stats["samples"]["samplesRead"], query)
                 self.assertLess(plan["samplesMax"], 2 * stats["samples"]["samplesRead"] + 1, query)
-                for most, used in (("seriesMax", "seriesRead"), ("bytesMax", "bytesRead"), ("memoryBytesMax", "peakMemoryBytes")):
+                for most, used in (("seriesMax", "seriesRead"), ("bytesMax", "bytesRead")):
                     self.assertGreaterEqual(plan[most], stats["samples"][used], query)
 
     def test_parts_may_be_for_several_tenants(self):

@@ -28,8 +28,8 @@ class Statistics(unittest.TestCase):
         reply = api.ask(params, "explain")
         self.assertEqual(reply["status"], "success", params)
         most, read = ([entry[key] for key in keys] for entry, keys in (
-            (reply["data"], ("seriesMax", "samplesMax", "bytesMax", "memoryBytesMax")),
-            (samples, ("seriesRead", "samplesRead", "bytesRead", "peakMemoryBytes"))))
+            (reply["data"], ("seriesMax", "samplesMax", "bytesMax")),
+            (samples, ("seriesRead", "samplesRead", "bytesRead"))))
         self.assertTrue(all(a >= b for a, b in zip(most, read)), (params, most, read))
         self.plans.append([a <= 2 * b for a, b in zip(most, read)])
 

@@ -63,7 +63,6 @@ interface Explained {
   seriesMax: number;
   samplesMax: number;
   bytesMax: number;
-  memoryBytesMax: number;
   tree: Node;
 }
 interface Ran {
@@ -132,7 +131,7 @@ export default function Tree({ expr, moment }: { expr: string; moment: Moment })
   if (parts.length === 0) return <p>This expression is a constant: it reads no series.</p>;
   return (
     <>
-      {plan && <p>The graph reads at most {plural(plan.samplesMax, "sample")} ({bytesText(plan.bytesMax)}) of {plural(plan.seriesMax, "series", "series")}, for {plural(plan.steps, "step")}. It usually needs far less than its worst case, {bytesText(plan.memoryBytesMax)} of memory.</p>}
+      {plan && <p>The graph reads at most {plural(plan.samplesMax, "sample")} ({bytesText(plan.bytesMax)}) of {plural(plan.seriesMax, "series", "series")}, for {plural(plan.steps, "step")}.</p>}
       <Problem error={error} />
       <p class="quiet">The cost of each subexpression, for the time range of the graph. Times are those of all threads and ingesters together, excluding the subexpressions below. Labels are those at the end of the range, with their numbers of values. Identical subexpressions are evaluated only once.</p>
       <ul class="tree">{parts.map((part, n) => <Branch key={n} part={part} time={end} planned={plan && topOf(plan.tree)} ran={ran && topOf(ran)} />)}</ul>

@@ -149,7 +149,6 @@ static void write_plan(struct call *call, const struct tide_engine_plan *plan)
     tide_json_field_u64(json, "seriesMax", plan->series);
     tide_json_field_u64(json, "samplesMax", plan->samples);
     tide_json_field_u64(json, "bytesMax", plan->bytes);
-    tide_json_field_u64(json, "memoryBytesMax", plan->memory_bytes);
     tide_json_key_str(json, "tree");
     tide__write_tree(&response, plan->root, plan->nodes, NULL);
     tide_json_object_end(json);

@@ -197,8 +197,7 @@ static enum tide_err result_samples(struct tide__result *result, const struct ti
     if (err != TIDE_OK)
         return err;
     if (eval->explains)
-        return tide__explain_reading(eval, range, set, set->count, set->count, read_start,
-                                     read_end);
+        return tide__explain_reading(eval, range, set, read_start, read_end);
     result->raw = tide_arena_new(0);
     series = tide__eval_alloc(eval, (set->count + 1) * sizeof(*series));
     if (result->raw == NULL || series == NULL)

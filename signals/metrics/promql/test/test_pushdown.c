@@ -162,10 +162,6 @@ static void expect_plan(struct world *w, struct tide_engine *engine,
                  (unsigned long long)stats->samples);
     if (params.wants_node_stats)
         assert_true(plan->bytes >= stats->bytes);
-    if (plan->memory_bytes < stats->memory_peak_bytes)
-        fail_msg("%.*s: at most %llu bytes of memory, but it used %llu",
-                 TIDE_SLICE_ARGS(params.expr), (unsigned long long)plan->memory_bytes,
-                 (unsigned long long)stats->memory_peak_bytes);
     w->explained++;
     w->close += plan->series <= 2 * stats->series && plan->samples <= 2 * stats->samples;
     support_result_free(&answer);

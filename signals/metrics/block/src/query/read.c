@@ -744,7 +744,6 @@ enum tide_err tide__block_count(struct tide__block_set *set, size_t first, size_
         if (i % NUMBERS == 0)
             tide__set_numbers(set, first + i, count - i < NUMBERS ? count - i : NUMBERS, numbers);
         err = ranges_of(rd, numbers[i % NUMBERS], &samples);
-        size->readers = 1;
         size->samples += samples;
         size->bytes += bytes_of(rd, samples);
     }

@@ -728,7 +728,6 @@ enum tide_err tide__head_count(struct tide_head *head, const uint32_t *refs, siz
         tide__head_lock_read(head);
         err = plan_slice(rd, refs + done, count - done, 0, &room, &n);
         tide__head_unlock(head);
-        size->readers = 1;
         size->samples += room.values;
         size->bytes += 2 * room.values * sizeof(double) + room.histogram_bytes;
     }

@@ -48,9 +48,6 @@ struct group_finder {
  * partial state, which would cost all steps. */
 #define SHORT_ROW_PART 4
 
-/* Maximum number of groups that are counted to explain a query. */
-#define COUNTED_GROUPS_MAX 65536u
-
 /* A short row that waits for the end of its batch, so that the lock is taken once. */
 struct short_row {
     struct tide__segment segment;
@@ -712,37 +709,6 @@ static void aggregation_deinit(struct aggregation *agg)
     (void)pthread_mutex_destroy(&agg->merging);
 }
 
-/* Counts the groups of all series that the aggregation would read. If there are very many groups,
- * uses the number of series as the bound. */
-static enum tide_err count_groups(struct aggregation *agg, const struct tide_expr *expr)
-{
-    struct tide__eval *eval = agg->eval;
-    const struct tide_series_set *set = agg->stream->set;
-    struct group_finder *finder;
-    struct tide__sample_stats *counts;
-    size_t i = 0;
-    enum tide_err err = finder_of(agg, 0, &finder);
-
-    for (; err == TIDE_OK && i < set->count && agg->group_count < COUNTED_GROUPS_MAX; i++) {
-        const size_t batch = agg->stream->batch_series;
-        uint32_t group;
-
-        if (i % batch == 0)
-            err = read_values(agg, finder, i, set->count - i < batch ? set->count - i : batch);
-        if (err == TIDE_OK)
-            err = group_of(agg, finder, i, &group);
-        if (err == TIDE_OK && i % 8192 == 0)
-            err = tide__eval_check(eval);
-    }
-    if (err == TIDE_OK)
-        err = tide__sample_stats_get(eval, eval->hashes[expr->id], 1, &counts);
-    if (err != TIDE_OK)
-        return err;
-    counts->points[0] = i < set->count ? set->count : agg->group_count;
-    agg->group_count = 0; /* The groups were only counted, and have no values. */
-    return TIDE_OK;
-}
-
 /* Takes ownership of the stream. */
 static enum tide_err
 aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr, struct tide__stream *stream,
@@ -765,8 +731,6 @@ aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr, struct t
               ? TIDE_ERR_NO_MEMORY
               : tide__names_sorted(eval, agg.expr->labels, agg.expr->label_count, &agg.names,
                                    &agg.name_count);
-    if (err == TIDE_OK && eval->explains && stream->set != NULL)
-        err = count_groups(&agg, expr);
     if (err == TIDE_OK)
         err = tide__stream_run(stream, &agg, aggregate_batch);
     for (unsigned slot = 0; err == TIDE_OK && slot < TIDE__SLOTS_MAX; slot++)

@@ -6,36 +6,8 @@
 /* Series after which the deadline is checked. */
 #define SERIES_AT_ONCE 8192u
 
-/* Finds the longest label set of a selection. */
-static enum tide_err measure_labels(struct tide__eval *eval, struct tide_series_set *set,
-                                    uint64_t *most)
-{
-    struct tide_arena *arena = tide_arena_new(0);
-    enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-
-    for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
-        struct tide_labels labels;
-        uint64_t bytes;
-
-        tide_arena_reset(arena);
-        err = set->ops->labels(set, i, arena, &labels);
-        if (err != TIDE_OK)
-            break;
-        bytes = (labels.count + 1) * sizeof(*labels.pairs);
-        for (size_t k = 0; k < labels.count; k++)
-            bytes += labels.pairs[k].name.len + labels.pairs[k].value.len;
-        if (bytes > *most)
-            *most = bytes;
-        if (i % SERIES_AT_ONCE == 0)
-            err = tide__eval_check(eval);
-    }
-    tide_arena_free(arena);
-    return err;
-}
-
 enum tide_err tide__explain_reading(struct tide__eval *eval, const struct tide_expr *expr,
-                                    struct tide_series_set *set, size_t batch_series_min,
-                                    size_t batch_series, int64_t mint_ms, int64_t maxt_ms)
+                                    struct tide_series_set *set, int64_t mint_ms, int64_t maxt_ms)
 {
     struct tide_diag diag = {""};
     struct tide__sample_stats *counts;
@@ -43,31 +15,20 @@ enum tide_err tide__explain_reading(struct tide__eval *eval, const struct tide_e
     enum tide_err err = tide__sample_stats_get(eval, eval->hashes[expr->id], 1, &counts);
 
     for (size_t first = 0, count; err == TIDE_OK && first < set->count; first += count) {
-        struct tide_read_size size = {0};
-
-        count = set->count - first < batch_series ? set->count - first : batch_series;
+        count = set->count - first < SERIES_AT_ONCE ? set->count - first : SERIES_AT_ONCE;
         err = tide__eval_check(eval);
         if (err == TIDE_OK)
             err = set->ops->count == NULL
                       ? TIDE_ERR_UNSUPPORTED
-                      : set->ops->count(set, first, count, mint_ms, maxt_ms, &size, &diag);
-        all.samples += size.samples;
-        all.bytes += size.bytes;
-        if (size.bytes > counts->batch_bytes)
-            counts->batch_bytes = size.bytes;
-        if (size.readers > counts->readers)
-            counts->readers = size.readers;
+                      : set->ops->count(set, first, count, mint_ms, maxt_ms, &all, &diag);
     }
     if (err == TIDE_OK && tide_query_count_samples(eval->limits, all.samples) != TIDE_OK)
         return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query exceeded the limit on samples");
-    if (err == TIDE_OK)
-        err = measure_labels(eval, set, &counts->window);
     if (err != TIDE_OK)
         return diag.text[0] == '\0' ? err : tide__eval_fail(eval, err, "%s", diag.text);
     counts->points[0] += set->count;
     counts->loaded[0] += all.samples;
     counts->sizes[0] += all.bytes;
-    counts->threads = set->count <= batch_series_min ? 1 : eval->slot_count;
     return TIDE_OK;
 }
 
@@ -85,7 +46,7 @@ static void describe(const struct tide__eval *eval, const struct tide_expr *expr
     *node = (struct tide_node_plan){.is_pushed_down = is_pushed_down};
     if (planned != NULL && !is_pushed_down)
         node->reason = planned->reason;
-    /* The counts of an aggregation are its groups. */
+    /* Ingesters of 0.1.0 also send counts for an aggregation: its groups. */
     if (counts != NULL && expr->kind != TIDE_EXPR_AGGREGATE && expr->kind != TIDE_EXPR_PAREN) {
         node->reads = true;
         node->series = counts->points[0];
@@ -123,7 +84,6 @@ enum tide_err tide__explain(struct tide__eval *eval, bool uses_pushdown,
         return err;
     *plan = (struct tide_engine_plan){.root = eval->query.root, .nodes = nodes, .steps = steps};
     describe(eval, eval->query.root, false, nodes, plan);
-    plan->memory_bytes = tide__memory_bound(eval);
     *out = plan;
     return TIDE_OK;
 }

@@ -17,15 +17,12 @@ struct tide__sample_stats {
     /* Only responses to this pushdown request add to it (tide__pushdown_state). */
     unsigned request;
     bool is_summed[2]; /* Only for explain.c. */
-    /* Only for memory_bound.c: the number of threads that read, and tide_read_size.readers. */
-    unsigned threads, readers;
-    uint64_t batch_bytes; /* Samples of the largest batch. */
     size_t step_count;
     uint64_t *loaded; /* Size of the samples that a selector or a range function uses. */
     uint64_t *points; /* Number of points in the node's value. */
     uint64_t *sizes;  /* Size of these points. */
     /* Range functions: the most that is held beside all points, while the last series is evaluated.
-     * If the query is only explained: bytes of the longest label set. */
+     */
     uint64_t window;
     /* The windows of one row: that of the last step, and the largest. */
     uint64_t row_window, row_largest;

@@ -304,8 +304,8 @@ static enum tide_err select_series(struct tide__stream *stream, const struct tid
                        tide__downsample_hints(stream), &stream->set);
 
     if (err == TIDE_OK && eval->explains)
-        return tide__explain_reading(eval, stream->expr, stream->set, stream->batch_series_min,
-                                     stream->batch_series, stream->mint_ms, stream->maxt_ms);
+        return tide__explain_reading(eval, stream->expr, stream->set, stream->mint_ms,
+                                     stream->maxt_ms);
     if (err == TIDE_OK)
         stream->series_count = stream->set->count;
     return err;

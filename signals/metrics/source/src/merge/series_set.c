@@ -111,7 +111,6 @@ static enum tide_err merge_count(struct tide_series_set *set, size_t first, size
 {
     const struct tide__merge *merge = merge_of(set);
     struct tide__merge_ranges ranges;
-    unsigned readers = 1;
     enum tide_err err = tide__merge_ranges_init(&ranges, merge);
 
     if (err == TIDE_OK)
@@ -119,17 +118,11 @@ static enum tide_err merge_count(struct tide_series_set *set, size_t first, size
     for (size_t i = 0; err == TIDE_OK && i < ranges.count; i++) {
         const struct tide__merge_range *range = &ranges.of[ranges.inputs[i]];
         struct tide_series_set *input = merge->inputs[ranges.inputs[i]].set;
-        struct tide_read_size more = {0};
 
         err = input->ops->count == NULL ? TIDE_ERR_UNSUPPORTED
                                         : input->ops->count(input, range->first, range->count,
-                                                            mint_ms, maxt_ms, &more, diag);
-        size->samples += more.samples;
-        size->bytes += more.bytes;
-        readers += more.readers;
+                                                            mint_ms, maxt_ms, size, diag);
     }
-    if (readers > size->readers)
-        size->readers = readers;
     tide__merge_ranges_deinit(&ranges);
     return err;
 }

@@ -102,8 +102,7 @@ TIDE_CHECK_RESULT enum tide_err tide_batch_copy(struct tide_batch *batch, size_t
 /* An upper bound for what a read returns. */
 struct tide_read_size {
     uint64_t samples;
-    uint64_t bytes;   /* Memory of the samples (tide_samples_bytes()). */
-    unsigned readers; /* Parts of the source that keep memory of their own between reads. */
+    uint64_t bytes; /* Memory of the samples (tide_samples_bytes()). */
 };
 
 /* The selected series, numbered from 0 to count - 1. Their order depends only on the data, unless

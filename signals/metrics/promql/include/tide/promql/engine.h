@@ -119,7 +119,6 @@ struct tide_engine_plan {
     const struct tide_node_plan *nodes; /* By tide_expr.id. */
     uint64_t steps;
     uint64_t series, samples, bytes; /* Upper bounds for the members of tide_engine_stats. */
-    uint64_t memory_bytes;           /* Upper bound for memory_peak_bytes. */
 };
 
 /* The cost of a pushed-down subexpression. */
