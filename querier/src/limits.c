@@ -10,60 +10,57 @@
 
 /* ---- The bounds of a tenant ---- */
 
-/* Returns the bound that a tenant has. 0: none. */
-static uint64_t own_or(uint64_t own, uint64_t common)
-{
-    return own == 0 ? common : own == UINT64_MAX ? 0 : own;
-}
+#define BOUND(own, bound)                                                                          \
+    {                                                                                              \
+        offsetof(struct tide_tenant_limits, own), sizeof((struct tide_tenant_limits){0}.own),      \
+            offsetof(struct tide_querier_limits, bound)                                            \
+    }
 
-static struct tide_querier_limits bounds_of(struct tide_querier *querier, struct tide_slice tenant)
-{
-    const struct tide_tenant_limits own = tide_limits_get(querier->options.tenant_limits, tenant);
-    struct tide_querier_limits bounds = tide__process_limits(querier);
+/* The limits of a tenant, which have 32 or 64 bits, and the bounds that they set, which have 64. */
+static const struct bound {
+    size_t own_offset, own_bytes, offset;
+} BOUNDS[] = {
+    BOUND(query_memory_bytes_max, memory_bytes_max),
+    BOUND(query_samples_max, samples_max),
+    BOUND(query_series_max, series_max),
+    BOUND(query_range_max_ms, range_max_ms),
+    BOUND(query_threads, threads_max),
+    BOUND(logs_query_entries_max, entries_max),
+    BOUND(logs_tails_max, tails_max),
+    BOUND(traces_search_max, traces_max),
+    BOUND(spans_per_trace_max, per_trace.spans_max),
+    BOUND(bytes_per_trace_max, per_trace.bytes_max),
+};
 
-    bounds.memory_bytes_max = own_or(own.query_memory_bytes_max, bounds.memory_bytes_max);
-    bounds.samples_max = own_or(own.query_samples_max, bounds.samples_max);
-    bounds.series_max = own_or(own.query_series_max, bounds.series_max);
-    bounds.range_max_ms = own.query_range_max_ms;
-    bounds.threads_max = own.query_threads;
-    bounds.entries_max = own.logs_query_entries_max;
-    bounds.tails_max = own.logs_tails_max;
-    bounds.traces_max = own.traces_search_max;
-    bounds.spans_per_trace_max = own.spans_per_trace_max;
-    bounds.bytes_per_trace_max = own.bytes_per_trace_max;
-    return bounds;
-}
-
-static void lower(uint64_t *bound, uint64_t other)
+static uint64_t member_of(const void *limits, size_t offset, size_t bytes)
 {
-    if (other != 0 && (*bound == 0 || other < *bound))
-        *bound = other;
+    const void *member = (const char *)limits + offset;
+
+    return bytes == sizeof(uint32_t) ? *(const uint32_t *)member : *(const uint64_t *)member;
 }
 
 struct tide_querier_limits tide__tenant_query_limits(struct tide_querier *querier,
                                                      struct tide_slice tenants)
 {
-    struct tide_slice one = {NULL, 0};
-    struct tide_querier_limits bounds;
+    const struct tide_querier_limits common = tide__process_limits(querier);
+    struct tide_querier_limits bounds = common;
+    struct tide_slice tenant;
 
-    (void)tide_tenant_next(&tenants, &one);
-    bounds = bounds_of(querier, one);
-    while (tide_tenant_next(&tenants, &one)) {
-        const struct tide_querier_limits other = bounds_of(querier, one);
-        uint64_t range_ms = (uint64_t)bounds.range_max_ms, threads = bounds.threads_max;
+    for (bool is_first = true; tide_tenant_next(&tenants, &tenant); is_first = false) {
+        const struct tide_tenant_limits own =
+            tide_limits_get(querier->options.tenant_limits, tenant);
 
-        lower(&bounds.memory_bytes_max, other.memory_bytes_max);
-        lower(&bounds.samples_max, other.samples_max);
-        lower(&bounds.series_max, other.series_max);
-        lower(&bounds.entries_max, other.entries_max);
-        lower(&bounds.tails_max, other.tails_max);
-        lower(&bounds.traces_max, other.traces_max);
-        lower(&bounds.spans_per_trace_max, other.spans_per_trace_max);
-        lower(&bounds.bytes_per_trace_max, other.bytes_per_trace_max);
-        lower(&range_ms, (uint64_t)other.range_max_ms);
-        lower(&threads, other.threads_max);
-        bounds.range_max_ms = (int64_t)range_ms;
-        bounds.threads_max = (uint32_t)threads;
+        for (const struct bound *b = BOUNDS; b < BOUNDS + sizeof(BOUNDS) / sizeof(*b); b++) {
+            uint64_t *lowest = (void *)((char *)&bounds + b->offset);
+            uint64_t max = member_of(&own, b->own_offset, b->own_bytes);
+
+            if (max == 0)
+                max = member_of(&common, b->offset, sizeof(max));
+            else if (max == UINT64_MAX)
+                max = 0; /* The tenant has no limit. */
+            if (is_first || *lowest == 0 || (max != 0 && max < *lowest))
+                *lowest = max;
+        }
     }
     return bounds;
 }

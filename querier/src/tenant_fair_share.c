@@ -107,7 +107,7 @@ unsigned tide__share_threads(struct tide_querier *querier)
 unsigned tide__call_threads(struct call *call)
 {
     const unsigned threads = tide__share_threads(call->querier);
-    const unsigned own = call->bounds.threads_max;
+    const unsigned own = (unsigned)call->bounds.threads_max;
 
     return own > 0 && own < threads ? own : threads;
 }

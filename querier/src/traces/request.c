@@ -140,8 +140,7 @@ enum tide_err tide__traces_run(struct call *call, struct traces_request *request
         return err;
     request->params.tenant = call->tenant;
     request->params.threads_max = tide__call_threads(call);
-    request->params.spans_per_trace_max = call->bounds.spans_per_trace_max;
-    request->params.bytes_per_trace_max = call->bounds.bytes_per_trace_max;
+    request->params.per_trace = call->bounds.per_trace;
     do {
         diag.text[0] = '\0';
         err = run_once(call, request, out, &diag);

@@ -12,6 +12,7 @@
 #include "tide/signal/consistency.h"
 #include "tide/tenant/limits.h"
 #include "tide/tenant/usage.h"
+#include "tide/tracemodel/source.h"
 
 struct tide_logs_engine;
 struct tide_querier;
@@ -67,11 +68,11 @@ struct tide_querier_limits {
     int64_t slow_ms;           /* Queries that take longer are logged. 0: none. */
     /* Only tenants have the following, by their own limits (tide/tenant/limits.h). 0: none. */
     int64_t range_max_ms;
-    uint32_t threads_max;
+    uint64_t threads_max;
     uint64_t entries_max; /* The highest limit of a log query. */
     uint64_t tails_max;   /* Live tails in this process. */
     uint64_t traces_max;  /* The highest limit of a search for traces. */
-    uint64_t spans_per_trace_max, bytes_per_trace_max; /* Larger traces are truncated. */
+    struct tide_trace_limits per_trace;
 };
 
 struct tide_querier_options {

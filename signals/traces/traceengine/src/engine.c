@@ -54,9 +54,9 @@ enum tide_err tide__traces_begin(const struct tide_traces_engine *engine,
         .start_ns = params->start_ns,
         .end_ns = params->end_ns,
         .threads_max = params->threads_max,
-        .spans_per_trace_max = params->spans_per_trace_max > 0 ? params->spans_per_trace_max
+        .per_trace.spans_max = params->per_trace.spans_max > 0 ? params->per_trace.spans_max
                                                                : TIDE_TRACES_SPANS_PER_TRACE,
-        .bytes_per_trace_max = params->bytes_per_trace_max > 0 ? params->bytes_per_trace_max
+        .per_trace.bytes_max = params->per_trace.bytes_max > 0 ? params->per_trace.bytes_max
                                                                : TIDE_TRACES_BYTES_PER_TRACE};
     *out = result;
     return TIDE_OK;

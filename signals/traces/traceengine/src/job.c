@@ -41,17 +41,16 @@ static enum tide_err job_init(struct tide__traces_job *job)
     const struct tide_job *shared = job->shared;
     enum tide_err err = tide_query_memory_init(&job->memory, shared->limits);
 
-    job->select = (struct tide_traces_select){
-        .tenant = shared->tenant,
-        .shards = shared->shards,
-        .shard_count = shared->shard_count,
-        .start_ns = request->start_ns < 0 ? 0 : request->start_ns,
-        .end_ns = request->end_ns,
-        .spans_per_trace_max = request->spans_per_trace_max < SPANS_PER_TRACE_MAX
-                                   ? request->spans_per_trace_max
-                                   : SPANS_PER_TRACE_MAX,
-        .bytes_per_trace_max = request->bytes_per_trace_max,
-        .limits = shared->limits};
+    job->select =
+        (struct tide_traces_select){.tenant = shared->tenant,
+                                    .shards = shared->shards,
+                                    .shard_count = shared->shard_count,
+                                    .start_ns = request->start_ns < 0 ? 0 : request->start_ns,
+                                    .end_ns = request->end_ns,
+                                    .per_trace = request->per_trace,
+                                    .limits = shared->limits};
+    if (job->select.per_trace.spans_max > SPANS_PER_TRACE_MAX)
+        job->select.per_trace.spans_max = SPANS_PER_TRACE_MAX;
     /* With one thread, the same tags are found each time before a bound is reached. */
     job->threads =
         request->kind == TIDE__SEARCH || request->kind >= TIDE__DEPENDENCIES

@@ -29,7 +29,7 @@ enum tide_err tide__traces_request_check(const struct tide__traces_request *requ
                              : request->start_ns < 0 || request->end_ns < request->start_ns)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the start must not be before 1970, nor the end before the start");
-    if (request->spans_per_trace_max == 0 || request->bytes_per_trace_max == 0 ||
+    if (request->per_trace.spans_max == 0 || request->per_trace.bytes_max == 0 ||
         !tide_attributes_are_valid(request->tags))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the request is incomplete");
     return TIDE_OK;
@@ -46,8 +46,8 @@ enum tide_err tide__traces_request_write(const struct tide__traces_request *requ
     query.start_ns = request->start_ns;
     query.end_ns = request->end_ns;
     query.threads_max = request->threads_max;
-    query.spans_per_trace_max = request->spans_per_trace_max;
-    query.bytes_per_trace_max = request->bytes_per_trace_max;
+    query.spans_per_trace_max = request->per_trace.spans_max;
+    query.bytes_per_trace_max = request->per_trace.bytes_max;
     query.id_high = request->id.hi;
     query.id_low = request->id.lo;
     query.limit = request->limit;
@@ -77,26 +77,26 @@ enum tide_err tide__traces_request_read(struct tide_slice message, struct tide_a
         return err;
     if ((unsigned)query->kind > TIDE__METRIC)
         return TIDE_ERR_UNSUPPORTED;
-    *out = (struct tide__traces_request){.kind = (enum tide__traces_kind)query->kind,
-                                         .expr = tide_proto_slice(query->expr),
-                                         .start_ns = query->start_ns,
-                                         .end_ns = query->end_ns,
-                                         .threads_max = query->threads_max,
-                                         .spans_per_trace_max = query->spans_per_trace_max,
-                                         .bytes_per_trace_max = query->bytes_per_trace_max,
-                                         .id = {query->id_high, query->id_low},
-                                         .limit = query->limit,
-                                         .spans_per_set_max = query->spans_per_set_max,
-                                         .whole_traces = query->whole_traces != 0,
-                                         .has_filter = query->has_filter != 0,
-                                         .service = tide_proto_slice(query->service),
-                                         .name = tide_proto_slice(query->name),
-                                         .duration_min_ns = query->duration_min_ns,
-                                         .duration_max_ns = query->duration_max_ns,
-                                         .tags = tide_proto_slice(query->tags),
-                                         .scopes = query->scopes,
-                                         .tag = tide_proto_slice(query->tag),
-                                         .metric_index = query->metric_index,
-                                         .step_ns = query->step_ns};
+    *out = (struct tide__traces_request){
+        .kind = (enum tide__traces_kind)query->kind,
+        .expr = tide_proto_slice(query->expr),
+        .start_ns = query->start_ns,
+        .end_ns = query->end_ns,
+        .threads_max = query->threads_max,
+        .per_trace = {query->spans_per_trace_max, query->bytes_per_trace_max},
+        .id = {query->id_high, query->id_low},
+        .limit = query->limit,
+        .spans_per_set_max = query->spans_per_set_max,
+        .whole_traces = query->whole_traces != 0,
+        .has_filter = query->has_filter != 0,
+        .service = tide_proto_slice(query->service),
+        .name = tide_proto_slice(query->name),
+        .duration_min_ns = query->duration_min_ns,
+        .duration_max_ns = query->duration_max_ns,
+        .tags = tide_proto_slice(query->tags),
+        .scopes = query->scopes,
+        .tag = tide_proto_slice(query->tag),
+        .metric_index = query->metric_index,
+        .step_ns = query->step_ns};
     return tide__traces_request_check(out, NULL) == TIDE_OK ? TIDE_OK : TIDE_ERR_CORRUPT;
 }

@@ -32,7 +32,7 @@ struct tide__traces_request {
     struct tide_slice expr;
     int64_t start_ns, end_ns;
     unsigned threads_max;
-    uint64_t spans_per_trace_max, bytes_per_trace_max;
+    struct tide_trace_limits per_trace;
     struct tide_trace_id id;
     uint32_t limit, spans_per_set_max;
     bool whole_traces, has_filter;

@@ -21,9 +21,9 @@ static enum tide_err pass(const struct tide_traces_select *select, struct tide_t
 
     if (spans == NULL)
         return TIDE_ERR_NO_MEMORY;
-    trace.is_truncated = trace.span_count > select->spans_per_trace_max;
+    trace.is_truncated = trace.span_count > select->per_trace.spans_max;
     if (trace.is_truncated)
-        trace.span_count = select->spans_per_trace_max;
+        trace.span_count = select->per_trace.spans_max;
     for (size_t i = 0; i < trace.span_count; i++) {
         spans[i] = trace.spans[i];
         spans[i].attributes = columns & TIDE_SPAN_COLUMN_ATTRIBUTES ? spans[i].attributes : none;

@@ -454,7 +454,7 @@ static void test_lookup__returns_a_trace_of_any_size(void **state)
     assert_string_equal(lookup(7), "");
     assert_trace_equal(result->traces, &large);
     assert_false(result->traces[0].is_truncated);
-    params.spans_per_trace_max = 10;
+    params.per_trace.spans_max = 10;
     assert_string_equal(lookup(7), "");
     assert_true(result->traces[0].is_truncated && result->traces[0].span_count == 10 &&
                 result->stats.truncated == 1);
@@ -607,8 +607,8 @@ static void test_read_ops__serve_a_request(void **state)
     struct tide__traces_request request = {.kind = TIDE__SEARCH,
                                            .expr = TIDE_SLICE("{ kind = server }"),
                                            .end_ns = INT64_MAX,
-                                           .spans_per_trace_max = 9,
-                                           .bytes_per_trace_max = 999};
+                                           .per_trace.spans_max = 9,
+                                           .per_trace.bytes_max = 999};
     static const uint32_t shard = 0;
 
     (void)state;
@@ -642,8 +642,7 @@ static void test_request__keeps_all_its_members(void **state)
                                               -1,
                                               9,
                                               3,
-                                              4,
-                                              5,
+                                              {4, 5},
                                               {6, 7},
                                               8,
                                               9,
@@ -666,7 +665,7 @@ static void test_request__keeps_all_its_members(void **state)
     assert_int_equal(tide__traces_request_read(tide_buf_view(&message), arena, &got), TIDE_OK);
     shown[0] = '\0';
     show("%d %d %d %u %d %d ", got.kind, (int)got.start_ns, (int)got.end_ns, got.threads_max,
-         (int)got.spans_per_trace_max, (int)got.bytes_per_trace_max);
+         (int)got.per_trace.spans_max, (int)got.per_trace.bytes_max);
     show("%d %d %u %u %d %d ", (int)got.id.hi, (int)got.id.lo, got.limit, got.spans_per_set_max,
          got.whole_traces, got.has_filter);
     show("%d %d %u %u %d ", (int)got.duration_min_ns, (int)got.duration_max_ns, got.scopes,

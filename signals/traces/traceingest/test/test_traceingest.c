@@ -184,14 +184,14 @@ static struct tide_traces_select select_all(void)
     return (struct tide_traces_select){.tenant = TENANT,
                                        .end_ns = INT64_MAX,
                                        .hints.columns = TIDE_SPAN_COLUMNS_ALL,
-                                       .spans_per_trace_max = SIZE_MAX,
-                                       .bytes_per_trace_max = SIZE_MAX};
+                                       .per_trace.spans_max = SIZE_MAX,
+                                       .per_trace.bytes_max = SIZE_MAX};
 }
 
 static enum tide_err take_trace(void *context, const struct tide_trace *trace)
 {
     struct result *result = context;
-    const size_t most = result->select->spans_per_trace_max;
+    const size_t most = result->select->per_trace.spans_max;
     size_t count;
     const struct model_span *expected =
         &store.stored.spans[span_model_find(&store.stored, trace->id, &count)];
@@ -329,7 +329,7 @@ static void expect_random_queries(void)
         if (random_below(&store.seed, 3) == 0)
             select.hints.columns = 0;
         if (random_below(&store.seed, 4) == 0)
-            select.spans_per_trace_max = 3;
+            select.per_trace.spans_max = 3;
         expect_lookup(&select, 1 + random_below(&store.seed, TRACES + 1));
         expect_scan(&select);
     }
@@ -440,13 +440,13 @@ static void test_traceingest__cuts_a_large_trace_in_bounded_memory(void **state)
             flush();
     }
     select.limits = &limits;
-    select.spans_per_trace_max = 100;
+    select.per_trace.spans_max = 100;
     expect_lookup(&select, 1);
     select.start_ns = START_NS + HOUR_NS; /* Only a span that is cut off starts then. */
     expect_scan(&select);
     assert_in_range(limits.memory_peak_bytes, 1, 20u << 20);
     assert_int_equal(limits.memory_bytes, 0);
-    select.spans_per_trace_max = SIZE_MAX;
+    select.per_trace.spans_max = SIZE_MAX;
     expect_scan(&select);
 }
 
@@ -473,7 +473,7 @@ static void test_traceingest__counts_a_large_resource_for_each_span(void **state
         send_span(1, span);
     }
     push(0);
-    select.bytes_per_trace_max = 20000; /* The spans alone take less. */
+    select.per_trace.bytes_max = 20000; /* The spans alone take less. */
     assert_int_equal(source->lookup(source->context, &select, (struct tide_trace_id){1, 1},
                                     count_spans, &count, NULL),
                      TIDE_OK);

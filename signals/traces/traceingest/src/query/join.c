@@ -179,8 +179,8 @@ static enum tide_err add_large_fragment(struct reader *reader, const struct refe
     err = add_spans(reader->builder, &fragment, large->last_ns, &large->span_count);
     /* With half as many again, each span is copied a few times at most. */
     if (err == TIDE_OK &&
-        (large->span_count / 3 * 2 > select->spans_per_trace_max ||
-         tide_traces_builder_bytes(reader->builder) / 3 * 2 > select->bytes_per_trace_max))
+        (large->span_count / 3 * 2 > select->per_trace.spans_max ||
+         tide_traces_builder_bytes(reader->builder) / 3 * 2 > select->per_trace.bytes_max))
         err = shrink(reader, large);
     return err;
 }

@@ -239,14 +239,14 @@ size_t tide__reader_spans_allowed(const struct reader *reader, const struct tide
 {
     size_t count = 1, bytes = tide_span_bytes(&trace->spans[0]);
 
-    for (; count < trace->span_count && count < reader->select->spans_per_trace_max; count++) {
+    for (; count < trace->span_count && count < reader->select->per_trace.spans_max; count++) {
         const struct tide_span *span = &trace->spans[count];
         const size_t shared =
             tide_span_resource_bytes(span->resource) + tide_span_scope_bytes(span->scope);
 
         /* These are stored once, but queries compare and encode them for each span. */
         bytes += tide_span_bytes(span) + shared / 64;
-        if (bytes > reader->select->bytes_per_trace_max)
+        if (bytes > reader->select->per_trace.bytes_max)
             break;
     }
     return count;

@@ -60,7 +60,7 @@ struct tide_traces_params {
     int64_t start_ns, end_ns;
     struct tide_slice expr; /* TraceQL, where a function says so. Empty means "{}". */
     unsigned threads_max;   /* For each process, the caller included. 0: the engine's setting. */
-    size_t spans_per_trace_max, bytes_per_trace_max; /* Larger traces are cut. 0: the default. */
+    struct tide_trace_limits per_trace; /* 0: the default. */
 };
 
 /* Jaeger's search: one span starts in the range, and satisfies all of these. */

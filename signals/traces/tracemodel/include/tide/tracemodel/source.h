@@ -38,6 +38,11 @@ struct tide_traces_hints {
     size_t condition_count;
 };
 
+/* A trace with more spans, or with more bytes in its spans, is truncated. */
+struct tide_trace_limits {
+    uint64_t spans_max, bytes_max;
+};
+
 /* Everything is borrowed until the read ends. */
 struct tide_traces_select {
     struct tide_slice tenant;
@@ -47,9 +52,8 @@ struct tide_traces_select {
      * is not. A selected trace also has its spans outside of the range. */
     int64_t start_ns, end_ns;
     struct tide_traces_hints hints;
-    /* A trace with more spans, or with more bytes in its spans, is truncated. Both are above 0. */
-    size_t spans_per_trace_max, bytes_per_trace_max;
-    struct tide_query_limits *limits; /* May be NULL. */
+    struct tide_trace_limits per_trace; /* Both are above 0. */
+    struct tide_query_limits *limits;   /* May be NULL. */
 };
 
 /* A part of a scan that is read at once: some thousand spans. */
