@@ -97,7 +97,7 @@ enum tide_err tide__param_query(struct call *call, struct tide_promql *out)
 
     if (!tide_http_param(call->x, "query", &text))
         text = (struct tide_slice){NULL, 0};
-    err = tide_promql_parse_within(text, &call->limits, call->arena, out, &diag);
+    err = tide_promql_parse_within(text, &call->limits, call->memory.arena, out, &diag);
     if (err != TIDE_OK)
         tide_diag_set(&call->diag, "invalid parameter \"query\": %s", diag.text);
     return err;

@@ -13,6 +13,7 @@
 #include "tide/codec/json.h"
 #include "tide/promql/parse.h"
 #include "tide/querier/querier.h"
+#include "tide/signal/query_memory.h"
 #include "tide/tenant/tenant.h"
 #include "tide/tracing/trace.h"
 
@@ -73,15 +74,13 @@ struct call {
     struct tide_http_exchange *x;
     struct tide_http_slot *slot;
     struct tide_slice tenant;
-    struct tide_arena *arena;
+    struct tide_query_memory memory;   /* Its arena, and lists that live as long as the call. */
     struct tide_querier_limits bounds; /* In force when the call began. */
     struct tide_query_limits limits;
     struct tide_read_consistency read_consistency;
     struct share *share; /* The tenant's. */
     struct tide_diag diag;
-    uint64_t arena_charged;
-    uint64_t list_bytes; /* Charged by tide__call_grow(). */
-    uint32_t retries;    /* How often the call was evaluated again. */
+    uint32_t retries; /* How often the call was evaluated again. */
 
     const char *refused_by; /* The limit of the tenant that the call has exceeded, as its key in
                                limits.tenants. NULL: none. */
@@ -126,12 +125,8 @@ void tide__respond_error(struct tide_http_exchange *x, enum tide_err err, const 
  * response. */
 enum tide_err tide__evaluation_error(struct call *call, enum tide_err err,
                                      const struct tide_diag *diag);
-/* Charges the growth of the call's arena. Errors: TIDE_ERR_LIMIT, explained in call->diag. */
-TIDE_CHECK_RESULT enum tide_err tide__call_charge(struct call *call);
-/* Grows a list that lives as long as the call by tide_mem_grow(), and charges it. Errors: as above,
- * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__call_grow(struct call *call, void **items, size_t *capacity,
-                                                size_t count, size_t item_bytes);
+/* Returns err, the result of a charge, and explains TIDE_ERR_LIMIT in call->diag. */
+TIDE_CHECK_RESULT enum tide_err tide__call_charged(struct call *call, enum tide_err err);
 /* Explains in call->diag that the query needs more memory than it may use, and returns
  * TIDE_ERR_LIMIT. A full arena means this, and not that the machine has no memory. */
 enum tide_err tide__call_over_memory(struct call *call);

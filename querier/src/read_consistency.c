@@ -50,7 +50,7 @@ enum tide_err tide__call_consistency(struct call *call)
                              "invalid parameter \"consistency\": \"%.*s\" is none of strong, "
                              "bounded, bounded:DURATION and any",
                              (int)(level.len > 100 ? 100 : level.len), (const char *)level.ptr);
-    err = tide_token_read(&call->querier->options.tokens, token, call->arena,
+    err = tide_token_read(&call->querier->options.tokens, token, call->memory.arena,
                           &call->read_consistency.after, &call->read_consistency.after_count);
     if (err == TIDE_ERR_INVALID)
         return tide_diag_err(

@@ -119,34 +119,9 @@ void tide__call_explain_memory(struct call *call)
                   mib(budget->above->memory_bytes), mib(budget->above->memory_bytes_max));
 }
 
-enum tide_err tide__call_charge(struct call *call)
+enum tide_err tide__call_charged(struct call *call, enum tide_err err)
 {
-    const uint64_t bytes = tide_arena_bytes(call->arena);
-    enum tide_err err = TIDE_OK;
-
-    if (bytes > call->arena_charged)
-        err = tide_query_charge(&call->limits, (int64_t)(bytes - call->arena_charged));
-    if (err != TIDE_OK)
-        return tide__call_over_memory(call);
-    if (bytes > call->arena_charged)
-        call->arena_charged = bytes;
-    return TIDE_OK;
-}
-
-enum tide_err tide__call_grow(struct call *call, void **items, size_t *capacity, size_t count,
-                              size_t item_bytes)
-{
-    const size_t before = *capacity;
-    enum tide_err err = tide_mem_grow(items, capacity, count, item_bytes);
-    uint64_t more;
-
-    if (err != TIDE_OK || *capacity == before)
-        return err;
-    more = (uint64_t)(*capacity - before) * item_bytes;
-    if (tide_query_charge(&call->limits, (int64_t)more) != TIDE_OK)
-        return tide__call_over_memory(call);
-    call->list_bytes += more;
-    return TIDE_OK;
+    return err == TIDE_ERR_LIMIT ? tide__call_over_memory(call) : err;
 }
 
 /* ---- The frame of a call ---- */
@@ -177,21 +152,21 @@ enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
     int64_t timeout_ms;
     enum tide_err err;
 
-    *call = (struct call){.querier = querier, .x = x};
+    *call = (struct call){.querier = querier, .x = x, .memory.limits = &call->limits};
     err = querier->options.tenant(x, &call->tenant, &call->diag);
     if (err == TIDE_OK) {
         call->bounds = bounds = tide__tenant_query_limits(querier, call->tenant);
         err = tide__param_duration(call, "timeout", false, bounds.timeout_ms, &timeout_ms);
     }
     if (err == TIDE_OK) {
-        call->arena = tide_arena_new(bounds.memory_bytes_max);
-        err = call->arena == NULL ? TIDE_ERR_NO_MEMORY : tide__call_consistency(call);
+        call->memory.arena = tide_arena_new(bounds.memory_bytes_max);
+        err = call->memory.arena == NULL ? TIDE_ERR_NO_MEMORY : tide__call_consistency(call);
     }
     rest = call->tenant;
     if (err == TIDE_OK && tide_tenant_next(&rest, &payer))
         err = tide__share_enter(querier, payer, &call->share);
     if (err != TIDE_OK) {
-        tide_arena_free(call->arena);
+        tide_arena_free(call->memory.arena);
         tide__call_fail(call, err);
         return err;
     }
@@ -214,12 +189,8 @@ enum tide_err tide__call_begin(struct call *call, struct tide_querier *querier,
 
 void tide__call_finish(struct call *call)
 {
-    /* Gives back the charges for the arena and those that a failure has left. */
-    uint64_t left = atomic_load_explicit(&call->limits.memory_bytes, memory_order_relaxed);
-
-    tide_arena_free(call->arena);
-    if (left > 0 && tide_query_charge(&call->limits, -(int64_t)left) != TIDE_OK)
-        call->limits.memory_bytes = 0;
+    tide_query_memory_deinit(&call->memory);
+    tide_query_memory_release_all(&call->limits);
     tide__share_leave(call->querier, call->share);
     tide__active_remove(call);
     tide_mem_free(call->missing);
@@ -292,12 +263,13 @@ void tide__response_end(struct response *response, const struct tide_slice *warn
 void tide__response_finish(struct response *response)
 {
     struct call *call = response->call;
+    struct tide_query_memory memory = {.limits = &call->limits};
     bool is_long;
 
     /* A long response counts until its client has received it. */
     is_long = !response->streaming && response->err == TIDE_OK && !response->buf.failed &&
               response->buf.len >= FLUSH_BYTES;
-    if (is_long && tide_query_charge(&call->limits, (int64_t)response->buf.len) != TIDE_OK) {
+    if (is_long && tide_query_memory_charge(&memory, response->buf.len) != TIDE_OK) {
         tide_buf_deinit(&response->buf);
         tide__call_fail(call, tide__call_over_memory(call));
     } else if (is_long || response->streaming) {
@@ -305,6 +277,7 @@ void tide__response_finish(struct response *response)
         tide_metric_add(response->err == TIDE_OK ? &responses_ok : &responses_failed, 1);
         tide_http_end(call->x, response->err == TIDE_OK);
         tide_buf_deinit(&response->buf);
+        tide_query_memory_deinit(&memory);
     } else if (tide_buf_ok(&response->buf) != TIDE_OK) {
         tide_buf_deinit(&response->buf);
         tide__respond_error(call->x, TIDE_ERR_NO_MEMORY, "");

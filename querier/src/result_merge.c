@@ -16,7 +16,7 @@ static void *item_of(const struct list *list, size_t i)
 
 struct tide_slice tide__list_text(struct list *list, struct tide_slice text)
 {
-    const struct tide_slice copy = tide_arena_copy(list->call->arena, text);
+    const struct tide_slice copy = tide_arena_copy(list->call->memory.arena, text);
 
     if (copy.len != text.len && list->err == TIDE_OK)
         list->err = tide__call_over_memory(list->call);
@@ -27,7 +27,8 @@ struct tide_labels tide__list_labels(struct list *list, struct tide_labels label
 {
     struct tide_labels copy = {NULL, 0};
 
-    if (tide_labels_copy(list->call->arena, labels, &copy) != TIDE_OK && list->err == TIDE_OK)
+    if (tide_labels_copy(list->call->memory.arena, labels, &copy) != TIDE_OK &&
+        list->err == TIDE_OK)
         list->err = tide__call_over_memory(list->call);
     return copy;
 }
@@ -39,10 +40,11 @@ bool tide__list_add(struct list *list, const void *item)
     if (list->err == TIDE_OK && list->count % CHECK_EVERY == 0)
         list->err = tide_query_check(&call->limits);
     if (list->err == TIDE_OK)
-        list->err = tide__call_charge(call);
+        list->err = tide__call_charged(call, tide_query_memory_charge(&call->memory, 0));
     if (list->err == TIDE_OK)
-        list->err =
-            tide__call_grow(call, &list->items, &list->capacity, list->count + 1, list->item_bytes);
+        list->err = tide__call_charged(
+            call, tide_query_memory_grow(&call->memory, &list->items, &list->capacity,
+                                         list->count + 1, list->item_bytes));
     if (list->err != TIDE_OK)
         return false;
     memcpy(item_of(list, list->count++), item, list->item_bytes);

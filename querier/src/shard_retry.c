@@ -34,14 +34,9 @@ static enum tide_err wait_ms(const struct call *call, int64_t ms)
     return err;
 }
 
-/* Resets the counts to those of a new call. Memory that the call itself holds stays charged. */
+/* Resets the counts to those of a new call. */
 static void forget(struct call *call)
 {
-    const uint64_t held = call->arena_charged + call->list_bytes;
-    const uint64_t charged = atomic_load_explicit(&call->limits.memory_bytes, memory_order_relaxed);
-
-    if (charged > held)
-        (void)!tide_query_charge(&call->limits, -(int64_t)(charged - held));
     atomic_store_explicit(&call->limits.samples, 0, memory_order_relaxed);
     atomic_store_explicit(&call->limits.series, 0, memory_order_relaxed);
     atomic_store_explicit(&call->limits.refused_bytes, 0, memory_order_relaxed);

@@ -69,8 +69,8 @@ static void fill(struct series_list *list, const struct tide_labels *labels, siz
 
 static void test_series_list__sorts_like_labels(void **state)
 {
-    struct call call = {.arena = tide_arena_new(0)};
-    struct series_list list = {.call = &call};
+    struct call call = {.memory.arena = tide_arena_new(0)};
+    struct series_list list = {.call = &call, .memory.limits = &call.limits};
     struct tide_labels sets[SERIES];
     struct tide_buf got = {0}, want = {0};
     struct tide_json json = tide_json(&got), plain = tide_json(&want);
@@ -78,9 +78,9 @@ static void test_series_list__sorts_like_labels(void **state)
     size_t distinct = 0;
 
     (void)state;
-    assert_non_null(call.arena);
+    assert_non_null(call.memory.arena);
     for (size_t i = 0; i < SERIES; i++)
-        sets[i] = random_labels(call.arena, &seed);
+        sets[i] = random_labels(call.memory.arena, &seed);
     fill(&list, sets, SERIES, 0);
     for (size_t i = 0; i < list.count; i++) {
         struct tide_labels labels;
@@ -104,21 +104,21 @@ static void test_series_list__sorts_like_labels(void **state)
     tide_buf_deinit(&got);
     tide_buf_deinit(&want);
     tide__series_list_deinit(&list);
-    tide_arena_free(call.arena);
+    tide_arena_free(call.memory.arena);
 }
 
 static void test_series_list__with_a_limit_holds_only_the_first_series(void **state)
 {
     enum { MANY = 50000, LIMIT = 30 };
-    struct call call = {.arena = tide_arena_new(0)};
-    struct series_list list = {.call = &call};
-    struct tide_labels *sets = tide_arena_new_array(call.arena, MANY, sizeof(*sets));
-    struct tide_label *pairs = tide_arena_new_array(call.arena, MANY, sizeof(*pairs));
+    struct call call = {.memory.arena = tide_arena_new(0)};
+    struct series_list list = {.call = &call, .memory.limits = &call.limits};
+    struct tide_labels *sets = tide_arena_new_array(call.memory.arena, MANY, sizeof(*sets));
+    struct tide_label *pairs = tide_arena_new_array(call.memory.arena, MANY, sizeof(*pairs));
 
     (void)state;
     assert_true(sets != NULL && pairs != NULL);
     for (size_t i = 0; i < MANY; i++) {
-        const char *value = tide_arena_printf(call.arena, "%05zu", (i + 1) * 7919 % MANY);
+        const char *value = tide_arena_printf(call.memory.arena, "%05zu", (i + 1) * 7919 % MANY);
 
         pairs[i] = (struct tide_label){TIDE_SLICE("a"), tide_slice_str(value)};
         sets[i] = (struct tide_labels){&pairs[i], 1};
@@ -130,7 +130,7 @@ static void test_series_list__with_a_limit_holds_only_the_first_series(void **st
     assert_true(atomic_load(&call.limits.memory_peak_bytes) < 100000);
     tide__series_list_deinit(&list);
     assert_int_equal(atomic_load(&call.limits.memory_bytes), 0);
-    tide_arena_free(call.arena);
+    tide_arena_free(call.memory.arena);
 }
 
 /* A control character takes one byte in a label, and six in JSON. */
@@ -138,29 +138,29 @@ static void test_series_list__is_charged_for_its_json(void **state)
 {
     static uint8_t text[100000];
     struct tide_label pair = {TIDE_SLICE("a"), {text, sizeof(text)}};
-    struct call call = {.arena = tide_arena_new(0)};
-    struct series_list list = {.call = &call};
+    struct call call = {.memory.arena = tide_arena_new(0)};
+    struct series_list list = {.call = &call, .memory.limits = &call.limits};
 
     (void)state;
-    assert_non_null(call.arena);
+    assert_non_null(call.memory.arena);
     memset(text, 1, sizeof(text));
     fill(&list, &(struct tide_labels){&pair, 1}, 1, 0);
     assert_true(atomic_load(&call.limits.memory_bytes) > 6 * sizeof(text));
     tide__series_list_deinit(&list);
-    tide_arena_free(call.arena);
+    tide_arena_free(call.memory.arena);
 }
 
 static void test_series_list__without_series_is_sorted(void **state)
 {
-    struct call call = {.arena = tide_arena_new(0)};
-    struct series_list list = {.call = &call};
+    struct call call = {.memory.arena = tide_arena_new(0)};
+    struct series_list list = {.call = &call, .memory.limits = &call.limits};
 
     (void)state;
-    assert_non_null(call.arena);
+    assert_non_null(call.memory.arena);
     assert_int_equal(tide__series_list_sort(&list), TIDE_OK);
     assert_int_equal(list.count, 0);
     tide__series_list_deinit(&list);
-    tide_arena_free(call.arena);
+    tide_arena_free(call.memory.arena);
 }
 
 int main(void)

@@ -53,22 +53,25 @@ static void test_tenant_share__leaves_memory_for_others(void **state)
 {
     struct tide_querier *querier = *state;
     struct tide_query_limits greedy, again, modest;
+    struct tide_query_memory of_greedy = {.limits = &greedy};
+    struct tide_query_memory of_again = {.limits = &again};
+    struct tide_query_memory of_modest = {.limits = &modest};
     struct share *first = enter(querier, "greedy", &greedy), *second, *third;
 
-    assert_int_equal(tide_query_charge(&greedy, TOTAL / 4 * 3), TIDE_OK);
-    assert_int_equal(tide_query_charge(&greedy, 1), TIDE_ERR_LIMIT);
+    assert_int_equal(tide_query_memory_charge(&of_greedy, TOTAL / 4 * 3), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_greedy, 1), TIDE_ERR_LIMIT);
     second = enter(querier, "greedy", &again); /* Another query of the same tenant. */
-    assert_int_equal(tide_query_charge(&again, 1), TIDE_ERR_LIMIT);
+    assert_int_equal(tide_query_memory_charge(&of_again, 1), TIDE_ERR_LIMIT);
     third = enter(querier, "modest", &modest);
-    assert_int_equal(tide_query_charge(&modest, TOTAL / 4), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_modest, TOTAL / 4), TIDE_OK);
     /* What is given back is free for those who have less than their part. */
-    assert_int_equal(tide_query_charge(&greedy, -TOTAL / 4), TIDE_OK);
-    assert_int_equal(tide_query_charge(&greedy, 1), TIDE_ERR_LIMIT);
-    assert_int_equal(tide_query_charge(&modest, TOTAL / 4), TIDE_OK);
-    assert_int_equal(tide_query_charge(&modest, -TOTAL / 2), TIDE_OK);
+    tide_query_memory_release(&of_greedy, TOTAL / 4);
+    assert_int_equal(tide_query_memory_charge(&of_greedy, 1), TIDE_ERR_LIMIT);
+    assert_int_equal(tide_query_memory_charge(&of_modest, TOTAL / 4), TIDE_OK);
+    tide_query_memory_release(&of_modest, TOTAL / 2);
     tide__share_leave(querier, third);
-    assert_int_equal(tide_query_charge(&greedy, TOTAL / 4), TIDE_OK);
-    assert_int_equal(tide_query_charge(&greedy, -TOTAL / 4 * 3), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_greedy, TOTAL / 4), TIDE_OK);
+    tide_query_memory_release(&of_greedy, TOTAL / 4 * 3);
     tide__share_leave(querier, second);
     tide__share_leave(querier, first);
 }

@@ -6,6 +6,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/signal/query_memory.h"
 
 #include <stdio.h>
 
@@ -214,12 +215,8 @@ enum tide_err tide__rule_query(const struct tide__eval_context *env,
 
 void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_result *result)
 {
-    uint64_t left;
-
     tide_engine_result_free(result);
-    left = atomic_load_explicit(&limits->memory_bytes, memory_order_relaxed);
-    if (left > 0 && tide_query_charge(limits, -(int64_t)left) != TIDE_OK)
-        limits->memory_bytes = 0;
+    tide_query_memory_release_all(limits);
 }
 
 /* ---- Recording rules ---- */

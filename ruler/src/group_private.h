@@ -146,8 +146,8 @@ TIDE_CHECK_RESULT enum tide_err
 tide__rule_query(const struct tide__eval_context *env, const struct tide_engine_params *params,
                  const struct tide_source *source, struct tide_query_limits *limits,
                  struct tide_engine_result **out, struct tide_diag *diag);
-/* Frees the result, which may be NULL, and gives back the memory that is still charged: that of
- * calls whose last message came too late, for example. All rules share the budget. */
+/* Frees the result, which may be NULL, and gives back the memory that is still charged. All rules
+ * share the budget. */
 void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_result *result);
 /* Returns whether an evaluation that failed with this error may succeed soon, because a part of the
  * cluster is unavailable. */

@@ -12,6 +12,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/proto/proto.h"
+#include "tide/signal/query_memory.h"
 
 #define INTERVAL_MS INT64_C(10000)
 
@@ -68,7 +69,8 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
                                    struct tide_diag *diag)
 {
     const struct world *w = context;
-    const enum tide_err err = tide_query_charge(limits, w->left_bytes);
+    const enum tide_err err = tide_query_memory_charge(
+        &(struct tide_query_memory){.limits = limits}, (uint64_t)w->left_bytes);
 
     if (err != TIDE_OK || w->fails)
         return err == TIDE_OK ? TIDE_ERR_EXECUTION : err;

@@ -13,6 +13,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/format.h"
+#include "tide/signal/query_memory.h"
 
 #define STEPS 100
 #define INTERVAL_MS INT64_C(10000)
@@ -107,7 +108,8 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
     const struct world *w = context;
     const struct tide_source *data = &w->data->source;
     const int64_t bytes = w->bytes_per_ms * (select->maxt_ms - select->mint_ms);
-    const enum tide_err err = tide_query_charge(limits, bytes);
+    const enum tide_err err =
+        tide_query_memory_charge(&(struct tide_query_memory){.limits = limits}, (uint64_t)bytes);
 
     return err == TIDE_OK ? data->select(data->context, select, limits, out, diag) : err;
 }

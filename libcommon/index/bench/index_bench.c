@@ -134,7 +134,7 @@ static void select_one(struct bench *b, const char *what, const struct tide_matc
             abort();
         if (now_ms() - start < sort_best)
             sort_best = now_ms() - start;
-        tide_index_refs_deinit(&refs, NULL);
+        tide_index_refs_deinit(&refs);
     }
     printf("{\"bench\":\"select\",\"what\":\"%s\",\"series\":%zu,\"unit\":\"us\",\"min\":%.1f,"
            "\"sort\":%.1f,\"runs\":7}\n",
@@ -217,7 +217,7 @@ static void selects(struct bench *b)
 
         if (tide_index_select(b->index, m + 4, 1, NULL, NULL, &refs) != TIDE_OK)
             abort();
-        tide_index_refs_deinit(&refs, NULL);
+        tide_index_refs_deinit(&refs);
     }
     select_one(b, "prefix of 1M values, sorted", m + 4, 1);
     select_one(b, "contains in 1M values", m + 5, 1);

@@ -39,10 +39,10 @@ static void check_searches(const struct tide_index *index)
         TIDE_ASSERT(err == TIDE_OK);
         TIDE_ASSERT(i == 0 || tide_index_compare(index, refs.refs[i - 1], refs.refs[i]) < 0);
     }
-    tide_index_refs_deinit(&refs, NULL);
+    tide_index_refs_deinit(&refs);
     err = tide_index_select(index, &m, 1, NULL, NULL, &refs);
     TIDE_ASSERT(err == TIDE_OK);
-    tide_index_refs_deinit(&refs, NULL);
+    tide_index_refs_deinit(&refs);
     tide_matcher_release(&m);
     tide_arena_free(arena);
 }

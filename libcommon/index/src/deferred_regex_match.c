@@ -21,21 +21,23 @@ struct tide__deferred_matcher {
 };
 
 enum tide_err tide__deferred_init(struct tide__deferred *deferred, const struct tide_index *index,
-                                  const struct tide_matcher *matchers, size_t count)
+                                  const struct tide_matcher *matchers, size_t count,
+                                  struct tide_query_limits *limits)
 {
-    *deferred = (struct tide__deferred){.index = index, .matchers = matchers, .count = count};
+    *deferred = (struct tide__deferred){
+        .index = index, .matchers = matchers, .count = count, .memory.limits = limits};
     deferred->items = tide_mem_array(count + 1, sizeof(*deferred->items));
     return deferred->items == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-void tide__deferred_deinit(struct tide__deferred *deferred, struct tide_query_limits *limits)
+void tide__deferred_deinit(struct tide__deferred *deferred)
 {
     for (size_t i = 0; deferred->items != NULL && i < deferred->count; i++) {
-        tide__uncharge(limits, deferred->items[i].verdict_count);
         tide_mem_free(deferred->items[i].verdicts);
         tide_mem_free(deferred->items[i].pending);
     }
     tide_mem_free(deferred->items);
+    tide_query_memory_deinit(&deferred->memory);
 }
 
 void tide__deferred_begin(struct tide__deferred *deferred)
@@ -90,35 +92,24 @@ enum tide_err tide__deferred_check(const struct tide__deferred *deferred)
 
 /* Makes room for the result of each pending value. */
 static enum tide_err make_room(struct tide__deferred_matcher *item,
-                               struct tide_query_limits *limits)
+                               struct tide_query_memory *memory)
 {
-    size_t count = item->verdict_count;
-    uint8_t *verdicts;
+    const size_t before = item->verdict_count;
+    size_t count = before;
     enum tide_err err;
 
     for (size_t i = 0; i < item->pending_count; i++)
         count = item->pending[i] < count ? count : (size_t)item->pending[i] + 1;
-    if (count == item->verdict_count)
-        return TIDE_OK;
-    err = tide_query_charge(limits, (int64_t)(count - item->verdict_count));
-    if (err != TIDE_OK)
-        return err;
-    verdicts = tide_mem_realloc(item->verdicts, count);
-    if (verdicts == NULL) {
-        tide__uncharge(limits, count - item->verdict_count);
-        return TIDE_ERR_NO_MEMORY;
-    }
-    memset(verdicts + item->verdict_count, UNKNOWN, count - item->verdict_count);
-    item->verdicts = verdicts;
-    item->verdict_count = count;
-    return TIDE_OK;
+    err = tide_query_memory_grow(memory, (void **)&item->verdicts, &item->verdict_count, count, 1);
+    if (item->verdict_count > before)
+        memset(item->verdicts + before, UNKNOWN, item->verdict_count - before);
+    return err;
 }
 
-static enum tide_err evaluate(const struct tide__deferred *deferred, size_t matcher,
-                              struct tide_query_limits *limits)
+static enum tide_err evaluate(struct tide__deferred *deferred, size_t matcher)
 {
     struct tide__deferred_matcher *item = &deferred->items[matcher];
-    enum tide_err err = make_room(item, limits);
+    enum tide_err err = make_room(item, &deferred->memory);
 
     for (size_t i = 0; err == TIDE_OK && i < item->pending_count; i++) {
         const uint32_t id = item->pending[i];
@@ -126,19 +117,18 @@ static enum tide_err evaluate(const struct tide__deferred *deferred, size_t matc
 
         item->verdicts[id] = tide_matcher_match(&deferred->matchers[matcher], text) ? YES : NO;
         /* Checked after each value, because one may take milliseconds. */
-        err = tide_query_check(limits);
+        err = tide_query_check(deferred->memory.limits);
     }
     item->pending_count = 0;
     return err;
 }
 
-enum tide_err tide__deferred_evaluate(struct tide__deferred *deferred,
-                                      struct tide_query_limits *limits)
+enum tide_err tide__deferred_evaluate(struct tide__deferred *deferred)
 {
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < deferred->count; i++)
         if (deferred->items[i].pending_count > 0)
-            err = evaluate(deferred, i, limits);
+            err = evaluate(deferred, i);
     return err;
 }

@@ -16,6 +16,7 @@ struct tide__deferred {
     int64_t until_ns;
     size_t bytes; /* Bytes of text matched since the clock was last read. */
     bool expired;
+    struct tide_query_memory memory;
     enum tide_err err; /* Set if collecting a value failed. */
 };
 
@@ -24,8 +25,8 @@ struct tide__deferred {
 TIDE_CHECK_RESULT enum tide_err tide__deferred_init(struct tide__deferred *deferred,
                                                     const struct tide_index *index,
                                                     const struct tide_matcher *matchers,
-                                                    size_t count);
-void tide__deferred_deinit(struct tide__deferred *deferred, struct tide_query_limits *limits);
+                                                    size_t count, struct tide_query_limits *limits);
+void tide__deferred_deinit(struct tide__deferred *deferred);
 
 /* [shared] Call this whenever the selection starts or restarts. */
 void tide__deferred_begin(struct tide__deferred *deferred);
@@ -38,7 +39,6 @@ bool tide__deferred_match(struct tide__deferred *deferred, const struct tide_mat
 TIDE_CHECK_RESULT enum tide_err tide__deferred_check(const struct tide__deferred *deferred);
 /* [none] Evaluates the deferred matches. Errors: TIDE_ERR_LIMIT, TIDE_ERR_TIMEOUT,
  * TIDE_ERR_CANCELED, TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__deferred_evaluate(struct tide__deferred *deferred,
-                                                        struct tide_query_limits *limits);
+TIDE_CHECK_RESULT enum tide_err tide__deferred_evaluate(struct tide__deferred *deferred);
 
 #endif

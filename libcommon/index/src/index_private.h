@@ -73,13 +73,6 @@ static inline struct tide__label_list tide__label_list(const struct tide_index *
     return list;
 }
 
-static inline void tide__uncharge(struct tide_query_limits *limits, uint64_t bytes)
-{
-    enum tide_err err = tide_query_charge(limits, -(int64_t)bytes);
-
-    TIDE_ASSERT(err == TIDE_OK); /* Giving memory back cannot fail. */
-}
-
 /* Returns whether a series with this reference was ever added. Needs no lock if the caller got the
  * reference as described in index.h. */
 bool tide__series_known(const struct tide_index *index, uint32_t ref);

@@ -324,7 +324,7 @@ enum tide_err tide_index_list(const struct tide_index *index, struct tide_slice 
         return err;
     err = name.len == 0 ? names_of(index, &refs, sink, context)
                         : values_of(index, &refs, name_id, sink, context);
-    tide_index_refs_deinit(&refs, limits);
+    tide_index_refs_deinit(&refs);
     return err;
 }
 

@@ -42,17 +42,13 @@ static enum tide_err gather_add(struct gather *gather, uint32_t id)
 {
     struct tide__values *values = &gather->term->values;
     uint32_t postings = tide__value_at(values->name, id)->postings;
-    size_t before = values->capacity;
-    void *ids = values->ids;
     enum tide_err err;
 
     if (postings == 0)
         return TIDE_OK;
     if (values->count == values->capacity) {
-        err = tide_mem_grow(&ids, &values->capacity, values->count + 1, sizeof(*values->ids));
-        values->ids = ids;
-        if (err == TIDE_OK)
-            err = tide__set_charge(gather->set, (values->capacity - before) * sizeof(*values->ids));
+        err = tide_query_memory_grow(&gather->set->memory, (void **)&values->ids, &values->capacity,
+                                     values->count + 1, sizeof(*values->ids));
         if (err != TIDE_OK)
             return err;
     }
@@ -68,7 +64,7 @@ static enum tide_err gather_value(void *context, uint32_t id)
     enum tide_err err;
 
     if (++gather->work % TIDE__CHECK_EVERY == 0) {
-        err = tide_query_check(gather->set->limits);
+        err = tide_query_check(gather->set->memory.limits);
         if (err != TIDE_OK)
             return err;
     }
@@ -122,23 +118,20 @@ static enum tide_err filter(struct tide__set *set, struct tide__deferred *deferr
     enum { UNKNOWN, NO, YES };
     const struct tide_index *index = set->index;
     const struct tide__name *name = term->values.name;
+    struct tide_query_memory memory = {.limits = set->memory.limits};
     uint8_t *decided;
     size_t kept = 0;
     enum tide_err err = tide__set_to_refs(set);
 
-    if (err == TIDE_OK)
-        err = tide__set_charge(set, name->value_count);
-    if (err != TIDE_OK)
-        return err;
-    decided = tide_mem_new(name->value_count);
+    decided = tide_query_memory_calloc(&memory, name->value_count, 1, &err);
     if (decided == NULL)
-        return TIDE_ERR_NO_MEMORY;
+        return err;
     for (size_t i = 0; i < set->count && err == TIDE_OK; i++) {
         uint32_t value = tide_index_value_id(index, set->refs[i], term->values.name_id);
         bool yes = term->take_out;
 
         if (i % TIDE__CHECK_EVERY == 0)
-            err = tide_query_check(set->limits);
+            err = tide_query_check(set->memory.limits);
         if (value != TIDE_INDEX_NONE) {
             if (decided[value] == UNKNOWN)
                 decided[value] =
@@ -149,7 +142,7 @@ static enum tide_err filter(struct tide__set *set, struct tide__deferred *deferr
             set->refs[kept++] = set->refs[i];
     }
     set->count = kept;
-    tide_mem_free(decided);
+    tide_query_memory_deinit(&memory);
     return err == TIDE_OK ? tide__deferred_check(deferred) : err;
 }
 
@@ -223,7 +216,7 @@ static enum tide_err run(struct tide__set *set, struct tide__deferred *deferred,
                          size_t count)
 {
     size_t next = 0;
-    enum tide_err err = tide_query_check(set->limits);
+    enum tide_err err = tide_query_check(set->memory.limits);
 
     for (size_t i = 0; i < count && err == TIDE_OK; i++)
         if (is_cheap(&terms[i]))
@@ -248,19 +241,18 @@ static void return_refs(struct tide__set *set, struct tide_index_refs *out)
 
     if (fitting != NULL)
         set->refs = fitting;
-    if (held > set->charged_bytes)
-        held = set->charged_bytes;
-    *out = (struct tide_index_refs){set->refs, set->count, held};
+    if (held < set->memory.heap_bytes)
+        tide_query_memory_release(&set->memory, set->memory.heap_bytes - held);
+    *out = (struct tide_index_refs){set->refs, set->count, set->memory};
     set->refs = NULL;
-    set->charged_bytes -= held;
+    set->memory = (struct tide_query_memory){0};
 }
 
 /* Selects with the verdicts known so far. Returns TIDE_END, without a result, if some values still
  * have to be matched. */
-static enum tide_err select_known(struct tide__deferred *deferred, struct tide_query_limits *limits,
-                                  struct tide_index_refs *out)
+static enum tide_err select_known(struct tide__deferred *deferred, struct tide_index_refs *out)
 {
-    struct tide__set set = {.index = deferred->index, .limits = limits};
+    struct tide__set set = {.index = deferred->index, .memory.limits = deferred->memory.limits};
     struct term *terms = tide_mem_array(deferred->count + 1, sizeof(*terms));
     size_t term_count;
     enum tide_err err = TIDE_OK;
@@ -284,25 +276,25 @@ enum tide_err tide_index_select(const struct tide_index *index, const struct tid
                                 const struct tide_index_lock *lock, struct tide_index_refs *out)
 {
     struct tide__deferred deferred;
-    enum tide_err err = tide__deferred_init(&deferred, index, matchers, count);
+    enum tide_err err = tide__deferred_init(&deferred, index, matchers, count, limits);
 
     while (err == TIDE_OK) {
-        err = select_known(&deferred, limits, out);
+        err = select_known(&deferred, out);
         if (err != TIDE_END)
             break;
         if (lock != NULL)
             lock->release(lock->context);
-        err = tide__deferred_evaluate(&deferred, limits);
+        err = tide__deferred_evaluate(&deferred);
         if (lock != NULL)
             lock->take(lock->context);
     }
-    tide__deferred_deinit(&deferred, limits);
+    tide__deferred_deinit(&deferred);
     return err;
 }
 
-void tide_index_refs_deinit(struct tide_index_refs *refs, struct tide_query_limits *limits)
+void tide_index_refs_deinit(struct tide_index_refs *refs)
 {
     tide_mem_free(refs->refs);
-    tide__uncharge(limits, refs->charged_bytes);
-    *refs = (struct tide_index_refs){NULL, 0, 0};
+    tide_query_memory_deinit(&refs->memory);
+    *refs = (struct tide_index_refs){0};
 }

@@ -10,15 +10,6 @@
 /* With up to this many values, each candidate is looked up in the postings of each value. */
 #define FEW_VALUES 4u
 
-enum tide_err tide__set_charge(struct tide__set *set, uint64_t bytes)
-{
-    enum tide_err err = tide_query_charge(set->limits, (int64_t)bytes);
-
-    if (err == TIDE_OK)
-        set->charged_bytes += bytes;
-    return err;
-}
-
 static void content_free(struct tide__set *set)
 {
     if (set->owned != NULL)
@@ -32,8 +23,7 @@ static void content_free(struct tide__set *set)
 void tide__set_deinit(struct tide__set *set)
 {
     content_free(set);
-    tide__uncharge(set->limits, set->charged_bytes);
-    set->charged_bytes = 0;
+    tide_query_memory_deinit(&set->memory);
 }
 
 static void own(struct tide__set *set, roaring_bitmap_t *bitmap)
@@ -48,12 +38,12 @@ static enum tide_err charge_bitmap(struct tide__set *set, uint64_t count)
 {
     uint64_t dense = set->index->ref_count / 8 + 8192;
 
-    return tide__set_charge(set, 2 * count < dense ? 2 * count : dense);
+    return tide_query_memory_charge(&set->memory, 2 * count < dense ? 2 * count : dense);
 }
 
 static enum tide_err refs_new(struct tide__set *set, uint64_t count, uint32_t **out)
 {
-    enum tide_err err = tide__set_charge(set, count * sizeof(**out));
+    enum tide_err err = tide_query_memory_charge(&set->memory, count * sizeof(**out));
 
     if (err != TIDE_OK)
         return err;
@@ -127,8 +117,9 @@ static enum tide_err refs_order(struct tide__set *set, uint32_t *refs, size_t co
 {
     size_t words = set->index->ref_count / 64 + 1;
     size_t next = 0;
+    struct tide_query_memory memory = {.limits = set->memory.limits};
     uint64_t *bits;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     for (next = 1; next < count && refs[next - 1] < refs[next];)
         next++;
@@ -138,19 +129,16 @@ static enum tide_err refs_order(struct tide__set *set, uint32_t *refs, size_t co
         qsort(refs, count, sizeof(*refs), tide__id_cmp);
         return TIDE_OK;
     }
-    err = tide__set_charge(set, words * sizeof(*bits));
-    if (err != TIDE_OK)
-        return err;
-    bits = tide_mem_array(words, sizeof(*bits));
+    bits = tide_query_memory_calloc(&memory, words, sizeof(*bits), &err);
     if (bits == NULL)
-        return TIDE_ERR_NO_MEMORY;
+        return err;
     for (size_t i = 0; i < count; i++)
         bits[refs[i] / 64] |= UINT64_C(1) << (refs[i] % 64);
     next = 0;
     for (size_t word = 0; word < words; word++)
         for (uint64_t rest = bits[word]; rest != 0; rest &= rest - 1)
             refs[next++] = (uint32_t)(word * 64) + (uint32_t)__builtin_ctzll(rest);
-    tide_mem_free(bits);
+    tide_query_memory_deinit(&memory);
     TIDE_ASSERT(next == count);
     return TIDE_OK;
 }
@@ -273,7 +261,7 @@ static enum tide_err retain(struct tide__set *set, const struct tide__values *va
 
     for (size_t i = 0; i < set->count; i++) {
         if (i % TIDE__CHECK_EVERY == 0) {
-            enum tide_err err = tide_query_check(set->limits);
+            enum tide_err err = tide_query_check(set->memory.limits);
 
             if (err != TIDE_OK)
                 return err;
@@ -326,7 +314,7 @@ static enum tide_err combine(struct tide__set *set, const roaring_bitmap_t *othe
 static enum tide_err narrow_bitmap(struct tide__set *set, const struct tide__values *values,
                                    bool keep)
 {
-    struct tide__set other = {.index = set->index, .limits = set->limits};
+    struct tide__set other = {.index = set->index, .memory.limits = set->memory.limits};
     roaring_bitmap_t *bitmap;
     enum tide_err err = tide__set_of_values(&other, values);
 
@@ -336,8 +324,8 @@ static enum tide_err narrow_bitmap(struct tide__set *set, const struct tide__val
         err = combine(set, other.bitmap, keep);
     } else if (keep) {
         /* The set takes over the array together with its charge. */
-        set->charged_bytes += other.charged_bytes;
-        other.charged_bytes = 0;
+        tide_query_memory_deinit(&other.memory);
+        err = tide_query_memory_charge(&set->memory, other.count * sizeof(*other.refs));
         intersect_refs(set, &other);
     } else {
         err = charge_bitmap(&other, other.count);

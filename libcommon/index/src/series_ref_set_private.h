@@ -10,8 +10,7 @@
 
 struct tide__set {
     const struct tide_index *index;
-    struct tide_query_limits *limits;
-    uint64_t charged_bytes; /* All memory of the selection. */
+    struct tide_query_memory memory; /* All memory of the selection. */
 
     const struct roaring_bitmap_s *bitmap; /* NULL if the set is an array (refs). */
     struct roaring_bitmap_s *owned;        /* The same bitmap if it may be modified, or NULL. */
@@ -32,7 +31,7 @@ struct tide__values {
 
 /* All functions may return TIDE_ERR_LIMIT or TIDE_ERR_NO_MEMORY, and long ones TIDE_ERR_TIMEOUT or
  * TIDE_ERR_CANCELED. After an error the set can only be freed. */
-TIDE_CHECK_RESULT enum tide_err tide__set_charge(struct tide__set *set, uint64_t bytes);
+
 /* Frees the set and gives all charges back. */
 void tide__set_deinit(struct tide__set *set);
 /* Compares two references or numbers of values as qsort() and bsearch() want it. */

@@ -80,20 +80,15 @@ static void sort_ties(const struct tide_index *index, uint64_t *items, uint64_t 
 enum tide_err tide_index_sort(const struct tide_index *index, uint32_t *refs, size_t count,
                               struct tide_query_limits *limits)
 {
-    int64_t bytes = (int64_t)(2 * count * sizeof(uint64_t));
+    struct tide_query_memory memory = {.limits = limits};
     uint64_t *items, *spare;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     if (count < 2)
         return TIDE_OK;
-    err = tide_query_charge(limits, bytes);
-    if (err != TIDE_OK)
+    items = tide_query_memory_alloc(&memory, 2 * count, sizeof(*items), &err);
+    if (items == NULL)
         return err;
-    items = tide_mem_alloc((size_t)bytes);
-    if (items == NULL) {
-        err = TIDE_ERR_NO_MEMORY;
-        goto out;
-    }
     spare = items + count;
     for (size_t i = 0; i < count; i++)
         items[i] = item_of(index, refs[i]);
@@ -105,8 +100,6 @@ enum tide_err tide_index_sort(const struct tide_index *index, uint32_t *refs, si
     }
     for (size_t i = 0; i < count; i++)
         refs[i] = (uint32_t)items[i];
-    tide_mem_free(items);
-out:
-    tide__uncharge(limits, (uint64_t)bytes);
-    return err;
+    tide_query_memory_deinit(&memory);
+    return TIDE_OK;
 }

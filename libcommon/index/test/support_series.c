@@ -84,7 +84,7 @@ const char *support_select(struct tide_index *index, struct tide_arena *arena,
     TIDE_ASSERT(err == TIDE_OK);
     for (size_t i = 0; i < refs.count; i++)
         text = tide_arena_printf(arena, "%s%s%u", text, i > 0 ? " " : "", refs.refs[i]);
-    tide_index_refs_deinit(&refs, NULL);
+    tide_index_refs_deinit(&refs);
     return text;
 }
 

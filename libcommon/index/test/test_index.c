@@ -349,7 +349,7 @@ static void test_index__lets_the_writer_in_while_regular_expressions_work(void *
     assert_true(writer.releases > 0);
     assert_int_equal(writer.held, 1);
     assert_int_equal(refs.count, matching);
-    tide_index_refs_deinit(&refs, NULL);
+    tide_index_refs_deinit(&refs);
     tide_matcher_release(&slow);
 }
 
@@ -441,12 +441,12 @@ static void test_index_select__survives_each_failed_allocation(void **state)
         err = tide_index_select(f->index, m, 4, &limits, NULL, &refs);
         if (!tide_test_mem_fired()) {
             assert_int_equal(err, TIDE_OK);
-            tide_index_refs_deinit(&refs, &limits);
+            tide_index_refs_deinit(&refs);
             break;
         }
         /* Shrinking the result may fail too, which is no error. */
         if (err == TIDE_OK)
-            tide_index_refs_deinit(&refs, &limits);
+            tide_index_refs_deinit(&refs);
         else
             assert_int_equal(err, TIDE_ERR_NO_MEMORY);
         assert_int_equal(tide_test_mem_live(), live);
@@ -502,7 +502,7 @@ static void *reader_main(void *context)
         }
         tide_index_snapshot_free(snapshot);
         tide_buf_deinit(&buf);
-        tide_index_refs_deinit(&refs, NULL);
+        tide_index_refs_deinit(&refs);
     }
     tide_matcher_release(&prefix);
     tide_arena_free(arena);

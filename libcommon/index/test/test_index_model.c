@@ -148,9 +148,9 @@ static void check_select(struct model *m)
         next++;
     }
     assert_int_equal(next, refs.count);
-    assert_int_equal(limits.memory_bytes, refs.charged_bytes);
-    assert_int_equal(refs.charged_bytes, refs.count * sizeof(uint32_t));
-    tide_index_refs_deinit(&refs, &limits);
+    assert_int_equal(limits.memory_bytes, refs.memory.charged);
+    assert_int_equal(refs.memory.charged, refs.count * sizeof(uint32_t));
+    tide_index_refs_deinit(&refs);
     assert_int_equal(limits.memory_bytes, 0);
     for (size_t i = 0; i < count; i++)
         tide_matcher_release(&matchers[i]);
@@ -171,7 +171,7 @@ static void check_order(struct model *m)
 
         assert_true(x < y || (x == y && tide_labels_cmp(a, b) < 0));
     }
-    tide_index_refs_deinit(&refs, NULL);
+    tide_index_refs_deinit(&refs);
 }
 
 static void check_labels(struct model *m)
@@ -309,7 +309,7 @@ static void check_unknown(struct model *m, struct tide_slice name,
     assert_int_equal(tide_index_list_filtered(m->index, &refs, name, &wanted, SIZE_MAX, &complete),
                      TIDE_OK);
     assert_true(complete);
-    tide_index_refs_deinit(&refs, NULL);
+    tide_index_refs_deinit(&refs);
     check_same_listing(&got, want);
 }
 

@@ -80,6 +80,12 @@ bool tide_symbols_find(const struct tide_symbols *symbols, struct tide_slice tex
     return true;
 }
 
+size_t tide_symbols_bytes(const struct tide_symbols *symbols)
+{
+    return symbols->text.capacity + symbols->capacity * sizeof(*symbols->items) +
+           symbols->slot_count * sizeof(*symbols->slots);
+}
+
 void tide_symbols_deinit(struct tide_symbols *symbols)
 {
     tide_buf_deinit(&symbols->text);

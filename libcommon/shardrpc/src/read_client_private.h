@@ -4,6 +4,8 @@
 
 #include "read_wire_private.h"
 
+#include "tide/signal/query_memory.h"
+
 #include <pthread.h>
 #include <stddef.h>
 
@@ -12,9 +14,8 @@ struct tide_read_session {
     pthread_mutex_t lock; /* Guards the fields below and all calls. */
     pthread_cond_t moved; /* A message has arrived, or a stream has closed. */
     uint32_t refs;
-    struct tide_query_limits *limits; /* NULL: the caller has left. */
 };
-struct tide_read_session *tide__read_session_new(struct tide_query_limits *limits);
+struct tide_read_session *tide__read_session_new(void);
 void tide__read_session_leave(struct tide_read_session *session);
 
 struct tide__read_message {
@@ -44,7 +45,7 @@ struct tide_read_call {
     bool loses;                     /* The other side of the hedge has responded first. */
     enum tide_err err;
     char detail[256];
-    uint64_t bytes; /* Charged to the query: first for the messages, later for the index. */
+    struct tide_query_memory memory;         /* First for the messages, later for the index. */
     struct tide__read_message *first, *last; /* All messages except pages. */
     max_align_t state[];                     /* Belongs to the handler. */
 };

@@ -339,12 +339,7 @@ static enum tide_err take_call(struct tide__read_round *round, struct tide_read_
     tide_arena_free(arena);
     tide__read_messages_free(call->first);
     call->first = call->last = NULL;
-    if (err != TIDE_OK || fan->limits == NULL)
-        return err;
-    err = tide_query_charge(fan->limits, (int64_t)bytes - (int64_t)call->bytes);
-    if (err == TIDE_OK)
-        call->bytes = bytes;
-    return err;
+    return err == TIDE_OK ? tide_query_memory_hold(&call->memory, bytes) : err;
 }
 
 /* Returns whether the node has responded, and sets *err to why not. */
@@ -524,7 +519,7 @@ enum tide_err tide_read_fanout_run(struct tide_read_fanout *fan)
     struct tide__read_round round = {.fan = fan};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
-    fan->session = tide__read_session_new(fan->limits);
+    fan->session = tide__read_session_new();
     if (fan->session != NULL)
         err = tide__read_route(&round);
     if (err == TIDE_OK)

@@ -22,7 +22,7 @@
 
 /* ---- Sessions ---- */
 
-struct tide_read_session *tide__read_session_new(struct tide_query_limits *limits)
+struct tide_read_session *tide__read_session_new(void)
 {
     struct tide_read_session *session = tide_mem_new(sizeof(*session));
 
@@ -31,7 +31,6 @@ struct tide_read_session *tide__read_session_new(struct tide_query_limits *limit
     pthread_mutex_init(&session->lock, NULL);
     tide_cond_init(&session->moved);
     session->refs = 1;
-    session->limits = limits;
     return session;
 }
 
@@ -53,7 +52,6 @@ void tide__read_session_leave(struct tide_read_session *session)
     if (session == NULL)
         return;
     pthread_mutex_lock(&session->lock);
-    session->limits = NULL;
     session_unlock_unref(session);
 }
 
@@ -140,16 +138,12 @@ static enum tide_err keep_locked(struct tide_read_call *call, struct tide_buf *b
 
     if (bytes->len == 0 || call->opened)
         return TIDE_ERR_CORRUPT;
+    err = tide_query_memory_charge(&call->memory, bytes->len);
+    if (err != TIDE_OK)
+        return err;
     message = tide_mem_alloc(sizeof(*message));
     if (message == NULL)
         return TIDE_ERR_NO_MEMORY;
-    err = tide_query_charge(call->session->limits, (int64_t)bytes->len);
-    if (err != TIDE_OK) {
-        tide_mem_free(message);
-        return err;
-    }
-    if (call->session->limits != NULL)
-        call->bytes += bytes->len;
     call->opened = bytes->ptr[0] == TIDE__READ_OPENED || bytes->ptr[0] == TIDE__READ_SMALL;
     if (call->opened)
         call->done_ms = tide_clock_mono_ms();
@@ -255,7 +249,7 @@ enum tide_err tide__read_call_open(const struct tide_read_fanout *fanout,
 {
     struct tide_read_session *session = fanout->session;
     const size_t shards_bytes = options.shard_count * sizeof(uint32_t);
-    const int64_t timeout_ms = timeout_of(session->limits);
+    const int64_t timeout_ms = timeout_of(fanout->limits);
     struct tide_read_call *call = tide_mem_new(sizeof(*call) + fanout->handler->state_bytes);
     struct tide_buf message = {0};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
@@ -270,6 +264,7 @@ enum tide_err tide__read_call_open(const struct tide_read_fanout *fanout,
     }
     call->shard_count = options.shard_count;
     call->session = session;
+    call->memory.limits = fanout->limits;
     call->handler = fanout->handler;
     call->channel = channel;
     call->node = node;
@@ -298,11 +293,7 @@ void tide__read_call_release(struct tide_read_call *call)
     pthread_mutex_lock(&session->lock);
     if (call->stream != NULL)
         tide_rpc_stream_cancel(call->stream);
-    if (session->limits != NULL) {
-        enum tide_err err = tide_query_charge(session->limits, -(int64_t)call->bytes);
-
-        TIDE_ASSERT(err == TIDE_OK);
-    }
-    call->bytes = 0;
+    tide_query_memory_deinit(&call->memory);
+    call->memory.limits = NULL; /* Messages may still arrive, even after the query has ended. */
     call_unlock_unref(call);
 }

@@ -3,44 +3,171 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-/* Memory is charged in multiples of this, because all threads share the counters of a query. */
+/* Memory is charged ahead in multiples of this, because all threads share the counters of a query.
+ */
 #define CHARGE_BYTES ((uint64_t)16 << 10)
+/* More is refused even without a limit, so that no sum overflows. */
+#define BYTES_MAX (SIZE_MAX / 4)
+
+struct tide_query_block {
+    struct tide_query_block *next;
+    max_align_t items[];
+};
+
+/* ---- The counters of queries and budgets. They are relaxed, because they order nothing. ---- */
+
+static void raise_peak(_Atomic uint64_t *peak, uint64_t value)
+{
+    uint64_t seen = atomic_load_explicit(peak, memory_order_relaxed);
+
+    while (seen < value && !atomic_compare_exchange_weak_explicit(
+                               peak, &seen, value, memory_order_relaxed, memory_order_relaxed)) {
+    }
+}
+
+/* Adds amount to *held, and sets *after to the sum. Returns false, and adds nothing, if that would
+ * exceed max (0: no limit). */
+static bool charge(_Atomic uint64_t *held, uint64_t max, uint64_t amount, uint64_t *after)
+{
+    uint64_t before = atomic_load_explicit(held, memory_order_relaxed);
+
+    do {
+        /* Subtracts, because the sum could overflow. */
+        if (max != 0 && (before > max || amount > max - before))
+            return false;
+    } while (!atomic_compare_exchange_weak_explicit(held, &before, before + amount,
+                                                    memory_order_relaxed, memory_order_relaxed));
+    *after = before + amount;
+    return true;
+}
+
+static void give_back(_Atomic uint64_t *held, uint64_t amount)
+{
+    uint64_t before = atomic_fetch_sub_explicit(held, amount, memory_order_relaxed);
+
+    TIDE_ASSERT(before >= amount);
+    (void)before;
+}
+
+/* Gives amount back to the budgets from `from` up to, but not including, `to`. NULL: to all
+ * above. */
+static void budgets_give_back(struct tide_query_budget *from, const struct tide_query_budget *to,
+                              uint64_t amount)
+{
+    for (; from != to; from = from->above)
+        give_back(&from->memory_bytes, amount);
+}
+
+static bool budgets_charge(struct tide_query_budget *budget, uint64_t amount)
+{
+    uint64_t after;
+
+    for (struct tide_query_budget *b = budget; b != NULL; b = b->above) {
+        const uint64_t max = atomic_load_explicit(&b->memory_bytes_max, memory_order_relaxed);
+
+        if (!charge(&b->memory_bytes, max, amount, &after)) {
+            budgets_give_back(budget, b, amount);
+            return false;
+        }
+    }
+    return true;
+}
+
+static enum tide_err refuse(struct tide_query_limits *limits, uint64_t amount)
+{
+    uint64_t all = limits->budget == NULL
+                       ? 0
+                       : atomic_load_explicit(&limits->budget->memory_bytes, memory_order_relaxed);
+
+    atomic_store_explicit(&limits->refused_bytes, amount, memory_order_relaxed);
+    atomic_store_explicit(&limits->refused_budget_bytes, all, memory_order_relaxed);
+    return TIDE_ERR_LIMIT;
+}
+
+static enum tide_err query_charge(struct tide_query_limits *limits, uint64_t amount)
+{
+    uint64_t after;
+
+    if (limits == NULL)
+        return TIDE_OK;
+    if (!charge(&limits->memory_bytes, limits->memory_bytes_max, amount, &after))
+        return refuse(limits, amount);
+    if (!budgets_charge(limits->budget, amount)) {
+        give_back(&limits->memory_bytes, amount);
+        return refuse(limits, amount);
+    }
+    raise_peak(&limits->memory_peak_bytes, after);
+    return TIDE_OK;
+}
+
+static void query_give_back(struct tide_query_limits *limits, uint64_t amount)
+{
+    if (limits == NULL || amount == 0)
+        return;
+    give_back(&limits->memory_bytes, amount);
+    budgets_give_back(limits->budget, NULL, amount);
+}
+
+void tide_query_memory_release_all(struct tide_query_limits *limits)
+{
+    query_give_back(limits, atomic_load_explicit(&limits->memory_bytes, memory_order_relaxed));
+}
+
+/* ---- Accounts ---- */
 
 enum tide_err tide_query_memory_init(struct tide_query_memory *memory,
                                      struct tide_query_limits *limits)
 {
-    *memory = (struct tide_query_memory){.limits = limits, .arena = tide_arena_new(0)};
+    *memory = (struct tide_query_memory){
+        .limits = limits, .arena = tide_arena_new(0), .charges_ahead = true};
     return memory->arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-}
-
-static void give_back(struct tide_query_memory *memory, uint64_t bytes)
-{
-    const enum tide_err err = tide_query_charge(memory->limits, -(int64_t)bytes);
-
-    TIDE_ASSERT(err == TIDE_OK);
-    memory->charged -= bytes;
 }
 
 void tide_query_memory_deinit(struct tide_query_memory *memory)
 {
-    tide_arena_free(memory->arena);
-    give_back(memory, memory->charged);
-    *memory = (struct tide_query_memory){0};
+    const struct tide_query_memory old = *memory;
+
+    *memory = (struct tide_query_memory){.limits = old.limits};
+    tide_arena_free(old.arena);
+    for (struct tide_query_block *block = old.blocks, *next; block != NULL; block = next) {
+        next = block->next;
+        tide_mem_free(block);
+    }
+    query_give_back(old.limits, old.charged);
 }
 
-/* Charges what is in use, and `more` bytes. */
-static enum tide_err reserve(struct tide_query_memory *memory, uint64_t more)
+static uint64_t used_bytes(const struct tide_query_memory *memory)
 {
-    const uint64_t needed = memory->heap_bytes + tide_arena_bytes(memory->arena) + more;
+    return memory->heap_bytes + (memory->arena == NULL ? 0 : tide_arena_bytes(memory->arena));
+}
+
+/* Lowers the charge to about `needed`. */
+static void trim(struct tide_query_memory *memory, uint64_t needed)
+{
+    const uint64_t ahead = memory->charges_ahead ? CHARGE_BYTES : 0;
+
+    if (memory->charged > needed + 2 * ahead) {
+        query_give_back(memory->limits, memory->charged - needed - ahead);
+        memory->charged = needed + ahead;
+    }
+}
+
+/* Makes the charge cover `used` bytes, and `more`. */
+static inline enum tide_err reserve(struct tide_query_memory *memory, uint64_t used, uint64_t more)
+{
     uint64_t bytes;
     enum tide_err err;
 
-    if (more > INT64_MAX / 2)
-        return TIDE_ERR_LIMIT;
-    if (needed <= memory->charged)
+    if (more > BYTES_MAX)
+        return memory->limits == NULL ? TIDE_ERR_LIMIT : refuse(memory->limits, more);
+    if (used + more <= memory->charged) {
+        trim(memory, used + more);
         return TIDE_OK;
-    bytes = (needed - memory->charged + CHARGE_BYTES - 1) / CHARGE_BYTES * CHARGE_BYTES;
-    err = tide_query_charge(memory->limits, (int64_t)bytes);
+    }
+    bytes = used + more - memory->charged;
+    if (memory->charges_ahead)
+        bytes = (bytes + CHARGE_BYTES - 1) / CHARGE_BYTES * CHARGE_BYTES;
+    err = query_charge(memory->limits, bytes);
     if (err == TIDE_OK)
         memory->charged += bytes;
     return err;
@@ -48,37 +175,81 @@ static enum tide_err reserve(struct tide_query_memory *memory, uint64_t more)
 
 enum tide_err tide_query_memory_charge(struct tide_query_memory *memory, uint64_t bytes)
 {
-    const enum tide_err err = reserve(memory, bytes);
+    const enum tide_err err = reserve(memory, used_bytes(memory), bytes);
 
     if (err == TIDE_OK)
         memory->heap_bytes += bytes;
     return err;
 }
 
+enum tide_err tide_query_memory_hold(struct tide_query_memory *memory, uint64_t bytes)
+{
+    const enum tide_err err = reserve(memory, used_bytes(memory) - memory->heap_bytes, bytes);
+
+    TIDE_ASSERT(memory->blocks == NULL);
+    if (err == TIDE_OK)
+        memory->heap_bytes = bytes;
+    return err;
+}
+
 void tide_query_memory_release(struct tide_query_memory *memory, uint64_t bytes)
 {
-    uint64_t needed;
-
     TIDE_ASSERT(bytes <= memory->heap_bytes);
     memory->heap_bytes -= bytes;
-    needed = memory->heap_bytes + tide_arena_bytes(memory->arena) + CHARGE_BYTES;
-    if (memory->charged > needed + CHARGE_BYTES)
-        give_back(memory, memory->charged - needed);
+    trim(memory, used_bytes(memory));
+}
+
+/* Returns SIZE_MAX, which is always refused, if the product overflows. */
+static size_t array_bytes(size_t count, size_t bytes_each)
+{
+    size_t bytes;
+
+    return __builtin_mul_overflow(count, bytes_each, &bytes) ? SIZE_MAX : bytes;
+}
+
+static void *block_new(struct tide_query_memory *memory, void *(*allocate)(size_t bytes),
+                       size_t bytes, enum tide_err *err)
+{
+    struct tide_query_block *block;
+
+    if (*err == TIDE_OK)
+        *err = tide_query_memory_charge(memory, bytes);
+    if (*err != TIDE_OK)
+        return NULL;
+    block = allocate(sizeof(*block) + bytes);
+    if (block == NULL) {
+        tide_query_memory_release(memory, bytes);
+        *err = TIDE_ERR_NO_MEMORY;
+        return NULL;
+    }
+    block->next = memory->blocks;
+    memory->blocks = block;
+    return block->items;
+}
+
+void *tide_query_memory_alloc(struct tide_query_memory *memory, size_t count, size_t bytes_each,
+                              enum tide_err *err)
+{
+    return block_new(memory, tide_mem_alloc, array_bytes(count, bytes_each), err);
+}
+
+void *tide_query_memory_calloc(struct tide_query_memory *memory, size_t count, size_t bytes_each,
+                               enum tide_err *err)
+{
+    return block_new(memory, tide_mem_new, array_bytes(count, bytes_each), err);
 }
 
 void *tide_query_memory_array(struct tide_query_memory *memory, size_t count, size_t bytes_each,
                               enum tide_err *err)
 {
-    size_t bytes;
     void *array;
 
     if (*err == TIDE_OK)
-        *err = __builtin_mul_overflow(count, bytes_each, &bytes) ? TIDE_ERR_LIMIT
-                                                                 : reserve(memory, bytes);
+        *err = reserve(memory, used_bytes(memory), array_bytes(count, bytes_each));
     if (*err != TIDE_OK)
         return NULL;
     array = tide_arena_new_array(memory->arena, count, bytes_each);
-    *err = array == NULL ? TIDE_ERR_NO_MEMORY : reserve(memory, 0);
+    *err = array == NULL ? TIDE_ERR_NO_MEMORY : tide_query_memory_charge(memory, 0);
     return *err == TIDE_OK ? array : NULL;
 }
 
@@ -86,7 +257,7 @@ enum tide_err tide_query_memory_grow(struct tide_query_memory *memory, void **ar
                                      size_t *capacity, size_t count, size_t item_bytes)
 {
     const size_t wanted = count > 2 * *capacity ? count : 2 * *capacity;
-    const uint64_t more = (uint64_t)(wanted - *capacity) * item_bytes;
+    const uint64_t more = array_bytes(wanted - *capacity, item_bytes);
     void *grown;
     enum tide_err err;
 

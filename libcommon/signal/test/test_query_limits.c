@@ -5,7 +5,7 @@
 
 #include <cmocka.h>
 
-#include "tide/signal/query_limits.h"
+#include "tide/signal/query_memory.h"
 
 #include "tide/base/clock.h"
 
@@ -14,14 +14,16 @@
 static void test_query_limits__no_limits_allow_all(void **state)
 {
     struct tide_query_limits none = {0};
+    struct tide_query_memory of_none = {.limits = &none};
 
     (void)state;
     assert_int_equal(tide_query_check(NULL), TIDE_OK);
-    assert_int_equal(tide_query_charge(NULL, INT64_MAX), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&(struct tide_query_memory){0}, SIZE_MAX / 4),
+                     TIDE_OK);
     assert_int_equal(tide_query_count_samples(NULL, UINT64_MAX), TIDE_OK);
     assert_int_equal(tide_query_count_series(NULL, UINT64_MAX), TIDE_OK);
     assert_int_equal(tide_query_check(&none), TIDE_OK);
-    assert_int_equal(tide_query_charge(&none, INT64_MAX), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_none, SIZE_MAX / 4), TIDE_OK);
     assert_int_equal(tide_query_count_samples(&none, 1u << 30), TIDE_OK);
 }
 
@@ -40,17 +42,19 @@ static void test_query_limits__stop_a_query_that_is_late_or_canceled(void **stat
 static void test_query_limits__charge_up_to_the_bound_and_keep_the_peak(void **state)
 {
     struct tide_query_limits limits = {.memory_bytes_max = 100};
+    struct tide_query_memory of_limits = {.limits = &limits};
 
     (void)state;
-    assert_int_equal(tide_query_charge(&limits, 60), TIDE_OK);
-    assert_int_equal(tide_query_charge(&limits, 41), TIDE_ERR_LIMIT); /* Charges nothing. */
-    assert_int_equal(tide_query_charge(&limits, INT64_MAX), TIDE_ERR_LIMIT);
+    assert_int_equal(tide_query_memory_charge(&of_limits, 60), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_limits, 41),
+                     TIDE_ERR_LIMIT); /* Charges nothing. */
+    assert_int_equal(tide_query_memory_charge(&of_limits, INT64_MAX), TIDE_ERR_LIMIT);
     assert_int_equal(limits.memory_bytes, 60);
-    assert_int_equal(tide_query_charge(&limits, 40), TIDE_OK);
-    assert_int_equal(tide_query_charge(&limits, -90), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_limits, 40), TIDE_OK);
+    tide_query_memory_release(&of_limits, 90);
     assert_int_equal(limits.memory_bytes, 10);
     assert_int_equal(limits.memory_peak_bytes, 100);
-    assert_int_equal(tide_query_charge(&limits, 20), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_limits, 20), TIDE_OK);
     assert_int_equal(limits.memory_peak_bytes, 100);
 }
 
@@ -59,21 +63,23 @@ static void test_query_limits__charge_what_all_queries_share(void **state)
     struct tide_query_budget budget = {.memory_bytes_max = 100};
     struct tide_query_limits a = {.memory_bytes_max = 80, .budget = &budget};
     struct tide_query_limits b = {.budget = &budget};
+    struct tide_query_memory of_a = {.limits = &a};
+    struct tide_query_memory of_b = {.limits = &b};
 
     (void)state;
-    assert_int_equal(tide_query_charge(&a, 70), TIDE_OK);
-    assert_int_equal(tide_query_charge(&b, 31), TIDE_ERR_LIMIT); /* Charges neither. */
+    assert_int_equal(tide_query_memory_charge(&of_a, 70), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_b, 31), TIDE_ERR_LIMIT); /* Charges neither. */
     assert_int_equal(b.memory_bytes, 0);
     assert_int_equal(b.memory_peak_bytes, 0);
     assert_int_equal(budget.memory_bytes, 70);
     assert_int_equal(b.refused_bytes, 31);
     assert_int_equal(b.refused_budget_bytes, 70);
-    assert_int_equal(tide_query_charge(&b, 30), TIDE_OK);
-    assert_int_equal(tide_query_charge(&a, -70), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_b, 30), TIDE_OK);
+    tide_query_memory_release(&of_a, 70);
     assert_int_equal(budget.memory_bytes, 30);
-    assert_int_equal(tide_query_charge(&a, 81), TIDE_ERR_LIMIT); /* Its own bound. */
+    assert_int_equal(tide_query_memory_charge(&of_a, 81), TIDE_ERR_LIMIT); /* Its own bound. */
     assert_int_equal(budget.memory_bytes, 30);
-    assert_int_equal(tide_query_charge(&b, 70), TIDE_OK);
+    assert_int_equal(tide_query_memory_charge(&of_b, 70), TIDE_OK);
     assert_int_equal(budget.memory_bytes, 100);
 }
 
@@ -91,11 +97,11 @@ static void test_query_limits__count_samples_and_series(void **state)
 
 static void *charge_often(void *context)
 {
-    struct tide_query_limits *limits = context;
+    struct tide_query_memory memory = {.limits = context};
 
     for (int i = 0; i < 20000; i++)
-        if (tide_query_charge(limits, 3) == TIDE_OK && tide_query_charge(limits, -3) != TIDE_OK)
-            return context;
+        if (tide_query_memory_charge(&memory, 3) == TIDE_OK)
+            tide_query_memory_release(&memory, 3);
     return NULL;
 }
 

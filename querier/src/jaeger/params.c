@@ -60,7 +60,7 @@ static enum tide_err check_order(struct call *call, const char *start_name, cons
 
 const char *tide__jaeger_v3_name(struct call *call, const char *name)
 {
-    char *snake = tide_arena_new_array(call->arena, strlen(name) + 1, 2);
+    char *snake = tide_arena_new_array(call->memory.arena, strlen(name) + 1, 2);
 
     if (snake == NULL)
         return name;

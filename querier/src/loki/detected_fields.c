@@ -38,7 +38,7 @@ static enum tide_err start_runners(struct detector *d)
         const struct tide_logql_log log = {.stages = &stages[p], .stage_count = 1};
         const struct tide_logql_pipeline *pipeline;
 
-        err = tide_logql_pipeline_new(&log, &TIDE_LOGQL_OUTPUT_ALL, call->arena, &pipeline);
+        err = tide_logql_pipeline_new(&log, &TIDE_LOGQL_OUTPUT_ALL, call->memory.arena, &pipeline);
         if (err == TIDE_OK)
             err = tide_logql_runner_new(pipeline, &call->limits, &d->runners[p]);
     }

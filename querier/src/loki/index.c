@@ -225,7 +225,7 @@ static enum tide_err add_selector_labels(struct list *names, struct tide_slice t
     struct call *call = names->call;
     struct tide_logql query;
     const enum tide_err err = tide_logql_parse_log(text, TIDE_LOGQL_ANY_MATCHERS, &call->limits,
-                                                   call->arena, &query, &call->diag);
+                                                   call->memory.arena, &query, &call->diag);
 
     for (size_t i = 0; err == TIDE_OK && i < query.root->u.log.matcher_count; i++)
         add_name(names, query.root->u.log.matchers[i].name);

@@ -183,7 +183,7 @@ enum tide_err tide__loki_format_query(struct call *call)
     struct tide_buf text = {0};
     struct response response;
     enum tide_err err = tide_logql_parse(tide__param_text(call, "query"), &call->limits,
-                                         call->arena, &parsed, &call->diag);
+                                         call->memory.arena, &parsed, &call->diag);
 
     if (err == TIDE_ERR_INVALID) {
         respond_invalid(call);

@@ -58,7 +58,7 @@ enum tide_err tide__loki_admit(struct call *call, const struct tide_logs_params 
 {
     struct tide_logql query;
     enum tide_err err =
-        tide_logql_parse(params->expr, &call->limits, call->arena, &query, &call->diag);
+        tide_logql_parse(params->expr, &call->limits, call->memory.arena, &query, &call->diag);
 
     if (err != TIDE_OK)
         return err;

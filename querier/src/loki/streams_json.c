@@ -34,7 +34,7 @@ static struct tide_labels all_labels(struct list *list, const struct tide_logs_h
 
     if (total == hit->stream.count)
         return hit->stream;
-    pairs = tide_arena_new_array(list->call->arena, total, sizeof(*pairs));
+    pairs = tide_arena_new_array(list->call->memory.arena, total, sizeof(*pairs));
     if (pairs == NULL) {
         list->err = tide__call_over_memory(list->call);
         return hit->stream;

@@ -17,24 +17,20 @@ struct tail {
     struct tide_querier *querier;
     struct share *share; /* NULL until the tail counts towards the tenant's limit. */
     struct tide_logs_tail *entries;
-    struct tide_query_limits memory; /* Charges what `entries` keeps to the tenant's budget. */
+    struct tide_query_limits limits; /* Only the tenant's budget. */
+    struct tide_query_memory memory; /* For what `entries` keeps. */
     struct tide_buf tenant;
     int64_t pause_ms;
     int64_t polled_ms; /* The last poll that succeeded; monotonic. */
     bool has_more;     /* The last poll has left entries for the next. */
 };
 
-static enum tide_err charge(struct tail *tail, size_t bytes)
-{
-    return tide_query_charge(&tail->memory, (int64_t)bytes - (int64_t)tail->memory.memory_bytes);
-}
-
 static void tail_free(void *state)
 {
     struct tail *tail = state;
 
     if (tail->share != NULL) {
-        (void)charge(tail, 0);
+        tide_query_memory_deinit(&tail->memory);
         tide__share_remove_tail(tail->querier, tail->share);
         tide_metric_add(&tails, -1);
     }
@@ -53,7 +49,8 @@ static enum tide_err count_tail(struct call *call, struct tail *tail)
                              (unsigned long long)call->bounds.tails_max);
     }
     tail->share = call->share;
-    tail->memory.budget = tide__share_budget(call->share);
+    tail->memory.limits = &tail->limits;
+    tail->limits.budget = tide__share_budget(call->share);
     tide_metric_add(&tails, 1);
     return TIDE_OK;
 }
@@ -119,7 +116,7 @@ static enum tide_err poll_tail(struct call *call, struct tail *tail, struct tide
     if (err != TIDE_OK)
         return err;
     tail->polled_ms = tide_clock_mono_ms();
-    if (charge(tail, tide_logs_tail_bytes(tail->entries)) == TIDE_OK)
+    if (tide_query_memory_hold(&tail->memory, tide_logs_tail_bytes(tail->entries)) == TIDE_OK)
         err = write_message(call, result, message);
     else
         err = tide_diag_err(

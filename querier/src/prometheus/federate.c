@@ -105,9 +105,9 @@ static bool is_sent(const struct call *call, const struct tide_histogram *histog
 static enum tide_err copy_histogram(struct call *call, const struct tide_histogram *from,
                                     const struct tide_histogram **out)
 {
-    struct tide_histogram *copy = tide_arena_new_array(call->arena, 1, sizeof(*copy));
+    struct tide_histogram *copy = tide_arena_new_array(call->memory.arena, 1, sizeof(*copy));
 
-    if (copy == NULL || tide_histogram_copy(call->arena, from, copy) != TIDE_OK)
+    if (copy == NULL || tide_histogram_copy(call->memory.arena, from, copy) != TIDE_OK)
         return tide__call_over_memory(call);
     *out = copy;
     return TIDE_OK;
@@ -126,7 +126,7 @@ static enum tide_err add_latest(struct list *items, struct tide_series_set *set,
     if (samples->count == 0 || (histogram == NULL ? tide_value_is_stale(samples->values[last])
                                                   : !is_sent(items->call, histogram)))
         return TIDE_OK;
-    err = set->ops->labels(set, i, items->call->arena, &item.labels);
+    err = set->ops->labels(set, i, items->call->memory.arena, &item.labels);
     if (err == TIDE_ERR_NO_MEMORY)
         return tide__call_over_memory(items->call);
     if (err != TIDE_OK || tide_labels_get(item.labels, TIDE_SLICE(TIDE_LABEL_METRIC)).len == 0)

@@ -125,7 +125,7 @@ static void write_result(struct call *call, const struct tide_engine_result *res
     tide_json_object_end(json);
     if (count < result->series_count) {
         struct tide_slice *more =
-            tide_arena_new_array(call->arena, warning_count + 1, sizeof(*more));
+            tide_arena_new_array(call->memory.arena, warning_count + 1, sizeof(*more));
 
         if (more != NULL) {
             if (warning_count > 0)

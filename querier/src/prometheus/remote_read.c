@@ -15,28 +15,14 @@ struct reading {
     struct call *call;
     struct tide_remote_read_request request;
     struct tide_batch batch;
-    uint64_t batch_charged;
     struct tide_sample *samples; /* tide_mem */
     size_t sample_capacity;
-    struct tide_buf result; /* SAMPLES: the result of one query. */
-    struct tide_buf out;    /* Frames to send, or the whole response. */
-    struct tide_buf chunks; /* Scratch memory for frames. */
-    uint64_t out_charged;   /* Charged for result and out. */
-    bool streaming;         /* The response has begun. */
+    struct tide_buf result;          /* SAMPLES: the result of one query. */
+    struct tide_buf out;             /* Frames to send, or the whole response. */
+    struct tide_buf chunks;          /* Scratch memory for frames. */
+    struct tide_query_memory memory; /* For result and out. It owns the arena of the batch. */
+    bool streaming;                  /* The response has begun. */
 };
-
-/* Changes a charge to the bytes that are held now. */
-static enum tide_err recharge(struct call *call, uint64_t bytes, uint64_t *charged)
-{
-    enum tide_err err = bytes == *charged
-                            ? TIDE_OK
-                            : tide_query_charge(&call->limits, (int64_t)bytes - (int64_t)*charged);
-
-    if (err != TIDE_OK)
-        return tide__call_over_memory(call);
-    *charged = bytes;
-    return TIDE_OK;
-}
 
 static enum tide_err flush(struct reading *r)
 {
@@ -114,8 +100,8 @@ static enum tide_err add_samples(struct reading *r, struct tide_labels labels,
     struct tide_histogram *items = NULL;
     int64_t *times_ms = NULL;
     size_t floats = 0;
-    enum tide_err err = tide__call_grow(r->call, (void **)&r->samples, &r->sample_capacity,
-                                        s->count, sizeof(*r->samples));
+    enum tide_err err = tide_query_memory_grow(&r->call->memory, (void **)&r->samples,
+                                               &r->sample_capacity, s->count, sizeof(*r->samples));
 
     if (err == TIDE_OK && s->histograms != NULL) {
         items = tide_mem_array(s->count, sizeof(*items));
@@ -143,7 +129,7 @@ static enum tide_err add_samples(struct reading *r, struct tide_labels labels,
         err = tide_buf_ok(&r->result);
     /* Compressing needs as much memory again. */
     if (err == TIDE_OK)
-        err = recharge(r->call, 2 * (r->result.len + r->out.len), &r->out_charged);
+        err = tide_query_memory_hold(&r->memory, 2 * (r->result.len + r->out.len));
     return err;
 }
 
@@ -157,7 +143,7 @@ static enum tide_err read_one(struct reading *r, struct tide_series_set *set,
                                        asked->end_ms, &r->batch);
 
     if (err == TIDE_OK)
-        err = recharge(r->call, tide_arena_bytes(r->batch.arena), &r->batch_charged);
+        err = tide_query_memory_charge(&r->memory, 0);
     if (err != TIDE_OK || r->batch.series[0].count == 0)
         return err;
     err = tide__series_list_get(list, i, &labels);
@@ -171,7 +157,7 @@ static enum tide_err read_one(struct reading *r, struct tide_series_set *set,
  * consecutive reads mostly find their pages at hand. */
 static enum tide_err read_series(struct reading *r, struct tide_series_set *set, size_t query)
 {
-    struct series_list list = {.call = r->call};
+    struct series_list list = {.call = r->call, .memory.limits = &r->call->limits};
     enum tide_err err = tide__series_list_add(&list, set, 0);
 
     if (err == TIDE_OK)
@@ -235,7 +221,7 @@ static void send_samples(struct reading *r, struct tide_buf *body)
     }
     tide_buf_deinit(&r->out);
     tide_buf_deinit(&r->result);
-    (void)!recharge(r->call, body->len, &r->out_charged); /* It was more. */
+    (void)!tide_query_memory_hold(&r->memory, body->len); /* It was more. */
     tide_http_begin(x, 200, type);
     err = tide_http_write(x, tide_buf_view(body));
     tide__response_count(err == TIDE_OK);
@@ -251,7 +237,7 @@ static void response(struct reading *r)
 
     do {
         r->out.len = r->result.len = 0;
-        r->out_charged = r->batch_charged = 0; /* tide__call_retry() has given it back. */
+        tide_query_memory_release(&r->memory, r->memory.heap_bytes);
         err = TIDE_OK;
         for (size_t i = 0; err == TIDE_OK && i < r->request.query_count; i++)
             err = read_query(r, i);
@@ -282,18 +268,18 @@ void tide__handle_remote_read(void *context, struct tide_http_exchange *x)
 {
     struct tide_buf body = {0};
     struct call call;
-    struct reading r = {.call = &call, .batch.keeps = true};
+    struct reading r = {.call = &call, .batch.keeps = true, .memory.limits = &call.limits};
     enum tide_err err;
 
     if (tide__query_begin(&call, context, x) != TIDE_OK)
         return;
-    r.batch.arena = tide_arena_new(call.limits.memory_bytes_max);
+    r.batch.arena = r.memory.arena = tide_arena_new(call.limits.memory_bytes_max);
     err = r.batch.arena == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     if (err == TIDE_OK)
         err = tide_write_decompress(TIDE_ENCODING_SNAPPY, tide_http_body(x), REQUEST_BYTES_MAX,
                                     &body, &call.diag);
     if (err == TIDE_OK)
-        err = tide_remote_read_request_parse(tide_buf_view(&body), call.arena, &r.request,
+        err = tide_remote_read_request_parse(tide_buf_view(&body), call.memory.arena, &r.request,
                                              &call.diag);
     if (err == TIDE_OK) {
         response(&r);
@@ -301,7 +287,7 @@ void tide__handle_remote_read(void *context, struct tide_http_exchange *x)
     } else {
         tide__call_fail(&call, err);
     }
-    tide_arena_free(r.batch.arena);
+    tide_query_memory_deinit(&r.memory);
     tide_mem_free(r.samples);
     tide_buf_deinit(&r.result);
     tide_buf_deinit(&r.out);

@@ -27,7 +27,7 @@ enum tide_err tide__selection_begin(struct call *call, size_t *at, int64_t start
                    ? tide_diag_err(&call->diag, TIDE_ERR_INVALID, "no match[] parameter provided")
                    : TIDE_OK;
     }
-    err = tide_promql_parse_selector(text, call->arena, &out->query, &call->diag);
+    err = tide_promql_parse_selector(text, call->memory.arena, &out->query, &call->diag);
     if (err != TIDE_OK) {
         struct tide_diag cause = call->diag;
 
@@ -103,7 +103,7 @@ static enum tide_err gather_all(int64_t start_ms, int64_t end_ms, uint64_t limit
 void tide__handle_series(void *context, struct tide_http_exchange *x)
 {
     struct call call;
-    struct series_list series = {.call = &call};
+    struct series_list series = {.call = &call, .memory.limits = &call.limits};
     int64_t start_ms, end_ms;
     uint64_t limit = 0;
     enum tide_err err;
@@ -238,7 +238,7 @@ static struct tide_slice unescape(struct call *call, struct tide_slice name)
         i = j + 1;
     }
     if (good && tide_buf_ok(&out) == TIDE_OK)
-        plain = tide_arena_copy(call->arena, tide_buf_view(&out));
+        plain = tide_arena_copy(call->memory.arena, tide_buf_view(&out));
     tide_buf_deinit(&out);
     return plain;
 }

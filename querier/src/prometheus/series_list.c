@@ -24,20 +24,13 @@ struct ranked_pair {
 static enum tide_err recharge(struct series_list *list, uint64_t more)
 {
     const struct tide_symbols *pairs = &list->pairs;
-    const uint64_t held = more + pairs->text.capacity + pairs->capacity * sizeof(*pairs->items) +
-                          pairs->slot_count * sizeof(*pairs->slots) +
+    const uint64_t held = more + tide_symbols_bytes(pairs) +
                           list->number_capacity * sizeof(*list->numbers) +
                           list->capacity * sizeof(*list->items) + list->json.capacity +
                           (list->ranked == NULL ? 0 : pairs->count * sizeof(*list->ranked)) +
                           (list->starts == NULL ? 0 : pairs->count * sizeof(*list->starts));
 
-    if (held == list->charged)
-        return TIDE_OK;
-    if (tide_query_charge(&list->call->limits, (int64_t)held - (int64_t)list->charged) != TIDE_OK)
-        return tide__call_over_memory(list->call);
-    list->call->list_bytes += held - list->charged;
-    list->charged = held;
-    return TIDE_OK;
+    return tide__call_charged(list->call, tide_query_memory_hold(&list->memory, held));
 }
 
 static enum tide_err add_pair(struct series_list *list, struct tide_label pair, uint32_t *number)
@@ -372,6 +365,6 @@ void tide__series_list_deinit(struct series_list *list)
     tide_mem_free(list->ranked);
     tide_mem_free(list->labels);
     tide_mem_free(list->starts);
-    *list = (struct series_list){.call = list->call, .charged = list->charged};
-    (void)!recharge(list, 0); /* Giving back cannot fail. */
+    tide_query_memory_deinit(&list->memory);
+    *list = (struct series_list){.call = list->call, .memory = list->memory};
 }

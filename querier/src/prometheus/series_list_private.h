@@ -8,11 +8,11 @@
 
 #include "tide/labels/symbols.h"
 
-/* Set call; the rest starts as zeros. */
+/* Set call and memory.limits; the rest starts as zeros. */
 struct series_list {
     struct call *call;
     struct tide_symbols pairs; /* Name and value, packed. */
-    uint64_t charged;          /* Memory that the call was charged for. */
+    struct tide_query_memory memory;
     uint32_t *numbers; /* For each series its origin, the count of its pairs, and their numbers. */
     size_t number_count, number_capacity;
     uint64_t

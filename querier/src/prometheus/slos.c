@@ -216,12 +216,12 @@ static enum tide_err response(struct call *call, const struct tide_engine_result
 {
     const size_t item_bytes = sizeof(struct tide_result_series *);
     const struct tide_result_series **series =
-        tide_arena_new_array(call->arena, result->series_count + 1, item_bytes);
+        tide_arena_new_array(call->memory.arena, result->series_count + 1, item_bytes);
     enum tide_err err;
 
     if (series == NULL)
         return tide__call_over_memory(call);
-    err = tide__call_charge(call);
+    err = tide__call_charged(call, tide_query_memory_charge(&call->memory, 0));
     if (err != TIDE_OK)
         return err;
     for (size_t i = 0; i < result->series_count; i++)

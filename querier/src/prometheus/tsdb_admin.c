@@ -80,7 +80,7 @@ static enum tide_err delete_next(struct call *call, size_t *at, struct tide_tomb
         return !first
                    ? TIDE_END
                    : tide_diag_err(&call->diag, TIDE_ERR_INVALID, "no match[] parameter provided");
-    err = tide_promql_parse_selector(text, call->arena, &query, &cause);
+    err = tide_promql_parse_selector(text, call->memory.arena, &query, &cause);
     if (err != TIDE_OK)
         return tide_diag_err(&call->diag, err, "invalid parameter \"match[]\": %s", cause.text);
     tombstone->matchers = query.root->u.selector.matchers;

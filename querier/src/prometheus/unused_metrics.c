@@ -58,8 +58,9 @@ static enum tide_err compile(struct call *call, struct uses *uses)
 {
     const Usage__Metrics *metrics = uses->metrics;
 
-    uses->regexes = tide_arena_new_array(call->arena, metrics->n_uses, sizeof(*uses->regexes));
-    uses->days = tide_arena_new_array(call->arena, metrics->n_uses, sizeof(*uses->days));
+    uses->regexes =
+        tide_arena_new_array(call->memory.arena, metrics->n_uses, sizeof(*uses->regexes));
+    uses->days = tide_arena_new_array(call->memory.arena, metrics->n_uses, sizeof(*uses->days));
     if (uses->regexes == NULL || uses->days == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < metrics->n_uses; i++) {
@@ -72,7 +73,7 @@ static enum tide_err compile(struct call *call, struct uses *uses)
             continue;
         err = tide_matcher_init(
             &uses->regexes[uses->regex_count], TIDE_MATCH_RE, TIDE_SLICE(TIDE_LABEL_METRIC),
-            (struct tide_slice){pattern.ptr + 1, pattern.len - 1}, call->arena, &call->diag);
+            (struct tide_slice){pattern.ptr + 1, pattern.len - 1}, call->memory.arena, &call->diag);
         if (err != TIDE_OK)
             return err;
         uses->days[uses->regex_count++] = metrics->uses[i]->day;
@@ -88,8 +89,8 @@ static enum tide_err look_up(struct call *call, struct tide_slice tenant, struct
     struct uses uses = {0};
     enum tide_err err;
 
-    uses.metrics = tide__metric_usage_read(call->querier->options.usage, tenant, call->arena, &err,
-                                           &call->diag);
+    uses.metrics = tide__metric_usage_read(call->querier->options.usage, tenant, call->memory.arena,
+                                           &err, &call->diag);
     if (uses.metrics == NULL) {
         if (err == TIDE_OK) { /* This tenant has had no queries yet. */
             if (metrics->count > 0 && tenant.len == call->tenant.len)

@@ -76,7 +76,7 @@ static enum tide_err read_value(struct call *call, struct tide_reader *r, struct
         len += text.ptr[len] == '\\' ? 2 : 1;
     if (len >= text.len)
         return TIDE_ERR_INVALID;
-    return tide_unicode_unquote(tide_get_slice(r, len + 1), call->arena, out);
+    return tide_unicode_unquote(tide_get_slice(r, len + 1), call->memory.arena, out);
 }
 
 /* Prints a span filter for each tag, so different spans of a trace may have them. */

@@ -3,6 +3,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/http/api.h"
+#include "tide/signal/query_memory.h"
 
 #define JSON_TYPE "application/json"
 /* A response of this size counts against the memory of its tenant until the client has it. */
@@ -146,6 +147,7 @@ static void begin(struct request *r, struct tide_ruler *ruler, struct tide_http_
 static enum tide_err stream(struct request *r)
 {
     struct tide_ruler *ruler = r->ruler;
+    struct tide_query_memory memory = {.limits = &r->limits};
     struct tide__quota *quota;
     enum tide_err err;
 
@@ -155,12 +157,12 @@ static enum tide_err stream(struct request *r)
     if (quota == NULL)
         return TIDE_ERR_NO_MEMORY;
     r->limits.budget = &quota->queries;
-    err = tide_query_charge(&r->limits, (int64_t)r->body.len);
+    err = tide_query_memory_charge(&memory, r->body.len);
     if (err == TIDE_OK) {
         tide_http_set_write_deadline(r->x, r->limits.deadline_mono_ms, &r->limits.canceled);
         tide_http_begin(r->x, 200, JSON_TYPE);
         tide_http_end(r->x, tide_http_write(r->x, tide_buf_view(&r->body)) == TIDE_OK);
-        (void)!tide_query_charge(&r->limits, -(int64_t)r->body.len);
+        tide_query_memory_deinit(&memory);
     } else {
         tide_diag_set(&r->diag, "the response needs more memory than is available for it");
     }

@@ -159,7 +159,7 @@ static enum tide_err term_resolve(struct matching *m, struct term *term)
 /* Tests the values of an untested term. */
 static enum tide_err term_test(struct matching *m, struct term *term)
 {
-    struct tide_ranges kept = {.limits = m->reader->limits};
+    struct tide_ranges kept = {.memory.limits = m->reader->limits};
     const size_t check_every =
         term->matcher->kind == TIDE_MATCH_REGEX ? CHECK_PATTERNS_EVERY : CHECK_PAIRS_EVERY;
     size_t tested = 0;
@@ -188,7 +188,7 @@ static enum tide_err term_test(struct matching *m, struct term *term)
 static enum tide_err term_narrow(struct matching *m, struct term *term)
 {
     const struct tide_range within = tide_ranges_at(&term->pairs, 0); /* It has no other. */
-    struct tide_ranges used = {.limits = m->reader->limits};
+    struct tide_ranges used = {.memory.limits = m->reader->limits};
     enum tide_err err = tide_block_series_symbols(m->reader, m->series, &term->name, &used);
 
     tide_ranges_clear(&term->pairs);
@@ -265,7 +265,7 @@ static enum tide_err hits_by_column(void *context, const struct tide_btree_node 
 
 static enum tide_err term_apply(struct matching *m, struct term *term, bool by_column)
 {
-    struct tide_ranges hits = {.limits = m->reader->limits};
+    struct tide_ranges hits = {.memory.limits = m->reader->limits};
     struct column_test test = {m->reader, term, &hits};
     enum tide_err err = TIDE_OK;
 
@@ -360,7 +360,7 @@ enum tide_err tide_block_index_match(const struct tide_block_index_reader *reade
                                          .context = &m};
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         m.terms[i].matcher = &matchers[i];
-        m.terms[i].pairs.limits = reader->limits;
+        m.terms[i].pairs.memory.limits = reader->limits;
         m.terms[i].removes = tide_matcher_matches_empty(&matchers[i]);
         err = tide_block_index_name(reader, matchers[i].name, &m.terms[i].name);
     }

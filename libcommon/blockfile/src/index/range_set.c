@@ -12,47 +12,30 @@
 /* Up to this many items, calling a comparison function takes longer than moving them. */
 #define INSERTION_SORT_MAX 96u
 
-/* The smallest array is not charged, because that would take longer than using it. */
-static int64_t charge_of(size_t capacity)
-{
-    return capacity <= CAPACITY_MIN ? 0 : (int64_t)(capacity * sizeof(uint64_t));
-}
-
 void tide_ranges_deinit(struct tide_ranges *ranges)
 {
     if (ranges->capacity > CAPACITY_MIN)
-        (void)!tide_query_charge(ranges->limits, -charge_of(ranges->capacity));
+        tide_query_memory_deinit(&ranges->memory);
     tide_mem_free(ranges->items);
-    *ranges = (struct tide_ranges){.limits = ranges->limits};
+    *ranges = (struct tide_ranges){.memory.limits = ranges->memory.limits};
 }
 
 void tide_ranges_move(struct tide_ranges *to, struct tide_ranges *from)
 {
     tide_ranges_deinit(to);
     *to = *from;
-    *from = (struct tide_ranges){.limits = from->limits};
+    *from = (struct tide_ranges){.memory.limits = from->memory.limits};
 }
 
-static enum tide_err reserve(struct tide_ranges *ranges, size_t capacity)
+static enum tide_err reserve(struct tide_ranges *ranges, size_t count)
 {
-    int64_t bytes;
-    uint64_t *items;
-    enum tide_err err;
+    void **items = (void **)&ranges->items;
 
-    if (capacity <= ranges->capacity)
-        return TIDE_OK;
-    bytes = charge_of(capacity) - charge_of(ranges->capacity);
-    err = bytes == 0 ? TIDE_OK : tide_query_charge(ranges->limits, bytes);
-    if (err != TIDE_OK)
-        return err;
-    items = tide_mem_realloc(ranges->items, capacity * sizeof(*items));
-    if (items == NULL) {
-        (void)!tide_query_charge(ranges->limits, -bytes);
-        return TIDE_ERR_NO_MEMORY;
-    }
-    ranges->items = items;
-    ranges->capacity = capacity;
-    return TIDE_OK;
+    /* The smallest array is not charged, because that would take longer than using it. */
+    if (count <= CAPACITY_MIN)
+        return tide_mem_grow(items, &ranges->capacity, count, sizeof(uint64_t));
+    return tide_query_memory_grow(&ranges->memory, items, &ranges->capacity, count,
+                                  sizeof(uint64_t));
 }
 
 enum tide_err tide_ranges_add(struct tide_ranges *ranges, uint32_t first, uint32_t end)
@@ -154,7 +137,7 @@ bool tide_ranges_contain(const struct tide_ranges *ranges, uint32_t number)
 
 enum tide_err tide_ranges_subtract(struct tide_ranges *ranges, const struct tide_ranges *other)
 {
-    struct tide_ranges rest = {.limits = ranges->limits};
+    struct tide_ranges rest = {.memory.limits = ranges->memory.limits};
     size_t k = 0;
     enum tide_err err = TIDE_OK;
 

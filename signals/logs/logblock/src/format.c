@@ -162,7 +162,7 @@ enum tide_err tide__logs_chunks_each(const struct tide_block_index_reader *reade
                                      void *context)
 {
     const struct tide__logs_block *block = tide__logs_block(reader->block);
-    struct tide_ranges all = {.limits = NULL};
+    struct tide_ranges all = {.memory.limits = NULL};
     struct tide_btree_cursor cursor = {.reader = reader, .tree = &block->chunks, .wanted = &all};
     enum tide_err err = tide_ranges_add(&all, 0, block->chunk_count);
 

@@ -7,7 +7,6 @@
 #define NARROWING_STREAMS_MAX 1024u
 /* Pages of filters that are read at once. */
 #define PREFETCH_PAGES_MAX 64u
-#define CHUNKS_MIN 8u
 
 struct selecting {
     struct tide_logs_selection *selection;
@@ -17,8 +16,7 @@ struct selecting {
 
 void tide_logs_selection_deinit(struct tide_logs_selection *selection)
 {
-    (void)!tide_query_charge(selection->streams.limits,
-                             -(int64_t)(selection->chunk_capacity * sizeof(*selection->chunks)));
+    tide_query_memory_deinit(&selection->memory);
     tide_ranges_deinit(&selection->streams);
     tide_mem_free(selection->chunks);
     *selection = (struct tide_logs_selection){.chunks = NULL};
@@ -45,7 +43,7 @@ static enum tide_err keys_test(void *context, const struct tide_btree_node *leaf
 static enum tide_err keys_apply(const struct tide_block_index_reader *reader,
                                 struct tide_key_range keys, struct tide_ranges *streams)
 {
-    struct key_filter filter = {keys, {.limits = reader->limits}};
+    struct key_filter filter = {keys, {.memory.limits = reader->limits}};
     const enum tide_err err = tide_block_series_scan(reader, streams, keys_test, &filter);
 
     tide_ranges_move(streams, &filter.kept);
@@ -58,7 +56,8 @@ enum tide_err tide_logs_select_streams(const struct tide_block_index_reader *rea
 {
     enum tide_err err;
 
-    *out = (struct tide_logs_selection){.streams.limits = reader->limits};
+    *out = (struct tide_logs_selection){.streams.memory.limits = reader->limits,
+                                        .memory.limits = reader->limits};
     err = tide_ranges_add(&out->streams, 0, reader->block->index.series_count);
     if (err == TIDE_OK)
         err = tide_block_index_match(reader, query->matchers, query->matcher_count, &out->streams);
@@ -89,26 +88,6 @@ static enum tide_err times_gather(void *context, const struct tide_btree_node *l
     return TIDE_OK;
 }
 
-static enum tide_err chunks_grow(struct tide_logs_selection *selection)
-{
-    const size_t more = selection->chunk_capacity == 0 ? CHUNKS_MIN : selection->chunk_capacity;
-    const int64_t bytes = (int64_t)(more * sizeof(*selection->chunks));
-    struct tide_logs_chunk_info *chunks;
-    const enum tide_err err = tide_query_charge(selection->streams.limits, bytes);
-
-    if (err != TIDE_OK)
-        return err;
-    chunks =
-        tide_mem_realloc(selection->chunks, (selection->chunk_capacity + more) * sizeof(*chunks));
-    if (chunks == NULL) {
-        (void)!tide_query_charge(selection->streams.limits, -bytes);
-        return TIDE_ERR_NO_MEMORY;
-    }
-    selection->chunks = chunks;
-    selection->chunk_capacity += more;
-    return TIDE_OK;
-}
-
 static enum tide_err chunk_select(void *context, const struct tide_logs_chunk_info *chunk)
 {
     const struct selecting *s = context;
@@ -119,8 +98,9 @@ static enum tide_err chunk_select(void *context, const struct tide_logs_chunk_in
         tide_logs_ms(chunk->max_ns) < s->first_ms || tide_logs_ms(chunk->min_ns) > s->last_ms ||
         !intersects(&selection->streams, chunk->streams))
         return TIDE_OK;
-    if (selection->chunk_count == selection->chunk_capacity)
-        err = chunks_grow(selection);
+    err = tide_query_memory_grow(&selection->memory, (void **)&selection->chunks,
+                                 &selection->chunk_capacity, selection->chunk_count + 1,
+                                 sizeof(*chunk));
     if (err == TIDE_OK)
         selection->chunks[selection->chunk_count++] = *chunk;
     return err;
@@ -172,7 +152,7 @@ static enum tide_err pair_apply(const struct tide_block_index_reader *reader,
                                 const struct tide_label *pair,
                                 struct tide_logs_selection *selection)
 {
-    struct tide_ranges labeled = {.limits = reader->limits};
+    struct tide_ranges labeled = {.memory.limits = reader->limits};
     size_t kept = 0;
     enum tide_err err = streams_with(reader, &selection->streams, *pair, &labeled);
 

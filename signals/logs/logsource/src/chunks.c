@@ -29,30 +29,23 @@ static int by_end_descending(const void *a, const void *b)
     return (x->span.max_ns < y->span.max_ns) - (x->span.max_ns > y->span.max_ns);
 }
 
-static enum tide_err read_charge(struct tide__read *read)
-{
-    const struct tide_logs_view *view = read->view;
-
-    return tide__recharge(view->select.limits, &read->charged,
-                          view->block_count * (sizeof(*view->blocks) + sizeof(*read->blocks)) +
-                              view->push_capacity * sizeof(*view->pushes) +
-                              read->run_capacity * sizeof(*read->runs));
-}
-
 enum tide_err tide__read_init(struct tide__read *read, struct tide_logs_view *view,
                               struct tide__time_span span)
 {
     const struct tide__time_span of_blocks =
         tide__span_intersect(span, tide__span_of_ms(view->select.received_from_ms, INT64_MAX));
+    enum tide_err err = view->err;
 
     *read = (struct tide__read){.view = view,
                                 .span = span,
-                                .blocks = tide_mem_array(view->block_count, sizeof(*read->blocks)),
+                                .memory.limits = view->select.limits,
                                 .open_ahead = 1,
                                 .arena = tide_arena_new(0)};
-    if (view->err != TIDE_OK)
-        return view->err;
-    if (read->blocks == NULL || read->arena == NULL)
+    read->blocks =
+        tide_query_memory_calloc(&read->memory, view->block_count, sizeof(*read->blocks), &err);
+    if (read->blocks == NULL)
+        return err;
+    if (read->arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < view->block_count; i++) {
         const struct tide_block_entry *entry = &view->blocks[i];
@@ -64,7 +57,8 @@ enum tide_err tide__read_init(struct tide__read *read, struct tide_logs_view *vi
     }
     qsort(read->blocks, read->block_count, sizeof(*read->blocks),
           view->select.backward ? by_end_descending : by_start);
-    return read_charge(read);
+    return tide_query_memory_charge(&read->memory, view->block_count * sizeof(*view->blocks) +
+                                                       view->push_capacity * sizeof(*view->pushes));
 }
 
 static void block_close(struct tide__read_block *block)
@@ -85,8 +79,7 @@ void tide__read_deinit(struct tide__read *read)
 {
     for (size_t i = 0; i < read->block_count; i++)
         block_close(&read->blocks[i]);
-    tide__discharge(read->view->select.limits, &read->charged);
-    tide_mem_free(read->blocks);
+    tide_query_memory_deinit(&read->memory);
     tide_mem_free(read->runs);
     tide_arena_free(read->arena);
 }
@@ -218,7 +211,7 @@ void tide__stream_reader_init(struct tide__stream_reader *reader, const struct t
 {
     reader->block = block;
     reader->arena = arena;
-    reader->pairs = (struct tide_ranges){.limits = NULL};
+    reader->pairs = (struct tide_ranges){.memory.limits = NULL};
     if (block == NULL)
         return;
     tide_block_labels_init(&reader->labels, (struct tide_block_index_reader){
@@ -257,46 +250,34 @@ enum tide_err tide__stream_reader_get(struct tide__stream_reader *reader,
 
 /* ---- Chunks ---- */
 
-static size_t chunk_bytes(size_t run_count)
-{
-    return sizeof(struct tide__chunk) + run_count * sizeof(struct tide__run);
-}
-
 void tide__chunk_unref(struct tide__chunk *chunk)
 {
     if (chunk == NULL || atomic_fetch_sub_explicit(&chunk->refs, 1, memory_order_acq_rel) != 1)
         return;
     if (chunk->block != NULL)
         tide__read_block_unref(chunk->block);
-    (void)!tide_query_charge(chunk->limits, -(int64_t)chunk_bytes(chunk->run_count));
-    tide_mem_free(chunk);
+    tide_query_memory_deinit(&chunk->memory);
 }
 
 static enum tide_err runs_reserve(struct tide__read *read, size_t count)
 {
-    const enum tide_err err =
-        tide_mem_grow((void **)&read->runs, &read->run_capacity, count, sizeof(*read->runs));
-
-    return err == TIDE_OK ? read_charge(read) : err;
+    return tide_query_memory_grow(&read->memory, (void **)&read->runs, &read->run_capacity, count,
+                                  sizeof(*read->runs));
 }
 
 /* Creates a chunk with the first `count` of read->runs, out of `all`, and cuts them to a span. */
 static enum tide_err chunk_new(const struct tide__read *read, size_t count, size_t all,
                                struct tide__time_span span, struct tide__chunk **out)
 {
-    struct tide_query_limits *limits = read->view->select.limits;
-    struct tide__chunk *chunk;
-    const enum tide_err err = tide_query_charge(limits, (int64_t)chunk_bytes(count));
+    struct tide_query_memory memory = {.limits = read->memory.limits};
+    enum tide_err err = TIDE_OK;
+    struct tide__chunk *chunk =
+        tide_query_memory_alloc(&memory, 1, sizeof(*chunk) + count * sizeof(*chunk->runs), &err);
 
-    if (err != TIDE_OK)
+    if (chunk == NULL)
         return err;
-    chunk = tide_mem_alloc(chunk_bytes(count));
-    if (chunk == NULL) {
-        (void)!tide_query_charge(limits, -(int64_t)chunk_bytes(count));
-        return TIDE_ERR_NO_MEMORY;
-    }
     *chunk = (struct tide__chunk){
-        .refs = 1, .span = TIDE__SPAN_EMPTY, .limits = limits, .run_count = count};
+        .refs = 1, .span = TIDE__SPAN_EMPTY, .memory = memory, .run_count = count};
     for (size_t i = 0; i < count; i++) {
         chunk->runs[i] = read->runs[i];
         chunk->runs[i].span = tide__span_intersect(read->runs[i].span, span);

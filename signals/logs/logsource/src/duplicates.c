@@ -32,20 +32,13 @@ static size_t slots_for(size_t entries)
     return count;
 }
 
-static enum tide_err charge(struct tide__duplicates *d)
-{
-    return tide__recharge(d->limits, &d->charged,
-                          d->slot_count * sizeof(*d->slots) +
-                              d->entry_slot_count * sizeof(*d->entry_slots));
-}
-
 enum tide_err tide__duplicates_init(struct tide__duplicates *d, const struct tide__part *part,
                                     struct tide_query_limits *limits)
 {
     size_t entries = 0;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
-    *d = (struct tide__duplicates){.limits = limits};
+    *d = (struct tide__duplicates){.memory.limits = limits};
     if (part->overlap_count == 0)
         return TIDE_OK;
     for (size_t i = 0; i < part->overlap_count; i++)
@@ -53,18 +46,13 @@ enum tide_err tide__duplicates_init(struct tide__duplicates *d, const struct tid
     /* Senders choose the timestamps and lines, and must not be able to make them collide. */
     d->seed = tide_hash_keyed(TIDE_SLICE("duplicates"));
     d->slot_count = slots_for(entries);
-    err = charge(d);
-    if (err != TIDE_OK)
-        return err;
-    d->slots = tide_mem_array(d->slot_count, sizeof(*d->slots));
-    return d->slots == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    d->slots = tide_query_memory_calloc(&d->memory, d->slot_count, sizeof(*d->slots), &err);
+    return err;
 }
 
 void tide__duplicates_deinit(struct tide__duplicates *d)
 {
-    tide_mem_free(d->entry_slots);
-    tide_mem_free(d->slots);
-    tide__discharge(d->limits, &d->charged);
+    tide_query_memory_deinit(&d->memory);
 }
 
 static struct tide__time_slot *slot_of(const struct tide__duplicates *d, uint32_t key,
@@ -102,7 +90,7 @@ void tide__duplicates_add_times(struct tide__duplicates *d, struct tide__part *p
 enum tide_err tide__duplicates_end_times(struct tide__duplicates *d, const struct tide__part *part)
 {
     size_t entries = 0;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; i < part->overlap_count; i++) {
         const struct tide__overlap *o = &part->overlaps[i];
@@ -113,11 +101,9 @@ enum tide_err tide__duplicates_end_times(struct tide__duplicates *d, const struc
     if (entries == 0)
         return TIDE_OK;
     d->entry_slot_count = slots_for(entries);
-    err = charge(d);
-    if (err != TIDE_OK)
-        return err;
-    d->entry_slots = tide_mem_array(d->entry_slot_count, sizeof(*d->entry_slots));
-    return d->entry_slots == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    d->entry_slots =
+        tide_query_memory_calloc(&d->memory, d->entry_slot_count, sizeof(*d->entry_slots), &err);
+    return err;
 }
 
 static struct tide__entry_slot *entry_slot_of(const struct tide__duplicates *d,

@@ -27,7 +27,7 @@ struct reading {
     struct tide__part_reader *reader;
     struct tide__duplicates duplicates;
     struct tide_diag *diag;
-    size_t charged;
+    struct tide_query_memory memory; /* For the decoder. */
     bool sink_failed;
 
     /* The current chunk, which is decoded only if a run needs it. */
@@ -97,7 +97,7 @@ static enum tide_err chunk_open(struct reading *r)
     const size_t bytes = DECODER_FACTOR * chunk->bytes;
     struct tide_slice encoded = chunk->encoded;
     enum tide_err err =
-        bytes <= r->charged ? TIDE_OK : tide__recharge(chunk->limits, &r->charged, bytes);
+        bytes <= r->memory.heap_bytes ? TIDE_OK : tide_query_memory_hold(&r->memory, bytes);
 
     if (err == TIDE_OK && chunk->block != NULL) {
         err = tide_logs_chunk_load(&r->streams.labels.reader, chunk->info, &r->page);
@@ -429,6 +429,7 @@ enum tide_err tide__part_read(const struct tide__read *read, struct tide__part *
     if (err != TIDE_OK)
         return err;
     r.reader = *reader;
+    r.memory.limits = limits;
     if (!sink->takes_most_whole)
         part_prefetch(part);
     err = tide__duplicates_init(&r.duplicates, part, limits);
@@ -437,6 +438,6 @@ enum tide_err tide__part_read(const struct tide__read *read, struct tide__part *
     if (err == TIDE_OK)
         err = chunks_read(&r);
     tide__duplicates_deinit(&r.duplicates);
-    tide__discharge(limits, &r.charged);
+    tide_query_memory_deinit(&r.memory);
     return err;
 }

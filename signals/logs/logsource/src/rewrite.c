@@ -25,7 +25,7 @@ enum tide_err tide__view_each(struct tide_logs_view *view, struct tide__time_spa
 
     while (err == TIDE_OK && (err = tide__scan_next(scan, &part, diag)) == TIDE_OK) {
         err = tide__part_read(tide__scan_read(scan), part, hints, &reader, sink, diag);
-        tide__part_free(tide__scan_read(scan), part);
+        tide__part_free(part);
     }
     tide__part_reader_free(reader);
     tide__scan_free(scan);
@@ -124,7 +124,7 @@ static enum tide_err chunk_copy(void *context, const struct tide__chunk *chunk,
     if (chunk->block == NULL || chunk->bytes < DENSE_CHUNK_BYTES)
         return TIDE_END;
     return tide_logs_writer_copy(
-        r->writer, &(struct tide_block_index_reader){chunk->block->file, chunk->limits, why},
+        r->writer, &(struct tide_block_index_reader){chunk->block->file, chunk->memory.limits, why},
         chunk->info);
 }
 

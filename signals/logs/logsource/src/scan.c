@@ -45,7 +45,7 @@ struct tide__scan {
     size_t loaded_count, loaded_capacity;
     size_t part_bytes;
     size_t compared_bytes; /* Of the chunks of other parts that overlap the last one. */
-    size_t charged;
+    struct tide_query_memory memory;
 };
 
 /* ---- The heaps ---- */
@@ -98,9 +98,9 @@ static int64_t end_of(const struct tide__scan *scan, struct tide__time_span span
 
 static enum tide_err scan_charge(struct tide__scan *scan)
 {
-    return tide__recharge(scan->read.view->select.limits, &scan->charged,
-                          (scan->pending.capacity + scan->ready.capacity) * sizeof(struct item) +
-                              scan->loaded_capacity * sizeof(void *));
+    return tide_query_memory_hold(&scan->memory, (scan->pending.capacity + scan->ready.capacity) *
+                                                         sizeof(struct item) +
+                                                     scan->loaded_capacity * sizeof(void *));
 }
 
 static enum tide_err block_expand(struct tide__scan *scan, struct tide__read_block *block,
@@ -183,13 +183,13 @@ static void loaded_trim(struct tide__scan *scan, int64_t position)
 
 /* ---- Parts ---- */
 
-void tide__part_free(const struct tide__read *read, struct tide__part *part)
+void tide__part_free(struct tide__part *part)
 {
     for (size_t i = 0; i < part->chunk_count; i++)
         tide__chunk_unref(part->chunks[i]);
     for (size_t i = 0; i < part->overlap_count; i++)
         tide__chunk_unref(part->overlaps[i].chunk);
-    tide__discharge(read->view->select.limits, &part->charged);
+    tide_query_memory_deinit(&part->memory);
     tide_mem_free(part->chunks);
     tide_mem_free(part->overlaps);
     tide_mem_free(part);
@@ -260,6 +260,7 @@ enum tide_err tide__scan_next(struct tide__scan *scan, struct tide__part **out,
         return TIDE_ERR_NO_MEMORY;
     start = end = scan->ready.items[0].position;
     part->bound_ns = start < 0 ? -start : start;
+    part->memory.limits = scan->memory.limits;
     loaded_trim(scan, start);
     err = part_fill(scan, part, &end, diag);
     while (err == TIDE_OK && scan->pending.count > 0 && scan->pending.items[0].position <= end)
@@ -270,13 +271,13 @@ enum tide_err tide__scan_next(struct tide__scan *scan, struct tide__part **out,
         scan->compared_bytes = compared_bytes(part);
     }
     if (err == TIDE_OK)
-        err = tide__recharge(scan->read.view->select.limits, &part->charged,
-                             part->chunk_capacity * sizeof(void *) +
-                                 part->overlap_capacity * sizeof(*part->overlaps));
+        err = tide_query_memory_hold(&part->memory,
+                                     part->chunk_capacity * sizeof(void *) +
+                                         part->overlap_capacity * sizeof(*part->overlaps));
     if (err == TIDE_OK)
         *out = part;
     else
-        tide__part_free(&scan->read, part);
+        tide__part_free(part);
     return err;
 }
 
@@ -291,6 +292,7 @@ enum tide_err tide__scan_new(struct tide_logs_view *view, struct tide__time_span
     if (scan == NULL)
         return TIDE_ERR_NO_MEMORY;
     scan->by_arrival = by_arrival;
+    scan->memory.limits = view->select.limits;
     scan->part_bytes = PART_BYTES_FIRST;
     err = tide__read_init(&scan->read, view, span);
     for (size_t i = 0; err == TIDE_OK && i < scan->read.block_count; i++) {
@@ -321,7 +323,7 @@ void tide__scan_free(struct tide__scan *scan)
         return;
     for (size_t i = 0; i < scan->loaded_count; i++)
         tide__chunk_unref(scan->loaded[i]);
-    tide__discharge(scan->read.view->select.limits, &scan->charged);
+    tide_query_memory_deinit(&scan->memory);
     tide__read_deinit(&scan->read);
     tide_mem_free(scan->loaded);
     tide_mem_free(scan->pending.items);
@@ -379,7 +381,7 @@ static enum tide_err query_read(void *state, struct tide_logs_part *part, void *
         *scratch = reader;
     }
     tide_waiter_set(before);
-    tide__part_free(read, part->state);
+    tide__part_free(part->state);
     part->state = NULL;
     return err;
 }

@@ -23,7 +23,7 @@ struct tide__part {
     size_t overlap_count, overlap_capacity;
     int64_t bound_ns;
     uint64_t bytes;
-    size_t charged;
+    struct tide_query_memory memory;
 };
 
 /* Returns whether the entries of a run arrived before those of another. The order is total. */
@@ -50,7 +50,7 @@ const struct tide__read *tide__scan_read(const struct tide__scan *scan);
 TIDE_CHECK_RESULT enum tide_err tide__scan_next(struct tide__scan *scan, struct tide__part **out,
                                                 struct tide_diag *diag);
 /* Threads: any. */
-void tide__part_free(const struct tide__read *read, struct tide__part *part);
+void tide__part_free(struct tide__part *part);
 
 /* Orders the chunks of blocks by their place, and after them pushes by their arrival. */
 int tide__chunks_cmp(const struct tide__chunk *a, const struct tide__chunk *b);
@@ -61,17 +61,16 @@ tide__overlaps_find(struct tide__part *part, struct tide__chunk *const *loaded, 
 
 /* ---- Duplicates (duplicates.c) ---- */
 
-/* The timestamps and entries of a part's own overlapping runs. Empty if all but `limits` is zero.
+/* The timestamps and entries of a part's own overlapping runs. Empty if it is zeroed.
  * Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */
 struct tide__duplicates {
-    struct tide_query_limits *limits;
     uint64_t seed;
     struct tide__time_slot *slots; /* A hash table of the timestamps of the part's own runs. */
     size_t slot_count;
     struct tide__entry_slot *entry_slots; /* One of their entries with a colliding timestamp. */
     size_t entry_slot_count;
     bool others_collide; /* Runs of other parts do. */
-    size_t charged;
+    struct tide_query_memory memory;
 };
 
 TIDE_CHECK_RESULT enum tide_err tide__duplicates_init(struct tide__duplicates *duplicates,

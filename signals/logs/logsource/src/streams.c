@@ -25,7 +25,7 @@ struct listing {
     struct tide_diag why;
     struct totals *totals; /* For the streams from `first` on. */
     uint32_t first, end;
-    size_t charged;
+    struct tide_query_memory memory; /* Owns the totals. */
 };
 
 static enum tide_err text_emit(struct listing *l, struct tide_slice text)
@@ -122,16 +122,12 @@ static bool runs_decide(const struct tide__read *read, const struct tide__read_b
 static enum tide_err totals_compute(struct listing *l, struct tide__read_block *block)
 {
     const struct tide_ranges *streams = &block->selection.streams;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     l->first = tide_ranges_at(streams, 0).first;
     l->end = tide_ranges_at(streams, streams->count - 1).end;
-    err = tide__recharge(streams->limits, &l->charged, (l->end - l->first) * sizeof(*l->totals));
-    if (err != TIDE_OK)
-        return err;
-    l->totals = tide_mem_array(l->end - l->first, sizeof(*l->totals));
-    if (l->totals == NULL)
-        return TIDE_ERR_NO_MEMORY;
+    l->memory.limits = l->read.memory.limits;
+    l->totals = tide_query_memory_calloc(&l->memory, l->end - l->first, sizeof(*l->totals), &err);
     for (size_t i = 0; err == TIDE_OK && i < block->selection.chunk_count; i++) {
         struct tide__chunk *chunk;
 
@@ -171,7 +167,7 @@ static enum tide_err symbols_emit(struct listing *l, const struct tide_ranges *s
     const struct tide_block_index *index = &reader->block->index;
     const bool lists_names = l->name.len == 0;
     struct tide_block_symbol name = {.pairs = {0, index->name_count}};
-    struct tide_ranges ids = {.limits = reader->limits};
+    struct tide_ranges ids = {.memory.limits = reader->limits};
     enum tide_err err = lists_names ? TIDE_OK : tide_block_index_name(reader, l->name, &name);
 
     if (err != TIDE_OK || name.id == TIDE_BLOCK_INDEX_NONE)
@@ -189,7 +185,7 @@ static enum tide_err symbols_emit(struct listing *l, const struct tide_ranges *s
 
 static enum tide_err labels_emit(struct listing *l, const struct tide__read_block *block)
 {
-    struct tide_ranges streams = {.limits = block->selection.streams.limits};
+    struct tide_ranges streams = {.memory.limits = l->read.memory.limits};
     enum tide_err err = TIDE_OK;
 
     if (l->totals == NULL)
@@ -215,9 +211,8 @@ static enum tide_err block_list(struct listing *l, struct tide__read_block *bloc
     if (err == TIDE_OK)
         err = result_of(l, l->stream_sink != NULL ? totals_emit(l) : labels_emit(l, block));
     tide__stream_reader_deinit(&l->streams);
-    tide_mem_free(l->totals);
     l->totals = NULL;
-    tide__discharge(l->read.view->select.limits, &l->charged);
+    tide_query_memory_deinit(&l->memory);
     return err;
 }
 

@@ -33,16 +33,6 @@ enum tide_err tide__view_check(const struct tide_logs_view *view)
     return tide_query_check(view->select.limits);
 }
 
-enum tide_err tide__recharge(struct tide_query_limits *limits, size_t *charged, size_t bytes)
-{
-    const enum tide_err err =
-        bytes == *charged ? TIDE_OK : tide_query_charge(limits, (int64_t)bytes - (int64_t)*charged);
-
-    if (err == TIDE_OK)
-        *charged = bytes;
-    return err;
-}
-
 /* ---- Filling ---- */
 
 static bool is_wanted(const struct tide_logs_view *view, enum tide_signal_id signal,

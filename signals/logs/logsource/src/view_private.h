@@ -41,14 +41,6 @@ TIDE_CHECK_RESULT enum tide_err tide__view_of_input(const struct tide_block_inpu
 /* Errors: TIDE_ERR_CANCELED, TIDE_ERR_TIMEOUT. */
 TIDE_CHECK_RESULT enum tide_err tide__view_check(const struct tide_logs_view *view);
 
-/* Makes *charged, the charge for some memory, equal to `bytes`. Errors: TIDE_ERR_LIMIT. */
-TIDE_CHECK_RESULT enum tide_err tide__recharge(struct tide_query_limits *limits, size_t *charged,
-                                               size_t bytes);
-static inline void tide__discharge(struct tide_query_limits *limits, size_t *charged)
-{
-    (void)!tide__recharge(limits, charged, 0);
-}
-
 /* Both ends are inclusive. It is empty if min_ns is above max_ns. */
 struct tide__time_span {
     int64_t min_ns, max_ns;
@@ -113,9 +105,9 @@ struct tide__chunk {
     const struct tide_logs_head_push *push;
     struct tide_slice encoded; /* Of a push. */
     struct tide__time_span span;
-    size_t bytes;  /* Its size, with the runs that are not selected. */
-    bool is_whole; /* All its entries are selected. */
-    struct tide_query_limits *limits;
+    size_t bytes;                    /* Its size, with the runs that are not selected. */
+    bool is_whole;                   /* All its entries are selected. */
+    struct tide_query_memory memory; /* Owns the chunk itself. */
     size_t run_count;
     struct tide__run runs[];
 };
@@ -132,7 +124,8 @@ struct tide__read {
     size_t open_ahead; /* Blocks that are opened at once. */
     struct tide_arena *arena;
     struct tide__run *runs; /* Of the chunk that is being loaded. */
-    size_t run_capacity, charged;
+    size_t run_capacity;
+    struct tide_query_memory memory;
 };
 
 /* Deinit it afterwards, also on failure. */

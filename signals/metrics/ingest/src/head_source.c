@@ -214,7 +214,7 @@ static enum tide_err source_ask(void *context, const struct tide_source_request 
                                 struct tide_diag *diag)
 {
     struct tide_label_collector listing = {
-        .sink = tide_response_text, .sink_context = &sink, .limits = limits};
+        .sink = tide_response_text, .sink_context = &sink, .memory.limits = limits};
 
     struct filter filter;
     struct tide_pinned pinned;

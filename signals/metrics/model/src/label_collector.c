@@ -11,25 +11,7 @@ void tide_label_collector_deinit(struct tide_label_collector *collector)
 {
     tide_symbols_deinit(&collector->seen);
     tide_buf_deinit(&collector->states);
-    if (collector->charged > 0)
-        (void)!tide_query_charge(collector->limits, -(int64_t)collector->charged);
-    collector->charged = 0;
-}
-
-/* Charges what the tables have grown by. */
-static enum tide_err charge(struct tide_label_collector *collector)
-{
-    const struct tide_symbols *seen = &collector->seen;
-    const uint64_t held = seen->text.capacity + seen->capacity * sizeof(*seen->items) +
-                          seen->slot_count * sizeof(*seen->slots) + collector->states.capacity;
-    enum tide_err err;
-
-    if (held == collector->charged)
-        return TIDE_OK;
-    err = tide_query_charge(collector->limits, (int64_t)(held - collector->charged));
-    if (err == TIDE_OK)
-        collector->charged = held;
-    return err;
+    tide_query_memory_deinit(&collector->memory);
 }
 
 /* Returns the state of a text, or NULL after a failure. */
@@ -46,7 +28,9 @@ static uint8_t *state_of(struct tide_label_collector *collector, struct tide_sli
         tide_buf_byte(&collector->states, NEW);
         collector->err = tide_buf_ok(&collector->states);
         if (collector->err == TIDE_OK)
-            collector->err = charge(collector);
+            collector->err =
+                tide_query_memory_hold(&collector->memory, tide_symbols_bytes(&collector->seen) +
+                                                               collector->states.capacity);
     }
     collector->guess = number + 1;
     return collector->err == TIDE_OK ? &collector->states.ptr[number] : NULL;

@@ -83,7 +83,7 @@ static void test_label_collector__is_bounded_by_the_memory_of_the_query(void **s
     struct tide_query_limits limits = {.memory_bytes_max = 1 << 20};
     struct tide_buf taken = {0};
     struct tide_label_collector collector = {
-        .sink = take, .sink_context = &taken, .limits = &limits};
+        .sink = take, .sink_context = &taken, .memory.limits = &limits};
     char text[64];
     int count = 0;
 

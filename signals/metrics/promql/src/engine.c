@@ -1,5 +1,6 @@
 #include "cache/results_cache_private.h"
 #include "result_private.h"
+#include "split_by_interval_private.h"
 #include "stats/explain_private.h"
 #include "stats/node_stats_private.h"
 
@@ -136,14 +137,11 @@ void tide_engine_result_free(struct tide_engine_result *base)
     tide__eval_drop(eval, NULL, NULL);
     tide_promql_release(&eval->query);
     tide__annotations_deinit(&eval->annotations);
-    for (size_t slot = 0; slot < TIDE__SLOTS_MAX; slot++) {
-        tide_arena_free(eval->slot_arenas[slot]);
-        tide__release(eval, eval->slot_charged[slot]);
-    }
-    tide_arena_free(result->raw);
-    tide__release(eval, eval->arena_charged + eval->lasting_charged + result->raw_charged);
-    tide_arena_free(eval->lasting);
-    tide_arena_free(eval->arena);
+    for (size_t slot = 0; slot < eval->slot_count; slot++)
+        tide_query_memory_deinit(&eval->slot_memory[slot]);
+    tide_query_memory_deinit(&result->raw);
+    tide_query_memory_deinit(&eval->lasting);
+    tide_query_memory_deinit(&eval->memory);
     (void)pthread_mutex_destroy(&eval->fail_lock);
     tide_mem_free(result);
 }
@@ -218,14 +216,15 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
                   params->instant ? 0 : params->step_ms},
     };
     eval->limits = limits != NULL ? limits : &eval->own_limits;
+    eval->memory.limits = eval->lasting.limits = result->raw.limits = eval->limits;
     eval->matrix_bytes_max = matrix_bytes_of(engine, eval->limits);
     /* A result that lacks shards is not one for others. */
     if (eval->limits->missing == NULL)
         tide__engine_use_cache(engine, eval);
     (void)pthread_mutex_init(&eval->fail_lock, NULL);
     tide__annotations_init(&eval->annotations);
-    eval->arena = tide_arena_new(0);
-    if (eval->arena == NULL) {
+    eval->memory.arena = tide_arena_new(0);
+    if (eval->memory.arena == NULL) {
         tide_engine_result_free(&result->base);
         return TIDE_ERR_NO_MEMORY;
     }
@@ -236,7 +235,7 @@ static enum tide_err result_new(struct tide_engine *engine, const struct tide_en
 static enum tide_err prepare(struct tide__eval *eval, const struct tide_engine_params *params)
 {
     size_t steps = 1;
-    enum tide_err err = tide_promql_parse_within(params->expr, eval->limits, eval->arena,
+    enum tide_err err = tide_promql_parse_within(params->expr, eval->limits, eval->memory.arena,
                                                  &eval->query, &eval->diag);
 
     if (err != TIDE_OK)
@@ -271,6 +270,8 @@ static enum tide_err prepare(struct tide__eval *eval, const struct tide_engine_p
 
 void tide__engine_end(struct tide__eval *eval, enum tide_err err, struct tide_diag *diag)
 {
+    if (tide__is_memory_limit(eval, err)) /* An earlier message stays. */
+        tide_diag_set(&eval->diag, "query exceeded the memory limit");
     if (err != TIDE_OK)
         tide_diag_set(diag, "%s",
                       eval->diag.text[0] != '\0' ? eval->diag.text : tide_err_text(err));

@@ -97,13 +97,10 @@ struct tide__eval {
     uint64_t scope; /* A hash of the shards that the source reads, if those are not all. */
 
     const struct tide__grid *grid; /* The steps of the node that is being evaluated. */
-    struct tide_arena *arena;
-    uint64_t arena_charged;
+    struct tide_query_memory memory;
     /* Memory for label sets, one arena for each worker thread. It is freed with the query. */
-    struct tide_arena *slot_arenas[TIDE__SLOTS_MAX];
-    uint64_t slot_charged[TIDE__SLOTS_MAX];
-    struct tide_arena *lasting; /* See tide__eval_alloc_lasting(). NULL until it is needed. */
-    uint64_t lasting_charged;
+    struct tide_query_memory slot_memory[TIDE__SLOTS_MAX];
+    struct tide_query_memory lasting; /* See tide__eval_alloc_lasting(). */
 
     struct tide__interval *interval; /* The innermost one. NULL: the steps cannot be split. */
     uint64_t matrix_bytes_max;       /* tide_engine_options explains it. Not 0. */
@@ -142,7 +139,7 @@ struct tide__eval {
     struct tide_query_limits own_limits;
 };
 
-/* ---- memory.c ---- */
+/* ---- memory.c. A refused charge needs no message: tide__engine_end() adds it. ---- */
 
 /* Creates an arena that cannot exceed the memory limit of the query. Use it where memory is charged
  * only after allocation. If an allocation in it fails, return tide__arena_no_memory(), which
@@ -151,14 +148,8 @@ struct tide_arena *tide__arena_new(const struct tide__eval *eval);
 enum tide_err tide__arena_no_memory(struct tide__eval *eval, const struct tide_arena *arena);
 /* Returns a worker's arena that lives as long as the query, or NULL if there is no memory. */
 struct tide_arena *tide__slot_arena(struct tide__eval *eval, unsigned slot);
-/* Charges bytes to the query's limits. Call it before you allocate. Errors: TIDE_ERR_LIMIT. */
-TIDE_CHECK_RESULT enum tide_err tide__charge(struct tide__eval *eval, uint64_t bytes);
-/* Returns charged bytes to the query's limits. */
-void tide__release(struct tide__eval *eval, uint64_t bytes);
-/* Charges the growth of an arena since the last call. *charged holds the total so far. Errors:
- * TIDE_ERR_LIMIT. */
-TIDE_CHECK_RESULT enum tide_err
-tide__charge_arena(struct tide__eval *eval, const struct tide_arena *arena, uint64_t *charged);
+/* Returns an account with an arena of tide__arena_new(), which may be NULL. */
+struct tide_query_memory tide__memory_new(const struct tide__eval *eval);
 
 /* ---- engine.c, eval_query.c ---- */
 
@@ -236,17 +227,17 @@ bool tide__is_metric_name(struct tide_slice name);
 /* A hash table from label sets, each with a one-bit tag, to consecutive numbers. */
 struct tide__label_map {
     struct tide__eval *eval;
-    uint32_t *slots; /* Index + 1 into the entries. 0 if the slot is free. */
+    struct tide_query_memory memory; /* Owns the arrays. */
+    uint32_t *slots;                 /* Index + 1 into the entries. 0 if the slot is free. */
     size_t slot_count;
     struct tide_labels *labels;
     uint64_t *hashes; /* Hashes of the labels. The lowest bit is the tag. */
     size_t count;
-    size_t charged_bytes;
 };
 /* Creates a map with room for count_max entries. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
 TIDE_CHECK_RESULT enum tide_err tide__label_map_init(struct tide__label_map *map,
                                                      struct tide__eval *eval, size_t count_max);
-void tide__label_map_deinit(struct tide__label_map *map);
+void tide__label_map_deinit(struct tide__label_map *map); /* It may be zeroed. */
 /* Makes room for count_max label sets, at least as many as there are. Errors: as
  * tide__label_map_init(). */
 TIDE_CHECK_RESULT enum tide_err tide__label_map_grow(struct tide__label_map *map, size_t count_max);

@@ -198,21 +198,21 @@ static enum tide_err result_samples(struct tide__result *result, const struct ti
         return err;
     if (eval->explains)
         return tide__explain_reading(eval, range, set, read_start, read_end);
-    result->raw = tide_arena_new(0);
+    result->raw.arena = tide_arena_new(0);
     series = tide__eval_alloc(eval, (set->count + 1) * sizeof(*series));
-    if (result->raw == NULL || series == NULL)
+    if (result->raw.arena == NULL || series == NULL)
         return tide__eval_no_memory(eval);
-    batch.arena = result->raw;
+    batch.arena = result->raw.arena;
     if (set->count > 0)
         err = tide__read(eval, set, 0, set->count, read_start, read_end, &batch);
     if (err == TIDE_OK)
-        err = tide__charge_arena(eval, result->raw, &result->raw_charged);
+        err = tide_query_memory_charge(&result->raw, 0);
     for (size_t i = 0; err == TIDE_OK && i < set->count; i++) {
         err = extended
                   ? extended_points(eval, &batch.series[i], start, end, smoothed, &series[kept])
                   : plain_points(eval, &batch.series[i], &series[kept]);
         if (err == TIDE_OK && series[kept].count > 0)
-            err = set->ops->labels(set, i, eval->arena, &series[kept++].labels);
+            err = set->ops->labels(set, i, eval->memory.arena, &series[kept++].labels);
     }
     if (err == TIDE_OK)
         err = tide__sample_stats_of_samples(eval, range, series, kept);
@@ -263,7 +263,7 @@ static enum tide_err result_annotations(struct tide__eval *eval, bool info,
         if (annotations->list[i]->info == info)
             list[count++] = tide__annotation_text(annotations->list[i]);
     if (count > ANNOTATIONS_SHOWN_MAX) {
-        more = tide_arena_printf(eval->arena, "%zu more %s annotations omitted",
+        more = tide_arena_printf(eval->memory.arena, "%zu more %s annotations omitted",
                                  count - ANNOTATIONS_SHOWN_MAX, info ? "info" : "warning");
         if (more == NULL)
             return TIDE_ERR_NO_MEMORY;

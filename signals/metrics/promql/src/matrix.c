@@ -18,20 +18,19 @@ enum tide_err tide__matrix_new(struct tide__eval *eval, size_t row_count, struct
     size_t row_bytes = sizeof(struct tide__row) + steps * sizeof(double) + words * sizeof(uint64_t);
     struct tide__matrix *m;
     uint8_t *block;
-    size_t bytes;
+    struct tide_query_memory memory = {.limits = eval->limits};
     enum tide_err err;
 
     if (row_count > (SIZE_MAX / 2 - sizeof(*m)) / row_bytes)
         return TIDE_ERR_NO_MEMORY;
-    bytes = sizeof(*m) + row_count * row_bytes;
-    err = tide__charge(eval, bytes);
+    err = tide_query_memory_charge(&memory, sizeof(*m) + row_count * row_bytes);
     if (err != TIDE_OK)
         return err;
     m = tide_mem_new(sizeof(*m));
     block = m == NULL ? NULL : tide_mem_alloc(row_count * row_bytes);
     if (block == NULL) {
         tide_mem_free(m);
-        tide__release(eval, bytes);
+        tide_query_memory_deinit(&memory);
         return TIDE_ERR_NO_MEMORY;
     }
     *m = (struct tide__matrix){
@@ -41,7 +40,7 @@ enum tide_err tide__matrix_new(struct tide__eval *eval, size_t row_count, struct
         .row_count = row_count,
         .row_capacity = row_count,
         .block = block,
-        .charged_bytes = bytes,
+        .memory = memory,
     };
     m->rows = (void *)block;
     memset(m->rows, 0, row_count * sizeof(*m->rows));
@@ -57,7 +56,7 @@ enum tide_err tide__matrix_new(struct tide__eval *eval, size_t row_count, struct
 }
 
 enum tide_err tide__matrix_of_rows(struct tide__eval *eval, struct tide__row *rows,
-                                   size_t row_count, struct tide_arena *arena, uint64_t charged,
+                                   size_t row_count, struct tide_query_memory *memory,
                                    struct tide__matrix **out)
 {
     struct tide__matrix *m = tide_mem_new(sizeof(*m));
@@ -72,32 +71,18 @@ enum tide_err tide__matrix_of_rows(struct tide__eval *eval, struct tide__row *ro
         .row_capacity = row_count,
         .rows = rows,
         .block = rows,
-        .arena = arena,
-        .charged_bytes = charged,
+        .memory = *memory,
     };
+    *memory = (struct tide_query_memory){0};
     *out = m;
     return TIDE_OK;
-}
-
-enum tide_err tide__matrix_grow(struct tide__matrix *m, void **array, size_t *capacity,
-                                size_t count, size_t item_bytes)
-{
-    const size_t before = *capacity;
-    enum tide_err err = tide_mem_grow(array, capacity, count, item_bytes);
-
-    if (err != TIDE_OK || *capacity == before)
-        return err;
-    err = tide__charge(m->eval, (*capacity - before) * item_bytes);
-    if (err == TIDE_OK)
-        m->charged_bytes += (*capacity - before) * item_bytes;
-    return err;
 }
 
 enum tide_err tide__matrix_append(struct tide__matrix *m, const struct tide__row *rows,
                                   size_t count)
 {
-    const enum tide_err err =
-        tide__matrix_grow(m, &m->block, &m->row_capacity, m->row_count + count, sizeof(*rows));
+    const enum tide_err err = tide_query_memory_grow(&m->memory, &m->block, &m->row_capacity,
+                                                     m->row_count + count, sizeof(*rows));
 
     m->rows = m->block;
     if (err != TIDE_OK)
@@ -107,29 +92,11 @@ enum tide_err tide__matrix_append(struct tide__matrix *m, const struct tide__row
     return TIDE_OK;
 }
 
-enum tide_err tide__matrix_alloc(struct tide__matrix *m, size_t bytes, void **out)
-{
-    enum tide_err err = tide__matrix_grow(m, (void **)&m->blocks, &m->block_capacity,
-                                          m->block_count + 1, sizeof(*m->blocks));
-
-    if (err == TIDE_OK)
-        err = tide__charge(m->eval, bytes);
-    if (err != TIDE_OK)
-        return err;
-    m->charged_bytes += bytes;
-    *out = tide_mem_alloc(bytes);
-    if (*out == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    m->blocks[m->block_count++] = *out;
-    return TIDE_OK;
-}
-
 void tide__matrix_free(struct tide__matrix *m)
 {
     if (m == NULL || m->cached)
         return;
-    tide__release(m->eval, m->charged_bytes);
-    tide_arena_free(m->arena);
+    tide_query_memory_deinit(&m->memory);
     for (size_t i = 0; i < m->block_count; i++)
         tide_mem_free(m->blocks[i]);
     tide_mem_free(m->blocks);
@@ -451,46 +418,28 @@ size_t tide__labels_set(struct tide_label *pairs, size_t count, struct tide_slic
 
 /* ---- Maps by label set ---- */
 
-static size_t label_map_bytes(size_t slot_count, size_t count_max)
-{
-    return slot_count * sizeof(uint32_t) +
-           count_max * (sizeof(struct tide_labels) + sizeof(uint64_t));
-}
-
 enum tide_err tide__label_map_init(struct tide__label_map *map, struct tide__eval *eval,
                                    size_t count_max)
 {
     size_t slot_count = 16;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(count_max < UINT32_MAX / 2);
     while (slot_count < count_max * 2)
         slot_count *= 2;
-    *map = (struct tide__label_map){.eval = eval, .slot_count = slot_count};
-    err = tide__charge(eval, label_map_bytes(slot_count, count_max));
+    *map = (struct tide__label_map){
+        .eval = eval, .memory.limits = eval->limits, .slot_count = slot_count};
+    map->slots = tide_query_memory_calloc(&map->memory, slot_count, sizeof(*map->slots), &err);
+    map->labels = tide_query_memory_calloc(&map->memory, count_max, sizeof(*map->labels), &err);
+    map->hashes = tide_query_memory_calloc(&map->memory, count_max, sizeof(*map->hashes), &err);
     if (err != TIDE_OK)
-        return err;
-    map->slots = tide_mem_array(slot_count, sizeof(*map->slots));
-    map->labels = tide_mem_array(count_max, sizeof(*map->labels));
-    map->hashes = tide_mem_array(count_max, sizeof(*map->hashes));
-    map->charged_bytes = label_map_bytes(slot_count, count_max);
-    if (map->slots == NULL || map->labels == NULL || map->hashes == NULL) {
         tide__label_map_deinit(map);
-        return TIDE_ERR_NO_MEMORY;
-    }
-    return TIDE_OK;
+    return err;
 }
 
 void tide__label_map_deinit(struct tide__label_map *map)
 {
-    tide__release(map->eval, map->charged_bytes);
-    tide_mem_free(map->slots);
-    tide_mem_free(map->labels);
-    tide_mem_free(map->hashes);
-    map->slots = NULL;
-    map->labels = NULL;
-    map->hashes = NULL;
-    map->charged_bytes = 0;
+    tide_query_memory_deinit(&map->memory);
 }
 
 enum tide_err tide__label_map_grow(struct tide__label_map *map, size_t count_max)

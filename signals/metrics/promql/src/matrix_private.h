@@ -7,6 +7,7 @@
 #include "tide/labels/labels.h"
 #include "tide/model/histogram.h"
 #include "tide/model/sample.h"
+#include "tide/signal/query_memory.h"
 
 /* The evaluation of one query. See eval_private.h. */
 struct tide__eval;
@@ -177,13 +178,12 @@ struct tide__matrix {
     /* The arrays of each row have point_count entries, one for each of its points, instead of one
      * for each step. Only tide__eval_intervals() returns such a matrix; operators never get one. */
     bool is_sparse;
+    struct tide_query_memory memory; /* Rows may have their values in its arena and its blocks. */
 
     /* Private to matrix.c and matrix_sparse_private.h. */
     void *block;
-    void **blocks; /* More memory of the values. */
+    void **blocks; /* If it is sparse: the values of each row. */
     size_t block_count, block_capacity;
-    struct tide_arena *arena; /* NULL, or the memory of the values. */
-    uint64_t charged_bytes;
 };
 
 /* Creates a matrix with the steps of the query's current grid. Nothing is present, the values are
@@ -192,23 +192,15 @@ struct tide__matrix {
  * Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
 TIDE_CHECK_RESULT enum tide_err tide__matrix_new(struct tide__eval *eval, size_t row_count,
                                                  struct tide__matrix **out);
-/* Creates a matrix of rows that exist. On success it owns the array, and the arena with their
- * values, for which `charged` bytes are charged. Errors: TIDE_ERR_NO_MEMORY. */
+/* Creates a matrix of rows that exist. On success it takes over the array, and the memory with
+ * their values. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__matrix_of_rows(struct tide__eval *eval,
                                                      struct tide__row *rows, size_t row_count,
-                                                     struct tide_arena *arena, uint64_t charged,
+                                                     struct tide_query_memory *memory,
                                                      struct tide__matrix **out);
-/* Grows an array that belongs to a matrix with tide_mem_grow(), and charges that to the matrix.
- * Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
-TIDE_CHECK_RESULT enum tide_err tide__matrix_grow(struct tide__matrix *m, void **array,
-                                                  size_t *capacity, size_t count,
-                                                  size_t item_bytes);
-/* Appends rows to a matrix that was created without any. Errors: as above. */
+/* Appends rows to a matrix that was created without any. Errors: as tide__matrix_new(). */
 TIDE_CHECK_RESULT enum tide_err tide__matrix_append(struct tide__matrix *m,
                                                     const struct tide__row *rows, size_t count);
-/* Allocates memory that is freed with the matrix. Errors: as above. */
-TIDE_CHECK_RESULT enum tide_err tide__matrix_alloc(struct tide__matrix *m, size_t bytes,
-                                                   void **out);
 /* Frees a matrix. NULL is allowed. */
 void tide__matrix_free(struct tide__matrix *m);
 

@@ -32,8 +32,8 @@ enum tide_err tide__sparse_begin(struct tide__sparse *sparse, struct tide__eval 
     if (err != TIDE_OK)
         return err;
     sparse->m->is_sparse = true;
-    sparse->m->arena = tide__arena_new(eval);
-    if (sparse->m->arena == NULL)
+    sparse->m->memory.arena = tide__arena_new(eval);
+    if (sparse->m->memory.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
     return tide__label_map_init(&sparse->map, eval, sparse->map_room);
 }
@@ -41,11 +41,8 @@ enum tide_err tide__sparse_begin(struct tide__sparse *sparse, struct tide__eval 
 enum tide_err tide__sparse_end(struct tide__sparse *sparse, enum tide_err err,
                                struct tide__matrix **out)
 {
-    if (sparse->map.eval != NULL)
-        tide__label_map_deinit(&sparse->map);
+    tide__label_map_deinit(&sparse->map);
     tide_mem_free(sparse->rows);
-    if (sparse->m != NULL)
-        sparse->m->charged_bytes += sparse->arena_charged;
     if (err == TIDE_OK)
         *out = sparse->m;
     else
@@ -70,14 +67,14 @@ static enum tide_err find_row(struct tide__sparse *sparse, const struct tide__ro
     *out = tide__label_map_put_tagged(&sparse->map, from->labels, from->drop_name);
     if (*out < m->row_count)
         return TIDE_OK;
-    if (tide_labels_copy(m->arena, from->labels, &row.labels) != TIDE_OK)
-        return tide__arena_no_memory(m->eval, m->arena);
+    if (tide_labels_copy(m->memory.arena, from->labels, &row.labels) != TIDE_OK)
+        return tide__arena_no_memory(m->eval, m->memory.arena);
     sparse->map.labels[*out] = row.labels;
-    err = tide__matrix_grow(m, (void **)&sparse->rows, &sparse->row_capacity, m->row_count + 1,
-                            sizeof(*sparse->rows));
+    err = tide_query_memory_grow(&m->memory, (void **)&sparse->rows, &sparse->row_capacity,
+                                 m->row_count + 1, sizeof(*sparse->rows));
     if (err == TIDE_OK)
-        err = tide__matrix_grow(m, (void **)&m->blocks, &m->block_capacity, m->row_count + 1,
-                                sizeof(*m->blocks));
+        err = tide_query_memory_grow(&m->memory, (void **)&m->blocks, &m->block_capacity,
+                                     m->row_count + 1, sizeof(*m->blocks));
     if (err != TIDE_OK)
         return err;
     sparse->rows[*out] = (struct tide__sparse_row){.capacity = 0};
@@ -93,12 +90,11 @@ static enum tide_err move_row(struct tide__sparse *sparse, uint32_t i,
     struct tide__row *row = &m->rows[i];
     const size_t count = row->point_count,
                  more = block_bytes(layout) - block_bytes(&sparse->rows[i]);
-    const enum tide_err err = tide__charge(m->eval, more);
+    const enum tide_err err = tide_query_memory_charge(&m->memory, more);
     double *block;
 
     if (err != TIDE_OK)
         return err;
-    m->charged_bytes += more;
     block = tide_mem_alloc(block_bytes(layout));
     if (block == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -194,13 +190,13 @@ static enum tide_err append_row(struct tide__sparse *sparse, const struct tide__
             memcpy((int64_t *)(uintptr_t)row->times_ms + row->point_count,
                    sparse->grid->times_ms + at + run.first, count * sizeof(int64_t));
         if (segment.histograms != NULL &&
-            !copy_histograms(m->arena, segment.histograms + run.first, count,
+            !copy_histograms(m->memory.arena, segment.histograms + run.first, count,
                              (const struct tide_histogram **)(uintptr_t)row->histograms +
                                  row->point_count))
-            return tide__arena_no_memory(m->eval, m->arena);
+            return tide__arena_no_memory(m->eval, m->memory.arena);
         row->point_count += (uint32_t)count;
     }
-    return tide__charge_arena(m->eval, m->arena, &sparse->arena_charged);
+    return tide_query_memory_charge(&m->memory, 0);
 }
 
 enum tide_err tide__sparse_append(struct tide__sparse *sparse, const struct tide__matrix *m,
@@ -263,8 +259,8 @@ enum tide_err tide__sparse_to_dense(const struct tide__matrix *m, struct tide__m
         const struct tide_histogram **histograms = NULL;
 
         if (from->histograms != NULL)
-            err = tide__matrix_alloc(dense, m->step_count * sizeof(struct tide_histogram *),
-                                     (void **)&histograms);
+            histograms = tide_query_memory_alloc(&dense->memory, m->step_count,
+                                                 sizeof(struct tide_histogram *), &err);
         to->labels = from->labels;
         to->drop_name = from->drop_name;
         to->histograms = histograms;

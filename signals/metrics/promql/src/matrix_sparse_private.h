@@ -8,7 +8,6 @@
 struct tide__sparse {
     const struct tide__grid *grid;
     struct tide__matrix *m;
-    uint64_t arena_charged;
     struct tide__label_map map; /* From labels to the index of a row. */
     size_t map_room;
     struct tide__sparse_row *rows; /* How the memory of each row is used. */
@@ -23,11 +22,6 @@ TIDE_CHECK_RESULT enum tide_err tide__sparse_begin(struct tide__sparse *sparse,
  * as above; TIDE_ERR_EXECUTION if two rows have the same labels at a step. */
 TIDE_CHECK_RESULT enum tide_err tide__sparse_append(struct tide__sparse *sparse,
                                                     const struct tide__matrix *m, size_t at);
-/* Returns the memory that the matrix has now. */
-static inline uint64_t tide__sparse_bytes(const struct tide__sparse *sparse)
-{
-    return sparse->m->charged_bytes + sparse->arena_charged;
-}
 /* Sets *out to the matrix if err is TIDE_OK, and frees everything else. Returns err. */
 enum tide_err tide__sparse_end(struct tide__sparse *sparse, enum tide_err err,
                                struct tide__matrix **out);

@@ -12,8 +12,7 @@ struct tide__result {
     struct tide_engine_result base;
     struct tide__eval eval;
     struct tide__matrix *matrix;
-    struct tide_arena *raw; /* Samples, if the query is a range selector. */
-    uint64_t raw_charged;
+    struct tide_query_memory raw; /* Samples, if the query is a range selector. */
 };
 static inline struct tide__result *tide__result_of(struct tide__eval *eval)
 {

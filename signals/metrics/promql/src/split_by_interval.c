@@ -49,11 +49,6 @@ uint64_t tide__interval_small_bytes(const struct tide__eval *eval)
     return eval->matrix_bytes_max / SPARSE_BYTES_PART + 1;
 }
 
-static enum tide_err fail_for_memory(struct tide__eval *eval)
-{
-    return tide__eval_fail(eval, TIDE_ERR_LIMIT, "query exceeded the memory limit");
-}
-
 static void raise_load(struct tide__interval *interval, double load)
 {
     const uint32_t value = load < UINT32_MAX ? (uint32_t)load : UINT32_MAX;
@@ -65,17 +60,16 @@ static void raise_load(struct tide__interval *interval, double load)
     }
 }
 
-static enum tide_err fail_too_long(struct tide__eval *eval, struct tide__interval *interval,
-                                   double load)
+static enum tide_err fail_too_long(struct tide__interval *interval, double load)
 {
     raise_load(interval, load);
     atomic_store_explicit(&interval->is_too_long, true, memory_order_relaxed);
-    return fail_for_memory(eval);
+    return TIDE_ERR_LIMIT;
 }
 
 enum tide_err tide__interval_too_long(struct tide__eval *eval, uint32_t load)
 {
-    return load == 0 ? fail_for_memory(eval) : fail_too_long(eval, eval->interval, load);
+    return load == 0 ? TIDE_ERR_LIMIT : fail_too_long(eval->interval, load);
 }
 
 /* Returns the load of a value that has `scale` times this size. */
@@ -99,7 +93,7 @@ enum tide_err tide__interval_check(struct tide__eval *eval, const struct tide__s
         return TIDE_OK;
     load = load_of(eval, size, 1);
     if (load > 1000 && size->step_count >= 2 * STEPS_MIN)
-        return fail_too_long(eval, eval->interval, load_of(eval, size, 1 / size->done));
+        return fail_too_long(eval->interval, load_of(eval, size, 1 / size->done));
     raise_load(eval->interval, load);
     return TIDE_OK;
 }
@@ -110,7 +104,7 @@ enum tide_err tide__interval_check_steps(struct tide__eval *eval)
 
     if (eval->interval == NULL || steps / 2 <= eval->interval->steps_max)
         return TIDE_OK;
-    return fail_too_long(eval, eval->interval,
+    return fail_too_long(eval->interval,
                          LOAD_WANTED * (double)steps / (double)eval->interval->steps_max);
 }
 
@@ -144,10 +138,11 @@ struct savepoint {
 
 static void savepoint_take(struct savepoint *p, const struct tide__eval *eval)
 {
-    p->arena = tide_arena_mark(eval->arena);
+    p->arena = tide_arena_mark(eval->memory.arena);
     for (unsigned slot = 0; slot < eval->slot_count; slot++)
-        p->slot_arenas[slot] =
-            eval->slot_arenas[slot] == NULL ? NULL : tide_arena_mark(eval->slot_arenas[slot]);
+        p->slot_arenas[slot] = eval->slot_memory[slot].arena == NULL
+                                   ? NULL
+                                   : tide_arena_mark(eval->slot_memory[slot].arena);
     p->sets = eval->sets;
     p->shared = eval->shared;
     p->sample_stats = eval->sample_stats;
@@ -156,25 +151,20 @@ static void savepoint_take(struct savepoint *p, const struct tide__eval *eval)
     p->samples = atomic_load(&eval->limits->samples);
 }
 
-static void rewind_arena(struct tide__eval *eval, struct tide_arena *arena, const void *mark,
-                         uint64_t *charged)
+static void rewind_arena(struct tide_query_memory *memory, const void *mark)
 {
-    tide_arena_rewind(arena, mark);
-    if (tide_arena_bytes(arena) < *charged) {
-        tide__release(eval, *charged - tide_arena_bytes(arena));
-        *charged = tide_arena_bytes(arena);
-    }
+    tide_arena_rewind(memory->arena, mark);
+    tide_query_memory_release(memory, 0);
 }
 
 /* Frees all that would otherwise live as long as the query. */
 static void savepoint_free_since(const struct savepoint *p, struct tide__eval *eval)
 {
     tide__eval_drop(eval, p->shared, p->sets);
-    rewind_arena(eval, eval->arena, p->arena, &eval->arena_charged);
+    rewind_arena(&eval->memory, p->arena);
     for (unsigned slot = 0; slot < eval->slot_count; slot++)
-        if (eval->slot_arenas[slot] != NULL)
-            rewind_arena(eval, eval->slot_arenas[slot], p->slot_arenas[slot],
-                         &eval->slot_charged[slot]);
+        if (eval->slot_memory[slot].arena != NULL)
+            rewind_arena(&eval->slot_memory[slot], p->slot_arenas[slot]);
 }
 
 /* Undoes an attempt that has failed, except for its time. Its annotations stay: they are true. */
@@ -324,13 +314,13 @@ static bool shorten(struct split *s, size_t steps, enum tide_err err)
 static enum tide_err check_outer(const struct split *s, const struct tide__sparse *sparse,
                                  size_t at)
 {
-    const double load = 1000.0 * (double)tide__sparse_bytes(sparse) /
+    const double load = 1000.0 * (double)sparse->m->memory.charged /
                         (double)(SUBQUERY_SMALL_VALUES * tide__interval_small_bytes(s->eval));
 
     if (s->outer == NULL)
         return TIDE_OK;
     if (load > 1000)
-        return fail_too_long(s->eval, s->outer, load * (double)s->all->step_count / (double)at);
+        return fail_too_long(s->outer, load * (double)s->all->step_count / (double)at);
     raise_load(s->outer, load);
     return TIDE_OK;
 }

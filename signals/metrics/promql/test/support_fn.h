@@ -57,9 +57,9 @@ struct fn_eval {
 static inline void fn_eval_init(struct fn_eval *e, size_t step_count)
 {
     memset(e, 0, sizeof(*e));
-    e->eval.limits = &e->eval.own_limits;
-    e->eval.arena = tide_arena_new(0);
-    assert_non_null(e->eval.arena);
+    e->eval.limits = e->eval.memory.limits = e->eval.lasting.limits = &e->eval.own_limits;
+    e->eval.memory.arena = tide_arena_new(0);
+    assert_non_null(e->eval.memory.arena);
     tide__annotations_init(&e->eval.annotations);
     assert_int_equal(pthread_mutex_init(&e->eval.fail_lock, NULL), 0);
     e->grid.step_count = step_count;
@@ -89,7 +89,7 @@ static inline void fn_eval_deinit(struct fn_eval *e)
 {
     tide__annotations_deinit(&e->eval.annotations);
     pthread_mutex_destroy(&e->eval.fail_lock);
-    tide_arena_free(e->eval.arena);
+    tide_arena_free(e->eval.memory.arena);
 }
 
 /* Makes argument i the scalar v at all steps. */

@@ -198,7 +198,7 @@ static void test_fn_histogram__reads_bounds_as_go_does(void **state)
 static void set_row(struct fn_eval *e, struct tide__row *row, const char *name, const char *job,
                     const char *le)
 {
-    struct tide_label *pairs = tide_arena_new_array(e->eval.arena, 3, sizeof(*pairs));
+    struct tide_label *pairs = tide_arena_new_array(e->eval.memory.arena, 3, sizeof(*pairs));
     size_t count = 0;
 
     assert_non_null(pairs);

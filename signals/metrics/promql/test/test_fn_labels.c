@@ -3,7 +3,7 @@
 
 static struct tide__matrix *matrix_of(struct fn_eval *e, const char *src)
 {
-    struct tide_label *pairs = tide_arena_new_array(e->eval.arena, 3, sizeof(*pairs));
+    struct tide_label *pairs = tide_arena_new_array(e->eval.memory.arena, 3, sizeof(*pairs));
     struct tide__matrix *m;
 
     assert_non_null(pairs);

@@ -10,6 +10,7 @@
 #include "support_view.h"
 
 #include "tide/base/mem.h"
+#include "tide/signal/query_memory.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -249,11 +250,10 @@ static void tell_catalog(const struct fake_source *fake, const struct tide_selec
 static enum tide_err check_shards(struct fake_source *fake, const struct tide_select *select,
                                   struct tide_query_limits *limits, struct tide_diag *diag)
 {
-    const int64_t bytes = (int64_t)atomic_load(&fake->needs_bytes);
-    enum tide_err err = tide_query_charge(limits, bytes);
+    struct tide_query_memory memory = {.limits = limits};
+    enum tide_err err = tide_query_memory_charge(&memory, atomic_load(&fake->needs_bytes));
 
-    if (err == TIDE_OK)
-        err = tide_query_charge(limits, -bytes);
+    tide_query_memory_deinit(&memory);
 
     atomic_fetch_add(&fake->anywhere, limits->anywhere);
     while (err == TIDE_OK && atomic_load(&fake->blocks)) {

@@ -4,6 +4,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/labels/symbols.h"
+#include "tide/signal/query_memory.h"
 
 #define CHECK_EVERY 1024u
 /* Separates the name from the value in a key. No UTF-8 text has this byte. */
@@ -101,8 +102,7 @@ enum tide_err tide__storage_stats(struct tide_storage *storage,
 
 struct counting {
     struct tide_slice name; /* The label whose pairs are counted; empty: all. */
-    struct tide_query_limits *limits;
-    uint64_t charged;
+    struct tide_query_memory memory;
     struct tide_symbols keys; /* Name, BETWEEN, value. */
     struct tide_buf counts;   /* uint64_t, one for each key. */
     struct tide_buf key;
@@ -130,19 +130,6 @@ static enum tide_err count_pair(struct counting *c, const struct tide_label *pai
     return err;
 }
 
-/* Charges about as much as has been allocated, and checks the deadline. */
-static enum tide_err recharge(struct counting *c)
-{
-    const uint64_t bytes = c->keys.text.len + c->counts.len +
-                           c->keys.capacity * sizeof(*c->keys.items) +
-                           c->keys.slot_count * sizeof(*c->keys.slots);
-    enum tide_err err = tide_query_charge(c->limits, (int64_t)(bytes - c->charged));
-
-    if (err == TIDE_OK)
-        c->charged = bytes;
-    return err == TIDE_OK ? tide_query_check(c->limits) : err;
-}
-
 static enum tide_err count_series(struct counting *c, struct tide_series_set *set)
 {
     struct tide_arena *arena = tide_arena_new(0);
@@ -152,7 +139,10 @@ static enum tide_err count_series(struct counting *c, struct tide_series_set *se
         struct tide_labels labels;
 
         if (i % CHECK_EVERY == 0)
-            err = recharge(c);
+            err = tide_query_check(c->memory.limits);
+        if (err == TIDE_OK && i % CHECK_EVERY == 0)
+            err = tide_query_memory_hold(&c->memory,
+                                         tide_symbols_bytes(&c->keys) + c->counts.capacity);
         tide_arena_reset(arena);
         if (err == TIDE_OK)
             err = set->ops->labels(set, i, arena, &labels);
@@ -183,7 +173,7 @@ enum tide_err tide__storage_pairs(struct tide_storage *storage,
                                   struct tide_query_limits *limits, struct tide_response_sink sink,
                                   struct tide_diag *diag)
 {
-    struct counting counting = {.name = request->name, .limits = limits};
+    struct counting counting = {.name = request->name, .memory.limits = limits};
     struct tide_series_set *set = NULL;
     struct tide_source_stats stats;
     struct tide__block_list list;
@@ -200,8 +190,7 @@ enum tide_err tide__storage_pairs(struct tide_storage *storage,
         err = count_series(&counting, set);
     if (err == TIDE_OK)
         emit_counts(&counting, sink);
-    if (tide_query_charge(limits, -(int64_t)counting.charged) != TIDE_OK)
-        err = TIDE_ERR_LIMIT; /* Giving back cannot fail. */
+    tide_query_memory_deinit(&counting.memory);
     if (set != NULL)
         set->ops->free(set);
     tide_symbols_deinit(&counting.keys);

@@ -104,7 +104,7 @@ static enum tide_err names_emit(struct candidates *c, size_t i, struct tide_sele
 /* Gives the texts of a block that some series has in spite of the tombstones. */
 static enum tide_err visible_emit(struct labels *l, size_t i, const struct tide_select *listed)
 {
-    struct candidates c = {.labels = l, .collector.limits = l->query.limits};
+    struct candidates c = {.labels = l, .collector.memory.limits = l->query.limits};
     struct tide_select select = l->request->select;
     struct tide_arena *arena = tide_arena_new(0);
     enum tide_err err = arena == NULL
@@ -164,7 +164,7 @@ enum tide_err tide__storage_labels(struct tide_storage *storage,
     struct labels l = {.request = request,
                        .collector = {.sink = tide_response_text,
                                      .sink_context = &sink,
-                                     .limits = limits,
+                                     .memory.limits = limits,
                                      .text_limit = request->text_limit}};
     struct tide_source_request both = *request;
     enum tide_err err = tide__block_query_begin(&l.query, storage, &request->select, limits);

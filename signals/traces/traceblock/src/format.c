@@ -198,7 +198,7 @@ enum tide_err tide_traces_block_chunks(
     enum tide_err (*visit)(void *context, const struct tide_traces_chunk_info *), void *context)
 {
     const struct tide__traces_block *block = tide__traces_block(reader->block);
-    struct tide_ranges all = {.limits = NULL};
+    struct tide_ranges all = {.memory.limits = NULL};
     struct tide_btree_cursor cursor = {.reader = reader, .tree = &block->chunks, .wanted = &all};
     struct tide_traces_chunk_info chunk;
     enum tide_err err = tide_ranges_add(&all, 0, block->chunk_count);

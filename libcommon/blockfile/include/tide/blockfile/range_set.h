@@ -2,18 +2,18 @@
 #ifndef TIDE_BLOCKFILE_RANGE_SET_H
 #define TIDE_BLOCKFILE_RANGE_SET_H
 
-#include "tide/signal/query_limits.h"
+#include "tide/signal/query_memory.h"
 
 /* The numbers first … end-1. */
 struct tide_range {
     uint32_t first, end;
 };
 
-/* Empty if all fields but limits are zero. Functions that add to it fail with TIDE_ERR_LIMIT or
- * TIDE_ERR_NO_MEMORY. */
+/* Empty if all fields but memory.limits are zero. Functions that add to it fail with TIDE_ERR_LIMIT
+ * or TIDE_ERR_NO_MEMORY. */
 struct tide_ranges {
-    struct tide_query_limits *limits; /* Charged for the memory. May be NULL. */
-    uint64_t *items;                  /* first << 32 | end. */
+    struct tide_query_memory memory;
+    uint64_t *items; /* first << 32 | end. */
     size_t count, capacity;
     uint64_t numbers; /* Sum of the lengths. */
 };

@@ -12,7 +12,7 @@
 #define TIDE_INDEX_INDEX_H
 
 #include "tide/labels/matcher.h"
-#include "tide/signal/query_limits.h"
+#include "tide/signal/query_memory.h"
 
 struct tide_index;
 
@@ -120,10 +120,10 @@ struct tide_slice tide_index_value_text(const struct tide_index *index, uint32_t
 struct tide_index_refs {
     uint32_t *refs;
     size_t count;
-    uint64_t charged_bytes;
+    struct tide_query_memory memory;
 };
-/* Frees the array and gives the charge back. limits must be those it was created with. */
-void tide_index_refs_deinit(struct tide_index_refs *refs, struct tide_query_limits *limits);
+/* Frees the array and gives the charge back. */
+void tide_index_refs_deinit(struct tide_index_refs *refs);
 
 /* The caller's lock, which tide_index_select() releases from time to time while it evaluates
  * regular expressions: some take milliseconds for a single value. */

@@ -26,6 +26,8 @@ TIDE_CHECK_RESULT enum tide_err tide_symbols_add(struct tide_symbols *symbols,
 bool tide_symbols_find(const struct tide_symbols *symbols, struct tide_slice text, uint32_t *out);
 /* Returns a text, borrowed until the next one is added. */
 struct tide_slice tide_symbols_text(const struct tide_symbols *symbols, size_t number);
+/* Returns the memory that the table has allocated. */
+size_t tide_symbols_bytes(const struct tide_symbols *symbols);
 void tide_symbols_deinit(struct tide_symbols *symbols);
 
 #endif

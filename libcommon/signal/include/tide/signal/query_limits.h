@@ -35,7 +35,7 @@ struct tide_query_limits {
     /* The limits of the parent query, or NULL. Canceling the parent cancels this query as well. */
     const struct tide_query_limits *whole;
     uint64_t memory_bytes_max;     /* 0: none. */
-    _Atomic uint64_t memory_bytes; /* Charged now. */
+    _Atomic uint64_t memory_bytes; /* Charged now, through query_memory.h. */
     _Atomic uint64_t memory_peak_bytes;
     struct tide_query_budget *budget; /* Charged too; NULL: none. */
     /* The last rejected charge, and the memory that all queries of the budget used at that time.
@@ -82,9 +82,6 @@ TIDE_CHECK_RESULT enum tide_err tide_query_check(const struct tide_query_limits 
 /* Returns the waiter for a thread that reads blocks for the query. It borrows limits, which may be
  * NULL. */
 struct tide_waiter tide_query_waiter(const struct tide_query_limits *limits);
-/* Charges bytes to the query and its budget. Negative values release memory. limits may be NULL.
- * Errors: TIDE_ERR_LIMIT if a limit would be exceeded; nothing is charged then. */
-TIDE_CHECK_RESULT enum tide_err tide_query_charge(struct tide_query_limits *limits, int64_t bytes);
 /* Counts samples that were read. If they are read again, count 0 - samples first. Errors:
  * TIDE_ERR_LIMIT. */
 TIDE_CHECK_RESULT enum tide_err tide_query_count_samples(struct tide_query_limits *limits,

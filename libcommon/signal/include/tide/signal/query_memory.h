@@ -5,31 +5,49 @@
 #include "tide/base/map.h"
 #include "tide/signal/query_limits.h"
 
-/* An arena, and an account of its owner's memory on the heap. Threads: one at a time. */
+/* The account of one owner: an arena, and memory on the heap. To begin one, set `limits`, perhaps
+ * `arena`, and zero the rest. It may be moved. Threads: one at a time. */
 struct tide_query_memory {
-    struct tide_query_limits *limits;
-    struct tide_arena *arena;
+    struct tide_query_limits *limits; /* Borrowed. NULL: there is no limit. */
+    struct tide_arena *arena;         /* Owned. May be NULL. */
+    struct tide_query_block *blocks;  /* Those of tide_query_memory_alloc() and _calloc(). */
     uint64_t heap_bytes;
-    uint64_t charged;
+    uint64_t charged; /* What `limits` has of this account. */
+    bool charges_ahead;
 };
 
-/* Errors of all functions: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
+/* Errors of all functions: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. A refused charge changes nothing. */
 
-/* Call deinit also after a failure. */
+/* Begins an account with an arena, for many small allocations. It charges up to 32 KiB ahead. Call
+ * deinit also after a failure. */
 TIDE_CHECK_RESULT enum tide_err tide_query_memory_init(struct tide_query_memory *memory,
                                                        struct tide_query_limits *limits);
-/* Frees the arena, and releases all charges. A zeroed structure is allowed. */
+/* Frees the arena and the blocks, one of which may contain the account, and releases all charges.
+ * It leaves an empty account with the same limits. A zeroed structure is allowed. */
 void tide_query_memory_deinit(struct tide_query_memory *memory);
-/* Charges more bytes on the heap, which may be 0, and the growth of the arena. */
+/* Releases what accounts have left charged when a query has ended, so that a leak cannot use up the
+ * budget of other queries. None of its accounts may be used afterwards. */
+void tide_query_memory_release_all(struct tide_query_limits *limits);
+
+/* Charges more bytes on the heap, which may be 0, and the present size of the arena. */
 TIDE_CHECK_RESULT enum tide_err tide_query_memory_charge(struct tide_query_memory *memory,
                                                          uint64_t bytes);
-/* Releases bytes that were freed on the heap. */
+/* Does the same for an owner that now holds `bytes` on the heap in all, and has no blocks. */
+TIDE_CHECK_RESULT enum tide_err tide_query_memory_hold(struct tide_query_memory *memory,
+                                                       uint64_t bytes);
+/* Releases bytes that were freed on the heap, which may be 0, and what the arena has freed. */
 void tide_query_memory_release(struct tide_query_memory *memory, uint64_t bytes);
-/* Allocates a zeroed array in the arena. Returns NULL, and sets *err, on a failure. Does nothing if
+
+/* These charge and allocate an array that lives until deinit: zeroed in the arena, as a block on
+ * the heap, or as a zeroed block. They return NULL, and set *err, on a failure. They do nothing if
  * *err is an error already. */
 void *tide_query_memory_array(struct tide_query_memory *memory, size_t count, size_t bytes_each,
                               enum tide_err *err);
-/* Does what tide_mem_grow() does, and charges the growth first. */
+void *tide_query_memory_alloc(struct tide_query_memory *memory, size_t count, size_t bytes_each,
+                              enum tide_err *err);
+void *tide_query_memory_calloc(struct tide_query_memory *memory, size_t count, size_t bytes_each,
+                               enum tide_err *err);
+/* Does what tide_mem_grow() does, and charges the growth first. The caller frees the array. */
 TIDE_CHECK_RESULT enum tide_err tide_query_memory_grow(struct tide_query_memory *memory,
                                                        void **array, size_t *capacity, size_t count,
                                                        size_t item_bytes);

@@ -6,6 +6,8 @@
 #include "label_set_private.h"
 #include "match/match_private.h"
 
+#include "tide/signal/query_memory.h"
+
 /* What a parser appends to a name that the stream or the metadata has already. */
 #define TIDE__EXTRACTED "_extracted"
 
@@ -54,11 +56,10 @@ struct tide__line_error {
 
 struct tide_logql_runner {
     const struct tide_logql_pipeline *pipeline;
-    struct tide_query_limits *limits;
+    struct tide_query_memory memory; /* The most that its buffers have had. */
     enum tide_err err;
     struct tide_diag why;
-    uint64_t work;  /* Since the last check of the deadline: at most about 10 ns for each. */
-    size_t charged; /* Bytes. */
+    uint64_t work; /* Since the last check of the deadline: at most about 10 ns for each. */
 
     /* The batch. Rows from `from` up to `to` have not been in a window yet. */
     struct tide_logs_batch batch;

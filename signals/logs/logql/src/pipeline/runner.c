@@ -20,7 +20,7 @@ enum tide_err tide_logql_runner_new(const struct tide_logql_pipeline *pipeline,
     if (r == NULL)
         return TIDE_ERR_NO_MEMORY;
     r->pipeline = pipeline;
-    r->limits = limits;
+    r->memory.limits = limits;
     r->texts = tide_arena_new(TEXTS_BYTES_MAX);
     if (r->texts == NULL) {
         tide_logql_runner_free(r);
@@ -34,7 +34,7 @@ void tide_logql_runner_free(struct tide_logql_runner *r)
 {
     if (r == NULL)
         return;
-    tide__runner_fail(r, tide_query_charge(r->limits, -(int64_t)r->charged));
+    tide_query_memory_deinit(&r->memory);
     tide_template_runner_free(r->templates);
     tide_buf_deinit(&r->name);
     tide_buf_deinit(&r->text);
@@ -52,12 +52,9 @@ void tide__runner_check(struct tide_logql_runner *r)
                          (r->templates == NULL ? 0 : tide_template_runner_bytes(r->templates));
 
     r->work = 0;
-    tide__runner_fail(r, tide_query_check(r->limits));
-    if (r->err != TIDE_OK || bytes <= r->charged)
-        return;
-    r->err = tide_query_charge(r->limits, (int64_t)(bytes - r->charged));
-    if (r->err == TIDE_OK)
-        r->charged = bytes;
+    tide__runner_fail(r, tide_query_check(r->memory.limits));
+    if (r->err == TIDE_OK && bytes > r->memory.heap_bytes)
+        r->err = tide_query_memory_hold(&r->memory, bytes);
 }
 
 bool tide__runner_may_search(struct tide_logql_runner *r, const struct tide_regex *regex,

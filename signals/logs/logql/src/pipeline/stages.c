@@ -85,8 +85,8 @@ static bool expand(struct tide_logql_runner *r, const struct tide_template *t,
         .labels = labels,
         .line = r->line,
         .time_ns = r->time_ns,
-        .canceled = r->limits == NULL ? NULL : &r->limits->canceled,
-        .deadline_mono_ms = r->limits == NULL ? 0 : r->limits->deadline_mono_ms};
+        .canceled = r->memory.limits == NULL ? NULL : &r->memory.limits->canceled,
+        .deadline_mono_ms = r->memory.limits == NULL ? 0 : r->memory.limits->deadline_mono_ms};
     struct tide_diag why;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
     size_t steps = 0;

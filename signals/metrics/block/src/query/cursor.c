@@ -27,7 +27,7 @@ enum tide_err tide_block_cursor_new(struct tide_block *block, const struct tide_
     const struct tide_block_index_reader reader = {&block->file, limits, &diag};
     struct tide_block_cursor *cursor = tide_mem_new(sizeof(*cursor));
     struct tide_arena *arena = tide_arena_new(0);
-    struct tide_ranges series = {.limits = limits};
+    struct tide_ranges series = {.memory.limits = limits};
     enum tide_err err = cursor == NULL || arena == NULL
                             ? TIDE_ERR_NO_MEMORY
                             : tide__index_candidates(&reader, select, &series);

@@ -118,9 +118,9 @@ enum tide_err tide_block_list(struct tide_block *block, const struct tide_select
     struct listing l = {.reader = {&block->file, limits, &diag},
                         .select = select,
                         .times = tide__time_filter_of(&block->info, select),
-                        .ids.limits = limits,
-                        .some.limits = limits,
-                        .hits.limits = limits,
+                        .ids.memory.limits = limits,
+                        .some.memory.limits = limits,
+                        .hits.memory.limits = limits,
                         .sink = sink,
                         .context = sink_context};
     struct tide_block_symbol symbol = {.id = 0};

@@ -43,9 +43,10 @@ struct bounds {
 /* Kept with the caller's batch, if the caller wants that. */
 struct reader {
     uint64_t set_id;
-    struct tide_query_limits *limits;
+    struct tide_query_memory
+        memory; /* For its own timestamps, and the columns of the current read. */
+    struct tide_query_memory pins_memory;
     bool keeps;
-    uint64_t times_charged, pins_charged;
     struct tide__times_memo times; /* In the reader's own arena, or in that of the batch. */
     size_t unchecked;              /* Chunks since the last check of the limits. */
     /* These depend on the time range, which is that of the pins. */
@@ -57,8 +58,8 @@ struct reader {
     struct tide__block_set *set;
     struct tide_arena *arena;
     struct tide_diag *diag;
-    size_t position;             /* Index of the current series in the set. */
-    uint64_t uncharged, charged; /* Bytes of columns not charged yet, and charged. */
+    size_t position;    /* Index of the current series in the set. */
+    uint64_t uncharged; /* Bytes of columns that are not charged yet. */
     uint64_t chunk_bytes;
     bool gave_own_times; /* Some series have timestamps that are freed after this read. */
     const struct tide_window_edges *window_edges; /* Says which samples are needed. NULL: all. */
@@ -69,13 +70,6 @@ struct reader {
     struct tide__chunk_ranges ranges; /* The samples to read of the current series, */
     unsigned kinds;                   /* and the kinds of their chunks, combined. */
 };
-
-static void uncharge(struct tide_query_limits *limits, uint64_t bytes)
-{
-    enum tide_err err = tide_query_charge(limits, -(int64_t)bytes);
-
-    TIDE_ASSERT(err == TIDE_OK); /* Giving memory back cannot fail. */
-}
 
 /* ---- Sets ---- */
 
@@ -248,7 +242,7 @@ static enum tide_err ranges_of(struct reader *rd, uint32_t series, size_t *sampl
 
     rd->unchecked += rd->ranges.count + 1;
     if (rd->unchecked >= CHECK_CHUNKS) {
-        err = tide_query_check(rd->limits);
+        err = tide_query_check(rd->memory.limits);
         rd->unchecked = 0;
     }
     rd->ranges.count = 0;
@@ -321,17 +315,9 @@ static enum tide_err times_share(struct reader *rd, size_t samples, const int64_
  * the arena accounts for it. */
 static enum tide_err charge(struct reader *rd, uint64_t bytes)
 {
-    enum tide_err err;
-
-    rd->uncharged += bytes;
-    if (rd->uncharged < CHARGE_BYTES_MIN)
-        return TIDE_OK;
-    err = tide_query_charge(rd->limits, (int64_t)rd->uncharged);
-    if (err != TIDE_OK)
-        return err;
-    rd->charged += rd->uncharged;
-    rd->uncharged = 0;
-    return TIDE_OK;
+    bytes += rd->uncharged;
+    rd->uncharged = bytes < CHARGE_BYTES_MIN ? bytes : 0;
+    return bytes < CHARGE_BYTES_MIN ? TIDE_OK : tide_query_memory_charge(&rd->memory, bytes);
 }
 
 /* The columns of one series while they are filled. */
@@ -543,7 +529,7 @@ static enum tide_err read_all(struct reader *rd, size_t first, size_t count,
             err = series_decode(rd, samples, room, NULL, out);
         total += tide_samples_all(out);
     }
-    return err == TIDE_OK ? tide_query_count_samples(rd->limits, total) : err;
+    return err == TIDE_OK ? tide_query_count_samples(rd->memory.limits, total) : err;
 }
 
 /* ---- Reading a batch ---- */
@@ -552,7 +538,8 @@ static void reader_free(void *kept)
 {
     struct reader *rd = kept;
 
-    uncharge(rd->limits, rd->times_charged + rd->pins_charged);
+    tide_query_memory_deinit(&rd->memory);
+    tide_query_memory_deinit(&rd->pins_memory);
     if (rd->keeps)
         tide_arena_free(rd->times.arena);
     tide__pins_deinit(&rd->pins);
@@ -570,7 +557,7 @@ static enum tide_err reader_new(struct tide__block_set *set, struct tide_batch *
     if (rd == NULL)
         return TIDE_ERR_NO_MEMORY;
     rd->set_id = set->id;
-    rd->limits = set->limits;
+    rd->memory.limits = rd->pins_memory.limits = set->limits;
     rd->keeps = batch->keeps;
     rd->times.arena = batch->keeps ? tide_arena_new_small() : batch->arena;
     tide__pins_init(&rd->pins, set->block);
@@ -591,7 +578,8 @@ static enum tide_err reader_new(struct tide__block_set *set, struct tide_batch *
 
 static uint64_t kept_times_max(const struct reader *rd)
 {
-    const uint64_t part = rd->limits == NULL ? 0 : rd->limits->memory_bytes_max / KEPT_TIMES_PART;
+    const uint64_t part =
+        rd->memory.limits == NULL ? 0 : rd->memory.limits->memory_bytes_max / KEPT_TIMES_PART;
 
     if (tide__times_are_unshared(&rd->times) || rd->times.made == 0) /* Or all were short. */
         return LONE_TIMES_BYTES;
@@ -622,19 +610,6 @@ static enum tide_err reader_of(struct tide__block_set *set, struct tide_batch *b
     return TIDE_OK;
 }
 
-/* Charges the query for the reader's own arena of timestamps. */
-static enum tide_err charge_times(struct reader *rd)
-{
-    const uint64_t bytes = rd->keeps ? tide_arena_bytes(rd->times.arena) : 0;
-    enum tide_err err = TIDE_OK;
-
-    if (bytes != rd->times_charged)
-        err = tide_query_charge(rd->limits, (int64_t)bytes - (int64_t)rd->times_charged);
-    if (err == TIDE_OK)
-        rd->times_charged = bytes;
-    return err;
-}
-
 static bool can_keep(const _Atomic uint64_t *bytes, uint64_t bytes_max, uint64_t more)
 {
     return bytes_max == 0 ||
@@ -644,22 +619,20 @@ static bool can_keep(const _Atomic uint64_t *bytes, uint64_t bytes_max, uint64_t
 /* Keeps the pinned pages for the next read if the query can afford that, and charges them. */
 static void pins_keep(struct reader *rd)
 {
-    struct tide_query_limits *limits = rd->limits;
-    const uint64_t more = rd->pins.bytes > rd->pins_charged ? rd->pins.bytes - rd->pins_charged : 0;
+    struct tide_query_limits *limits = rd->memory.limits;
+    const uint64_t held = rd->pins_memory.heap_bytes;
+    const uint64_t more = rd->pins.bytes > held ? rd->pins.bytes - held : 0;
 
     if (limits == NULL || more == 0)
         return;
     if (can_keep(&limits->memory_bytes, limits->memory_bytes_max, more) &&
         (limits->budget == NULL ||
          can_keep(&limits->budget->memory_bytes, limits->budget->memory_bytes_max, more)) &&
-        tide_query_charge(limits, (int64_t)more) == TIDE_OK) {
-        rd->pins_charged += more;
+        tide_query_memory_charge(&rd->pins_memory, more) == TIDE_OK)
         return;
-    }
     tide__pins_release(&rd->pins);
     rd->ranges.count = 0;
-    uncharge(limits, rd->pins_charged);
-    rd->pins_charged = 0;
+    tide_query_memory_deinit(&rd->pins_memory);
 }
 
 static void read_begin(struct reader *rd, struct tide__block_set *set, int64_t mint_ms,
@@ -696,14 +669,15 @@ enum tide_err tide__block_read(struct tide__block_set *set, size_t first, size_t
     before = tide_waiter_set(tide_query_waiter(set->limits));
     err = read_all(rd, first, count, batch);
     tide_waiter_set(before);
-    if (rd->charged > 0)
-        uncharge(rd->limits, rd->charged);
     tide_metric_add(&needed_bytes, (int64_t)(rd->chunk_bytes + rd->times.column_bytes));
-    rd->charged = rd->uncharged = rd->chunk_bytes = rd->times.column_bytes = 0;
+    rd->uncharged = rd->chunk_bytes = rd->times.column_bytes = 0;
     if (rd->gave_own_times)
         batch->times_kept = false;
     if (err == TIDE_OK)
-        err = charge_times(rd);
+        err =
+            tide_query_memory_hold(&rd->memory, rd->keeps ? tide_arena_bytes(rd->times.arena) : 0);
+    else
+        tide_query_memory_deinit(&rd->memory); /* A partial response goes on without this block. */
     if (batch->keeps)
         pins_keep(rd);
     else

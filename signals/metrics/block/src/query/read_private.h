@@ -21,7 +21,7 @@ struct tide__block_set {
     pthread_mutex_t lock;            /* Guards the next four. No other lock is taken under it. */
     struct tide__kept_value *values; /* The label values that callers were given. */
     size_t value_slots, value_count;
-    uint64_t charged_bytes;
+    struct tide_query_memory memory;
     uint32_t ends[]; /* For each range of series, the position in the set after it. */
 };
 

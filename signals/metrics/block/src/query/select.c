@@ -64,7 +64,7 @@ static enum tide_err samples_filter(struct filtering *f, struct tide_ranges *ser
 /* Decides about the uncertain series in growing batches, since the first may be enough. */
 static enum tide_err uncertain_filter(struct filtering *f)
 {
-    struct tide_ranges batch = {.limits = f->reader->limits};
+    struct tide_ranges batch = {.memory.limits = f->reader->limits};
     uint64_t size = f->enough < UNCERTAIN_SERIES_MAX ? f->enough : UNCERTAIN_SERIES_MAX;
     uint64_t left = f->uncertain.numbers;
     enum tide_err err = TIDE_OK;
@@ -94,8 +94,8 @@ enum tide_err tide__index_filter(const struct tide_block_index_reader *reader,
                           .times =
                               tide__time_filter_of(&tide_block_of(reader->block)->info, select),
                           .enough = enough,
-                          .kept.limits = reader->limits,
-                          .uncertain.limits = reader->limits};
+                          .kept.memory.limits = reader->limits,
+                          .uncertain.memory.limits = reader->limits};
     enum tide_err err;
 
     if (f.times.takes_all && select->keys == NULL)
@@ -113,7 +113,7 @@ enum tide_err tide__index_candidates(const struct tide_block_index_reader *reade
 {
     enum tide_err err;
 
-    *out = (struct tide_ranges){.limits = reader->limits};
+    *out = (struct tide_ranges){.memory.limits = reader->limits};
     if (tide__time_filter_of(&tide_block_of(reader->block)->info, select).takes_none)
         return TIDE_OK;
     err = tide_ranges_add(out, 0, reader->block->index.series_count);
@@ -127,7 +127,7 @@ static enum tide_err tombstone_apply(const struct tide_block_index_reader *reade
                                      const struct tide_tombstone *tombstone,
                                      struct tide_ranges *series)
 {
-    struct tide_ranges hidden = {.limits = reader->limits};
+    struct tide_ranges hidden = {.memory.limits = reader->limits};
     enum tide_err err = TIDE_OK;
 
     for (size_t i = 0; err == TIDE_OK && i < series->count; i++)

@@ -178,20 +178,12 @@ static struct tide__kept_value *slot_of(struct tide__kept_value *slots, size_t s
     return &slots[i];
 }
 
-static enum tide_err values_charge_locked(struct tide__block_set *set, size_t bytes)
-{
-    const enum tide_err err = tide_query_charge(set->limits, (int64_t)bytes);
-
-    set->charged_bytes += err == TIDE_OK ? bytes : 0;
-    return err;
-}
-
 static enum tide_err values_grow_locked(struct tide__block_set *set)
 {
     const size_t slot_count = set->value_slots == 0 ? VALUE_SLOTS_MIN : 2 * set->value_slots;
     struct tide__kept_value *slots;
     const enum tide_err err =
-        values_charge_locked(set, (slot_count - set->value_slots) * sizeof(*slots));
+        tide_query_memory_charge(&set->memory, (slot_count - set->value_slots) * sizeof(*slots));
 
     if (err != TIDE_OK)
         return err;
@@ -223,7 +215,7 @@ static enum tide_err value_keep_locked(struct tide__block_set *set, struct tide_
         if (err == TIDE_OK && 2 * set->value_count >= set->value_slots)
             err = values_grow_locked(set);
         if (err == TIDE_OK)
-            err = values_charge_locked(set, out->len);
+            err = tide_query_memory_charge(&set->memory, out->len);
         if (err != TIDE_OK)
             return err;
         slot = slot_of(set->values, set->value_slots, pair);

@@ -198,28 +198,22 @@ static const struct tide_series_set_ops sorted_ops;
 static enum tide_err set_sort(struct tide_series_set *base)
 {
     struct tide__block_set *set = set_of(base);
-    const size_t bytes = base->count * sizeof(*set->sorted);
+    struct tide_query_memory scratch = {.limits = set->limits};
     uint64_t *items;
     void *spare;
-    enum tide_err err;
+    enum tide_err err = TIDE_OK;
 
     if (base->ops == &sorted_ops || base->count == 0) {
         base->ops = &sorted_ops;
         return TIDE_OK;
     }
-    err = tide_query_charge(set->limits, (int64_t)(2 * bytes));
+    spare = tide_query_memory_alloc(&scratch, base->count, sizeof(*items), &err);
+    items = tide_query_memory_alloc(&set->memory, base->count, sizeof(*items), &err);
+    if (err == TIDE_OK)
+        err = items_sort(base, items, spare);
+    tide_query_memory_deinit(&scratch);
     if (err != TIDE_OK)
         return err;
-    set->charged_bytes += bytes;
-    items = tide_mem_alloc(bytes);
-    spare = tide_mem_alloc(bytes);
-    err = items == NULL || spare == NULL ? TIDE_ERR_NO_MEMORY : items_sort(base, items, spare);
-    tide_mem_free(spare);
-    (void)!tide_query_charge(set->limits, -(int64_t)bytes);
-    if (err != TIDE_OK) {
-        tide_mem_free(items);
-        return err;
-    }
     set->sorted = items;
     base->ops = &sorted_ops;
     return TIDE_OK;
@@ -240,9 +234,7 @@ static void set_free(struct tide_series_set *base)
         return;
     tide__set_labels_free(set);
     tide_ranges_deinit(&set->series);
-    if (set->charged_bytes > 0)
-        (void)!tide_query_charge(set->limits, -(int64_t)set->charged_bytes);
-    tide_mem_free(set->sorted);
+    tide_query_memory_deinit(&set->memory);
     pthread_mutex_destroy(&set->lock);
     tide__set_end(set);
     tide_mem_free(set);
@@ -261,20 +253,20 @@ enum tide_err tide__set_new(struct tide_block *block, struct tide_ranges *series
 {
     const size_t bytes = sizeof(**out) + series->count * sizeof((*out)->ends[0]);
     struct tide__block_set *set = tide_mem_new(bytes);
-    const size_t charged = bytes < CHARGED_BYTES_MIN ? 0 : bytes;
+    struct tide_query_memory memory = {.limits = series->memory.limits};
     enum tide_err err = set == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    if (err == TIDE_OK && charged > 0)
-        err = tide_query_charge(series->limits, (int64_t)charged);
+    if (err == TIDE_OK && bytes >= CHARGED_BYTES_MIN)
+        err = tide_query_memory_charge(&memory, bytes);
     if (err != TIDE_OK) {
         tide_ranges_deinit(series);
         tide_mem_free(set);
         return err;
     }
-    tide__set_begin(set, block, series->limits);
+    tide__set_begin(set, block, memory.limits);
     pthread_mutex_init(&set->lock, NULL);
     set->base.ops = &unsorted_ops;
-    set->charged_bytes = charged;
+    set->memory = memory;
     tide_ranges_move(&set->series, series);
     for (size_t i = 0; i < set->series.count; i++) {
         const struct tide_range range = tide_ranges_at(&set->series, i);

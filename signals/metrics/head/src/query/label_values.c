@@ -230,7 +230,7 @@ static enum tide_err strings_of_present(struct tide_head *head, const struct tid
         .select = select,
         .name = name,
         .limits = limits,
-        .collector = {.sink = keep_text, .sink_context = &s.found, .limits = limits},
+        .collector = {.sink = keep_text, .sink_context = &s.found, .memory.limits = limits},
         .caller = collector};
     struct tide_index_refs refs = {.count = 0};
     bool checked = false;
@@ -245,7 +245,7 @@ static enum tide_err strings_of_present(struct tide_head *head, const struct tid
     s.collector.sink_context = collector;
     if (err == TIDE_OK && !checked)
         err = emit_newest(&s, &refs);
-    tide_index_refs_deinit(&refs, limits);
+    tide_index_refs_deinit(&refs);
     if (err == TIDE_OK && s.collector.open > 0 && !s.collector.stopped)
         err = emit_rest(&s);
     tide_buf_deinit(&s.found);

@@ -500,21 +500,19 @@ static enum tide_err plan_slice(struct tide__reader *rd, const uint32_t *refs, s
 /* Reads at least one of the count series. *done is the number read. */
 static enum tide_err read_slice(struct tide__reader *rd, const uint32_t *refs, size_t count,
                                 size_t walk_count, struct tide_query_limits *limits,
-                                struct tide_series_samples *out, size_t *done, int64_t *charged)
+                                struct tide_series_samples *out, size_t *done)
 {
     struct room room;
     uint64_t total = 0;
-    int64_t bytes;
+    uint64_t bytes;
     enum tide_err err;
 
     tide__head_lock_read(rd->head);
     err = plan_slice(rd, refs, count, walk_count, &room, done);
-    bytes =
-        (int64_t)((room.values + room.times + room.starts) * sizeof(double) + room.histogram_bytes);
+    bytes = (room.values + room.times + room.starts) * sizeof(double) + room.histogram_bytes;
     if (err == TIDE_OK)
-        err = tide_query_charge(limits, bytes);
+        err = tide_query_memory_charge(&rd->memory, bytes);
     if (err == TIDE_OK) {
-        *charged += bytes;
         prefetch_segments(rd, *done);
         err = decode_slice(rd, *done, room.values, room.times, out, &total);
     }
@@ -528,11 +526,7 @@ static void reader_free(void *kept)
 {
     struct tide__reader *rd = kept;
 
-    if (rd->times_charged > 0) {
-        enum tide_err freed = tide_query_charge(rd->limits, -(int64_t)rd->times_charged);
-
-        TIDE_ASSERT(freed == TIDE_OK);
-    }
+    tide_query_memory_deinit(&rd->memory);
     if (rd->owns_times)
         tide_arena_free(rd->times);
     tide_mem_free(rd->pieces);
@@ -561,10 +555,9 @@ static enum tide_err reader_new(struct tide_head *head, struct tide_query_limits
     if (rd == NULL)
         return TIDE_ERR_NO_MEMORY;
     rd->head = head;
-    rd->limits = limits;
+    rd->memory = (struct tide_query_memory){.limits = limits};
     rd->owns_times = batch->keeps;
     rd->times = batch->keeps ? tide_arena_new(0) : batch->arena;
-    rd->times_charged = 0;
     rd->evicted_bytes = 0;
     rd->gave_own_times = false;
     rd->wanted_mint_ms = INT64_MIN;
@@ -644,26 +637,12 @@ static enum tide_err reader_of(struct tide_head *head, int64_t mint_ms, int64_t 
     return TIDE_OK;
 }
 
-/* Charges the query for the reader's own arena of timestamps. */
-static enum tide_err charge_times(struct tide__reader *rd)
-{
-    uint64_t bytes = rd->owns_times ? tide_arena_bytes(rd->times) : 0;
-    enum tide_err err = TIDE_OK;
-
-    if (bytes != rd->times_charged)
-        err = tide_query_charge(rd->limits, (int64_t)bytes - (int64_t)rd->times_charged);
-    if (err == TIDE_OK)
-        rd->times_charged = bytes;
-    return err;
-}
-
 enum tide_err tide__head_read(struct tide_head *head, const uint32_t *refs, size_t count,
                               int64_t mint_ms, int64_t maxt_ms, uint64_t flushes,
                               struct tide_query_limits *limits, struct tide_batch *batch)
 {
     const int64_t long_ms = head->options.partition_ms / WALK_PART;
     struct tide__reader *rd;
-    int64_t charged = 0;
     size_t done = 0;
     bool walks;
     enum tide_err err;
@@ -684,24 +663,18 @@ enum tide_err tide__head_read(struct tide_head *head, const uint32_t *refs, size
     while (done < count && err == TIDE_OK && mint_ms <= maxt_ms) {
         size_t n = 0;
 
-        if (limits != NULL)
-            err = tide_query_check(limits);
+        err = tide_query_check(limits);
         if (err == TIDE_OK)
             err = read_slice(rd, refs + done, count - done,
                              done == 0 && walks ? count + batch->ahead : 0, limits,
-                             batch->series + done, &n, &charged);
+                             batch->series + done, &n);
         done += n;
-    }
-    /* From now on, the owner of the arena accounts for it. */
-    if (charged > 0) {
-        enum tide_err freed = tide_query_charge(limits, -charged);
-
-        TIDE_ASSERT(freed == TIDE_OK);
     }
     if (rd->gave_own_times)
         batch->times_kept = false;
+    /* From now on, the owner of the batch's arena accounts for the columns. */
     if (err == TIDE_OK)
-        err = charge_times(rd);
+        err = tide_query_memory_hold(&rd->memory, rd->owns_times ? tide_arena_bytes(rd->times) : 0);
     if (!batch->keeps)
         reader_free(rd);
     return err;
@@ -721,8 +694,7 @@ enum tide_err tide__head_count(struct tide_head *head, const uint32_t *refs, siz
         struct room room;
 
         rd->flushes = flushes;
-        if (limits != NULL)
-            err = tide_query_check(limits);
+        err = tide_query_check(limits);
         if (err != TIDE_OK)
             break;
         tide__head_lock_read(head);

@@ -74,11 +74,10 @@ struct tide__read_walk {
 
 struct tide__reader {
     struct tide_head *head;
-    struct tide_query_limits *limits;
+    struct tide_query_memory memory; /* For its own `times`, and the columns of the current read. */
     /* Timestamp arrays that series share, in all reads with the same batch. */
     struct tide_arena *times;
-    bool owns_times; /* Otherwise `times` is the arena of the batch. */
-    uint64_t times_charged;
+    bool owns_times;        /* Otherwise `times` is the arena of the batch. */
     uint64_t evicted_bytes; /* The part of the arena of timestamps that no slot refers to. */
     /* Some series of this read have timestamp arrays of their own, which are freed together with
      * the other columns. */

@@ -78,7 +78,7 @@ static void set_free(struct tide_series_set *set)
 
     if (s == NULL)
         return;
-    tide_index_refs_deinit(&s->refs, s->limits);
+    tide_index_refs_deinit(&s->refs);
     tide_index_unref(s->index);
     tide_mem_free(s);
 }

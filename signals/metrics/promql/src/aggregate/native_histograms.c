@@ -120,10 +120,11 @@ enum tide_err tide__native_finish(struct tide__eval *eval, struct tide_promql_ra
             tide__bit_clear(row->present, s);
             continue;
         }
-        histograms[s] = tide__exact_hist_finish(&native->sum, op == TIDE_AGG_AVG, eval->arena);
+        histograms[s] =
+            tide__exact_hist_finish(&native->sum, op == TIDE_AGG_AVG, eval->memory.arena);
         if (histograms[s] == NULL)
             return TIDE_ERR_NO_MEMORY;
-        err = tide__charge_arena(eval, eval->arena, &eval->arena_charged);
+        err = tide_query_memory_charge(&eval->memory, 0);
         if (err != TIDE_OK)
             return err;
         row->values[s] = 0;

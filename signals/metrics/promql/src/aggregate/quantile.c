@@ -53,15 +53,11 @@ static bool group_values(const struct tide__grouped *w, size_t g, size_t first, 
 static enum tide_err all_values(struct tide__grouped *w, struct value_sink sink)
 {
     const size_t step_count = w->in->step_count;
-    const uint64_t bytes = (w->in->row_count + 1) * QUANTILE_STEPS * sizeof(double);
-    double *values;
-    enum tide_err err = tide__charge(w->eval, bytes);
+    struct tide_query_memory memory = {.limits = w->eval->limits};
+    enum tide_err err = TIDE_OK;
+    double *values = tide_query_memory_alloc(&memory, w->in->row_count + 1,
+                                             QUANTILE_STEPS * sizeof(double), &err);
 
-    if (err != TIDE_OK)
-        return err;
-    values = tide_mem_alloc(bytes);
-    if (values == NULL)
-        err = TIDE_ERR_NO_MEMORY;
     tide__grouped_ignore_histograms(w);
     for (size_t s = 0; err == TIDE_OK && s < step_count; s++)
         if (!tide__quantile_is_valid(w->param[s]))
@@ -74,8 +70,7 @@ static enum tide_err all_values(struct tide__grouped *w, struct value_sink sink)
         if (err == TIDE_OK)
             err = tide__eval_check(w->eval);
     }
-    tide_mem_free(values);
-    tide__release(w->eval, bytes);
+    tide_query_memory_deinit(&memory);
     return err;
 }
 
@@ -130,8 +125,7 @@ enum tide_err tide__grouped_quantile(struct tide__grouped *w, struct tide__matri
 
 struct states {
     const struct tide__grouped *w;
-    struct tide_arena *arena;
-    uint64_t charged;
+    struct tide_query_memory memory;
     struct tide__group *groups;
 };
 
@@ -154,25 +148,25 @@ static enum tide_err take_groups(struct tide__grouped *w, struct states *states,
 {
     const size_t count = w->map.count;
     struct tide__group **groups =
-        tide_arena_new_array(states->arena, count, sizeof(struct tide__group *));
+        tide_arena_new_array(states->memory.arena, count, sizeof(struct tide__group *));
     enum tide_err err = TIDE_OK;
 
-    states->groups = tide_arena_new_array(states->arena, count, sizeof(*states->groups));
+    states->groups = tide_arena_new_array(states->memory.arena, count, sizeof(*states->groups));
     if (groups == NULL || states->groups == NULL)
-        return tide__arena_no_memory(w->eval, states->arena);
+        return tide__arena_no_memory(w->eval, states->memory.arena);
     for (size_t g = 0; g < count; g++) {
         groups[g] = &states->groups[g];
         groups[g]->labels = w->map.labels[g];
         groups[g]->drop_name = drops_name(w, g);
-        if (!tide__accumulator_new(TIDE_AGG_QUANTILE, w->in->step_count, states->arena,
+        if (!tide__accumulator_new(TIDE_AGG_QUANTILE, w->in->step_count, states->memory.arena,
                                    &groups[g]->accumulator))
-            return tide__arena_no_memory(w->eval, states->arena);
+            return tide__arena_no_memory(w->eval, states->memory.arena);
     }
     err = all_values(w, (struct value_sink){states, take_state});
     if (err == TIDE_ERR_NO_MEMORY)
-        err = tide__arena_no_memory(w->eval, states->arena);
+        err = tide__arena_no_memory(w->eval, states->memory.arena);
     if (err == TIDE_OK)
-        err = tide__charge_arena(w->eval, states->arena, &states->charged);
+        err = tide_query_memory_charge(&states->memory, 0);
     return err == TIDE_OK ? take(context, groups, count) : err;
 }
 
@@ -189,11 +183,11 @@ enum tide_err tide__quantile_groups(
         return err;
     err = tide__grouped_open(eval, expr, m, &w);
     if (err == TIDE_OK) {
-        states.arena = tide__arena_new(eval);
-        err = states.arena == NULL ? TIDE_ERR_NO_MEMORY : take_groups(&w, &states, take, context);
+        states.memory = tide__memory_new(eval);
+        err = states.memory.arena == NULL ? TIDE_ERR_NO_MEMORY
+                                          : take_groups(&w, &states, take, context);
     }
-    tide__release(eval, states.charged);
-    tide_arena_free(states.arena);
+    tide_query_memory_deinit(&states.memory);
     tide__grouped_close(&w);
     return err;
 }
@@ -202,6 +196,7 @@ enum tide_err tide__quantile_finish(struct tide__eval *eval, const struct tide_e
                                     struct tide__group *const *groups, struct tide__matrix *m)
 {
     const double *param;
+    struct tide_query_memory memory = {.limits = eval->limits};
     size_t most = 0;
     double *room;
     bool ok = true;
@@ -213,19 +208,12 @@ enum tide_err tide__quantile_finish(struct tide__eval *eval, const struct tide_e
 
             most = count > most ? count : most;
         }
-    if (err == TIDE_OK)
-        err = tide__charge(eval, most * sizeof(*room));
-    if (err != TIDE_OK)
-        return err;
-    room = tide_mem_alloc((most + 1) * sizeof(*room));
+    room = tide_query_memory_alloc(&memory, most + 1, sizeof(*room), &err);
     for (size_t i = 0; room != NULL && ok && i < m->row_count; i++)
         for (size_t s = 0; ok && s < m->step_count; s++)
             if (tide__bit(m->rows[i].present, s))
                 ok = tide__rank_set_quantile(param[s], groups[i]->accumulator.ranked[s], room,
                                              &m->rows[i].values[s]);
-    if (room == NULL)
-        err = TIDE_ERR_NO_MEMORY;
-    tide_mem_free(room);
-    tide__release(eval, most * sizeof(*room));
+    tide_query_memory_deinit(&memory);
     return ok ? err : TIDE_ERR_TOO_LARGE;
 }

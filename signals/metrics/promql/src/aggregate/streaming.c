@@ -57,8 +57,7 @@ struct short_row {
 
 /* The states of the groups that one thread has met since the last merge. */
 struct partial {
-    struct tide_arena *arena; /* Memory of the accumulators. */
-    uint64_t charged;
+    struct tide_query_memory memory; /* Its arena has the accumulators. */
     size_t count;
     size_t room;
     uint32_t *groups; /* Group numbers. */
@@ -68,8 +67,7 @@ struct partial {
     size_t slot_count;
     struct short_row *short_rows; /* Room for a batch. */
     size_t short_count;
-    struct tide_arena *short_arena; /* Their arrays. */
-    uint64_t short_charged;
+    struct tide_query_memory short_memory; /* Their arrays. */
 };
 
 struct aggregation {
@@ -94,8 +92,7 @@ struct aggregation {
     /* Protects the accumulators of all groups and the members below. `lock` may be taken while it
      * is held. */
     pthread_mutex_t merging;
-    struct tide_arena *accumulators;
-    uint64_t cells_charged;
+    struct tide_query_memory memory;
     uint64_t checked_bytes; /* Their memory at the last check_size_locked(). */
 };
 
@@ -360,13 +357,13 @@ static enum tide_err group_of(struct aggregation *agg, struct group_finder *find
 
 static void partial_free(struct partial *partial)
 {
-    tide_arena_free(partial->arena);
+    tide_query_memory_deinit(&partial->memory);
     tide_mem_free(partial->groups);
     tide_mem_free(partial->drop_name);
     tide_mem_free(partial->accumulators);
     tide_mem_free(partial->slots);
     tide_mem_free(partial->short_rows);
-    tide_arena_free(partial->short_arena);
+    tide_query_memory_deinit(&partial->short_memory);
     tide_mem_free(partial);
 }
 
@@ -381,16 +378,16 @@ static struct partial *partial_new(const struct aggregation *agg)
     partial->slot_count = 32;
     while (partial->slot_count < 2 * partial->room)
         partial->slot_count *= 2;
-    partial->arena = tide__arena_new(agg->eval);
+    partial->memory = tide__memory_new(agg->eval);
     partial->groups = tide_mem_array(partial->room, sizeof(*partial->groups));
     partial->drop_name = tide_mem_array(partial->room, sizeof(*partial->drop_name));
     partial->accumulators = tide_mem_array(partial->room, sizeof(*partial->accumulators));
     partial->slots = tide_mem_array(partial->slot_count, sizeof(*partial->slots));
     partial->short_rows = tide_mem_alloc(agg->stream->batch_series * sizeof(*partial->short_rows));
-    partial->short_arena = tide__arena_new(agg->eval);
-    if (partial->short_rows == NULL || partial->short_arena == NULL || partial->arena == NULL ||
-        partial->groups == NULL || partial->drop_name == NULL || partial->accumulators == NULL ||
-        partial->slots == NULL) {
+    partial->short_memory = tide__memory_new(agg->eval);
+    if (partial->short_rows == NULL || partial->short_memory.arena == NULL ||
+        partial->memory.arena == NULL || partial->groups == NULL || partial->drop_name == NULL ||
+        partial->accumulators == NULL || partial->slots == NULL) {
         partial_free(partial);
         return NULL;
     }
@@ -403,7 +400,7 @@ static struct tide__accumulator *accumulator_of_locked(struct aggregation *agg,
                                                        struct tide__group *group, bool drop_name)
 {
     if (!group->has_accumulator &&
-        !tide__accumulator_new(agg->op, agg->step_count, agg->accumulators, &group->accumulator))
+        !tide__accumulator_new(agg->op, agg->step_count, agg->memory.arena, &group->accumulator))
         return NULL;
     group->has_accumulator = true;
     group->drop_name = group->drop_name || drop_name;
@@ -415,9 +412,9 @@ static struct tide__accumulator *accumulator_of_locked(struct aggregation *agg,
 static enum tide_err check_size_locked(struct aggregation *agg, size_t series)
 {
     struct tide__size size = {.step_count = agg->step_count,
-                              .step_bytes = tide_arena_bytes(agg->accumulators),
+                              .step_bytes = tide_arena_bytes(agg->memory.arena),
                               .done = (double)series / (double)agg->stream->series_count};
-    const enum tide_err err = tide__charge_arena(agg->eval, agg->accumulators, &agg->cells_charged);
+    const enum tide_err err = tide_query_memory_charge(&agg->memory, 0);
 
     /* Counting the points takes a pass over all groups. */
     if (err != TIDE_OK || size.step_bytes <= agg->checked_bytes + agg->checked_bytes / 8)
@@ -449,11 +446,11 @@ static enum tide_err partial_merge_locked(struct aggregation *agg, struct partia
         if (accumulator == NULL ||
             !tide__accumulator_merge(agg->op, accumulator, 0, &partial->accumulators[i], 0,
                                      agg->step_count))
-            return tide__arena_no_memory(agg->eval, agg->accumulators);
+            return tide__arena_no_memory(agg->eval, agg->memory.arena);
     }
     partial->count = 0;
     memset(partial->slots, 0, partial->slot_count * sizeof(*partial->slots));
-    tide_arena_reuse(partial->arena);
+    tide_arena_reuse(partial->memory.arena);
     return TIDE_OK;
 }
 
@@ -474,10 +471,11 @@ static enum tide_err short_row_keep(const struct aggregation *agg, struct partia
                                     struct short_row row)
 {
     const size_t count = row.segment.count, words = tide__word_count(count);
-    uint64_t *present = tide_arena_alloc(partial->short_arena, (words + count) * sizeof(*present));
+    uint64_t *present =
+        tide_arena_alloc(partial->short_memory.arena, (words + count) * sizeof(*present));
 
     if (present == NULL)
-        return tide__arena_no_memory(agg->eval, partial->short_arena);
+        return tide__arena_no_memory(agg->eval, partial->short_memory.arena);
     row.segment.present = memcpy(present, row.segment.present, words * sizeof(*present));
     row.segment.values = memcpy(present + words, row.segment.values, count * sizeof(double));
     partial->short_rows[partial->short_count++] = row;
@@ -488,8 +486,7 @@ static enum tide_err short_row_keep(const struct aggregation *agg, struct partia
 static enum tide_err short_rows_add(struct aggregation *agg, struct partial *partial, size_t series)
 {
     struct tide__group *groups[TIDE__BATCH_SERIES_MAX];
-    enum tide_err err =
-        tide__charge_arena(agg->eval, partial->short_arena, &partial->short_charged);
+    enum tide_err err = tide_query_memory_charge(&partial->short_memory, 0);
 
     (void)pthread_mutex_lock(&agg->lock);
     for (size_t i = 0; i < partial->short_count; i++)
@@ -502,13 +499,13 @@ static enum tide_err short_rows_add(struct aggregation *agg, struct partial *par
             accumulator_of_locked(agg, groups[i], row->drop_name);
 
         if (accumulator == NULL || !tide__accumulator_add(agg->op, accumulator, &row->segment))
-            err = tide__arena_no_memory(agg->eval, agg->accumulators);
+            err = tide__arena_no_memory(agg->eval, agg->memory.arena);
     }
     if (err == TIDE_OK)
         err = check_size_locked(agg, series);
     (void)pthread_mutex_unlock(&agg->merging);
     partial->short_count = 0;
-    tide_arena_reuse(partial->short_arena);
+    tide_arena_reuse(partial->short_memory.arena);
     return err;
 }
 
@@ -524,7 +521,7 @@ static enum tide_err partial_for(struct aggregation *agg, const struct tide__bat
         return TIDE_ERR_NO_MEMORY;
     *out = partial;
     if (partial->count + run->count <= partial->room &&
-        tide_arena_bytes(partial->arena) <= PARTIAL_BYTES_MAX)
+        tide_arena_bytes(partial->memory.arena) <= PARTIAL_BYTES_MAX)
         return TIDE_OK;
     return partial_merge(agg, partial, run->first + run->count);
 }
@@ -542,7 +539,7 @@ static enum tide_err partial_accumulator(struct aggregation *agg, struct partial
             return TIDE_OK;
         }
     }
-    if (!tide__accumulator_new(agg->op, agg->step_count, partial->arena,
+    if (!tide__accumulator_new(agg->op, agg->step_count, partial->memory.arena,
                                &partial->accumulators[partial->count]))
         return TIDE_ERR_NO_MEMORY;
     partial->groups[partial->count] = group;
@@ -556,7 +553,7 @@ static enum tide_err add_floats(const struct aggregation *agg, struct partial *p
                                 const struct tide__segment *row)
 {
     if (!tide__accumulator_add(agg->op, &partial->accumulators[at], row))
-        return tide__arena_no_memory(agg->eval, partial->arena);
+        return tide__arena_no_memory(agg->eval, partial->memory.arena);
     return TIDE_OK;
 }
 
@@ -594,8 +591,8 @@ static enum tide_err add_mixed(const struct aggregation *agg, const struct group
     if (err != TIDE_OK)
         return err;
     if (!tide__native_add(&partial->accumulators[at], row, metric, finder->labels))
-        return tide__arena_no_memory(agg->eval, partial->arena);
-    return tide__charge_arena(agg->eval, partial->arena, &partial->charged);
+        return tide__arena_no_memory(agg->eval, partial->memory.arena);
+    return tide_query_memory_charge(&partial->memory, 0);
 }
 
 /* Adds the row of series i. */
@@ -640,7 +637,7 @@ static enum tide_err aggregate_batch(void *context, struct tide__batch_run *run)
     }
     if (err == TIDE_OK && partial->short_count > 0)
         err = short_rows_add(agg, partial, run->first + run->count);
-    return err == TIDE_OK ? tide__charge_arena(agg->eval, partial->arena, &partial->charged) : err;
+    return err == TIDE_OK ? tide_query_memory_charge(&partial->memory, 0) : err;
 }
 
 /* ---- The whole ---- */
@@ -686,11 +683,8 @@ enum tide_err tide__groups_finish(struct tide__eval *eval, const struct tide_exp
 static void aggregation_deinit(struct aggregation *agg)
 {
     for (unsigned slot = 0; slot < TIDE__SLOTS_MAX; slot++) {
-        if (agg->partials[slot] != NULL) {
-            tide__release(agg->eval,
-                          agg->partials[slot]->charged + agg->partials[slot]->short_charged);
+        if (agg->partials[slot] != NULL)
             partial_free(agg->partials[slot]);
-        }
         if (agg->finders[slot] == NULL)
             continue;
         tide_arena_free(agg->finders[slot]->labels);
@@ -700,8 +694,7 @@ static void aggregation_deinit(struct aggregation *agg)
         tide_mem_free(agg->finders[slot]->cache);
         tide_mem_free(agg->finders[slot]);
     }
-    tide__release(agg->eval, agg->cells_charged);
-    tide_arena_free(agg->accumulators);
+    tide_query_memory_deinit(&agg->memory);
     tide_mem_free(agg->groups);
     tide_mem_free(agg->table);
     tide__stream_close(agg->stream);
@@ -726,8 +719,8 @@ aggregate_stream(struct tide__eval *eval, const struct tide_expr *expr, struct t
 
     (void)pthread_mutex_init(&agg.lock, NULL);
     (void)pthread_mutex_init(&agg.merging, NULL);
-    agg.accumulators = tide__arena_new(eval);
-    err = agg.accumulators == NULL
+    agg.memory = tide__memory_new(eval);
+    err = agg.memory.arena == NULL
               ? TIDE_ERR_NO_MEMORY
               : tide__names_sorted(eval, agg.expr->labels, agg.expr->label_count, &agg.names,
                                    &agg.name_count);

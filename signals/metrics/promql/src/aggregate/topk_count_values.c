@@ -586,8 +586,7 @@ enum tide_err tide__grouped_open(struct tide__eval *eval, const struct tide_expr
 
 void tide__grouped_close(struct tide__grouped *w)
 {
-    if (w->map.eval != NULL)
-        tide__label_map_deinit(&w->map);
+    tide__label_map_deinit(&w->map);
     tide_mem_free(w->row_group);
     tide_mem_free(w->members);
     tide_mem_free(w->first);

@@ -164,7 +164,8 @@ static enum tide_err compute_mixed(struct match *m, size_t w, const struct tide_
             *kept |= compute_word(m, bit, w, many->values, one->values, row->values);
             continue;
         }
-        result = tide__binary_mixed(m->eval, m->pos, m->binary->op, m->eval->arena, lhs, rhs, &out);
+        result = tide__binary_mixed(m->eval, m->pos, m->binary->op, m->eval->memory.arena, lhs, rhs,
+                                    &out);
         if (result == TIDE__MIXED_NO_MEMORY)
             return TIDE_ERR_NO_MEMORY;
         if (result == TIDE__MIXED_NOTHING) {
@@ -184,7 +185,7 @@ static enum tide_err compute_mixed(struct match *m, size_t w, const struct tide_
         }
         *kept |= bit;
     }
-    return tide__charge_arena(m->eval, m->eval->arena, &m->eval->arena_charged);
+    return tide_query_memory_charge(&m->eval->memory, 0);
 }
 
 /* Computes the steps of one word that are set in `met`, and records them in m->met. */

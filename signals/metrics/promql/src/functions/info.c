@@ -65,7 +65,7 @@ static enum tide_err info_matchers(struct info_join *j, const struct tide_select
     if (!positive) {
         enum tide_err err = tide_matcher_init(
             extra, named ? TIDE_MATCH_RE : TIDE_MATCH_EQ, TIDE_SLICE(TIDE_LABEL_METRIC),
-            named ? TIDE_SLICE(".+_info") : TIDE_SLICE("target_info"), j->eval->arena,
+            named ? TIDE_SLICE(".+_info") : TIDE_SLICE("target_info"), j->eval->memory.arena,
             &j->eval->diag);
 
         if (err != TIDE_OK)

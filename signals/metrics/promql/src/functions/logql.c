@@ -21,18 +21,17 @@ static enum tide_err add_row(void *context, const struct tide_result_series *ser
     struct tide__eval *eval = m->eval;
     const struct tide__grid *grid = eval->grid;
     struct tide__row row = {0};
-    void *memory = NULL;
+    void *memory;
     enum tide_err err = m->row_count == 0 ? check_size(m, count) : TIDE_OK;
 
     if (err == TIDE_OK)
-        err = tide_labels_copy(eval->arena, series->labels, &row.labels);
+        err = tide_labels_copy(eval->memory.arena, series->labels, &row.labels);
     if (err == TIDE_OK)
-        err = tide__charge_arena(eval, eval->arena, &eval->arena_charged);
-    if (err == TIDE_OK)
-        err = tide__matrix_alloc(m, (m->word_count + m->step_count) * sizeof(double), &memory);
-    if (err != TIDE_OK)
+        err = tide_query_memory_charge(&eval->memory, 0);
+    memory =
+        tide_query_memory_calloc(&m->memory, m->word_count + m->step_count, sizeof(double), &err);
+    if (memory == NULL)
         return err;
-    memset(memory, 0, (m->word_count + m->step_count) * sizeof(double));
     row.present = memory;
     row.values = (double *)memory + m->word_count;
     for (size_t i = 0; i < series->count; i++) {

@@ -22,10 +22,9 @@ struct tide__partial {
     struct tide__row *rows;
     size_t row_capacity;
 
-    struct tide_arena *arena; /* Accumulators, and the values of rows. */
-    uint64_t charged;
-    uint64_t checked_bytes;     /* Their memory at the last check_size(). */
-    struct tide_arena *scratch; /* The group or row that is being read. */
+    struct tide_query_memory memory; /* Accumulators, and the values of rows. */
+    uint64_t checked_bytes;          /* Their memory at the last check_size(). */
+    struct tide_arena *scratch;      /* The group or row that is being read. */
 };
 
 /* ---- Reading ---- */
@@ -46,10 +45,10 @@ enum tide_err tide__partial_new(struct tide__eval *eval, const struct tide_expr 
     partial->has_groups = tide__has_group_states(expr);
     partial->op = expr->kind == TIDE_EXPR_AGGREGATE ? expr->u.aggregation.op : TIDE_AGG_OPERATORS;
     partial->room = 16;
-    partial->arena = tide__arena_new(eval);
+    partial->memory = tide__memory_new(eval);
     partial->scratch = tide__arena_new(eval);
     err = tide__label_map_init(&partial->map, eval, partial->room);
-    if (err == TIDE_OK && (partial->arena == NULL || partial->scratch == NULL))
+    if (err == TIDE_OK && (partial->memory.arena == NULL || partial->scratch == NULL))
         err = TIDE_ERR_NO_MEMORY;
     if (err != TIDE_OK) {
         tide__partial_free(partial);
@@ -63,12 +62,10 @@ void tide__partial_free(struct tide__partial *partial)
 {
     if (partial == NULL)
         return;
-    if (partial->map.eval != NULL)
-        tide__label_map_deinit(&partial->map);
-    tide__release(partial->eval, partial->charged);
+    tide__label_map_deinit(&partial->map);
     tide_mem_free(partial->groups);
     tide_mem_free(partial->rows);
-    tide_arena_free(partial->arena);
+    tide_query_memory_deinit(&partial->memory);
     tide_arena_free(partial->scratch);
     tide_mem_free(partial);
 }
@@ -78,7 +75,7 @@ struct sets {
     struct tide_label_table table; /* Its texts are in the piece, */
     uint64_t *name_hashes, *value_hashes;
     bool *names_last, *values_last; /* but some were copied to memory that the query keeps. */
-    size_t charged;
+    struct tide_query_memory memory;
 };
 
 /* The labels of a group or row that is being read. The pairs are in `scratch`. */
@@ -89,16 +86,7 @@ struct item {
     const struct tide_label_pair *numbers;
 };
 
-static void sets_deinit(struct tide__partial *partial, struct sets *sets)
-{
-    tide__release(partial->eval, sets->charged);
-    tide_label_table_deinit(&sets->table);
-    tide_mem_free(sets->name_hashes);
-    tide_mem_free(sets->names_last);
-}
-
-static enum tide_err sets_read(struct tide__partial *partial, struct tide_slice bytes,
-                               struct sets *out)
+static enum tide_err sets_read(struct tide_slice bytes, struct sets *out)
 {
     struct tide_label_table *table = &out->table;
     enum tide_err err;
@@ -109,20 +97,18 @@ static enum tide_err sets_read(struct tide__partial *partial, struct tide_slice 
     if (err != TIDE_OK)
         return err;
     texts = table->name_count + table->value_count;
-    out->name_hashes = tide_mem_array(texts, sizeof(*out->name_hashes));
-    out->names_last = tide_mem_array(texts, sizeof(*out->names_last));
-    if (out->name_hashes == NULL || out->names_last == NULL)
-        return TIDE_ERR_NO_MEMORY;
+    out->name_hashes =
+        tide_query_memory_calloc(&out->memory, texts, sizeof(*out->name_hashes), &err);
+    out->names_last = tide_query_memory_calloc(&out->memory, texts, sizeof(*out->names_last), &err);
+    if (err != TIDE_OK)
+        return err;
     out->value_hashes = out->name_hashes + table->name_count;
     out->values_last = out->names_last + table->name_count;
     for (size_t i = 0; i < table->name_count; i++)
         out->name_hashes[i] = tide_hash64(table->names[i], 0);
     for (size_t i = 0; i < table->value_count; i++)
         out->value_hashes[i] = tide_hash64(table->values[i], 0);
-    err = tide__charge(partial->eval, tide_label_table_bytes(table));
-    if (err == TIDE_OK)
-        out->charged = tide_label_table_bytes(table);
-    return err;
+    return tide_query_memory_charge(&out->memory, tide_label_table_bytes(table));
 }
 
 static enum tide_err sets_get(struct tide__partial *partial, struct sets *sets, size_t i,
@@ -173,16 +159,16 @@ static enum tide_err keep_labels(struct tide__eval *eval, const struct item *ite
     struct tide_label *pairs;
 
     if (sets == NULL)
-        return tide_labels_copy(eval->arena, item->labels, out);
-    pairs = tide_arena_alloc(eval->arena, item->labels.count * sizeof(*pairs));
+        return tide_labels_copy(eval->memory.arena, item->labels, out);
+    pairs = tide_arena_alloc(eval->memory.arena, item->labels.count * sizeof(*pairs));
     if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < item->labels.count; i++) {
         const struct tide_label_pair n = item->numbers[i];
         struct tide_slice *name = &sets->table.names[n.name], *value = &sets->table.values[n.value];
 
-        if (!keep_text(eval->arena, name, &sets->names_last[n.name]) ||
-            !keep_text(eval->arena, value, &sets->values_last[n.value]))
+        if (!keep_text(eval->memory.arena, name, &sets->names_last[n.name]) ||
+            !keep_text(eval->memory.arena, value, &sets->values_last[n.value]))
             return TIDE_ERR_NO_MEMORY;
         pairs[i] = (struct tide_label){*name, *value};
     }
@@ -210,20 +196,20 @@ static enum tide_err find_entry(struct tide__partial *partial, const struct item
         return TIDE_OK;
     if (keep_labels(partial->eval, item, &partial->map.labels[*out]) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
-    return tide__charge_arena(partial->eval, partial->eval->arena, &partial->eval->arena_charged);
+    return tide_query_memory_charge(&partial->eval->memory, 0);
 }
 
 static enum tide_err new_group(struct tide__partial *partial, uint32_t i)
 {
-    struct tide__group *group = tide_arena_new_array(partial->arena, 1, sizeof(*group));
+    struct tide__group *group = tide_arena_new_array(partial->memory.arena, 1, sizeof(*group));
     enum tide_err err = tide_mem_grow((void **)&partial->groups, &partial->group_capacity, i + 1,
                                       sizeof(struct tide__group *));
 
     if (err != TIDE_OK)
         return err;
-    if (group == NULL || !tide__accumulator_new(partial->op, partial->step_count, partial->arena,
-                                                &group->accumulator))
-        return tide__arena_no_memory(partial->eval, partial->arena);
+    if (group == NULL || !tide__accumulator_new(partial->op, partial->step_count,
+                                                partial->memory.arena, &group->accumulator))
+        return tide__arena_no_memory(partial->eval, partial->memory.arena);
     group->labels = partial->map.labels[i];
     partial->groups[i] = group;
     return TIDE_OK;
@@ -252,7 +238,8 @@ static enum tide_err add_group(struct tide__partial *partial, const struct item 
     else
         err = tide__accumulator_read(partial->op, &group->accumulator, partial->first, partial->end,
                                      at, step_count, r);
-    return err == TIDE_ERR_NO_MEMORY ? tide__arena_no_memory(partial->eval, partial->arena) : err;
+    return err == TIDE_ERR_NO_MEMORY ? tide__arena_no_memory(partial->eval, partial->memory.arena)
+                                     : err;
 }
 
 /* Reads the histograms of a row. Those that are used live as long as the query. */
@@ -272,16 +259,16 @@ static enum tide_err read_histograms(struct tide__partial *partial, struct tide_
         if (kind == TIDE__POINT_AS_BEFORE && before == NULL)
             tide_get_fail(r);
         if (kind == TIDE__POINT_HISTOGRAM) {
-            before = tide_arena_new_array(partial->eval->arena, 1, sizeof(*before));
+            before = tide_arena_new_array(partial->eval->memory.arena, 1, sizeof(*before));
             if (before == NULL)
                 return TIDE_ERR_NO_MEMORY;
-            err = tide_histogram_decode(r, partial->eval->arena, before);
+            err = tide_histogram_decode(r, partial->eval->memory.arena, before);
             if (err != TIDE_OK)
                 return err;
         }
         out[s] = kind == TIDE__POINT_FLOAT ? NULL : before;
     }
-    return tide__charge_arena(partial->eval, partial->eval->arena, &partial->eval->arena_charged);
+    return tide_query_memory_charge(&partial->eval->memory, 0);
 }
 
 /* Reads the points of a row into `scratch`. */
@@ -325,11 +312,12 @@ static enum tide_err new_row(struct tide__partial *partial, uint32_t i, bool dro
     partial->rows[i] = (struct tide__row){
         .labels = partial->map.labels[i],
         .drop_name = drop_name,
-        .values = tide_arena_alloc(partial->arena, partial->step_count * sizeof(double)),
-        .present = tide_arena_new_array(partial->arena, partial->word_count, sizeof(uint64_t)),
+        .values = tide_arena_alloc(partial->memory.arena, partial->step_count * sizeof(double)),
+        .present =
+            tide_arena_new_array(partial->memory.arena, partial->word_count, sizeof(uint64_t)),
     };
     return partial->rows[i].values == NULL || partial->rows[i].present == NULL
-               ? tide__arena_no_memory(partial->eval, partial->arena)
+               ? tide__arena_no_memory(partial->eval, partial->memory.arena)
                : TIDE_OK;
 }
 
@@ -434,9 +422,9 @@ static enum tide_err check_size(struct tide__partial *partial)
 {
     struct tide__size size = {.step_count = partial->step_count,
                               .rows = partial->map.count,
-                              .step_bytes = tide_arena_bytes(partial->arena),
+                              .step_bytes = tide_arena_bytes(partial->memory.arena),
                               .done = 1};
-    const enum tide_err err = tide__charge_arena(partial->eval, partial->arena, &partial->charged);
+    const enum tide_err err = tide_query_memory_charge(&partial->memory, 0);
 
     /* Counting the points takes a pass over all states. */
     if (err != TIDE_OK || size.step_bytes <= partial->checked_bytes + partial->checked_bytes / 8)
@@ -458,14 +446,14 @@ enum tide_err tide__partial_add(struct tide__partial *partial, int64_t at, struc
     const bool columns = (form & TIDE__FORM_COLUMNS) != 0;
     /* A step takes at least a bit, and a byte in a group without columns. */
     const size_t item_bytes = form == 0 ? steps : steps / 8;
-    struct sets sets = {.charged = 0};
+    struct sets sets = {.memory.limits = partial->eval->limits};
     enum tide_err err = TIDE_OK;
     size_t count;
 
     if (columns) {
         const struct tide_slice items = tide_get_bytes(&r);
 
-        err = sets_read(partial, r.rest, &sets);
+        err = sets_read(r.rest, &sets);
         count = sets.table.series_count;
         r.rest = items;
     } else {
@@ -486,7 +474,8 @@ enum tide_err tide__partial_add(struct tide__partial *partial, int64_t at, struc
         if (err == TIDE_OK)
             err = check_size(partial);
     }
-    sets_deinit(partial, &sets);
+    tide_label_table_deinit(&sets.table);
+    tide_query_memory_deinit(&sets.memory);
     return err == TIDE_OK ? tide_get_end(&r) : err;
 }
 
@@ -512,14 +501,11 @@ static enum tide_err finish_rows(struct tide__partial *partial, struct tide__mat
 
     if (partial->map.count == 0)
         return tide__matrix_new(partial->eval, 0, out);
-    err = tide__matrix_of_rows(partial->eval, partial->rows, partial->map.count, partial->arena,
-                               partial->charged, out);
-    if (err != TIDE_OK)
-        return err;
-    partial->rows = NULL;
-    partial->arena = NULL;
-    partial->charged = 0;
-    return TIDE_OK;
+    err = tide__matrix_of_rows(partial->eval, partial->rows, partial->map.count, &partial->memory,
+                               out);
+    if (err == TIDE_OK)
+        partial->rows = NULL;
+    return err;
 }
 
 enum tide_err tide__partial_write(struct tide__partial *partial, struct tide__partial_sink sink)

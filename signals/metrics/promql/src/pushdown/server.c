@@ -40,7 +40,7 @@ struct serving {
     size_t target; /* The number of the target that is being evaluated. */
     struct response *first;
     struct response **end;
-    uint64_t charged;
+    struct tide_query_memory memory; /* For the responses. */
     struct tide__eval *eval;
 
     pthread_mutex_t lock; /* Protects the members below. No other lock is taken while it is held. */
@@ -178,10 +178,7 @@ static void drop_lost_shards(struct serving *a)
 
 static void responses_free(struct serving *a)
 {
-    enum tide_err err = tide_query_charge(a->limits, -(int64_t)a->charged);
-
-    TIDE_ASSERT(err == TIDE_OK);
-    a->charged = 0;
+    tide_query_memory_deinit(&a->memory);
     while (a->first != NULL) {
         struct response *next = a->first->next;
 
@@ -199,13 +196,12 @@ static enum tide_err response_add(struct serving *a, struct tide_buf *text)
     enum tide_err err = response == NULL ? TIDE_ERR_NO_MEMORY : tide_buf_ok(text);
 
     if (err == TIDE_OK)
-        err = tide_query_charge(a->limits, (int64_t)text->len);
+        err = tide_query_memory_charge(&a->memory, text->len);
     if (err != TIDE_OK) {
         tide_buf_deinit(text);
         tide_mem_free(response);
         return err;
     }
-    a->charged += text->len;
     response->text = *text;
     *a->end = response;
     a->end = &response->next;
@@ -392,7 +388,7 @@ static enum tide_err serve_request(const struct tide_pushdown *pushdown,
                                    struct tide_diag *diag)
 {
     const size_t count = request->select.shard_count;
-    struct serving a = {.pushdown = pushdown, .limits = limits};
+    struct serving a = {.pushdown = pushdown, .limits = limits, .memory.limits = limits};
     struct tide_arena *arena;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 

@@ -122,36 +122,19 @@ enum tide_err tide__sample_stats_begin(struct tide__stream *stream)
     return TIDE_OK;
 }
 
-static size_t tally_bytes(const struct tide__stream *stream)
-{
-    return (stream->op_count + 1) *
-           (sizeof(struct tide__sample_stats) + 3 * stream->grid->step_count * sizeof(uint64_t));
-}
-
-enum tide_err tide__tally_new(const struct tide__stream *stream, struct tide__sample_stats **out)
+enum tide_err tide__tally_new(const struct tide__stream *stream, struct tide_query_memory *memory,
+                              struct tide__sample_stats **out)
 {
     const size_t count = stream->op_count + 1, steps = stream->grid->step_count;
-    enum tide_err err = tide__charge(stream->eval, tally_bytes(stream));
-    uint64_t *blocks;
+    enum tide_err err = TIDE_OK;
+    uint64_t *blocks = tide_query_memory_calloc(memory, count, 3 * steps * sizeof(*blocks), &err);
 
+    *out = tide_query_memory_calloc(memory, count, sizeof(**out), &err);
     if (err != TIDE_OK)
         return err;
-    *out = tide_mem_new(tally_bytes(stream));
-    if (*out == NULL) {
-        tide__release(stream->eval, tally_bytes(stream));
-        return TIDE_ERR_NO_MEMORY;
-    }
-    blocks = (uint64_t *)(void *)(*out + count);
     for (size_t i = 0; i < count; i++)
         arrays_set(&(*out)[i], blocks + 3 * i * steps, steps);
     return TIDE_OK;
-}
-
-void tide__tally_free(const struct tide__stream *stream, struct tide__sample_stats *tally)
-{
-    if (tally != NULL)
-        tide__release(stream->eval, tally_bytes(stream));
-    tide_mem_free(tally);
 }
 
 void tide__tally_windows(struct tide__sample_stats *tally, const struct tide__windows *windows,

@@ -21,8 +21,7 @@ struct tide__sample_stats {
     uint64_t *loaded; /* Size of the samples that a selector or a range function uses. */
     uint64_t *points; /* Number of points in the node's value. */
     uint64_t *sizes;  /* Size of these points. */
-    /* Range functions: the most that is held beside all points, while the last series is evaluated.
-     */
+    /* Range functions: the most that is held beside all points, at the last series. */
     uint64_t window;
     /* The windows of one row: that of the last step, and the largest. */
     uint64_t row_window, row_largest;
@@ -42,10 +41,10 @@ TIDE_CHECK_RESULT enum tide_err tide__sample_stats_get(struct tide__eval *eval,
  * the query counts. Errors: as tide__eval_no_memory(). */
 TIDE_CHECK_RESULT enum tide_err tide__sample_stats_begin(struct tide__stream *stream);
 /* Makes the counts of one thread: one for the samples of the stream, and one for each of its
- * operations. Threads: any. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
+ * operations. `memory` owns them. Threads: any. Errors: TIDE_ERR_NO_MEMORY, TIDE_ERR_LIMIT. */
 TIDE_CHECK_RESULT enum tide_err tide__tally_new(const struct tide__stream *stream,
+                                                struct tide_query_memory *memory,
                                                 struct tide__sample_stats **out);
-void tide__tally_free(const struct tide__stream *stream, struct tide__sample_stats *tally);
 /* Counts the samples in the windows of one series. histograms may be NULL. */
 void tide__tally_windows(struct tide__sample_stats *tally, const struct tide__windows *windows,
                          const struct tide_histogram *const *histograms);

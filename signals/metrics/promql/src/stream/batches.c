@@ -35,19 +35,17 @@ struct window_slot {
 
 struct tide__stream_worker {
     struct tide_batch batch;
-    uint64_t batch_charged;
-    size_t read_end;    /* Number of series in the batch that were read. */
-    size_t read_from;   /* The first series of the last read. */
+    struct tide_query_memory memory; /* Owns the arena of the batch, and the tally. */
+    size_t read_end;                 /* Number of series in the batch that were read. */
+    size_t read_from;                /* The first series of the last read. */
     size_t row_samples; /* Samples of each series in the last read. 0 before the first read. */
     uint64_t scrape_ms; /* The shortest distance of samples that was seen. 0: none. */
     bool times_kept;    /* Whether the last read kept its timestamps. */
-    struct tide_arena *shared; /* Cached windows. */
-    uint64_t epoch;            /* Increases when the cache is cleared. */
+    struct tide_query_memory shared; /* Cached windows. */
+    uint64_t epoch;                  /* Increases when the cache is cleared. */
     size_t hits;   /* Windows that were found in it since then, other than the recent ones. */
     size_t cached; /* Windows that were cached since then. */
-    struct tide_arena *private; /* Memory for one series. Reset for each series. */
-    uint64_t shared_charged;
-    uint64_t private_charged;
+    struct tide_query_memory private; /* Memory for one series. Reset for each series. */
     struct window_slot *cache;
     size_t slot_count;
     const struct window_slot *recent; /* The entry that was used last, or NULL. */
@@ -66,18 +64,14 @@ struct stream_samples {
     bool shared_times; /* Other series in this batch may have the same timestamps. */
 };
 
-static void worker_free(const struct tide__stream *stream, struct tide__stream_worker *worker)
+static void worker_free(struct tide__stream_worker *worker)
 {
-    struct tide__eval *eval = stream->eval;
-
     if (worker == NULL)
         return;
-    tide__tally_free(stream, worker->tally);
-    tide__release(eval, worker->batch_charged + worker->shared_charged + worker->private_charged);
     tide_batch_end(&worker->batch);
-    tide_arena_free(worker->batch.arena);
-    tide_arena_free(worker->shared);
-    tide_arena_free(worker->private);
+    tide_query_memory_deinit(&worker->memory);
+    tide_query_memory_deinit(&worker->shared);
+    tide_query_memory_deinit(&worker->private);
     tide_mem_free(worker->cache);
     tide_mem_free(worker->values);
     tide_mem_free(worker->present);
@@ -92,10 +86,11 @@ static struct tide__stream_worker *worker_new(const struct tide__stream *stream)
     if (worker == NULL)
         return NULL;
     tide__row_stats_begin(&worker->stats, stream->eval);
-    worker->batch.arena = tide_arena_new(0);
+    worker->memory.limits = worker->shared.limits = stream->eval->limits;
+    worker->batch.arena = worker->memory.arena = tide_arena_new(0);
     worker->batch.keeps = true;
-    worker->shared = tide_arena_new(0);
-    worker->private = tide__arena_new(stream->eval);
+    worker->shared.arena = tide_arena_new(0);
+    worker->private = tide__memory_new(stream->eval);
     /* Clearing a large cache would take longer than a query of a few series. */
     worker->slot_count = WINDOW_CACHE_SLOTS_MIN;
     while (worker->slot_count < WINDOW_CACHE_SLOTS_MAX &&
@@ -105,10 +100,12 @@ static struct tide__stream_worker *worker_new(const struct tide__stream *stream)
     worker->cache = tide_mem_alloc(worker->slot_count * sizeof(*worker->cache));
     worker->values = tide_mem_array(stream->grid->step_count, sizeof(double));
     worker->present = tide_mem_array(stream->grid->word_count, sizeof(uint64_t));
-    if (worker->batch.arena == NULL || worker->shared == NULL || worker->private == NULL ||
-        worker->cache == NULL || worker->values == NULL || worker->present == NULL ||
-        (stream->eval->wants_sample_stats && tide__tally_new(stream, &worker->tally) != TIDE_OK)) {
-        worker_free(stream, worker);
+    if (worker->batch.arena == NULL || worker->shared.arena == NULL ||
+        worker->private.arena == NULL || worker->cache == NULL || worker->values == NULL ||
+        worker->present == NULL ||
+        (stream->eval->wants_sample_stats &&
+         tide__tally_new(stream, &worker->memory, &worker->tally) != TIDE_OK)) {
+        worker_free(worker);
         return NULL;
     }
     memset(worker->cache, 0, worker->slot_count * sizeof(*worker->cache));
@@ -149,10 +146,11 @@ static enum tide_err row_samples(const struct tide__stream *stream,
             true};
         return TIDE_OK;
     }
-    times = tide_arena_alloc(worker->private, count * sizeof(*times));
-    values = tide_arena_alloc(worker->private, count * sizeof(*values));
+    times = tide_arena_alloc(worker->private.arena, count * sizeof(*times));
+    values = tide_arena_alloc(worker->private.arena, count * sizeof(*values));
     if (row->histograms != NULL)
-        histograms = tide_arena_alloc(worker->private, count * sizeof(struct tide_histogram *));
+        histograms =
+            tide_arena_alloc(worker->private.arena, count * sizeof(struct tide_histogram *));
     if (times == NULL || values == NULL || (row->histograms != NULL && histograms == NULL))
         return TIDE_ERR_NO_MEMORY;
     count = 0;
@@ -175,8 +173,8 @@ static enum tide_err values_without_stale(struct tide__stream_worker *worker,
                                           struct stream_samples *out)
 {
     struct tide_series_samples *s = &out->samples;
-    double *values = tide_arena_alloc(worker->private, s->all_count * sizeof(*values));
-    uint32_t *places = tide_arena_alloc(worker->private, s->count * sizeof(*places));
+    double *values = tide_arena_alloc(worker->private.arena, s->all_count * sizeof(*values));
+    uint32_t *places = tide_arena_alloc(worker->private.arena, s->count * sizeof(*places));
     size_t kept = 0, next = 0;
 
     if (values == NULL || places == NULL)
@@ -213,12 +211,12 @@ static enum tide_err without_stale(struct tide__stream_worker *worker, struct st
         out->samples.count--;
         return TIDE_OK;
     }
-    times = tide_arena_alloc(worker->private, count * sizeof(*times));
-    values = tide_arena_alloc(worker->private, count * sizeof(*values));
+    times = tide_arena_alloc(worker->private.arena, count * sizeof(*times));
+    values = tide_arena_alloc(worker->private.arena, count * sizeof(*values));
     if (out->samples.starts_ms != NULL)
-        starts = tide_arena_alloc(worker->private, count * sizeof(*starts));
+        starts = tide_arena_alloc(worker->private.arena, count * sizeof(*starts));
     if (out->samples.places != NULL)
-        places = tide_arena_alloc(worker->private, count * sizeof(*places));
+        places = tide_arena_alloc(worker->private.arena, count * sizeof(*places));
     if (times == NULL || values == NULL || (out->samples.starts_ms != NULL && starts == NULL) ||
         (out->samples.places != NULL && places == NULL))
         return TIDE_ERR_NO_MEMORY;
@@ -274,8 +272,8 @@ static enum tide_err windows_of(const struct tide__stream *stream,
             return TIDE_OK;
         }
     }
-    windows =
-        tide__windows_make(stream, samples, s->shared_times ? worker->shared : worker->private);
+    windows = tide__windows_make(stream, samples,
+                                 s->shared_times ? worker->shared.arena : worker->private.arena);
     if (windows == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (s->shared_times) {
@@ -384,7 +382,7 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
     const struct tide_histogram **picked;
     struct tide__call_steps room;
     struct tide__range_args args = {
-        .out = out, .out_present = out_present, .arena = worker->private};
+        .out = out, .out_present = out_present, .arena = worker->private.arena};
     const struct tide__mixed_options options = {
         .drop_stale = stream->kind == TIDE__STREAM_RANGE || stream->smoothed,
         .of_subquery = stream->set == NULL,
@@ -395,8 +393,8 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
     size_t steps;
     enum tide_err err;
 
-    if (!tide__mixed_samples(&s->samples, &options, worker->private, &dropped))
-        return tide__arena_no_memory(stream->eval, worker->private);
+    if (!tide__mixed_samples(&s->samples, &options, worker->private.arena, &dropped))
+        return tide__arena_no_memory(stream->eval, worker->private.arena);
     s->shared_times = s->shared_times && !dropped;
     if (s->samples.count == 0)
         return TIDE_OK;
@@ -404,7 +402,8 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
     if (err != TIDE_OK || row->count == 0)
         return err;
     steps = row->count;
-    picked = tide_arena_new_array(worker->private, steps, sizeof(const struct tide_histogram *));
+    picked =
+        tide_arena_new_array(worker->private.arena, steps, sizeof(const struct tide_histogram *));
     err = picked == NULL ? TIDE_ERR_NO_MEMORY : scratch_for(worker, s->samples.count);
     if (err == TIDE_OK)
         err = tide__stream_metric(stream, run->first + k, &args.name);
@@ -436,7 +435,7 @@ static enum tide_err mixed_row(struct tide__batch_run *run, size_t k, struct str
         ok = true;
     }
     if (!ok)
-        return tide__arena_no_memory(stream->eval, worker->private);
+        return tide__arena_no_memory(stream->eval, worker->private.arena);
     if (stream->kind == TIDE__STREAM_TIMESTAMP) {
         for (size_t i = 0; stream->floats_only && i < steps; i++)
             if (tide__bit(out_present, i) && picked[i] != NULL)
@@ -467,7 +466,7 @@ static uint64_t cache_bytes(const struct tide__eval *eval)
 
 static void forget_windows(struct tide__stream_worker *worker)
 {
-    tide_arena_reuse(worker->shared);
+    tide_arena_reuse(worker->shared.arena);
     worker->epoch++;
     worker->cached = worker->hits = 0;
 }
@@ -515,7 +514,7 @@ static enum tide_err read_more(struct tide__batch_run *run)
         worker->slot_count = WINDOW_CACHE_SLOTS_MIN;
     /* With more windows than slots, the arena would fill with windows that cannot be found. */
     if (!batch->times_kept || !worker->times_kept || worker->cached > 2 * worker->slot_count ||
-        tide_arena_bytes(worker->shared) > cache_bytes(stream->eval))
+        tide_arena_bytes(worker->shared.arena) > cache_bytes(stream->eval))
         forget_windows(worker);
     worker->times_kept = batch->times_kept;
     samples = 0;
@@ -526,7 +525,7 @@ static enum tide_err read_more(struct tide__batch_run *run)
     track_scrape_interval(worker, &batch->series[count - 1]);
     worker->read_from = worker->read_end;
     worker->read_end += count;
-    return tide__charge_arena(stream->eval, batch->arena, &worker->batch_charged);
+    return tide_query_memory_charge(&worker->memory, 0);
 }
 
 /* A tide__range_kernel for series without histograms. */
@@ -661,9 +660,9 @@ static enum tide_err apply_ops(struct tide__batch_run *run, struct tide__segment
             op.scalar += row->first;
         if (row->histograms == NULL)
             apply_to_floats(stream->eval, &op, row->count, worker->values, worker->present);
-        else if (!tide__row_op_mixed(stream->eval, &op, worker->private, row->count, worker->values,
-                                     worker->present, &row->histograms))
-            return tide__arena_no_memory(stream->eval, worker->private);
+        else if (!tide__row_op_mixed(stream->eval, &op, worker->private.arena, row->count,
+                                     worker->values, worker->present, &row->histograms))
+            return tide__arena_no_memory(stream->eval, worker->private.arena);
         tally(run, i + 1, row);
     }
     return TIDE_OK;
@@ -672,7 +671,7 @@ static enum tide_err apply_ops(struct tide__batch_run *run, struct tide__segment
 /* For long rows, does what is otherwise done once for each batch. */
 static enum tide_err long_row_begin(struct tide__batch_run *run)
 {
-    if (tide_arena_bytes(run->worker->shared) > cache_bytes(run->stream->eval))
+    if (tide_arena_bytes(run->worker->shared.arena) > cache_bytes(run->stream->eval))
         forget_windows(run->worker);
     return tide__eval_check(run->stream->eval);
 }
@@ -680,8 +679,9 @@ static enum tide_err long_row_begin(struct tide__batch_run *run)
 /* Returns the larger arena, which is more likely to have reached its limit. */
 static const struct tide_arena *fuller(const struct tide__stream_worker *worker)
 {
-    return tide_arena_bytes(worker->shared) > tide_arena_bytes(worker->private) ? worker->shared
-                                                                                : worker->private;
+    return tide_arena_bytes(worker->shared.arena) > tide_arena_bytes(worker->private.arena)
+               ? worker->shared.arena
+               : worker->private.arena;
 }
 
 enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k, struct tide__segment *out)
@@ -692,7 +692,7 @@ enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k, struct tid
 
     if (worker->tally != NULL)
         tide__row_stats_time(&worker->stats, stream->op_count + 1);
-    tide_arena_reset(worker->private);
+    tide_arena_reset(worker->private.arena);
     if (stream->kind == TIDE__STREAM_ROWS) {
         *out = tide__row_segment(&stream->rows->rows[run->first + k], stream->grid->step_count);
         if (stream->op_count == 0)
@@ -715,7 +715,7 @@ enum tide_err tide__stream_row(struct tide__batch_run *run, size_t k, struct tid
     err = apply_ops(run, out);
     /* Histograms may be large, so charge them after each row. */
     if (err == TIDE_OK && out->histograms != NULL)
-        err = tide__charge_arena(stream->eval, worker->private, &worker->private_charged);
+        err = tide_query_memory_charge(&worker->private, 0);
     return err;
 }
 
@@ -787,12 +787,11 @@ static enum tide_err job_batch(const struct stream_job *job, struct tide__batch_
     if (err == TIDE_OK)
         err = job->consume(job->context, run);
     if (err == TIDE_OK)
-        err = tide__charge_arena(eval, run->worker->shared, &run->worker->shared_charged);
+        err = tide_query_memory_charge(&run->worker->shared, 0);
     if (err == TIDE_OK)
-        err = tide__charge_arena(eval, run->worker->private, &run->worker->private_charged);
-    if (err == TIDE_OK && eval->slot_arenas[run->slot] != NULL)
-        err =
-            tide__charge_arena(eval, eval->slot_arenas[run->slot], &eval->slot_charged[run->slot]);
+        err = tide_query_memory_charge(&run->worker->private, 0);
+    if (err == TIDE_OK)
+        err = tide_query_memory_charge(&eval->slot_memory[run->slot], 0);
     return err;
 }
 
@@ -845,7 +844,7 @@ static void job_run(void *context, unsigned slot)
     if (worker != NULL)
         tide__row_stats_end(&worker->stats, job->stream, job->consumer);
     (void)pthread_mutex_unlock(&job->lock);
-    worker_free(job->stream, worker);
+    worker_free(worker);
 }
 
 enum tide_err tide__stream_run(struct tide__stream *stream, void *context,

@@ -25,7 +25,7 @@ static enum tide_err store(const struct tide__batch_run *run, const struct tide_
     arena = tide__slot_arena(eval, run->slot);
     if (tide__row_keep(row, segment, grid->step_count, arena) != TIDE_OK)
         return tide__arena_no_memory(eval, arena);
-    return tide__charge_arena(eval, arena, &eval->slot_charged[run->slot]);
+    return tide_query_memory_charge(&eval->slot_memory[run->slot], 0);
 }
 
 static enum tide_err change_batch(void *context, struct tide__batch_run *run)
@@ -83,11 +83,11 @@ static enum tide_err row_alloc(struct collector *c, const struct tide__batch_run
     if (room->rows == 0) {
         const size_t most = BLOCK_BYTES / sizeof(uint64_t) / words + 1;
         const size_t rows = run->count - k < most ? run->count - k : most;
-        void *block = NULL;
-        enum tide_err err;
+        void *block;
+        enum tide_err err = TIDE_OK;
 
         (void)pthread_mutex_lock(&c->lock);
-        err = tide__matrix_alloc(c->m, rows * words * sizeof(uint64_t), &block);
+        block = tide_query_memory_alloc(&c->m->memory, rows * words, sizeof(uint64_t), &err);
         (void)pthread_mutex_unlock(&c->lock);
         if (err != TIDE_OK)
             return err;

@@ -68,7 +68,7 @@ static enum tide_err slice_find(struct listing *listing, size_t first, size_t co
     }
     err = tide_series_find_present(
         &merge->base, first, count, listing->mint_ms > min_ms ? listing->mint_ms : min_ms,
-        listing->maxt_ms < max_ms ? listing->maxt_ms : max_ms, merge->limits, present);
+        listing->maxt_ms < max_ms ? listing->maxt_ms : max_ms, merge->memory.limits, present);
     for (size_t i = 0; i < count; i++) {
         struct word *word = &listing->words[(first + i) / 64];
 
@@ -155,7 +155,7 @@ enum tide_err tide__merge_present(struct tide__merge *merge, int64_t mint_ms, in
 {
     const size_t word_count = (merge->base.count + 63) / 64;
     struct listing *listing = tide_mem_new(sizeof(*listing));
-    enum tide_err err = tide__merge_charge(merge, word_count * sizeof(struct word));
+    enum tide_err err = tide_query_memory_charge(&merge->memory, word_count * sizeof(struct word));
 
     if (listing == NULL) {
         merge->base.ops->free(&merge->base);

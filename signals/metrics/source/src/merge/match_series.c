@@ -69,7 +69,7 @@ struct progress {
 struct match {
     struct tide__merge *merge;
     bool by_labels;
-    uint64_t charged;
+    struct tide_query_memory memory; /* Owns all arrays but the filter. */
     struct tide_arena *scratch;
     struct probe probe;
 
@@ -83,6 +83,7 @@ struct match {
     int64_t lone_lead;          /* Series in one input, minus those in several. */
     struct filter_word *filter; /* NULL until lone_lead is large enough. */
     size_t filter_words;
+    struct tide_query_memory filter_memory;
 
     size_t series; /* Of the merged set, so far. */
     struct progress *progress;
@@ -90,30 +91,13 @@ struct match {
     size_t touched_count;
 };
 
-/* Returns a zeroed array that is charged until the end of the match. Does nothing after an error.
- */
-static void *array_new(struct match *m, size_t count, size_t bytes_each, enum tide_err *err)
-{
-    void *array;
-
-    if (*err == TIDE_OK)
-        *err = tide_query_charge(m->merge->limits, (int64_t)(count * bytes_each));
-    if (*err != TIDE_OK)
-        return NULL;
-    m->charged += count * bytes_each;
-    array = tide_mem_array(count, bytes_each);
-    if (array == NULL)
-        *err = TIDE_ERR_NO_MEMORY;
-    return array;
-}
-
 static enum tide_err hashes_get(struct match *m, uint32_t number, size_t first, size_t count,
                                 struct hashes out)
 {
     const struct tide__merge *merge = m->merge;
     const struct tide__merge_input *input = &merge->inputs[number];
     struct tide_series_set *set = input->set;
-    enum tide_err err = tide_query_check(merge->limits);
+    enum tide_err err = tide_query_check(merge->memory.limits);
 
     if (input->keys != NULL) {
         memcpy(out.keys, input->keys + first, count * sizeof(*out.keys));
@@ -221,11 +205,13 @@ static enum tide_err probe_begin(struct match *m)
     probe->count = set->count;
     for (probe->slot_bits = 1; (size_t)1 << probe->slot_bits < 2 * probe->count;)
         probe->slot_bits++;
-    probe->hashes.keys = array_new(m, probe->count, sizeof(uint32_t), &err);
-    probe->hashes.fingerprints = array_new(m, probe->count, sizeof(uint64_t), &err);
-    probe->slots = array_new(m, (size_t)1 << probe->slot_bits, sizeof(*probe->slots), &err);
-    probe->taken = array_new(m, probe->count, sizeof(*probe->taken), &err);
-    probe->order = array_new(m, probe->count, sizeof(*probe->order), &err);
+    probe->hashes.keys = tide_query_memory_calloc(&m->memory, probe->count, sizeof(uint32_t), &err);
+    probe->hashes.fingerprints =
+        tide_query_memory_calloc(&m->memory, probe->count, sizeof(uint64_t), &err);
+    probe->slots = tide_query_memory_calloc(&m->memory, (size_t)1 << probe->slot_bits,
+                                            sizeof(*probe->slots), &err);
+    probe->taken = tide_query_memory_calloc(&m->memory, probe->count, sizeof(*probe->taken), &err);
+    probe->order = tide_query_memory_calloc(&m->memory, probe->count, sizeof(*probe->order), &err);
     for (size_t i = 0; err == TIDE_OK && i < probe->count; i += CHUNK_SERIES)
         err = hashes_get(m, probe->input, i,
                          probe->count - i < CHUNK_SERIES ? probe->count - i : CHUNK_SERIES,
@@ -419,20 +405,11 @@ static enum tide_err filter_make(struct match *m, size_t count)
     for (size_t i = 0; i < count; i++)
         series += m->cursors[i].set->count;
     m->filter_words = series / FILTER_WORD_SERIES + 1;
-    m->filter = array_new(m, m->filter_words, sizeof(*m->filter), &err);
+    m->filter =
+        tide_query_memory_calloc(&m->filter_memory, m->filter_words, sizeof(*m->filter), &err);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = filter_add(m, m->cursors[i].input);
     return err;
-}
-
-static void filter_free(struct match *m)
-{
-    const uint64_t bytes = m->filter == NULL ? 0 : m->filter_words * sizeof(*m->filter);
-
-    (void)!tide_query_charge(m->merge->limits, -(int64_t)bytes);
-    m->charged -= bytes;
-    tide_mem_free(m->filter);
-    m->filter = NULL;
 }
 
 /* Adds the next series of a cursor, up to one that another input may have. */
@@ -599,7 +576,8 @@ static enum tide_err group_merge(struct match *m, keyed_input *inputs, size_t co
         if (err == TIDE_OK)
             err = step(m);
     }
-    filter_free(m);
+    tide_query_memory_deinit(&m->filter_memory);
+    m->filter = NULL;
     return err;
 }
 
@@ -608,7 +586,8 @@ static enum tide_err groups_merge(struct match *m, bool one_group)
     const struct tide__merge *merge = m->merge;
     size_t count = 0, largest = 0;
     enum tide_err err = TIDE_OK;
-    keyed_input *inputs = array_new(m, merge->input_count, sizeof(*inputs), &err);
+    keyed_input *inputs =
+        tide_query_memory_calloc(&m->memory, merge->input_count, sizeof(*inputs), &err);
 
     if (err != TIDE_OK)
         return err;
@@ -620,14 +599,13 @@ static enum tide_err groups_merge(struct match *m, bool one_group)
         end = group_end(m, inputs, first, count);
         largest = end - first > largest ? end - first : largest;
     }
-    m->cursors = array_new(m, largest, sizeof(*m->cursors), &err);
+    m->cursors = tide_query_memory_calloc(&m->memory, largest, sizeof(*m->cursors), &err);
     m->cursor_count = err == TIDE_OK ? largest : 0;
-    m->queue = array_new(m, largest, sizeof(struct cursor *), &err);
+    m->queue = tide_query_memory_calloc(&m->memory, largest, sizeof(struct cursor *), &err);
     for (size_t first = 0, end; err == TIDE_OK && first < count; first = end) {
         end = group_end(m, inputs, first, count);
         err = group_merge(m, inputs + first, end - first);
     }
-    tide_mem_free(inputs);
     return err == TIDE_OK ? probe_flush(m, UINT64_MAX) : err;
 }
 
@@ -637,17 +615,8 @@ static void match_deinit(struct match *m)
 {
     for (size_t i = 0; i < m->cursor_count; i++)
         tide_arena_free(m->cursors[i].arena);
-    tide_mem_free(m->cursors);
-    tide_mem_free(m->queue);
-    tide_mem_free(m->progress);
-    tide_mem_free(m->touched);
-    tide_mem_free(m->probe.hashes.keys);
-    tide_mem_free(m->probe.hashes.fingerprints);
-    tide_mem_free(m->probe.slots);
-    tide_mem_free(m->probe.taken);
-    tide_mem_free(m->probe.order);
     tide_arena_free(m->scratch);
-    (void)!tide_query_charge(m->merge->limits, -(int64_t)m->charged);
+    tide_query_memory_deinit(&m->memory);
 }
 
 /* Adds all series of the only input, in whatever order it has. */
@@ -669,14 +638,16 @@ static enum tide_err match_run(struct tide__merge *merge, enum tide_merge_order 
                                uint32_t probe)
 {
     struct match m = {.merge = merge,
+                      .memory.limits = merge->memory.limits,
+                      .filter_memory.limits = merge->memory.limits,
                       .by_labels = order != TIDE_MERGE_BY_IDENTITY,
                       .may_filter = order == TIDE_MERGE_ANY_ORDER,
                       .scratch = tide_arena_new(0),
                       .probe.input = probe};
     enum tide_err err = m.scratch == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
-    m.progress = array_new(&m, merge->input_count, sizeof(*m.progress), &err);
-    m.touched = array_new(&m, merge->input_count, sizeof(*m.touched), &err);
+    m.progress = tide_query_memory_calloc(&m.memory, merge->input_count, sizeof(*m.progress), &err);
+    m.touched = tide_query_memory_calloc(&m.memory, merge->input_count, sizeof(*m.touched), &err);
     if (err == TIDE_OK && probe != NONE)
         err = probe_begin(&m);
     if (err == TIDE_OK)

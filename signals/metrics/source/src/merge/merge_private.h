@@ -4,6 +4,7 @@
 
 #include "sample_fragments_private.h"
 
+#include "tide/signal/query_memory.h"
 #include "tide/source/merge.h"
 
 /* One of the sets that were merged. Its series have the same order in the merged set, so a run of
@@ -46,8 +47,7 @@ struct tide__merge {
     struct tide_slice tenant;
     uint64_t identity_seed;
     enum tide_merge_order order;
-    struct tide_query_limits *limits;
-    uint64_t charged;
+    struct tide_query_memory memory; /* Its arena, if it has one, holds the tombstones. */
     struct tide__merge_input *inputs;
     size_t input_count;
     atomic_bool prefetched; /* A reader has prefetched the first series of all inputs. */
@@ -58,7 +58,6 @@ struct tide__merge {
     size_t start_capacity, word_capacity;
     struct tide_tombstone *tombstones; /* Only tombstones that may delete samples. */
     size_t tombstone_count;
-    struct tide_arena *arena; /* Holds the tombstones. */
     uint8_t tenant_bytes[];
 };
 
@@ -92,8 +91,6 @@ static inline size_t tide__merge_rank(const struct tide__merge_word *word, size_
            (bit == 0 ? 0 : (size_t)__builtin_popcountll(word->has & tide__merge_bits(0, bit)));
 }
 
-/* Charges memory until the set is freed. Errors: TIDE_ERR_LIMIT. */
-TIDE_CHECK_RESULT enum tide_err tide__merge_charge(struct tide__merge *merge, uint64_t bytes);
 /* Makes room in the table. Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__merge_table_grow(struct tide__merge *merge, size_t rows,
                                                        size_t words);

@@ -44,8 +44,7 @@ struct share {
 struct reader {
     struct tide__merge *merge;
     uint64_t merge_id;
-    struct tide_query_limits *limits;
-    uint64_t charged;
+    struct tide_query_memory memory;
     struct input_read *inputs;
     size_t input_count;
     uint64_t run; /* Counts the runs that were read. */
@@ -496,11 +495,7 @@ static void reader_free(void *kept)
 {
     struct reader *rd = kept;
 
-    if (rd->charged > 0) {
-        enum tide_err freed = tide_query_charge(rd->limits, -(int64_t)rd->charged);
-
-        TIDE_ASSERT(freed == TIDE_OK);
-    }
+    tide_query_memory_deinit(&rd->memory);
     inputs_end(rd);
     tide__merge_ranges_deinit(&rd->ranges);
     tide__merge_ranges_deinit(&rd->announced);
@@ -522,7 +517,7 @@ static enum tide_err reader_new(struct tide__merge *merge, struct reader **out)
         return TIDE_ERR_NO_MEMORY;
     *rd = (struct reader){.merge = merge,
                           .merge_id = merge->id,
-                          .limits = merge->limits,
+                          .memory.limits = merge->memory.limits,
                           .input_count = merge->input_count,
                           .inputs = tide_mem_array(merge->input_count, sizeof(*rd->inputs)),
                           .open = tide_mem_array(merge->input_count, sizeof(*rd->open)),
@@ -571,13 +566,8 @@ static enum tide_err charge_held(struct reader *rd)
     const uint64_t bytes = rd->inputs_bytes + tide__merge_memo_bytes(rd->memo) +
                            rd->fragments.capacity * sizeof(*rd->fragments.of) +
                            rd->replaced.capacity + rd->input_count * sizeof(*rd->inputs);
-    enum tide_err err = TIDE_OK;
 
-    if (bytes != rd->charged)
-        err = tide_query_charge(rd->limits, (int64_t)bytes - (int64_t)rd->charged);
-    if (err == TIDE_OK)
-        rd->charged = bytes;
-    return err;
+    return tide_query_memory_hold(&rd->memory, bytes);
 }
 
 /* ---- Runs ---- */
@@ -686,7 +676,7 @@ static enum tide_err run_forget(struct reader *rd, size_t first)
     rd->read_end = 0;
     rd->mean_samples = 0; /* Series have far more samples now. */
     inputs_end(rd);
-    return tide_query_count_samples(rd->limits, 0 - counted);
+    return tide_query_count_samples(rd->memory.limits, 0 - counted);
 }
 
 /* Puts the next series together. Clears *kept like input_read(). */
@@ -694,7 +684,7 @@ static enum tide_err run_take(struct reader *rd, size_t first, struct tide_batch
 {
     enum tide_err err = TIDE_OK;
 
-    if (!*kept || tide__merge_memo_bytes(rd->memo) > kept_bytes_max(rd->limits)) {
+    if (!*kept || tide__merge_memo_bytes(rd->memo) > kept_bytes_max(rd->memory.limits)) {
         tide__merge_memo_forget(rd->memo);
         *kept = false;
     }
@@ -748,7 +738,7 @@ enum tide_err tide__merge_read(struct tide_series_set *set, size_t first, size_t
 {
     struct tide__merge *merge = (struct tide__merge *)set; /* base is its first member. */
     struct tide_batch own = {.keeps = true, .ahead = batch->ahead, .diag = batch->diag};
-    enum tide_err err = tide_query_check(merge->limits);
+    enum tide_err err = tide_query_check(merge->memory.limits);
 
     TIDE_ASSERT(first < set->count && count > 0 && count <= set->count - first);
     if (err != TIDE_OK)

@@ -13,33 +13,16 @@ static struct tide__merge *merge_of(struct tide_series_set *set)
     return (struct tide__merge *)set; /* base is its first member. */
 }
 
-enum tide_err tide__merge_charge(struct tide__merge *merge, uint64_t bytes)
-{
-    enum tide_err err = tide_query_charge(merge->limits, (int64_t)bytes);
-
-    if (err == TIDE_OK)
-        merge->charged += bytes;
-    return err;
-}
-
-static uint64_t table_bytes(const struct tide__merge *merge)
-{
-    return merge->start_capacity * sizeof(*merge->starts) +
-           merge->word_capacity * sizeof(*merge->words);
-}
-
 enum tide_err tide__merge_table_grow(struct tide__merge *merge, size_t rows, size_t words)
 {
-    const uint64_t before = table_bytes(merge);
-    enum tide_err err = tide_mem_grow((void **)&merge->starts, &merge->start_capacity, rows + 1,
-                                      sizeof(*merge->starts));
+    enum tide_err err =
+        tide_query_memory_grow(&merge->memory, (void **)&merge->starts, &merge->start_capacity,
+                               rows + 1, sizeof(*merge->starts));
 
     if (err == TIDE_OK)
-        err = tide_mem_grow((void **)&merge->words, &merge->word_capacity, words,
-                            sizeof(*merge->words));
-    if (err != TIDE_OK || table_bytes(merge) == before)
-        return err;
-    return tide__merge_charge(merge, table_bytes(merge) - before);
+        err = tide_query_memory_grow(&merge->memory, (void **)&merge->words, &merge->word_capacity,
+                                     words, sizeof(*merge->words));
+    return err;
 }
 
 /* ---- The set ---- */
@@ -148,7 +131,6 @@ static enum tide_err merge_reorder(struct tide_series_set *set, const uint32_t *
 static void merge_free(struct tide_series_set *set)
 {
     struct tide__merge *merge = merge_of(set);
-    enum tide_err err;
 
     if (merge == NULL)
         return;
@@ -156,12 +138,10 @@ static void merge_free(struct tide_series_set *set)
         merge->inputs[i].set->ops->free(merge->inputs[i].set);
     for (size_t i = 0; i < merge->tombstone_count; i++)
         tide_tombstone_release(&merge->tombstones[i]);
-    err = tide_query_charge(merge->limits, -(int64_t)merge->charged);
-    TIDE_ASSERT(err == TIDE_OK); /* Giving back cannot fail. */
     tide_mem_free(merge->inputs);
     tide_mem_free(merge->starts);
     tide_mem_free(merge->words);
-    tide_arena_free(merge->arena);
+    tide_query_memory_deinit(&merge->memory);
     tide_mem_free(merge);
 }
 
@@ -264,7 +244,8 @@ static enum tide_err input_tombstones(struct tide__merge *merge, struct tide__me
         count += may_delete(&options->tombstones[i], input);
     if (count == 0)
         return TIDE_OK;
-    input->tombstones = tide_arena_new_array(merge->arena, count, sizeof(*input->tombstones));
+    input->tombstones =
+        tide_arena_new_array(merge->memory.arena, count, sizeof(*input->tombstones));
     if (input->tombstones == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < options->tombstone_count; i++) {
@@ -273,8 +254,8 @@ static enum tide_err input_tombstones(struct tide__merge *merge, struct tide__me
         if (!may_delete(t, input) || !tide_slice_eq(t->tenant, options->tenant))
             continue;
         if (copies[i] == 0) {
-            const enum tide_err err =
-                tide_tombstone_copy(merge->arena, t, &merge->tombstones[merge->tombstone_count]);
+            const enum tide_err err = tide_tombstone_copy(
+                merge->memory.arena, t, &merge->tombstones[merge->tombstone_count]);
 
             if (err != TIDE_OK)
                 return err;
@@ -293,17 +274,17 @@ static enum tide_err tombstones_copy(struct tide__merge *merge,
 
     if (options->tombstone_count == 0)
         return TIDE_OK;
-    merge->arena = tide_arena_new(0);
-    if (merge->arena == NULL)
+    merge->memory.arena = tide_arena_new(0);
+    if (merge->memory.arena == NULL)
         return TIDE_ERR_NO_MEMORY;
-    merge->tombstones =
-        tide_arena_new_array(merge->arena, options->tombstone_count, sizeof(*merge->tombstones));
-    copies = tide_arena_new_array(merge->arena, options->tombstone_count, sizeof(*copies));
+    merge->tombstones = tide_arena_new_array(merge->memory.arena, options->tombstone_count,
+                                             sizeof(*merge->tombstones));
+    copies = tide_arena_new_array(merge->memory.arena, options->tombstone_count, sizeof(*copies));
     if (merge->tombstones == NULL || copies == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; err == TIDE_OK && i < merge->input_count; i++)
         err = input_tombstones(merge, &merge->inputs[i], options, copies);
-    return err == TIDE_OK ? tide__merge_charge(merge, tide_arena_bytes(merge->arena)) : err;
+    return err == TIDE_OK ? tide_query_memory_charge(&merge->memory, 0) : err;
 }
 
 /* ---- Downsampled inputs ---- */
@@ -392,7 +373,7 @@ static enum tide_err merge_build(struct tide__merge *merge, enum tide_merge_orde
     enum tide_err err = overrides_find(merge);
 
     if (err == TIDE_OK)
-        err = tide__merge_charge(merge, merge->input_count * sizeof(*merge->inputs));
+        err = tide_query_memory_charge(&merge->memory, merge->input_count * sizeof(*merge->inputs));
     if (err == TIDE_OK)
         err = tide__merge_match(merge, order);
     for (size_t i = 0; i < merge->input_count; i++) /* They were borrowed. */
@@ -416,7 +397,7 @@ enum tide_err tide_merge_sets(const struct tide_merge_options *options,
     }
     merge->base.ops = &merge_ops;
     merge->id = atomic_fetch_add_explicit(&sets, 1, memory_order_relaxed);
-    merge->limits = options->limits;
+    merge->memory.limits = options->limits;
     merge->identity_seed = options->identity_seed;
     merge->tenant = (struct tide_slice){merge->tenant_bytes, options->tenant.len};
     if (options->tenant.len > 0)

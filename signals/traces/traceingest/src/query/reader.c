@@ -53,6 +53,7 @@ enum tide_err tide__reader_begin(void **scratch, const struct shard_view *shard,
     *scratch = reader;
     reader->shard = shard;
     reader->select = select;
+    reader->memory.limits = select->limits;
     reader->condition_count = select->hints.condition_count < CONDITIONS_MAX
                                   ? select->hints.condition_count
                                   : CONDITIONS_MAX;
@@ -73,28 +74,23 @@ enum tide_err tide__reader_finish(struct reader *reader, enum tide_err err)
     tide_traces_chunk_release(&reader->cursor.pages);
     tide_blockfile_unref(reader->cursor.block.block);
     reader->cursor.block.block = NULL;
-    (void)!tide_query_charge(reader->select->limits, -(int64_t)reader->charged);
-    reader->charged = 0;
+    tide_query_memory_deinit(&reader->memory);
     (void)tide_waiter_set(reader->outer_waiter);
     return err;
 }
 
 enum tide_err tide__reader_check(struct reader *reader)
 {
-    struct tide_query_limits *limits = reader->select->limits;
     const uint64_t bytes = reader->trace_capacity * sizeof(*reader->traces) +
                            reader->reference_capacity * sizeof(*reader->references) +
                            tide_traces_decoder_bytes(reader->decoder) +
                            BUILDER_FACTOR * (tide_traces_builder_bytes(reader->builder) +
                                              tide_traces_builder_bytes(reader->spare));
-    enum tide_err err = limits == NULL ? TIDE_OK : tide_query_check(limits);
+    const enum tide_err err = tide_query_check(reader->memory.limits);
 
-    if (err != TIDE_OK || bytes <= reader->charged)
+    if (err != TIDE_OK || bytes <= reader->memory.heap_bytes)
         return err;
-    err = tide_query_charge(limits, (int64_t)(bytes - reader->charged));
-    if (err == TIDE_OK)
-        reader->charged = bytes;
-    return err;
+    return tide_query_memory_hold(&reader->memory, bytes);
 }
 
 /* ---- The cursor ---- */

@@ -13,6 +13,7 @@
 #include "view_private.h"
 
 #include "tide/base/waiter.h"
+#include "tide/signal/query_memory.h"
 
 /* Further conditions of the hints are ignored. */
 #define CONDITIONS_MAX 32u
@@ -59,7 +60,7 @@ struct reader {
     struct tide_diag *diag;
     struct tide_waiter outer_waiter;
     struct cursor cursor;
-    uint64_t charged;
+    struct tide_query_memory memory; /* The most that the buffers have had. */
 
     struct planned_trace *traces;
     size_t trace_count, trace_capacity;

@@ -45,6 +45,7 @@ struct tide_logs_selection {
     struct tide_ranges streams; /* Those that satisfy the matchers and have the keys. */
     struct tide_logs_chunk_info *chunks;
     size_t chunk_count, chunk_capacity;
+    struct tide_query_memory memory; /* For the chunks. */
 };
 
 /* Gets the streams of a query. Deinit *out afterwards, also on failure. */

@@ -73,7 +73,7 @@ struct tide_logql_row {
 
 /* Gets the next row, or returns TIDE_END.
  * Errors: TIDE_ERR_EXECUTION, a line needs too much time or memory; TIDE_ERR_NO_MEMORY; those of
- * tide_query_check() and tide_query_charge(). */
+ * tide_query_check() and query_memory.h. */
 TIDE_CHECK_RESULT enum tide_err tide_logql_runner_next(struct tide_logql_runner *runner,
                                                        struct tide_logql_row *out);
 

@@ -5,11 +5,12 @@
 
 #include "tide/labels/symbols.h"
 #include "tide/model/source.h"
+#include "tide/signal/query_memory.h"
 
 struct tide_label_collector {
     tide_string_sink sink; /* The caller sets the sink and its context, and zeroes the rest. */
     void *sink_context;
-    struct tide_query_limits *limits; /* Charged with the memory of the texts, unless NULL. */
+    struct tide_query_memory memory; /* For the texts. The caller may set its limits. */
     /* Only this many texts are needed, the first in bytewise order; 0: all. Most later ones are
      * then neither kept nor emitted, but count as emitted. Not for collectors with candidates. */
     size_t text_limit;
@@ -24,8 +25,7 @@ struct tide_label_collector {
     size_t bound;       /* The number of the last text that is needed, plus 1; 0 if unknown. */
     size_t bound_texts; /* How many texts there were when it was found. */
     bool stopped;       /* The sink has returned false. */
-    uint64_t charged;
-    enum tide_err err; /* The first failure; later calls do nothing. */
+    enum tide_err err;  /* The first failure; later calls do nothing. */
 };
 /* Also releases the charged memory. */
 void tide_label_collector_deinit(struct tide_label_collector *collector);

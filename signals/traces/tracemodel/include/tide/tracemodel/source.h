@@ -89,7 +89,7 @@ typedef enum tide_err (*tide_span_operation_sink)(void *context,
                                                   const struct tide_span_operation *operation);
 
 /* Errors of all operations, with diag: those of tide_ingester_pin(), of tide_query_check() and
- * tide_query_charge(), of the object store and of sinks; TIDE_ERR_CORRUPT; TIDE_ERR_UNAVAILABLE,
+ * query_memory.h, of the object store and of sinks; TIDE_ERR_CORRUPT; TIDE_ERR_UNAVAILABLE,
  * the query must start again. Threads: any. */
 struct tide_traces_source {
     void *context;
