@@ -281,14 +281,9 @@ static enum tide_err request_all(void *context, const struct tide_source_request
     struct tenants tenants;
     enum tide_err err;
 
-    if (is_one(request->select.tenant))
+    /* The ingester that evaluates a pushdown reads all tenants itself. */
+    if (is_one(request->select.tenant) || request->kind == TIDE_REQUEST_PUSHDOWN)
         return source->request(source->context, request, limits, sink, diag);
-    if (request->kind == TIDE_REQUEST_PUSHDOWN) { /* The ingester that evaluates the subexpressions
-                                                     reads all tenants itself. */
-        err = source->request(source->context, request, limits, sink, diag);
-        /* An older version may still evaluate those of single tenants. */
-        return err == TIDE_ERR_UNSUPPORTED ? TIDE_ERR_TOO_LARGE : err;
-    }
     err = choose(&request->select, &tenants);
     for (size_t i = 0; i < tenants.count && err == TIDE_OK; i++) {
         struct tide_source_request one = *request;

@@ -38,7 +38,6 @@ struct exchange {
     size_t count;
     size_t wanted_capacity;
     size_t place_capacity;
-    bool has_quantiles;
     unsigned depth;      /* The subqueries around the node that is being visited. */
     bool has_subqueries; /* A target is in a subquery. */
     enum tide_err err;   /* The first failure to read a response. */
@@ -113,8 +112,6 @@ static enum tide_err add_target(struct exchange *a, const struct tide_expr *expr
         err = tide__partial_new(a->eval, expr, &partial);
     if (err != TIDE_OK)
         return err;
-    a->has_quantiles = a->has_quantiles || (expr->kind == TIDE_EXPR_AGGREGATE &&
-                                            expr->u.aggregation.op == TIDE_AGG_QUANTILE);
     a->has_subqueries = a->has_subqueries || (a->depth > 0 && grid->step_count > 1);
     a->targets[a->count] = target;
     a->wanted[a->count++] = (struct wanted){.expr = expr, .grid = grid, .partial = partial};
@@ -259,7 +256,6 @@ static enum tide_err send_request(struct exchange *a)
         .matrix_bytes_max = may_split(a) ? eval->matrix_bytes_max : 0,
         .targets = a->targets,
         .count = eval->explains ? 0 : a->count, /* The whole query is explained. */
-        .has_quantiles = a->has_quantiles && !eval->explains,
     };
     struct tide_node_stats *before = tide__node_enter(eval, NULL); /* This process only waits. */
     struct tide_buf text = {0};

@@ -41,12 +41,12 @@ static struct writer writer_begin(struct tide__eval *eval, const struct tide_exp
 static enum tide_err writer_flush(struct writer *w)
 {
     const size_t item_bytes = w->piece.len - HEAD_BYTES_MAX;
-    const unsigned form = tide__has_group_states(w->expr) ? 0 : TIDE__FORM_ROWS;
+    const uint8_t form = tide__has_group_states(w->expr) ? TIDE__FORM_GROUPS : TIDE__FORM_ROWS;
     struct tide_buf head = {0};
     struct tide_slice piece;
     enum tide_err err;
 
-    tide_buf_byte(&head, (uint8_t)(form | TIDE__FORM_COLUMNS));
+    tide_buf_byte(&head, form);
     tide_buf_uvarint(&head, w->eval->grid->step_count);
     tide_buf_uvarint(&head, item_bytes);
     err = tide_labels_encoder_take(w->labels, &w->piece);

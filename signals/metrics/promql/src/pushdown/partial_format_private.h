@@ -7,8 +7,8 @@
 #include "partial_private.h"
 
 /* The first byte of a piece. */
-#define TIDE__FORM_ROWS 1u    /* It has rows. Otherwise it has groups. */
-#define TIDE__FORM_COLUMNS 2u /* All labels are at the end, and groups may have columns. */
+#define TIDE__FORM_GROUPS 2u
+#define TIDE__FORM_ROWS 3u
 
 /* The flags of a group. */
 #define TIDE__GROUP_DROPS_NAME 1u

@@ -70,7 +70,7 @@ void tide__partial_free(struct tide__partial *partial)
     tide_mem_free(partial);
 }
 
-/* The label sets of a piece with columns. */
+/* The label sets of a piece. */
 struct sets {
     struct tide_label_table table; /* Its texts are in the piece, */
     uint64_t *name_hashes, *value_hashes;
@@ -82,7 +82,7 @@ struct sets {
 struct item {
     struct tide_labels labels;
     uint64_t hash;
-    struct sets *sets; /* NULL, or the labels have these numbers there. */
+    struct sets *sets; /* The labels have these numbers there. */
     const struct tide_label_pair *numbers;
 };
 
@@ -158,8 +158,6 @@ static enum tide_err keep_labels(struct tide__eval *eval, const struct item *ite
     struct sets *sets = item->sets;
     struct tide_label *pairs;
 
-    if (sets == NULL)
-        return tide_labels_copy(eval->memory.arena, item->labels, out);
     pairs = tide_arena_alloc(eval->memory.arena, item->labels.count * sizeof(*pairs));
     if (pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
@@ -216,9 +214,8 @@ static enum tide_err new_group(struct tide__partial *partial, uint32_t i)
 }
 
 static enum tide_err add_group(struct tide__partial *partial, const struct item *item,
-                               struct tide_reader *r, uint8_t form, int64_t at, size_t step_count)
+                               struct tide_reader *r, int64_t at, size_t step_count)
 {
-    const bool columns = (form & TIDE__FORM_COLUMNS) != 0;
     struct tide__group *group;
     bool is_new = false;
     uint8_t flags;
@@ -230,9 +227,9 @@ static enum tide_err add_group(struct tide__partial *partial, const struct item 
     if (err != TIDE_OK)
         return err;
     group = partial->groups[i];
-    flags = tide_get_kind(r, TIDE__GROUP_DROPS_NAME | (columns ? TIDE__GROUP_BY_STEP : 0));
+    flags = tide_get_kind(r, TIDE__GROUP_DROPS_NAME | TIDE__GROUP_BY_STEP);
     group->drop_name = (flags & TIDE__GROUP_DROPS_NAME) != 0 || group->drop_name;
-    if (columns && (flags & TIDE__GROUP_BY_STEP) == 0)
+    if ((flags & TIDE__GROUP_BY_STEP) == 0)
         err = tide__accumulator_read_columns(partial->op, &group->accumulator, partial->first,
                                              partial->end, at, step_count, partial->scratch, r);
     else
@@ -396,24 +393,18 @@ static enum tide_err add_row(struct tide__partial *partial, const struct item *i
     return err;
 }
 
-/* Adds the next group or row. `sets` has its labels if the form has columns. */
+/* Adds the next group or row. `sets` has its labels. */
 static enum tide_err add_item(struct tide__partial *partial, struct sets *sets, size_t i,
-                              struct tide_reader *r, uint8_t form, int64_t at, size_t step_count)
+                              struct tide_reader *r, int64_t at, size_t step_count)
 {
     struct item item = {.hash = 0};
     enum tide_err err;
 
     tide_arena_reset(partial->scratch);
-    if ((form & TIDE__FORM_COLUMNS) != 0) {
-        err = sets_get(partial, sets, i, &item);
-    } else {
-        err = tide_labels_unpack(r, partial->scratch, &item.labels);
-        if (err == TIDE_OK)
-            item.hash = tide__labels_hash(item.labels);
-    }
+    err = sets_get(partial, sets, i, &item);
     if (err != TIDE_OK)
         return err;
-    return partial->has_groups ? add_group(partial, &item, r, form, at, step_count)
+    return partial->has_groups ? add_group(partial, &item, r, at, step_count)
                                : add_row(partial, &item, r, at, step_count);
 }
 
@@ -441,34 +432,24 @@ static enum tide_err check_size(struct tide__partial *partial)
 enum tide_err tide__partial_add(struct tide__partial *partial, int64_t at, struct tide_slice piece)
 {
     struct tide_reader r = tide_reader(piece);
-    const uint8_t form = tide_get_kind(&r, TIDE__FORM_ROWS | TIDE__FORM_COLUMNS);
+    const uint8_t form = tide_get_byte(&r);
     const size_t steps = (size_t)tide_get_uvarint_max(&r, UINT32_MAX);
-    const bool columns = (form & TIDE__FORM_COLUMNS) != 0;
-    /* A step takes at least a bit, and a byte in a group without columns. */
-    const size_t item_bytes = form == 0 ? steps : steps / 8;
+    const struct tide_slice items = tide_get_bytes(&r);
     struct sets sets = {.memory.limits = partial->eval->limits};
-    enum tide_err err = TIDE_OK;
-    size_t count;
+    enum tide_err err = sets_read(r.rest, &sets);
 
-    if (columns) {
-        const struct tide_slice items = tide_get_bytes(&r);
-
-        err = sets_read(r.rest, &sets);
-        count = sets.table.series_count;
-        r.rest = items;
-    } else {
-        count = tide_get_count(&r, item_bytes + 1);
-    }
+    r.rest = items;
     if (err == TIDE_OK)
         err = tide_get_ok(&r);
-    if (err == TIDE_OK && (steps == 0 || ((form & TIDE__FORM_ROWS) == 0) != partial->has_groups))
+    if (err == TIDE_OK &&
+        (steps == 0 || form != (partial->has_groups ? TIDE__FORM_GROUPS : TIDE__FORM_ROWS)))
         err = TIDE_ERR_CORRUPT;
-    for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        if (r.rest.len < item_bytes) {
+    for (size_t i = 0; err == TIDE_OK && i < sets.table.series_count; i++) {
+        if (r.rest.len < steps / 8) { /* A step takes at least a bit. */
             err = TIDE_ERR_CORRUPT;
             break;
         }
-        err = add_item(partial, &sets, i, &r, form, at, steps);
+        err = add_item(partial, &sets, i, &r, at, steps);
         if (err == TIDE_OK && i % 64 == 0)
             err = tide__eval_check(partial->eval);
         if (err == TIDE_OK)

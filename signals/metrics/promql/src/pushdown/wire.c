@@ -3,40 +3,28 @@
 #include "tide/base/number.h"
 
 /* A new layout or a changed meaning of states gets a new version. */
-#define VERSION 1u
-/* A request for several tenants. Older ingesters would find no series. */
-#define VERSION_TENANTS 2u
-/* A request for quantiles. Older ingesters would return the quantile of their own series. */
-#define VERSION_QUANTILES 3u
+#define VERSION 3u
+/* 0.1.0 also sends the same layout as versions 1 and 2. */
+#define VERSION_MIN 1u
 /* Flags of a request. */
 #define INSTANT 1u
 #define NO_CACHE 2u
 #define COUNTS_USAGE 4u
 #define EXPLAINS 8u
-#define COUNTS_NODES 16u /* An older ingester rejects it, and its series are read instead. */
-#define USE_START_TIMESTAMPS 32u /* An older ingester rejects it, too. */
-#define MAY_SPLIT 64u            /* And this. */
+#define COUNTS_NODES 16u
+#define USE_START_TIMESTAMPS 32u
+#define MAY_SPLIT 64u
 /* More than any evaluation has. It keeps times from overflowing. */
 #define STEPS_MAX (UINT64_C(1) << 32)
 
 /* ---- Requests ---- */
-
-static uint8_t version_of(const struct tide__pushdown_request *request)
-{
-    const struct tide_slice tenant = request->params.tenant;
-
-    if (request->has_quantiles)
-        return VERSION_QUANTILES;
-    return tenant.len > 0 && memchr(tenant.ptr, '|', tenant.len) != NULL ? VERSION_TENANTS
-                                                                         : VERSION;
-}
 
 void tide__pushdown_request_write(const struct tide__pushdown_request *request,
                                   struct tide_buf *out)
 {
     const struct tide_engine_params *params = &request->params;
 
-    tide_buf_byte(out, version_of(request));
+    tide_buf_byte(out, VERSION);
     tide_buf_bytes(out, params->expr);
     tide_buf_byte(out,
                   (uint8_t)((params->instant ? INSTANT : 0u) | (params->no_cache ? NO_CACHE : 0u) |
@@ -97,7 +85,7 @@ enum tide_err tide__pushdown_request_read(struct tide_slice bytes, struct tide_a
     uint8_t flags;
 
     *out = (struct tide__pushdown_request){0};
-    if (version < VERSION || version > VERSION_QUANTILES)
+    if (version < VERSION_MIN || version > VERSION)
         return r.failed ? TIDE_ERR_CORRUPT : TIDE_ERR_NEWER;
     params->expr = tide_get_bytes(&r);
     flags = tide_get_kind(&r, INSTANT | NO_CACHE | COUNTS_USAGE | EXPLAINS | COUNTS_NODES |

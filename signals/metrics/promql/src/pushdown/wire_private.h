@@ -23,7 +23,6 @@ struct tide__pushdown_request {
     uint64_t matrix_bytes_max;
     struct tide__pushdown_target *targets;
     size_t count;
-    bool has_quantiles; /* A target is the aggregation quantile. Set by the sender only. */
 };
 
 /* Appends a request. Check tide_buf_ok() afterwards. */
