@@ -84,7 +84,7 @@ struct tide__token {
     size_t count;
 };
 /* Adds the position of a push, in ascending order of shards. Returns false if the write gets no
- * token: it has too many shards, or the index is 0, because older ingesters do not report it. */
+ * token: it has too many shards, or the index is 0. */
 bool tide__token_add(struct tide__token *token, struct tide_log_position position);
 /* Gives the caller the consistency token of its write. */
 void tide__request_token(const struct tide__request *request, const struct tide__token *token);

@@ -3,7 +3,6 @@
 #include "distributor_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <stdio.h>
@@ -404,7 +403,7 @@ static int64_t retry_at(const struct write_request *request)
 static bool must_replace(const struct write_request *request)
 {
     return request->has_conflict && request->body.protocol->last_write_wins &&
-           !request->body.replaces && tide_format() >= TIDE_FORMAT_RESULTS;
+           !request->body.replaces;
 }
 
 /* Responds to the request after all its pushes have completed, or retries it. */

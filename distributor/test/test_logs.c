@@ -8,7 +8,6 @@
 #include "logs/discovery_private.h"
 #include "logs/log_request_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
@@ -436,14 +435,6 @@ static void test_logs__a_small_body_cannot_stand_for_too_much(void **state)
     expect(&w.stored, "");
 }
 
-static void test_logs__wait_for_their_format_level(void **state)
-{
-    (void)state;
-    tide_format_set(TIDE_FORMAT_LOGS - 1);
-    assert_int_equal(send_text(tide__logs_decode_loki_json, loki_json, 0), 503);
-    assert_int_equal(w.pushes, 0);
-}
-
 static void test_logs__survive_each_failed_allocation(void **state)
 {
     static const struct {
@@ -475,7 +466,6 @@ static int reset(void **state)
     (void)state;
     forget();
     w = (struct world){.status = 0};
-    tide_format_set(TIDE_FORMAT_LOGS);
     return 0;
 }
 
@@ -492,7 +482,6 @@ int main(void)
         TEST(pushes_that_have_to_wait_keep_their_order),
         TEST(a_failed_shard_fails_the_request),
         TEST(a_small_body_cannot_stand_for_too_much),
-        TEST(wait_for_their_format_level),
         TEST(survive_each_failed_allocation),
     };
 

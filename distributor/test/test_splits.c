@@ -10,7 +10,6 @@
 #include "traces/trace_request_private.h"
 #include "write_request_private.h"
 
-#include "tide/base/format.h"
 #include "tide/formats/write_encode.h"
 
 #include <pthread.h>
@@ -243,7 +242,6 @@ static int set_up(void **state)
                                                .cache_series_max = 100};
 
     (void)state;
-    tide_format_set(TIDE_FORMAT_SPLITS);
     w = (struct world){.sink = {.routing = routing, .push = push}};
     assert_int_equal(tide_split_table_new(&w.splits), TIDE_OK);
     w.truth = w.known = (struct tide_routing){w.splits, 2, 2};

@@ -8,7 +8,6 @@
 #include "traces/thrift_private.h"
 #include "traces/trace_request_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/codec/protobuf_writer.h"
 
@@ -378,14 +377,6 @@ static void test_traces__empty_events_and_links_count_towards_the_memory(void **
     }
 }
 
-static void test_traces__wait_for_their_format_level(void **state)
-{
-    (void)state;
-    tide_format_set(TIDE_FORMAT_TRACES - 1);
-    assert_int_equal(send_json(all_fields, 0), 503);
-    assert_int_equal(w.pushes, 0);
-}
-
 static void test_traces__survive_each_failed_allocation(void **state)
 {
     long live;
@@ -443,7 +434,6 @@ static int set_up(void **state)
 {
     (void)state;
     w = (struct world){.stored = tide_traces_builder_new()};
-    tide_format_set(TIDE_FORMAT_TRACES);
     return 0;
 }
 
@@ -465,7 +455,6 @@ int main(void)
         TEST(large_spans_need_several_pushes),
         TEST(a_small_body_cannot_stand_for_too_much),
         TEST(empty_events_and_links_count_towards_the_memory),
-        TEST(wait_for_their_format_level),
         TEST(survive_each_failed_allocation),
         TEST(thrift_skips_all_types_and_notices_a_cut),
     };

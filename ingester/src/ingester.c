@@ -80,7 +80,7 @@ enum tide_err tide_ingester_checkpoint(struct tide_ingester *ingester, struct ti
 
 /* Writes the time into the logs of the shards that this node leads. Also writes settings that could
  * not be written before, because the disk was full or the leader is new, and all settings when a
- * new format level begins: earlier ones lack some limits. */
+ * new format level begins: it may add settings. */
 static void propose_clocks(struct tide_ingester *ingester)
 {
     const uint32_t level = tide_format();

@@ -723,19 +723,6 @@ static void test_flush__a_store_has_one_owner(void **state)
     store_deinit(&other.store);
 }
 
-/* Like a store that was created before there were ownership markers. */
-static void put_old_identity(struct flush_store *a)
-{
-    char name[64], path[160];
-
-    snprintf(name, sizeof(name), "store/identity-%016llx",
-             (unsigned long long)tide_ingester_identity_seed(a->store.ingester));
-    snprintf(path, sizeof(path), "%s-identity", a->objects_dir);
-    fclose(fopen(path, "we"));
-    assert_int_equal(tide_objects_put(a->objects, name, path, NULL), TIDE_OK);
-    assert_int_equal(unlink(path), 0);
-}
-
 /* As when the folder is not mounted: an empty one is no new store. */
 static void test_flush__a_store_without_its_mark_is_left_alone(void **state)
 {
@@ -744,7 +731,6 @@ static void test_flush__a_store_without_its_mark_is_left_alone(void **state)
     char elsewhere[128];
 
     snprintf(elsewhere, sizeof(elsewhere), "%s-elsewhere", a->objects_dir);
-    put_old_identity(a);
     fill(a, "x", flush_now_ms - 9 * HOUR_MS);
     assert_int_equal(flush_all(a), TIDE_OK);
     before = count_blocks(a);

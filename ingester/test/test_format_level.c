@@ -11,6 +11,8 @@
 
 #include "support_ingester.h"
 
+#include "tide/ingester/data_dir.h"
+
 /* From now on this program stands for the next one, or for itself again. */
 static void become_next(bool next)
 {
@@ -77,6 +79,28 @@ static void test_format_level__a_new_store_has_the_newest_level(void **state)
     assert_int_equal(tide_format(), TIDE_FORMAT_LAST + 1);
 }
 
+static void test_format_level__a_store_of_a_development_build_is_refused(void **state)
+{
+    struct store *store = *state;
+    struct tide_diag old = {{0}}, missing = {{0}};
+    struct tide_standalone_dir dir;
+    char path[128];
+
+    store_open(store);
+    store_close(store);
+    assert_int_equal(tide__text_write(store->dir, "format",
+                                      "level 5\nnext 0\nwaited-ms 0\nprogram 0.1.0\n", NULL),
+                     TIDE_OK);
+    assert_int_equal(store_open_err(store, &old), TIDE_ERR_UNSUPPORTED);
+    assert_non_null(strstr(old.text, "level 5, by a development build"));
+    assert_int_equal(tide_ingester_inspect_dir(store->dir, &dir, NULL), TIDE_ERR_UNSUPPORTED);
+
+    (void)snprintf(path, sizeof(path), "%s/format", store->dir);
+    assert_int_equal(remove(path), 0); /* The first builds wrote no such file. */
+    assert_int_equal(store_open_err(store, &missing), TIDE_ERR_CORRUPT);
+    assert_non_null(strstr(missing.text, "development build"));
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -85,6 +109,8 @@ int main(void)
             teardown),
         cmocka_unit_test_setup_teardown(test_format_level__a_new_store_has_the_newest_level,
                                         store_setup, teardown),
+        cmocka_unit_test_setup_teardown(
+            test_format_level__a_store_of_a_development_build_is_refused, store_setup, teardown),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

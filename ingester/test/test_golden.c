@@ -2,9 +2,7 @@
  * log, checkpoints, blocks and the mark in the block store. A later version gets a golden
  * directory of its own beside this one.
  *
- * Made by this program itself: TIDE_GOLDEN_MAKE=test/golden/store
- * build/dev/bin/ingester_test_golden
- */
+ * Made by this test in 0.1.0, with TIDE_GOLDEN_MAKE=test/golden/store. */
 #include <setjmp.h>
 #include <stdarg.h>
 #include <stddef.h>

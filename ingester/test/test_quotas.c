@@ -316,35 +316,6 @@ static void test_quotas__two_nodes_that_divide_never_give_more_than_there_is(voi
     tide_arena_free(arena);
 }
 
-/* ---- Upgrades ---- */
-
-/* Older programs know one limit for all tenants, of which each shard has a part. */
-static void test_quotas__limits_are_exact_as_soon_as_the_format_has_them(void **state)
-{
-    const int64_t deadline_ms = tide_clock_mono_ms() + WAIT_MS;
-    struct tide_arena *arena = tide_arena_new(0);
-    struct store *store = *state;
-    char path[128];
-
-    store->options.limits.others.series_max = 100;
-    store_open(store);
-    store_close(store);
-    snprintf(path, sizeof(path), "%s/format", store->dir);
-    assert_int_equal(remove(path), 0); /* The first versions of Tidemark wrote no such file. */
-    store_open(store);
-    while (tide_format() < TIDE_FORMAT_SERIES_LIMITS)
-        pause_ms(10);
-    settings_await(store); /* The older format level has settings, too. */
-    for (uint32_t shard = 0; shard < STORE_SHARDS; shard++)
-        while (ask(&(struct divider){.store = store}, shard, STORE__QUOTAS__STEP__LOOK, 0, arena)
-                   .series_max != 100) {
-            assert_true(tide_clock_mono_ms() < deadline_ms);
-            pause_ms(10);
-        }
-    assert_int_equal(write_new(store, "a", "x", 0, 200, TIDE_ERR_SERIES_LIMIT), 100);
-    tide_arena_free(arena);
-}
-
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(test_quotas__##name, store_setup, store_teardown)
@@ -357,7 +328,6 @@ int main(void)
         TEST(places_of_deleted_series_are_free_again),
         TEST(huge_demands_of_other_nodes_keep_to_the_limit),
         TEST(two_nodes_that_divide_never_give_more_than_there_is),
-        TEST(limits_are_exact_as_soon_as_the_format_has_them),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

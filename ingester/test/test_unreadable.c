@@ -114,7 +114,7 @@ static void test_unreadable__all_items_of_this_version_are_known(void **state)
     for (unsigned kind = 0; kind <= TIDE__ITEM_LAST; kind++) {
         const uint8_t item[] = {(uint8_t)kind, 1};
 
-        if (kind <= TIDE_PUSH_VERSION_LAST || kind >= TIDE__ITEM_SETTINGS)
+        if (kind <= TIDE_PUSH_VERSION_LAST || kind >= TIDE__ITEM_FIRST)
             assert_true(tide__item_readable(&shard, (struct tide_slice){item, sizeof(item)}));
     }
     for (size_t i = 0; i < sizeof(newer); i++)

@@ -1,7 +1,6 @@
 #include "push_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 
 enum tide_err tide__push_routing(const struct tide_push_sink *sink, struct tide_slice tenant,
                                  struct tide_tenant_routing *out)
@@ -24,8 +23,8 @@ enum tide_err tide__push_all(const struct tide__appender *store, struct tide_sli
 
         if (tide_push_builder_empty(&builders[s]))
             continue;
-        builders[s].results = tide_format() >= TIDE_FORMAT_RESULTS;
-        builders[s].replaces = builders[s].results && late;
+        builders[s].results = true;
+        builders[s].replaces = late;
         err = tide_push_encode(&builders[s], tenant, now_ms, &bytes);
         if (err == TIDE_OK)
             tide_push_group_send(&group, routing->shards[s].shard, &bytes, take, context);

@@ -3,7 +3,6 @@
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
@@ -279,11 +278,6 @@ enum tide_err tide__managed_put(struct tide_ruler *ruler, const struct tide__man
     if (text.len > GROUP_BYTES_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the group has more than %u bytes",
                              GROUP_BYTES_MAX);
-    /* Older rulers would evaluate the expressions as PromQL. */
-    if (names->is_logql && tide_format() < TIDE_FORMAT_LOGS)
-        return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
-                             "LogQL rules are accepted once all processes have run this version "
-                             "for format_upgrade_delay");
     err = read_group(names, text, &parsed, diag);
     if (err == TIDE_OK) {
         group.tenant = tide_proto_bytes(names->tenant);

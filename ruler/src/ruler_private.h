@@ -336,7 +336,7 @@ struct tide__managed_names {
 
 /* Stores a group in a namespace, in place of one with the same name. text is YAML from a client.
  * Errors with diag: TIDE_ERR_INVALID, which names the place of the error, or the limit;
- * TIDE_ERR_UNAVAILABLE, older programs may still run; those of the KV store. */
+ * those of the KV store. */
 TIDE_CHECK_RESULT enum tide_err tide__managed_put(struct tide_ruler *ruler,
                                                   const struct tide__managed_names *names,
                                                   struct tide_slice text, struct tide_diag *diag);

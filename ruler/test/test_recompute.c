@@ -12,7 +12,6 @@
 #include "labels_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/signal/query_memory.h"
 
 #define STEPS 100
@@ -257,9 +256,7 @@ static void test_recompute__raises_old_results(void **state)
     struct world *w = *state;
 
     w->store.has_blocks = true;
-    tide_format_set(TIDE_FORMAT_SPANS);
     recompute_all(w, 60000);
-    tide_format_set(1);
     assert_int_equal(w->store.set, STEPS);
     assert_int_equal(w->store.spans, 0);
 }
@@ -270,9 +267,7 @@ static void test_recompute__lowers_results_in_blocks(void **state)
     const int64_t last_ms = w->state.eval_time_ns / 1000000;
 
     w->store.has_blocks = true;
-    tide_format_set(TIDE_FORMAT_SPANS);
     recompute_all(w, 60000);
-    tide_format_set(1);
     assert_int_equal(w->store.spans, 1);
     assert_int_equal(w->store.span_samples, STEPS);
     assert_int_equal(w->store.first_ms, last_ms - (STEPS - 1) * INTERVAL_MS);
@@ -286,9 +281,7 @@ static void test_recompute__lowers_results_that_move_to_a_new_shard(void **state
 
     assert_int_equal(tide_split_table_new(&w->store.splits), TIDE_OK);
     w->store.has_blocks = true;
-    tide_format_set(TIDE_FORMAT_SPLITS);
     assert_int_equal(recompute_all(w, 60000), 1);
-    tide_format_set(1);
     assert_true(w->store.is_split);
     assert_int_equal(w->store.spans, 1);
     assert_int_equal(w->store.span_samples, STEPS);
@@ -306,9 +299,7 @@ static void test_recompute__results_of_prometheus_stay(void **state)
     for (int64_t i = STEPS; i > 0; i--)
         support_series_append(series, last_ms - (i - 1) * INTERVAL_MS, 1);
     w->store.has_blocks = true;
-    tide_format_set(TIDE_FORMAT_SPANS);
     recompute_all(w, 60000);
-    tide_format_set(1);
     assert_int_equal(w->store.span_samples, STEPS);
     assert_int_equal(w->store.lacking, 1);
 }
@@ -334,9 +325,7 @@ static void test_recompute__a_tombstone_hides_no_result_that_stays(void **state)
         support_series_append(series, last_ms - i * INTERVAL_MS, 7);
     tide__names_add(&w->state.rules[0].outputs.names, (struct tide_labels){&job, 1});
     w->store.has_blocks = true;
-    tide_format_set(TIDE_FORMAT_SPANS);
     recompute_all(w, 60000);
-    tide_format_set(1);
     assert_int_equal(w->store.span_samples, STEPS + 10);
     assert_int_equal(w->store.span_sum, 10 * 7);
 }
@@ -403,18 +392,6 @@ static void test_recompute__a_backfill_only_fills_gaps(void **state)
     recompute_all(w, 60000);
     assert_int_equal(w->store.set, 59 - 32 + 1);
     assert_int_equal(w->store.markers, 0);
-}
-
-/* Older replicas could not read a push with a span. */
-static void test_recompute__waits_for_older_programs(void **state)
-{
-    struct world *w = *state;
-
-    w->store.has_blocks = true;
-    tide_format_set(TIDE_FORMAT_SPANS - 1);
-    recompute_all(w, 60000);
-    tide_format_set(1);
-    assert_int_equal(w->store.spans, 0);
 }
 
 /* Every query is too slow, since the machine is busy. That says nothing about the results that are
@@ -554,8 +531,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_recompute__a_backfill_only_fills_gaps, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_recompute__labels_may_be_impossible, setup, teardown),
-        cmocka_unit_test_setup_teardown(test_recompute__waits_for_older_programs, setup_lowered,
-                                        teardown),
         cmocka_unit_test_setup_teardown(test_recompute__keeps_results_that_it_cannot_compute, setup,
                                         teardown),
         cmocka_unit_test_setup_teardown(test_recompute__ends_in_time_and_goes_on_later, setup,

@@ -1,7 +1,6 @@
-"""Log lines in one process: crashes, flushes, compaction, deletion, retention, backups and upgrades. tests/cluster/test_log_storage.py has the
+"""Log lines in one process: crashes, flushes, compaction, deletion, retention and backups. tests/cluster/test_log_storage.py has the
 same for a cluster."""
 import json
-import os
 import subprocess
 import unittest
 
@@ -114,19 +113,6 @@ limits:
         self.assertEqual(samples(tide), 1)
         admin(tide, "compact?wait=true")
         self.assertEqual(tide.get("/api/v1/status/blocks").json()["data"]["logLines"], 8)
-
-    def test_logs_wait_for_their_format_level(self):
-        tide = self.start()
-        self.assertEqual(tide.stop(), 0)
-        os.remove(tide.data_dir + "/format")  # The first versions did not have this file.
-        tide.start()
-        reply = logs.push(tide, [({"app": "a"}, entries(0, 1))])
-        self.assertEqual((reply.status, b"format_upgrade_delay" in reply.body), (503, True), reply)
-        self.assertEqual(tide.write(SAMPLE).status, 204)
-        self.assertEqual(tide.stop(), 0)
-        tide.args += ["--set", "format_upgrade_delay=0s"]
-        tide.start()
-        wait_until(lambda: logs.push(tide, [({"app": "a"}, entries(0, 1))]).status == 204)
 
     def test_logs_leave_the_disk_to_samples(self):
         tide = self.start("logs: {min_free_disk_space: 1000TiB}\n")

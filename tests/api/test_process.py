@@ -294,14 +294,15 @@ class Life(unittest.TestCase):
             self.assertIn("checkpoint-", result.stderr)
 
     def test_a_log_that_needs_a_newer_version_is_not_ready(self):
-        """A newer program, which a test variable stands for, writes the log and is killed. Then the file is lost that tells older ones."""
+        """A newer program, which a test variable stands for, writes the log and is killed. Then the file that tells older ones is replaced."""
         sample = v1_series({"__name__": "newer"}, [(int(time.time() * 1000), 1.0)])
         with Tidemark(env={"TIDEMARK_TEST_NEXT_FORMAT": "no release can read this data"}) as tide:
             self.assertEqual(tide.write(sample).status, 204)
             self.assertEqual(tide.get("/-/ready").status, 200)
             tide.kill()
             del tide.env["TIDEMARK_TEST_NEXT_FORMAT"]
-            os.unlink(tide.data_dir + "/format")
+            with Tidemark() as older:
+                os.replace(older.data_dir + "/format", tide.data_dir + "/format")
             tide.launch().wait_for("/-/healthy")
             reply = tide.get("/-/ready")
             self.assertEqual(reply.status, 503)

@@ -43,7 +43,7 @@ def new_series(identity):
 
 
 FORGED = {  # Items that only the leader of a shard writes: docs/format/push.md.
-    "rules": b"\x80" + signed(1) + b"\xff\xff\xff\xff" * 2 + b"\0\0",
+    "rules": b"\x8e" + signed(1) + b"\xff\xff\xff\xff" * 2 + b"\0\0",
     "digest": b"\x81",
     "seal": b"\x82" + signed(AT_MS * 2),
     "publish": b"\x83" + struct.pack("<Q", 1) + b"\0",

@@ -4,7 +4,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/units.h"
 
@@ -456,11 +455,6 @@ void tide__bulk_write(struct tide_distributor *distributor, const struct tide__b
 
     if (err != TIDE_OK)
         request->diag = *diag;
-    else if (tide_format() < signal->format)
-        err = tide_diag_err(
-            &request->diag, TIDE_ERR_UNAVAILABLE,
-            "%s are accepted once the upgrade to this version is final (format_upgrade_delay)",
-            signal->name);
     if (err == TIDE_OK)
         err = tide__request_admit(&request->base, body->bytes.len, &request->diag);
     if (err == TIDE_OK)

@@ -35,7 +35,6 @@ struct tide__bulk_signal {
     struct tide__request_kind kind; /* It resumes with tide__bulk_resume(). */
     enum tide_signal_id id;
     const char *name;
-    unsigned format; /* Requests get 503 below this format level. */
 
     enum tide_rate rate;
     const char *rate_key, *size_key; /* The keys of the two limits in limits.tenants. */

@@ -3,8 +3,6 @@
 #include "discovery_private.h"
 #include "distributor_private.h"
 
-#include "tide/base/format.h"
-
 #define ENTRIES_HELP "Log entries of write requests by outcome."
 #define REQUESTS_HELP "Write requests with logs by outcome."
 #define THROTTLED_HELP                                                                             \
@@ -74,7 +72,6 @@ const struct tide__bulk_signal tide__bulk_logs = {.kind = {.items = "entries",
                                                            .resume = tide__bulk_resume},
                                                   .id = TIDE_SIGNAL_LOGS,
                                                   .name = "logs",
-                                                  .format = TIDE_FORMAT_LOGS,
                                                   .rate = TIDE_RATE_LOG_BYTES,
                                                   .rate_key = "log_ingestion_rate",
                                                   .size_key = "max_log_entry_size",

@@ -1,7 +1,6 @@
 #include "push_builder_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/model/downsample.h"
 
@@ -207,8 +206,8 @@ static void rules_begin(struct tide__stager *s)
     uint32_t version[2] = {s->limits_version, 0};
 
     s->rules = tide_tenant_relabel_find(s->options.tenant_relabel, s->body->tenant);
-    /* Other protocols do not name their senders, and older programs cannot read who they are. */
-    if (s->body->protocol != &tide__remote_write || tide_format() < TIDE_FORMAT_SENDERS)
+    /* Other protocols do not name their senders. */
+    if (s->body->protocol != &tide__remote_write)
         s->rules.replica_label.len = 0;
     version[1] = s->rules.replica_label.len > 0;
     s->key_salt = changes_labels(s)

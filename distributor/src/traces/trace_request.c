@@ -2,7 +2,6 @@
 
 #include "distributor_private.h"
 
-#include "tide/base/format.h"
 #include "tide/distributor/traces.h"
 
 #include <pthread.h>
@@ -71,7 +70,6 @@ const struct tide__bulk_signal tide__bulk_traces = {.kind = {.items = "spans",
                                                              .resume = tide__bulk_resume},
                                                     .id = TIDE_SIGNAL_TRACES,
                                                     .name = "traces",
-                                                    .format = TIDE_FORMAT_TRACES,
                                                     .rate = TIDE_RATE_TRACE_BYTES,
                                                     .rate_key = "trace_ingestion_rate",
                                                     .size_key = "max_span_size",

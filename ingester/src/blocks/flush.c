@@ -6,7 +6,6 @@
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
@@ -129,11 +128,11 @@ static enum tide_err propose_publish(const struct flush_job *m, uint64_t seal, i
     TIDE_ASSERT(seal > 0);
     publish.seal = seal;
     publish.evicts = m->evicts;
-    publish.saves_evicted = m->evicts && tide_format() >= TIDE_FORMAT_EVICTED;
     publish.is_partial = m->head_bytes_min > 0;
+    publish.active_since_ms = m->active_since_ms;
+    /* Only 0.1.0 reads these two. */
     publish.keeps_idle = true;
-    if (tide_format() >= TIDE_FORMAT_ACTIVE_SERIES)
-        publish.active_since_ms = m->active_since_ms;
+    publish.saves_evicted = m->evicts;
     tide__item_write(publish.active_since_ms != 0 ? TIDE__ITEM_PUBLISH_ACTIVE : TIDE__ITEM_PUBLISH,
                      &publish, &item);
     tide_buf_slice(&item, tide_buf_view(&m->blocks));

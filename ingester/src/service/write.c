@@ -21,7 +21,7 @@ enum tide_err tide__write_check(const struct tide_ingester *ingester, struct wri
 
     if (write->is_checked)
         return TIDE_OK;
-    if (push.len > 0 && push.ptr[0] >= TIDE__ITEM_SETTINGS)
+    if (push.len > 0 && push.ptr[0] >= TIDE__ITEM_FIRST)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "only the leader itself writes items of kind 0x%02x", push.ptr[0]);
     if (write->signal == NULL)
@@ -117,8 +117,6 @@ static enum tide_err check_share(struct tide_shard *shard, const struct write *w
 {
     if (write->signal == NULL)
         return TIDE_OK;
-    if (!tide__signal_is_enabled(write->signal))
-        return TIDE_ERR_UNAVAILABLE;
     return tide__is_bulk(write->signal) && tide__shard_proposes(shard)
                ? tide__admit_bulk(shard, write->signal, tide_buf_view(&write->bytes))
                : TIDE_OK;

@@ -128,7 +128,7 @@ static enum tide_err shard_apply(void *context, uint64_t index, struct tide_slic
 
     if (shard->is_discarded)
         err = TIDE_OK;
-    else if (apply.no_new_series || kind < TIDE__ITEM_SETTINGS)
+    else if (apply.no_new_series || kind < TIDE__ITEM_FIRST)
         err = apply_push(shard, index, &apply);
     else
         err = tide__item_apply(shard, index, item, &apply.result.err);

@@ -517,10 +517,8 @@ void tide__catalog_find_at_risk(const struct catalog *blocks, const struct shard
             expiry->now_ms, tide__shard_settings_new_selector_time(expiry->previous, settings,
                                                                    group.signal, tenant));
         /* A block that stays may still lose its old part, as soon as a compaction splits it. */
-        const int64_t cut_ms = settings->has_grace_for_parts
-                                   ? tide__retention_new_cut(expiry->previous, settings,
-                                                             group.signal, tenant, expiry->now_ms)
-                                   : INT64_MIN;
+        const int64_t cut_ms = tide__retention_new_cut(expiry->previous, settings, group.signal,
+                                                       tenant, expiry->now_ms);
         struct expired_blocks risk = {.signal = group.signal};
 
         for (size_t i = 0; i < group.count; i++) {

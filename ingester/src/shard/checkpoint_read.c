@@ -9,11 +9,10 @@
 #include <stdio.h>
 #include <unistd.h>
 
-static enum tide_err restore_head(struct shard_state *state, uint32_t version,
-                                  struct tide_reader *r, struct tide_diag *diag)
+static enum tide_err restore_head(struct shard_state *state, struct tide_reader *r,
+                                  struct tide_diag *diag)
 {
-    /* Version 1 has only metrics. */
-    const uint8_t id = version == 1 ? TIDE_SIGNAL_METRICS : tide_get_kind(r, UINT8_MAX);
+    const uint8_t id = tide_get_kind(r, UINT8_MAX);
     const struct tide_signal *signal = tide__signal(state->ingester, id);
     const struct tide_slice tenant = tide_get_bytes(r);
     const uint32_t ref_base = tide_get_u32(r);
@@ -129,7 +128,7 @@ static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uin
 
     if (!tide_slice_eq(magic, TIDE_SLICE(TIDE__CHECKPOINT_MAGIC)))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "not a checkpoint: wrong magic");
-    if (err == TIDE_OK && (version == 0 || version > TIDE__CHECKPOINT_VERSION))
+    if (err == TIDE_OK && version != TIDE__CHECKPOINT_VERSION)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "checkpoint version %u, this program reads %u",
                              version, TIDE__CHECKPOINT_VERSION);
     arena = tide_arena_new(0);
@@ -143,7 +142,7 @@ static enum tide_err restore_file(struct shard_state *state, uint32_t shard, uin
         err = tide_get_ok(&r);
     }
     for (size_t i = 0; err == TIDE_OK && i < head_count; i++)
-        err = restore_head(state, version, &r, diag);
+        err = restore_head(state, &r, diag);
     if (err == TIDE_OK)
         err = tide_get_end(&r);
     return err == TIDE_OK ? TIDE_OK

@@ -52,25 +52,6 @@ enum tide_err tide__text_read(const char *dir, const char *name, char lines[TIDE
     return err == TIDE_OK ? TIDE_OK : tide_diag_err(diag, err, "%s", cause.text);
 }
 
-enum tide_err tide__format_parse(const char *dir, const char *lines, struct tide_format_state *out,
-                                 struct tide_diag *diag)
-{
-    char program[TIDE_CLUSTER_PROGRAM_BYTES], path[4096];
-    long long waited_ms;
-
-    snprintf(path, sizeof(path), "%s/format", dir);
-    /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
-    if (sscanf(lines, "level %9u\nnext %9u\nwaited-ms %18lld\nprogram %31s\n", &out->level,
-               &out->next, &waited_ms, program) != 4)
-        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s: the format level is missing", path);
-    out->waited_ms = waited_ms;
-    if (out->level > tide_format_supported())
-        return tide_diag_err(diag, TIDE_ERR_NEWER, TIDE_FORMAT_UNSUPPORTED_MESSAGE, path,
-                             out->level, tide_format_program_version(), tide_format_supported(),
-                             program);
-    return TIDE_OK;
-}
-
 /* Returns whether the directory has a log. */
 static bool has_log(const char *dir)
 {
@@ -78,6 +59,33 @@ static bool has_log(const char *dir)
 
     snprintf(path, sizeof(path), "%s/log", dir);
     return access(path, F_OK) == 0;
+}
+
+enum tide_err tide__format_read(const char *dir, struct tide_format_state *out,
+                                struct tide_diag *diag)
+{
+    char lines[TIDE__TEXT_BYTES], program[TIDE_CLUSTER_PROGRAM_BYTES];
+    long long waited_ms;
+    const enum tide_err err = tide__text_read(dir, "format", lines, diag);
+
+    if (err != TIDE_OK)
+        return err;
+    /* The file is made before the log is. */
+    if (lines[0] == '\0' && has_log(dir))
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "%s/format is missing: it was lost, or a development build before "
+                             "0.1.0 wrote the directory",
+                             dir);
+    /* In a new store there is nothing to go back to. */
+    *out = (struct tide_format_state){.level = tide_format_supported()};
+    if (lines[0] == '\0')
+        return TIDE_END;
+    /* NOLINTNEXTLINE(cert-err34-c): the text has a checksum, which was compared. */
+    if (sscanf(lines, "level %9u\nnext %9u\nwaited-ms %18lld\nprogram %31s\n", &out->level,
+               &out->next, &waited_ms, program) != 4)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT, "%s/format: the format level is missing", dir);
+    out->waited_ms = waited_ms;
+    return tide_format_check(out->level, dir, program, diag);
 }
 
 /* ---- What may never change about the directory ---- */
@@ -224,20 +232,17 @@ enum tide_err tide__store_mark_write(const struct tide_ingester *ingester, uint6
 enum tide_err tide_ingester_inspect_dir(const char *dir, struct tide_standalone_dir *out,
                                         struct tide_diag *diag)
 {
-    struct tide_format_state format = {.level = 1};
+    struct tide_format_state format = {0};
     struct store_file file = {0};
-    char lines[TIDE__TEXT_BYTES];
     enum tide_err err = store_read(dir, &file, diag);
 
     *out = (struct tide_standalone_dir){.shard_count = 0};
     if (err != TIDE_OK || !file.exists || file.is_member)
         return err;
-    err = tide__text_read(dir, "format", lines, diag);
-    if (err == TIDE_OK && lines[0] != '\0')
-        err = tide__format_parse(dir, lines, &format, diag);
+    err = tide__format_read(dir, &format, diag);
     *out = (struct tide_standalone_dir){
         .shard_count = file.number, .format_level = format.level, .identity_seed = file.seed};
-    return err == TIDE_OK ? store_mark_read(dir, &out->store_mark, diag) : err;
+    return err == TIDE_OK || err == TIDE_END ? store_mark_read(dir, &out->store_mark, diag) : err;
 }
 
 /* The file `store` changes last: a member destroys the replicas in its log that the map lacks. */

@@ -202,12 +202,8 @@ enum tide_err tide_ingester_delete(struct tide_ingester *ingester, uint32_t id,
                                    const struct tide_tombstone *tombstone, struct tide_diag *diag)
 {
     struct tide_shard *shard;
-    const struct tide_signal *signal = tide__signal(ingester, tombstone->signal);
     enum tide_err err = TIDE_ERR_NOT_LEADER;
 
-    if (signal != NULL && !tide__signal_is_enabled(signal))
-        return TIDE_OK; /* There is nothing to delete, and older replicas must not see the command.
-                         */
     if (is_too_complex(tombstone))
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "the regular expressions are too large for a deletion: split them");

@@ -113,9 +113,7 @@ static enum tide_err commit_head(const struct shard_state *state, const Store__P
 {
     struct tide_flush_commit commit = {.cut_ms = state->seal.cut_ms,
                                        .now_ms = state->time.now_ms,
-                                       .keeps_idle = publish->keeps_idle,
                                        .evicts = publish->evicts,
-                                       .saves_evicted = publish->saves_evicted,
                                        .active_since_ms = publish->active_since_ms};
 
     if (head == NULL || head->signal->id != state->seal.signal)

@@ -6,7 +6,6 @@
 #include "tide/base/log.h"
 
 #include <stdio.h>
-#include <unistd.h>
 
 static enum tide_err format_write(const struct tide_ingester *ingester, struct tide_diag *diag)
 {
@@ -20,18 +19,10 @@ static enum tide_err format_write(const struct tide_ingester *ingester, struct t
 
 enum tide_err tide__format_open(struct tide_ingester *ingester, struct tide_diag *diag)
 {
-    char lines[TIDE__TEXT_BYTES], log_path[4096];
-    enum tide_err err = tide__text_read(ingester->data_dir, "format", lines, diag);
+    enum tide_err err = tide__format_read(ingester->data_dir, &ingester->format, diag);
 
-    snprintf(log_path, sizeof(log_path), "%s/log", ingester->data_dir);
-    ingester->format.level = 1;
-    if (err == TIDE_OK && lines[0] != '\0') {
-        err = tide__format_parse(ingester->data_dir, lines, &ingester->format, diag);
-    } else if (err == TIDE_OK && access(log_path, F_OK) != 0 && tide_format_supported() > 1) {
-        /* In a new store there is nothing to go back to. */
-        ingester->format.level = tide_format_supported();
+    if (err == TIDE_END)
         err = format_write(ingester, diag);
-    }
     if (err == TIDE_OK)
         tide_format_set(ingester->format.level);
     ingester->format_ms = tide_clock_mono_ms();

@@ -21,8 +21,6 @@ const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
 {
     switch (kind) {
     case TIDE__ITEM_SETTINGS:
-    case TIDE__ITEM_TENANT_SETTINGS:
-    case TIDE__ITEM_LOGS_SETTINGS:
         return &store__settings__descriptor;
     case TIDE__ITEM_QUOTAS:
         return &store__quotas__descriptor;

@@ -198,15 +198,13 @@ static uint64_t share_of(uint64_t bytes_max, uint32_t shards)
 
 /* Borrows the retention times of downsampled blocks. */
 static void retention_to_message(const struct tide_retention *retention, uint32_t shards,
-                                 bool omits_bulk, Store__Retention *out)
+                                 Store__Retention *out)
 {
     store__retention__init(out);
     out->time_ms = retention->of[TIDE_SIGNAL_METRICS].time_ms;
     out->n_rows_ms = TIDE_RESOLUTIONS;
     out->rows_ms = (int64_t *)(uintptr_t)retention->of[TIDE_SIGNAL_METRICS].rows_ms;
     out->bytes_max = share_of(retention->of[TIDE_SIGNAL_METRICS].bytes_max, shards);
-    if (omits_bulk)
-        return;
     out->logs_time_ms = retention->of[TIDE_SIGNAL_LOGS].time_ms;
     out->logs_bytes_max = share_of(retention->of[TIDE_SIGNAL_LOGS].bytes_max, shards);
     out->traces_time_ms = retention->of[TIDE_SIGNAL_TRACES].time_ms;
@@ -256,8 +254,8 @@ static bool add_series(const struct tide_limits_table *table, struct tide_arena 
 }
 
 /* Adds the selectors to a message. Returns false if there is no memory. */
-static bool add_selectors(const struct selector_table *table, bool omits_bulk,
-                          struct tide_arena *arena, Store__Settings *out)
+static bool add_selectors(const struct selector_table *table, struct tide_arena *arena,
+                          Store__Settings *out)
 {
     out->selectors = tide_arena_new_array(arena, table->count, sizeof(Store__TenantSelectors *));
     out->n_selectors = table->count;
@@ -278,8 +276,6 @@ static bool add_selectors(const struct selector_table *table, bool omits_bulk,
         for (size_t k = 0; k < own->count; k++) {
             const struct selector_rule *rule = &own->list[k];
 
-            if (omits_bulk && rule->signal != TIDE_SIGNAL_METRICS)
-                continue;
             only_metrics = only_metrics && rule->signal == TIDE_SIGNAL_METRICS;
             message->signals[message->n_hashes] = rule->signal;
             message->hashes[message->n_hashes++] = rule->hash;
@@ -306,12 +302,11 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     for (size_t i = 0; i < count; i++) {
         store__tenant_retention__init(&tenants[i].tenant);
         tenants[i].tenant.tenant = tide_proto_bytes(settings->tenants[i].tenant);
-        retention_to_message(&settings->tenants[i].retention, shards, settings->omits_bulk,
-                             &tenants[i].retention);
+        retention_to_message(&settings->tenants[i].retention, shards, &tenants[i].retention);
         tenants[i].tenant.retention = &tenants[i].retention;
         list[i] = &tenants[i].tenant;
     }
-    retention_to_message(&settings->retention, shards, settings->omits_bulk, retention);
+    retention_to_message(&settings->retention, shards, retention);
     store__settings__init(out);
     out->retention = retention;
     out->tenants_max = settings->tenants_max;
@@ -322,7 +317,7 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     out->downsamples = settings->downsamples;
     out->has_grace_for_parts = settings->has_grace_for_parts;
     return add_series(&settings->series, arena, out) &&
-                   add_selectors(&settings->selectors, settings->omits_bulk, arena, out)
+                   add_selectors(&settings->selectors, arena, out)
                ? out
                : NULL;
 }

@@ -62,16 +62,6 @@ enum tide_err tide__desired_settings_set(struct tide_ingester *ingester,
     return TIDE_OK;
 }
 
-/* Returns what older programs can read instead of the limits of series: a part of that for all
- * tenants. Hashing spreads series evenly but not exactly, so it is an eighth more. */
-static uint32_t series_max_before(const struct tide_ingester_options *options, uint32_t shards)
-{
-    const uint64_t part = options->limits.others.series_max / shards;
-
-    return options->limits.others.series_max == 0 ? TIDE__SERIES_MAX
-                                                  : (uint32_t)(part + part / 8 + 1);
-}
-
 void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_buf *out)
 {
     const struct tide_ingester_options *options = &ingester->options;
@@ -85,13 +75,8 @@ void tide__desired_settings_write(struct tide_ingester *ingester, struct tide_bu
     settings.tenant_count = options->tenant_count;
     settings.selectors = tide__selector_retention_table(ingester->selector_set);
     settings.downsamples = options->downsamples;
-    settings.has_grace_for_parts = tide_format() >= TIDE_FORMAT_GRACE_FOR_PARTS;
-    settings.omits_bulk = tide_format() < TIDE_FORMAT_LOGS;
-    _Static_assert(TIDE_FORMAT_TRACES == TIDE_FORMAT_LOGS, "one level has both bulk signals");
-    if (tide_format() >= TIDE_FORMAT_SERIES_LIMITS)
-        settings.series = options->limits;
-    else
-        settings.series_max = series_max_before(options, ingester->initial_count);
+    settings.has_grace_for_parts = true;
+    settings.series = options->limits;
     tide__shard_settings_write(&settings, ingester->initial_count, out);
     pthread_mutex_unlock(&ingester->settings_lock);
 }

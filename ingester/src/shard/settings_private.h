@@ -53,8 +53,8 @@ struct shard_settings {
     size_t tenant_count;
     struct selector_table selectors;
     bool downsamples;
-    bool has_grace_for_parts; /* See Settings in store.proto. */
-    bool omits_bulk;          /* Only for writing: older programs will read the message. */
+    /* It has no effect here. 0.1.0 reads it, and it is part of the digest of a replica. */
+    bool has_grace_for_parts;
     struct tide_arena *arena; /* Holds the lists. NULL: they are borrowed, or there are none. */
 };
 void tide__shard_settings_deinit(struct shard_settings *settings);

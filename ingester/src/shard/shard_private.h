@@ -379,10 +379,10 @@ TIDE_CHECK_RESULT enum tide_err tide__text_write(const char *dir, const char *na
 TIDE_CHECK_RESULT enum tide_err tide__text_read(const char *dir, const char *name,
                                                 char lines[TIDE__TEXT_BYTES],
                                                 struct tide_diag *diag);
-/* Parses the lines of DATA/format. Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. */
-TIDE_CHECK_RESULT enum tide_err tide__format_parse(const char *dir, const char *lines,
-                                                   struct tide_format_state *out,
-                                                   struct tide_diag *diag);
+/* Reads the file `format`. Returns TIDE_END, and the newest level, for a new directory. Errors with
+ * diag: TIDE_ERR_CORRUPT; those of tide__text_read() and of tide_format_check(). */
+TIDE_CHECK_RESULT enum tide_err tide__format_read(const char *dir, struct tide_format_state *out,
+                                                  struct tide_diag *diag);
 
 /* Remembers the ownership marker of the object store that a process without a cluster uses. */
 TIDE_CHECK_RESULT enum tide_err tide__store_mark_write(const struct tide_ingester *ingester,
@@ -508,11 +508,6 @@ static inline bool tide__is_bulk(const struct tide_signal *signal)
 {
     return signal->bulk_bytes != NULL;
 }
-/* Returns whether the format level allows data of the signal. */
-static inline bool tide__signal_is_enabled(const struct tide_signal *signal)
-{
-    return tide_format() >= signal->format_level;
-}
 
 /* ---- shard.c ---- */
 
@@ -562,9 +557,9 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 
 /* ---- apply_commands.c ---- */
 
-/* The first bytes of items that are not pushes: those begin with their version. A message of
+/* The first bytes of items that are not pushes: those begin with their kind. A message of
  * proto/store.proto follows. */
-#define TIDE__ITEM_SETTINGS 0x80u           /* Settings */
+#define TIDE__ITEM_FIRST 0x80u              /* Not used, like 0x8c. */
 #define TIDE__ITEM_DIGEST 0x81u             /* Digest */
 #define TIDE__ITEM_SEAL 0x82u               /* Seal */
 #define TIDE__ITEM_PUBLISH 0x83u            /* Publish */
@@ -576,9 +571,8 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_DELETE_ATTACHMENTS 0x89u /* Deletion: of exemplars alone */
 #define TIDE__ITEM_DELETE_BLOCKS 0x8au      /* Deletion: in blocks alone */
 #define TIDE__ITEM_PUT 0x8bu                /* Put */
-#define TIDE__ITEM_TENANT_SETTINGS 0x8cu    /* Settings, with limits of series */
 #define TIDE__ITEM_QUOTAS 0x8du             /* Quotas */
-#define TIDE__ITEM_LOGS_SETTINGS 0x8eu      /* Settings, also with the retention of logs */
+#define TIDE__ITEM_SETTINGS 0x8eu           /* Settings */
 #define TIDE__ITEM_SPLIT 0x8fu              /* Split */
 #define TIDE__ITEM_PUBLISH_ACTIVE 0x90u     /* Publish, with active_since_ms */
 /* The last of those that this program knows: items of later kinds are of a newer one. */

@@ -23,7 +23,7 @@ static int push_kind_max(const struct tide_ingester *ingester, uint8_t kind)
 /* Returns whether this process can read an item with this first byte. */
 static bool is_known(const struct tide_ingester *ingester, uint8_t kind)
 {
-    if (kind < TIDE__ITEM_SETTINGS)
+    if (kind < TIDE__ITEM_FIRST)
         return kind <= push_kind_max(ingester, kind);
     return kind <= TIDE__ITEM_LAST ||
            (kind == TIDE__ITEM_NEXT && tide_format_supported() > TIDE_FORMAT_LAST);
@@ -43,9 +43,8 @@ bool tide__item_readable(void *context, struct tide_slice item)
              "stopped applying a shard's log, which a newer version of Tidemark has written: "
              "upgrade this process",
              "shard=%u needs=%s-%u reads=push-%d,item-%u", shard->id,
-             kind < TIDE__ITEM_SETTINGS ? "push" : "item", kind,
-             push_kind_max(shard->ingester, kind < TIDE__ITEM_SETTINGS ? kind : 0),
-             TIDE__ITEM_LAST);
+             kind < TIDE__ITEM_FIRST ? "push" : "item", kind,
+             push_kind_max(shard->ingester, kind < TIDE__ITEM_FIRST ? kind : 0), TIDE__ITEM_LAST);
     return false;
 }
 

@@ -4,7 +4,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/file.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
@@ -134,7 +133,7 @@ static enum tide_err list_shard(const struct store *store,
     request.ask = SHARD__REQUEST__METHOD__FLUSH;
     if (err == TIDE_OK && listing->flushes)
         err = tide_shard_call(store->options.client, &request, deadline_ms, NULL, NULL, diag);
-    if (err == TIDE_OK && listing->state_bytes > 0 && tide_format() >= TIDE_FORMAT_SERIES_STATES)
+    if (err == TIDE_OK && listing->state_bytes > 0)
         err = list_states(store, listing, shard, start, out, diag);
     request.ask = SHARD__REQUEST__METHOD__CATALOG;
     if (err == TIDE_OK)
@@ -304,11 +303,6 @@ static enum tide_err inspect(const struct store *store, const struct tide_backup
     struct tide_blob file;
     enum tide_err err = tide__backup_block_ops(&store->options.signals, upload->signal, &ops, diag);
 
-    if (err == TIDE_OK && tide_format() < store->options.signals.of[upload->signal]->format_level)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "%s cannot be restored until all processes have run this version for "
-                             "format_upgrade_delay",
-                             tide_signal_name(upload->signal));
     if (err == TIDE_OK)
         err = tide_blob_open_file(store->path, &file, diag);
     if (err == TIDE_OK)

@@ -9,11 +9,11 @@
 #define PARTS 24
 
 /* Relaxed access is enough, because all readers support a level before it is used. */
-static atomic_uint_least32_t in_force = 1;
+static atomic_uint_least32_t in_force = TIDE_FORMAT_FIRST;
 
 /* Environment variable for tests/cluster/test_rolling.py. If it has this value, the program writes
  * data that no release can read: messages with an unknown field and, from level TIDE_FORMAT_LAST +
- * 1 on, a new push version and a new kind of log entry. */
+ * 1 on, new kinds of pushes and of log entries. */
 static bool simulates_next_version(void)
 {
     const char *value = getenv("TIDEMARK_TEST_NEXT_FORMAT");
@@ -39,6 +39,23 @@ uint32_t tide_format(void)
 void tide_format_set(uint32_t level)
 {
     atomic_store_explicit(&in_force, level, memory_order_relaxed);
+}
+
+enum tide_err tide_format_check(uint32_t level, const char *place, const char *program,
+                                struct tide_diag *diag)
+{
+    if (level < TIDE_FORMAT_FIRST)
+        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
+                             "%s is written in format level %u, by a development build before "
+                             "0.1.0: take a backup with Tidemark 0.1.0, and restore it",
+                             place, level);
+    if (level > tide_format_supported())
+        return tide_diag_err(diag, TIDE_ERR_NEWER,
+                             "%s is written in format level %u, and this is Tidemark %s, which "
+                             "reads up to %u: start Tidemark %s or a later one",
+                             place, level, tide_format_program_version(), tide_format_supported(),
+                             program);
+    return TIDE_OK;
 }
 
 bool tide_format_step(struct tide_format_state *state, uint32_t lowest, int64_t passed_ms,

@@ -13,8 +13,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     struct tide_diag diag = {""};
     enum tide_err err = tide_cluster_map_decode((struct tide_slice){data, size}, &map, &diag);
 
-    TIDE_ASSERT(err == TIDE_OK ||
-                ((err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NEWER) && diag.text[0] != 0));
+    TIDE_ASSERT(err == TIDE_OK || ((err == TIDE_ERR_CORRUPT || err == TIDE_ERR_NEWER ||
+                                    err == TIDE_ERR_UNSUPPORTED) &&
+                                   diag.text[0] != 0));
     if (err != TIDE_OK)
         return 0;
     tide_cluster_map_encode(map, &second);

@@ -68,7 +68,7 @@ enum tide_err tide__cluster_map_new(uint32_t node_count, uint32_t shard_count,
     owned->map.shards = tide_mem_array(shard_count, sizeof(*owned->map.shards));
     owned->map.node_count = node_count;
     owned->map.shard_count = shard_count;
-    owned->map.format.level = 1;
+    owned->map.format.level = TIDE_FORMAT_FIRST;
     if (owned->map.nodes == NULL || owned->map.shards == NULL) {
         tide_cluster_map_free(&owned->map);
         return TIDE_ERR_NO_MEMORY;
@@ -490,7 +490,7 @@ static bool map_read(const Cluster__Map *from, struct tide_cluster_map *map)
     tide_buf_slice(&map->settings, tide_proto_slice(from->settings));
     tide_buf_slice(&map->previous_store, tide_proto_slice(from->previous_store));
     map->previous_store_mark = from->previous_store_mark;
-    map->format = (struct tide_format_state){.level = from->format == 0 ? 1 : from->format,
+    map->format = (struct tide_format_state){.level = from->format,
                                              .next = from->format_next,
                                              .waited_ms = (int64_t)from->format_waited_ms};
     map->unknown_fields = unknown_fields_of(&from->base, map);
@@ -524,10 +524,8 @@ enum tide_err tide_cluster_map_decode(struct tide_slice bytes, struct tide_clust
                                                      : TIDE_ERR_NO_MEMORY;
     if (err == TIDE_OK)
         err = tide__cluster_map_check(map, diag);
-    if (err == TIDE_OK && map->format.level > tide_format_supported())
-        err = tide_diag_err(diag, TIDE_ERR_NEWER, TIDE_FORMAT_UNSUPPORTED_MESSAGE, "the cluster",
-                            map->format.level, tide_format_program_version(),
-                            tide_format_supported(), map->format_program);
+    if (err == TIDE_OK)
+        err = tide_format_check(map->format.level, "the cluster", map->format_program, diag);
     if (err != TIDE_OK) {
         tide_cluster_map_free(map);
         return err;

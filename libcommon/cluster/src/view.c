@@ -647,7 +647,7 @@ static enum tide_err watch_message(void *context, struct tide_buf *message)
     watch->heard_ms = watch->told_ms = tide_clock_mono_ms();
     pthread_mutex_unlock(&view->lock);
     err = apply_update(watch, tide_buf_view(message), &diag);
-    if (err == TIDE_ERR_NEWER)
+    if (err == TIDE_ERR_NEWER || err == TIDE_ERR_UNSUPPORTED)
         tide__cluster_view_exclude(view, &diag);
     if (err != TIDE_OK)
         tide_log(TIDE_LOG_WARN, "cluster", "malformed cluster update", "node=%u error=%s",
@@ -955,7 +955,7 @@ static void load(struct tide_cluster_view *view)
     err = tide__cluster_map_load(path, &map, &diag);
     if (err == TIDE_ERR_NOT_FOUND)
         return;
-    if (err == TIDE_ERR_NEWER)
+    if (err == TIDE_ERR_NEWER || err == TIDE_ERR_UNSUPPORTED)
         tide__cluster_view_exclude(view, &diag);
     if (err != TIDE_OK) {
         tide_log(TIDE_LOG_WARN, "cluster", "cannot use the saved cluster map", "error=%s",

@@ -30,7 +30,7 @@ static struct tide_cluster_map *new_map(uint32_t count)
     silent = dead = 0;
     for (uint32_t i = 0; i < count; i++) {
         nodes[i].id = i + 1;
-        nodes[i].level = 1;
+        nodes[i].level = TIDE_FORMAT_FIRST;
         snprintf(nodes[i].address, sizeof(nodes[i].address), "node-%u:1", i + 1);
     }
     assert_int_equal(tide_placement_initial(nodes, count, 4, 3, id, 1, &map), TIDE_OK);
@@ -194,7 +194,8 @@ static void test_renew__gives_later_leaders_higher_versions(void **state)
 static void test_join__gives_one_id_for_one_token(void **state)
 {
     struct tide_cluster_map *map = new_map(3);
-    Cluster__JoinRequest request = {.token = 55, .level = 1, .address = "new:1", .zone = "z"};
+    Cluster__JoinRequest request = {
+        .token = 55, .level = TIDE_FORMAT_FIRST, .address = "new:1", .zone = "z"};
     uint64_t version;
     uint32_t node = 0;
 
@@ -226,14 +227,17 @@ static void test_join__a_node_with_an_id_changes_its_address(void **state)
 {
     struct tide_cluster_map *map = new_map(3);
     uint8_t id[16] = {7};
-    Cluster__JoinRequest request = {
-        .cluster_id = {16, id}, .node = 2, .level = 2, .address = "moved:1", .zone = ""};
+    Cluster__JoinRequest request = {.cluster_id = {16, id},
+                                    .node = 2,
+                                    .level = TIDE_FORMAT_FIRST + 1,
+                                    .address = "moved:1",
+                                    .zone = ""};
     uint32_t node = 0;
 
     (void)state;
     assert_int_equal(join(&map, &request, false, &node), TIDE_OK);
     assert_string_equal(map->nodes[1].address, "moved:1");
-    assert_int_equal(map->nodes[1].level, 2);
+    assert_int_equal(map->nodes[1].level, TIDE_FORMAT_FIRST + 1);
     request.token = 9; /* Not the one it joined with. */
     assert_int_equal(join(&map, &request, false, &node), TIDE_ERR_INVALID);
     request.token = 0;
@@ -248,7 +252,7 @@ static void test_join__forgets_decommissioned_nodes_when_there_is_no_room(void *
 {
     struct tide_cluster_map *map = new_map(3);
     char address[32];
-    Cluster__JoinRequest request = {.level = 1, .address = address, .zone = ""};
+    Cluster__JoinRequest request = {.level = TIDE_FORMAT_FIRST, .address = address, .zone = ""};
     uint32_t node = 0;
 
     (void)state;
@@ -274,16 +278,20 @@ static void test_join__refuses_a_program_that_does_not_read_what_is_written(void
 {
     struct tide_cluster_map *map = new_map(3);
     uint8_t id[16] = {7};
-    Cluster__JoinRequest fresh = {.token = 55, .level = 2, .address = "new:1", .zone = ""};
-    Cluster__JoinRequest known = {
-        .cluster_id = {16, id}, .node = 2, .level = 2, .address = "node-2:1", .zone = ""};
+    Cluster__JoinRequest fresh = {
+        .token = 55, .level = TIDE_FORMAT_FIRST + 1, .address = "new:1", .zone = ""};
+    Cluster__JoinRequest known = {.cluster_id = {16, id},
+                                  .node = 2,
+                                  .level = TIDE_FORMAT_FIRST + 1,
+                                  .address = "node-2:1",
+                                  .zone = ""};
     uint32_t node = 0;
 
     (void)state;
-    map->format.level = 3;
+    map->format.level = TIDE_FORMAT_FIRST + 2;
     assert_int_equal(join(&map, &fresh, false, &node), TIDE_ERR_INVALID);
     assert_int_equal(join(&map, &known, false, &node), TIDE_ERR_INVALID);
-    fresh.level = known.level = 3;
+    fresh.level = known.level = TIDE_FORMAT_FIRST + 2;
     assert_int_equal(join(&map, &fresh, false, &node), TIDE_OK);
     assert_int_equal(join(&map, &known, false, &node), TIDE_OK);
     tide_cluster_map_free(map);

@@ -265,7 +265,8 @@ static struct tide__node_liveness nobody_known(void *context, uint32_t node)
 /* Frees map. Returns the one that a leader makes of it: a node joins, then another is drained. */
 static struct tide_cluster_map *change(struct tide_cluster_map *map)
 {
-    const Cluster__JoinRequest join = {.token = 7, .level = 1, .address = "d:1", .zone = ""};
+    const Cluster__JoinRequest join = {
+        .token = 7, .level = TIDE_FORMAT_FIRST, .address = "d:1", .zone = ""};
     const struct tide_cluster_command drain = {.what = TIDE_CLUSTER_DRAIN, .node = 1};
     struct tide_cluster_map *joined = NULL, *drained = NULL;
     struct tide_diag diag = {""};
@@ -335,6 +336,11 @@ static void test_map_decode__refuses_a_format_level_that_this_program_does_not_r
     assert_int_equal(tide_cluster_map_decode(tide_buf_view(&bytes), &decoded, &diag),
                      TIDE_ERR_NEWER);
     assert_non_null(strstr(diag.text, "start Tidemark 9.8.7"));
+    map->format.level = TIDE_FORMAT_FIRST - 1;
+    bytes.len = 0;
+    encode(map, &bytes);
+    assert_int_equal(tide_cluster_map_decode(tide_buf_view(&bytes), &decoded, NULL),
+                     TIDE_ERR_UNSUPPORTED);
     tide_buf_deinit(&bytes);
     tide_cluster_map_free(map);
 }
@@ -375,7 +381,7 @@ static void test_map_load__refuses_every_spoiled_byte_and_cut(void **state)
     tide_cluster_map_free(map);
 }
 
-/* The file was written by the first program with this format. All later ones must read it. */
+/* The file was written by 0.1.0. All later versions must read it. */
 static void test_map_load__reads_the_first_map(void **state)
 {
     struct tide_cluster_map *map;

@@ -64,7 +64,8 @@ static void test_settings__sound_text_only(void **state)
 
 static struct tide_cluster_map *new_map(void)
 {
-    const struct tide_cluster_node nodes[1] = {{.id = 1, .address = "a:1", .level = 1}};
+    const struct tide_cluster_node nodes[1] = {
+        {.id = 1, .address = "a:1", .level = TIDE_FORMAT_FIRST}};
     const uint8_t id[16] = {7};
     struct tide_cluster_map *map;
 

@@ -79,7 +79,6 @@ static void begin(uint32_t node_count, uint64_t series, uint64_t bytes_per_secon
     tide_cluster_map_free(c.map);
     assert_int_equal(tide_placement_initial(nodes, node_count, 1, 3, (uint8_t[16]){1}, 1, &c.map),
                      TIDE_OK);
-    c.map->format.level = TIDE_FORMAT_SPLITS;
     c.series = series;
     c.bytes_per_second = bytes_per_second;
     report();
@@ -177,8 +176,6 @@ static void only_a_healthy_shard_is_split(void **state)
     assert_refused(TIDE_ERR_UNAVAILABLE, "lacks the memory");
     c.map->shards[0].replicas[2].replaced = true;
     assert_refused(TIDE_ERR_UNAVAILABLE, "changing");
-    c.map->format.level = TIDE_FORMAT_SPLITS - 1;
-    assert_refused(TIDE_ERR_INVALID, "format level");
     for (size_t i = 0; i < 3; i++)
         c.shards[i][0].split_position = c.shards[i][0].series_split_position = 0;
     assert_refused(TIDE_ERR_INVALID, "too small");

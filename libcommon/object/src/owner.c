@@ -36,8 +36,6 @@ static bool visit_marker(void *context, const char *name, uint64_t size, int64_t
 
     (void)size;
     (void)modified_ms;
-    if (strlen(name) == own_len - 1 && strncmp(name, marks->own, own_len - 1) == 0)
-        return true; /* An object without a mark, from an earlier version. */
     if (strncmp(name, marks->own, own_len) != 0) {
         snprintf(marks->another, sizeof(marks->another), "%s", name);
         return true;

@@ -2,7 +2,6 @@
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
@@ -236,10 +235,6 @@ void tide__run_recompute(const struct tide_ruler *ruler, struct tide__run *run, 
     struct tide_diag diag = {{0}};
     enum tide_err err = TIDE_OK;
 
-    if (tide_format() < TIDE_FORMAT_RESULTS) { /* Once the cluster can, it is done. */
-        run->recomputes = false;
-        return;
-    }
     if (!run->is_trimmed && run->state.group->is_slo)
         err = trim(ruler, run, &diag);
     if (err == TIDE_OK)

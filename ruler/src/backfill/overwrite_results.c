@@ -6,8 +6,6 @@
  * time are written again, and the shards hide those in blocks. */
 #include "recompute_private.h"
 
-#include "tide/base/format.h"
-
 enum change { KEEP, SET, END };
 
 /* Returns what must be done with a series at an evaluation time.
@@ -227,8 +225,8 @@ static enum tide_err write_once(struct writing *w)
     err = tide__push_all(&r->env->store, r->group->tenant, &w->routing, true, w->builders,
                          take_result, w);
     /* Below this format level, only results in memory can be replaced. */
-    if (err == TIDE_OK && !r->is_foreign && tide_format() >= TIDE_FORMAT_SPANS &&
-        tide__names_complete(&r->foreign_names) && find_ranges(w))
+    if (err == TIDE_OK && !r->is_foreign && tide__names_complete(&r->foreign_names) &&
+        find_ranges(w))
         err = write_ranges(w);
     for (uint32_t s = 0; s < w->routing.count; s++)
         tide_push_builder_deinit(&w->builders[s]);

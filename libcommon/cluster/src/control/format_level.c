@@ -32,7 +32,7 @@ uint32_t tide__format_read_by_all(struct tide_control *control, const struct tid
         if (w->process.message.id != 0 && w->process.message.level < lowest)
             lowest = w->process.message.level;
     pthread_mutex_unlock(&control->watch_lock);
-    return lowest > 0 ? lowest : 1;
+    return lowest > TIDE_FORMAT_FIRST ? lowest : TIDE_FORMAT_FIRST;
 }
 
 void tide__format_begin(struct tide_cluster_map *map, struct tide_format_state format)

@@ -129,10 +129,6 @@ static enum tide_err split_begin(const struct reports *reports, struct tide_spli
     const char *why;
     enum tide_err err;
 
-    if (map->format.level < TIDE_FORMAT_SPLITS)
-        return tide_diag_err(diag, TIDE_ERR_INVALID,
-                             "splits need format level %u, but the cluster still uses level %u",
-                             TIDE_FORMAT_SPLITS, map->format.level);
     if (map->shard_count >= TIDE_SHARDS_MAX ||
         map->next_replica > UINT32_MAX - TIDE_CLUSTER_REPLICAS_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "a cluster has at most %u shards",

@@ -1,7 +1,6 @@
 /* The table of the logs signal, and its operations on pushes, deletions and flushes. */
 #include "logingest_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/logsource/block_ops.h"
@@ -189,7 +188,6 @@ const struct tide_signal tide_logs_signal = {
     .id = TIDE_SIGNAL_LOGS,
     .name = "logs",
     .partition_ms = PARTITION_MS,
-    .format_level = TIDE_FORMAT_LOGS,
     .open = logs_open,
     .close = logs_close,
     .collect = collect,

@@ -437,10 +437,6 @@ static void test_logingest__takes_only_its_share(void **state)
     assert_int_equal(push_as("other", store.now_ms, 1), TIDE_ERR_OVERLOADED);
     atomic_store(&store.percent, 0);
     assert_int_equal(push_as("other", store.now_ms, 1), TIDE_OK);
-
-    tide_format_set(TIDE_FORMAT_LOGS - 1);
-    assert_int_equal(push_as("last", store.now_ms, 1), TIDE_ERR_UNAVAILABLE);
-    tide_format_set(TIDE_FORMAT_LAST);
     expect_model();
 
     store.options.bulk[TIDE_SIGNAL_LOGS] =

@@ -1,7 +1,6 @@
 #include "tide/compact/metadata_backup.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
 #include "tide/proto/proto.h"
@@ -201,10 +200,6 @@ static enum tide_err route_states(const struct tide_metadata_store *store,
                                   const struct tide_push *push, const struct pushes *pushes,
                                   struct tide_diag *diag)
 {
-    if (tide_format() < TIDE_FORMAT_SERIES_STATES)
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "sums of deltas and the state of HA deduplication cannot be restored "
-                             "until all processes have run this version for format_upgrade_delay");
     for (uint32_t i = 0; i < push->series_count; i++) {
         const struct tide_labels labels = push->series[i].labels;
         const struct tide_hash128 identity =

@@ -5,7 +5,7 @@
 
 /* Bits that say which parts follow the samples. */
 #define PART_DEFERRED 1u
-#define PART_LEGACY_HA 2u /* Only read. */
+#define PART_UNUSED 2u
 #define PART_TABLE(table) (4u << (table))
 #define PART_EVICTED PART_TABLE(TENANT_TABLES)
 
@@ -135,15 +135,10 @@ static enum tide_err restore_parts(struct tenant *tenant, struct tide_reader *r,
 {
     const uint8_t parts = tide_get_kind(r, 2 * PART_EVICTED - 1);
     const uint32_t refs = tide_head_ref_count(tenant->head);
-    enum tide_err err = tide_get_ok(r);
+    enum tide_err err = (parts & PART_UNUSED) != 0 ? TIDE_ERR_CORRUPT : tide_get_ok(r);
 
     if (err == TIDE_OK && (parts & PART_DEFERRED) != 0)
         err = restore_deferred(tenant, r, diag);
-    if (err == TIDE_OK && (parts & PART_LEGACY_HA) != 0)
-        err = (parts & PART_TABLE(TABLE_HA)) != 0
-                  ? TIDE_ERR_CORRUPT
-                  : tide__ha_series_restore_legacy(&tenant->tables[TABLE_HA], tide_get_bytes(r),
-                                                   refs);
     for (size_t i = 0; err == TIDE_OK && i < TENANT_TABLES; i++)
         if ((parts & PART_TABLE(i)) != 0)
             err = tide__series_table_restore(&tenant->tables[i], tide_get_bytes(r), refs);

@@ -1,7 +1,6 @@
 /* Writes the samples of a head before a cut into a block, or into several if they lie far apart. */
 #include "ingest_private.h"
 
-#include "tide/base/format.h"
 #include "tide/base/search.h"
 #include "tide/block/block.h"
 #include "tide/block/name.h"
@@ -213,7 +212,7 @@ enum tide_err tide__flush(void *head, const struct tide_flush *flush, struct tid
     struct tide_arena *arena = NULL;
     enum tide_err err = TIDE_OK;
 
-    if (ring != NULL && tide_format() >= TIDE_FORMAT_TRACES) {
+    if (ring != NULL) {
         arena = tide_arena_new(0);
         err = arena == NULL
                   ? TIDE_ERR_NO_MEMORY

@@ -304,8 +304,7 @@ enum tide_err tide__flush_commit(void *head, const struct tide_flush_commit *com
     enum tide_err err;
 
     tide_head_flush_begin(tenant->head, commit->cut_ms);
-    err = commit->keeps_idle ? tide__tenant_flush(tenant, commit)
-                             : tide__tenant_truncate(tenant, commit->cut_ms);
+    err = tide__tenant_flush(tenant, commit);
     if (err == TIDE_OK && tenant->deferred != NULL) {
         err = put_back(tenant);
         TIDE_ASSERT(err != TIDE_OK || tide_head_sample_count(tenant->head) >=

@@ -66,11 +66,6 @@ TIDE_CHECK_RESULT enum tide_err tide__ha_series_merge(struct tide__ha_series *m,
 
 /* For a table of struct tide__ha_series. */
 extern const struct series_table_type tide__ha_series_type;
-/* Like tide__series_table_restore(), for the layout of older versions, which stored only the last
- * gap. */
-TIDE_CHECK_RESULT enum tide_err tide__ha_series_restore_legacy(struct series_table *table,
-                                                               struct tide_slice bytes,
-                                                               uint32_t ref_count);
 /* Makes a gap of a time range whose samples are deleted, if the table has the series. Errors:
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__ha_series_delete(struct series_table *table, uint32_t ref,

@@ -147,7 +147,7 @@ struct flush {
     int64_t cut_ms;
     int64_t now_ms;          /* INT64_MIN: not known. */
     int64_t active_since_ms; /* INT64_MAX: no series stays just because it is active. */
-    bool evicts, saves_evicted;
+    bool evicts;
     bool is_limited;  /* All series of the tenant count towards a limit. */
     bool evicts_many; /* At least EVICTED_MIN series have been idle since the last such flush. */
 };
@@ -230,7 +230,7 @@ static enum tide_err flush_series(const struct flush *flush, uint32_t ref)
         return keep(flush, ref, newest_ms);
     if (idle == NULL || !(is_written || (flush->evicts && is_evicted(flush, ref, idle))))
         return TIDE_OK;
-    if (!is_written && flush->saves_evicted && tide__series_state_exists(flush->tenant, ref))
+    if (!is_written && tide__series_state_exists(flush->tenant, ref))
         err = tide__evicted_add(flush->tenant, ref, idle->newest_ms, idle->expires_ms);
     tide__series_table_remove(&flush->tenant->tables[TABLE_IDLE], ref);
     return err;
@@ -246,7 +246,6 @@ enum tide_err tide__tenant_flush(struct tenant *tenant, const struct tide_flush_
         .now_ms = commit->now_ms,
         .active_since_ms = commit->active_since_ms == 0 ? INT64_MAX : commit->active_since_ms,
         .evicts = evicts,
-        .saves_evicted = commit->saves_evicted,
         .is_limited = limits->series_max != 0 || limits->series_per_metric_max != 0,
         .evicts_many = evicts && count_spared(tenant) >= EVICTED_MIN};
     const uint32_t ref_count = tide_head_ref_count(tenant->head);

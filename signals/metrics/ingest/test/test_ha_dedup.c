@@ -226,59 +226,6 @@ static void test_ha_dedup__an_import_of_the_past_loses_nothing(void **state)
     }
 }
 
-/* ---- Legacy checkpoints ---- */
-
-/* Appends a series of sender 1, whose samples are 10 s apart, with sender 2 as the other one. */
-static void legacy_series(struct tide_buf *out, int64_t gap_from_ms, int64_t gap_to_ms,
-                          int64_t last_ms)
-{
-    tide_buf_uvarint(out, 0);
-    tide_buf_u32(out, 1);
-    tide_buf_u32(out, 2);
-    tide_buf_byte(out, 0);
-    tide_buf_varint(out, last_ms);
-    tide_buf_varint(out, last_ms + 2000);
-    tide_buf_varint(out, gap_from_ms);
-    tide_buf_varint(out, gap_to_ms);
-    for (size_t i = 0; i < TIDE__HA_SERIES_STEPS; i++)
-        tide_buf_uvarint(out, 10000);
-}
-
-static void test_ha_dedup__go_on_from_a_legacy_checkpoint(void **state)
-{
-    struct series_table table = {.type = &tide__ha_series_type}, again = table;
-    struct tide_buf bytes = {0};
-
-    (void)state;
-    legacy_series(&bytes, 50000, 70000, 100000);
-    legacy_series(&bytes, -TIDE__HA_SERIES_TIME_MS_MAX, 70000, 100000); /* It begins at 70 s. */
-    legacy_series(&bytes, 70000, 70000, 100000); /* It had samples without a sender. */
-    assert_int_equal(tide__ha_series_restore_legacy(&table, tide_buf_view(&bytes), 3), TIDE_OK);
-    /* The next checkpoint must be readable, too. */
-    tide_buf_reset(&bytes);
-    tide__series_table_write(&table, &bytes);
-    assert_int_equal(tide__series_table_restore(&again, tide_buf_view(&bytes), 3), TIDE_OK);
-    for (uint32_t ref = 0; ref < 3; ref++) {
-        struct tide__ha_series *m = tide__series_table_find(&again, ref);
-
-        assert_non_null(m);
-        assert_false(take(m, 2, 103000, false));
-        assert_false(take(m, 2, 85000, false));
-        assert_int_equal(take(m, 2, 60000, false), ref != 2);
-        assert_int_equal(take(m, 2, 25000, false), ref == 1);
-        assert_true(take(m, 2, -86400000, false));
-        assert_true(take(m, 2, 112000, false));
-    }
-    tide__series_table_deinit(&table);
-    tide_buf_reset(&bytes);
-    legacy_series(&bytes, 70000, 50000, 100000);
-    assert_int_equal(tide__ha_series_restore_legacy(&table, tide_buf_view(&bytes), 1),
-                     TIDE_ERR_CORRUPT);
-    tide__series_table_deinit(&table);
-    tide__series_table_deinit(&again);
-    tide_buf_deinit(&bytes);
-}
-
 /* ---- In a store ---- */
 
 /* Sends a sample as a replica does. */
@@ -385,7 +332,6 @@ int main(void)
         cmocka_unit_test(test_ha_dedup__a_lone_sender_loses_nothing),
         cmocka_unit_test(test_ha_dedup__a_backfill_fills_every_gap),
         cmocka_unit_test(test_ha_dedup__an_import_of_the_past_loses_nothing),
-        cmocka_unit_test(test_ha_dedup__go_on_from_a_legacy_checkpoint),
         cmocka_unit_test_setup_teardown(test_ha_dedup__are_remembered_by_log_and_checkpoint,
                                         store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(test_ha_dedup__go_on_after_times_far_away, store_setup,

@@ -435,36 +435,19 @@ static void test_idle__an_invalid_state_is_rejected(void **state)
 
 /* ---- Short memory ---- */
 
-/* Flushes all shards with a Publish that has these flags. The samples are discarded. */
-static void flush_with(struct store *store, bool keeps_idle, bool evicts)
+/* Flushes all shards as if memory were short. The samples are discarded. */
+static void flush_evicting(struct store *store)
 {
     for (uint32_t id = 0; id < STORE_SHARDS; id++) {
         Store__Publish publish = STORE__PUBLISH__INIT;
         struct tide_buf item = {0};
 
         publish.seal = store_seal(store, id, INT64_MAX);
-        publish.keeps_idle = keeps_idle;
-        publish.evicts = publish.saves_evicted = evicts;
+        publish.evicts = true;
         tide__item_write(TIDE__ITEM_PUBLISH, &publish, &item);
         assert_int_equal(tide__shard_propose_wait(store->ingester->shards[id], &item, NULL),
                          TIDE_OK);
     }
-}
-
-static void flush_evicting(struct store *store)
-{
-    flush_with(store, true, true);
-}
-
-/* Otherwise the pushes after it in the log would add their samples to other series. */
-static void test_idle__a_flush_of_an_older_program_keeps_no_series(void **state)
-{
-    struct store *store = *state;
-
-    store_open(store);
-    assert_int_equal(send_delta(store, 1000, 1), TIDE_OK);
-    flush_with(store, false, false);
-    assert_int_equal(series_in_heads(store, "t"), 0);
 }
 
 static void test_idle__short_memory_evicts_series_that_are_no_longer_written(void **state)
@@ -662,8 +645,6 @@ int main(void)
         cmocka_unit_test_setup_teardown(test_idle__evicted_sums_follow_a_split, store_setup,
                                         store_teardown),
         FLUSHED(test_idle__many_evicted_sums_go_if_memory_stays_short),
-        cmocka_unit_test_setup_teardown(test_idle__a_flush_of_an_older_program_keeps_no_series,
-                                        store_setup, store_teardown),
         cmocka_unit_test_setup_teardown(
             test_idle__short_memory_evicts_series_that_are_no_longer_written, store_setup,
             store_teardown),

@@ -2,7 +2,6 @@
 #include "traceingest_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/format.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/traceblock/block_ops.h"
@@ -251,7 +250,6 @@ const struct tide_signal tide_traces_signal = {
     .id = TIDE_SIGNAL_TRACES,
     .name = "traces",
     .partition_ms = PARTITION_MS,
-    .format_level = TIDE_FORMAT_TRACES,
     .open = traces_open,
     .close = traces_close,
     .collect = collect,

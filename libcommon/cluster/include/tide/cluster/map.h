@@ -117,7 +117,7 @@ void tide_cluster_map_free(
 /* Appends the encoded map. It must keep the rules of docs/format/cluster-map.md. */
 void tide_cluster_map_encode(const struct tide_cluster_map *map, struct tide_buf *out);
 /* Reads a map and checks the rules of docs/format/cluster-map.md. Errors with diag:
- * TIDE_ERR_CORRUPT; TIDE_ERR_NEWER: this program does not read the format level in force;
+ * TIDE_ERR_CORRUPT; those of tide_format_check();
  * TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_cluster_map_decode(struct tide_slice bytes,
                                                         struct tide_cluster_map **out,

@@ -101,13 +101,12 @@ struct tide_flush {
     void *context; /* For `upload`. */
 };
 
-/* The blocks of a flush are in the catalog. */
+/* The blocks of a flush are in the catalog. Series that later pushes depend on stay in the head,
+ * without items. If they are evicted, what later pushes need to know of them stays. */
 struct tide_flush_commit {
     int64_t cut_ms;
-    int64_t now_ms;     /* The time of the Raft log; INT64_MIN if it is unknown. */
-    bool keeps_idle;    /* Series that later pushes depend on stay in the head, without items. */
-    bool evicts;        /* Memory is short: series that have been idle for a while are removed. */
-    bool saves_evicted; /* What later pushes need to know of these series stays. */
+    int64_t now_ms; /* The time of the Raft log; INT64_MIN if it is unknown. */
+    bool evicts;    /* Memory is short: series that have been idle for a while are removed. */
     int64_t active_since_ms; /* Series with an item from this time on stay, too. 0: none. */
     const struct tide_tenant_limits *limits; /* The tenant's limits on series. */
 };
@@ -133,9 +132,8 @@ struct tide_deletion_sink {
 /* Operations that are marked as optional may be NULL. */
 struct tide_signal {
     enum tide_signal_id id;
-    const char *name;      /* For logs and errors: "metrics". */
-    int64_t partition_ms;  /* Flushes cut heads at multiples of this time. Above 0. */
-    uint32_t format_level; /* Below this level (tide/base/format.h) none of its data is accepted. */
+    const char *name;     /* For logs and errors: "metrics". */
+    int64_t partition_ms; /* Flushes cut heads at multiples of this time. Above 0. */
 
     /* -- An ingester and its replicas -- */
 

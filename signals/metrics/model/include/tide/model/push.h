@@ -15,20 +15,16 @@
 /* The version of pushes whose samples are deltas. Otherwise it is encoded in the same way. */
 #define TIDE_PUSH_DELTAS 5
 /* The versions of pushes with results of rules, and of those whose samples replace earlier results
- * of the same series and time. Otherwise they are encoded in the same way. They belong to the
- * format level TIDE_FORMAT_RESULTS. */
+ * of the same series and time. Otherwise they are encoded in the same way. */
 #define TIDE_PUSH_RULE_RESULTS 6
 #define TIDE_PUSH_REPLACES 7
-/* The version of pushes that name their HA replicas. It belongs to the format level
- * TIDE_FORMAT_SENDERS. */
+/* The version of pushes that name their HA replicas. */
 #define TIDE_PUSH_HA_REPLICAS 8
-/* The version of pushes with a rule range. It belongs to the format level TIDE_FORMAT_SPANS. */
+/* The version of pushes with a rule range. */
 #define TIDE_PUSH_RULE_RANGE 9
-/* The version of pushes whose samples only raise earlier ones. It belongs to the format level
- * TIDE_FORMAT_TRACES. */
+/* The version of pushes whose samples only raise earlier ones. */
 #define TIDE_PUSH_RAISES 10
-/* The version of pushes that have only series, each with its state from a backup. It belongs to the
- * format level TIDE_FORMAT_SERIES_STATES. */
+/* The version of pushes that have only series, each with its state from a backup. */
 #define TIDE_PUSH_SERIES_STATES 11
 /* The newest version. */
 #define TIDE_PUSH_VERSION_LAST TIDE_PUSH_SERIES_STATES
