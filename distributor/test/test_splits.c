@@ -133,7 +133,7 @@ static void push(void *context, uint32_t shard, struct tide_buf *bytes, tide_pus
 {
     const struct tide_shard_range range = tide_routing_range(&w.truth, shard);
     const struct tide_key_range own = tide_shard_range_keys(&range, tide_tenant_hash(TENANT));
-    const unsigned signal = bytes->ptr[0] / TIDE_PUSH_VERSIONS;
+    const unsigned signal = bytes->ptr[0] / TIDE_PUSH_KINDS;
     struct tide_arena *arena = tide_arena_new(0);
     struct tide_push_result result = {.err = TIDE_OK};
     const bool owns =

@@ -15,7 +15,7 @@
 #include <cmocka.h>
 
 /* A push is this byte, the clock as u64, the tenant, and the records. */
-#define PUSH_KIND (TOY_SIGNAL * TIDE_PUSH_VERSIONS + 1)
+#define PUSH_KIND (TOY_SIGNAL * TIDE_PUSH_KINDS + 1)
 #define RECORD_BYTES sizeof(struct toy_record)
 
 static size_t count_of(struct tide_slice records)
@@ -70,9 +70,9 @@ static bool parse(struct tide_slice bytes, struct push *out)
     return kind == PUSH_KIND && !r.failed && r.rest.len % RECORD_BYTES == 0;
 }
 
-static uint8_t push_version(void)
+static uint8_t push_kind_last(void)
 {
-    return PUSH_KIND % TIDE_PUSH_VERSIONS;
+    return PUSH_KIND % TIDE_PUSH_KINDS;
 }
 
 static bool peek(struct tide_slice bytes, struct tide_slice *tenant, bool *has_new_series)
@@ -390,7 +390,7 @@ const struct tide_signal toy_signal = {
     .close = toy_close,
     .applier_new = applier_new,
     .applier_free = applier_free,
-    .push_version = push_version,
+    .push_kind_last = push_kind_last,
     .peek = peek,
     .check = check,
     .set_clock = set_clock,

@@ -84,8 +84,8 @@ static void test_unreadable__a_shard_stops_before_what_a_newer_version_wrote(voi
 {
     struct store *store = *state;
 
-    assert_int_equal(propose(store, 0, TIDE_PUSH_VERSION_LAST + 1, 0), TIDE_ERR_UNAVAILABLE);
-    assert_int_equal(propose(store, 1, TIDE__ITEM_NO_NEW_SERIES, TIDE_PUSH_VERSION_LAST + 1),
+    assert_int_equal(propose(store, 0, TIDE_PUSH_KIND_LAST + 1, 0), TIDE_ERR_UNAVAILABLE);
+    assert_int_equal(propose(store, 1, TIDE__ITEM_NO_NEW_SERIES, TIDE_PUSH_KIND_LAST + 1),
                      TIDE_ERR_UNAVAILABLE);
     /* Now, and after each start until there is a newer program. */
     for (int i = 0; i < 2; i++) {
@@ -96,7 +96,7 @@ static void test_unreadable__a_shard_stops_before_what_a_newer_version_wrote(voi
         assert_int_equal(missing(store), 3);
         /* After TIDE_ERR_UNAVAILABLE a querier would retry. */
         assert_int_equal(read_all_shards(store), TIDE_ERR_NEWER);
-        assert_int_equal(propose(store, 0, TIDE_PUSH_VERSION, 0), TIDE_ERR_NOT_LEADER);
+        assert_int_equal(propose(store, 0, TIDE_PUSH_SAMPLES, 0), TIDE_ERR_NOT_LEADER);
         store_close(store);
         store_open(store);
     }
@@ -104,7 +104,7 @@ static void test_unreadable__a_shard_stops_before_what_a_newer_version_wrote(voi
 
 static void test_unreadable__all_items_of_this_version_are_known(void **state)
 {
-    static const uint8_t newer[] = {TIDE_PUSH_VERSION_LAST + 1, 0x7f, TIDE__ITEM_LAST + 1, 0xff};
+    static const uint8_t newer[] = {TIDE_PUSH_KIND_LAST + 1, 0x7f, TIDE__ITEM_LAST + 1, 0xff};
     /* Without a store, because no thread may read the environment while it changes. */
     static struct tide_ingester ingester = {.options.signals.of[TIDE_SIGNAL_METRICS] =
                                                 &tide_metrics_signal};
@@ -114,7 +114,7 @@ static void test_unreadable__all_items_of_this_version_are_known(void **state)
     for (unsigned kind = 0; kind <= TIDE__ITEM_LAST; kind++) {
         const uint8_t item[] = {(uint8_t)kind, 1};
 
-        if (kind <= TIDE_PUSH_VERSION_LAST || kind >= TIDE__ITEM_FIRST)
+        if (kind <= TIDE_PUSH_KIND_LAST || kind >= TIDE__ITEM_FIRST)
             assert_true(tide__item_readable(&shard, (struct tide_slice){item, sizeof(item)}));
     }
     for (size_t i = 0; i < sizeof(newer); i++)

@@ -1,6 +1,6 @@
 """Two versions of Tidemark beside each other, under load: a cluster is upgraded process by process, goes back, and is upgraded for good.
 The newer version is the same program under a test variable (libcommon/base/src/format.c): each of its messages has a field that the
-other one does not know, and it begins the next format level, which has a new push version and a new kind of log entry.
+other one does not know, and it begins the next format level, which has new kinds of pushes and of log entries.
 
 ROLLING_SECONDS lets processes change their version at random for so long, TEST_SEED chooses which. With ROLLING_OTHER the newer
 version is that program, which may be of any commit."""
@@ -46,7 +46,7 @@ def clock_entries(data):
 
 
 def written(node):
-    """How many pushes of the usual and of the next version, and entries of the new kind, are in the log files of an ingester."""
+    """How many pushes of the usual and of the next kind, and entries of the new kind, are in the log files of an ingester."""
     counts = [0, 0, 0]
     for path in glob.glob(node.data_dir + "/log/*.log"):
         try:
@@ -55,8 +55,8 @@ def written(node):
         except FileNotFoundError:  # A checkpoint has replaced it.
             continue
         tenant = bytes([len(TENANT)]) + TENANT.encode()
-        for place, version in enumerate((b"\x04", b"\x0c")):
-            counts[place] += len(re.findall(version + b"[\x01-\x3f]" + tenant, data))
+        for place, kind in enumerate((b"\x04", b"\x0c")):
+            counts[place] += len(re.findall(kind + b"[\x01-\x3f]" + tenant, data))
         counts[2] += clock_entries(data)
     return counts
 
@@ -162,7 +162,7 @@ class Rolling(unittest.TestCase):
         while not all(min(count[1:]) > 0 for count in counts):
             self.assertLess(time.monotonic(), deadline, counts)
             counts = [written(node) for node in self.cluster.ingesters]
-        print("pushes of both versions, and new entries, in the logs: %s" % counts)
+        print("pushes of both kinds, and new entries, in the logs: %s" % counts)
 
     def test_upgrade_and_downgrade(self):
         try:

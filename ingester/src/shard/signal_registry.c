@@ -64,7 +64,7 @@ enum tide_err tide__signals_open(struct tide_ingester *ingester)
             continue;
         TIDE_ASSERT(signal->id == i);
         TIDE_ASSERT(signal->partition_ms > 0);
-        TIDE_ASSERT(signal->push_version() < TIDE_PUSH_VERSIONS);
+        TIDE_ASSERT(signal->push_kind_last() < TIDE_PUSH_KINDS);
         err = signal->open(ingester, &ingester->options, &ingester->contexts[i]);
     }
     return err;
@@ -92,7 +92,7 @@ const struct tide_signal *tide__signal(const struct tide_ingester *ingester, uin
 const struct tide_signal *tide__push_signal(const struct tide_ingester *ingester,
                                             struct tide_slice push)
 {
-    return tide__signal(ingester, push.len == 0 ? 0 : push.ptr[0] / TIDE_PUSH_VERSIONS);
+    return tide__signal(ingester, push.len == 0 ? 0 : push.ptr[0] / TIDE_PUSH_KINDS);
 }
 
 void *tide_ingester_context(const struct tide_ingester *ingester, enum tide_signal_id signal)

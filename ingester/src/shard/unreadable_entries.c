@@ -15,9 +15,9 @@
  * of; -1 if it does not store that signal. */
 static int push_kind_max(const struct tide_ingester *ingester, uint8_t kind)
 {
-    const struct tide_signal *signal = tide__signal(ingester, kind / TIDE_PUSH_VERSIONS);
+    const struct tide_signal *signal = tide__signal(ingester, kind / TIDE_PUSH_KINDS);
 
-    return signal == NULL ? -1 : (int)(signal->id * TIDE_PUSH_VERSIONS + signal->push_version());
+    return signal == NULL ? -1 : (int)(signal->id * TIDE_PUSH_KINDS + signal->push_kind_last());
 }
 
 /* Returns whether this process can read an item with this first byte. */
@@ -35,7 +35,7 @@ bool tide__item_readable(void *context, struct tide_slice item)
     uint8_t kind = item.len == 0 ? 0 : item.ptr[0];
 
     if (kind == TIDE__ITEM_NO_NEW_SERIES)
-        kind = item.len == 1 ? 0 : item.ptr[1]; /* The version of the push in it. */
+        kind = item.len == 1 ? 0 : item.ptr[1]; /* The kind of the push in it. */
     if (is_known(shard->ingester, kind))
         return true;
     atomic_store_explicit(&shard->needs, kind, memory_order_relaxed);

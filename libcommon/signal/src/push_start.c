@@ -5,7 +5,7 @@
 void tide_push_start_write(struct tide_push_format format, struct tide_slice tenant,
                            int64_t clock_ms, struct tide_buf *out)
 {
-    tide_buf_byte(out, (uint8_t)(format.signal * TIDE_PUSH_VERSIONS + format.version));
+    tide_buf_byte(out, (uint8_t)(format.signal * TIDE_PUSH_KINDS + format.kind));
     tide_buf_u64(out, (uint64_t)clock_ms);
     tide_buf_bytes(out, tenant);
 }
@@ -15,15 +15,15 @@ enum tide_err tide_push_start_read(struct tide_push_format format, struct tide_r
                                    struct tide_diag *diag)
 {
     const uint8_t first = tide_get_byte(push);
-    const bool is_signal = first / TIDE_PUSH_VERSIONS == format.signal;
-    const unsigned version = first % TIDE_PUSH_VERSIONS;
+    const bool is_signal = first / TIDE_PUSH_KINDS == format.signal;
+    const unsigned kind = first % TIDE_PUSH_KINDS;
 
     *clock_ms = (int64_t)tide_get_u64(push);
     *tenant = tide_get_bytes(push);
-    if (is_signal && version > format.version)
-        return tide_diag_err(diag, TIDE_ERR_NEWER, "a push of %s has version %u",
-                             tide_signal_name(format.signal), version);
-    if (!is_signal || version != format.version || tenant->len == 0)
+    if (is_signal && kind > format.kind)
+        return tide_diag_err(diag, TIDE_ERR_NEWER, "a push of %s has kind %u",
+                             tide_signal_name(format.signal), kind);
+    if (!is_signal || kind != format.kind || tenant->len == 0)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "the start of a push of %s is invalid",
                              tide_signal_name(format.signal));
     return TIDE_OK;

@@ -4,7 +4,7 @@
 
 #include "tide/signal/push_start.h"
 
-static const struct tide_push_format format = {TIDE_SIGNAL_LOGS, TIDE_LOGS_PUSH_VERSION};
+static const struct tide_push_format format = {TIDE_SIGNAL_LOGS, TIDE_LOGS_PUSH_KIND};
 
 enum tide_err tide_logs_push_encode(struct tide_slice tenant, int64_t clock_ms,
                                     const struct tide_logs_push_stream *streams,

@@ -89,9 +89,9 @@ static void collect(void *context, struct tide_buf *out)
 
 /* ---- Pushes ---- */
 
-static uint8_t push_version(void)
+static uint8_t push_kind_last(void)
 {
-    return TIDE_LOGS_PUSH_VERSION;
+    return TIDE_LOGS_PUSH_KIND;
 }
 
 static bool peek(struct tide_slice push, struct tide_slice *tenant, bool *has_new_series)
@@ -194,7 +194,7 @@ const struct tide_signal tide_logs_signal = {
     .bulk_bytes = tide_push_heads_bulk_bytes,
     .applier_new = tide_push_head_applier_new,
     .applier_free = tide_mem_free,
-    .push_version = push_version,
+    .push_kind_last = push_kind_last,
     .peek = peek,
     .check = check,
     .set_clock = tide_logs_push_set_clock,

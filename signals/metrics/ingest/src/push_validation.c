@@ -102,8 +102,8 @@ enum tide_err tide__push_check(void *context, struct tide_slice bytes,
         return TIDE_ERR_NO_MEMORY;
     err = tide_push_decode(bytes, arena, &push);
     if (err == TIDE_ERR_NEWER)
-        err = tide_diag_err(diag, err, "the push has version %u, this program reads up to %u",
-                            bytes.ptr[0], tide_push_version_known());
+        err = tide_diag_err(diag, err, "the push has kind %u, this program reads up to %u",
+                            bytes.ptr[0], tide_push_kind_last());
     else if (err == TIDE_ERR_CORRUPT)
         err = broken(diag, "cannot be decoded");
     if (err == TIDE_OK) {

@@ -7,8 +7,8 @@
 #include "tide/base/assert.h"
 #include "tide/base/format.h"
 
-/* Tests have a version that follows this one: the same bytes under another number. */
-#define VERSION_NEXT (TIDE_PUSH_VERSION_LAST + 1)
+/* Tests have a kind that follows the last one: the same bytes under another number. */
+#define KIND_NEXT (TIDE_PUSH_KIND_LAST + 1)
 
 /* The parts of a push, one bit each. */
 enum {
@@ -20,7 +20,7 @@ enum {
     PART_STARTS = 32,
     PARTS_ALL =
         PART_SERIES | PART_SAMPLES | PART_EXEMPLARS | PART_METADATA | PART_HISTOGRAMS | PART_STARTS,
-    PART_HA_REPLICAS = 64 /* Only in version TIDE_PUSH_HA_REPLICAS. */
+    PART_HA_REPLICAS = 64 /* Only in kind TIDE_PUSH_HA_REPLICAS. */
 };
 
 /* Smallest encoded size of an item, to check a count before memory is spent on it. Samples may take
@@ -266,7 +266,7 @@ static void encode_rule_range(const struct tide_push_rule_range *rule_range, str
     tide_buf_varint(out, rule_range->step_ms);
 }
 
-static uint8_t version_of(const struct tide_push_builder *b)
+static uint8_t kind_of(const struct tide_push_builder *b)
 {
     if (b->states.len > 0)
         return TIDE_PUSH_SERIES_STATES;
@@ -282,7 +282,7 @@ static uint8_t version_of(const struct tide_push_builder *b)
         return TIDE_PUSH_RULE_RESULTS;
     if (b->ha_replica_count > 0)
         return TIDE_PUSH_HA_REPLICAS;
-    return tide_format() > TIDE_FORMAT_LAST ? VERSION_NEXT : TIDE_PUSH_VERSION;
+    return tide_format() > TIDE_FORMAT_LAST ? KIND_NEXT : TIDE_PUSH_SAMPLES;
 }
 
 enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_slice tenant,
@@ -302,7 +302,7 @@ enum tide_err tide_push_encode(const struct tide_push_builder *b, struct tide_sl
                                   b->histogram_refs.len + b->histograms.len + b->exemplars.len +
                                   b->metadata.len) == NULL)
         return TIDE_ERR_NO_MEMORY;
-    tide_buf_byte(out, version_of(b));
+    tide_buf_byte(out, kind_of(b));
     tide_buf_byte(out, parts_of(b));
     tide_buf_bytes(out, tenant);
     tide_buf_varint(out, now_ms);
@@ -590,23 +590,22 @@ static enum tide_err decode_rule_range(struct tide_reader *r, struct tide_arena 
                                                                                : tide_get_ok(r);
 }
 
-uint8_t tide_push_version_known(void)
+uint8_t tide_push_kind_last(void)
 {
-    return tide_format_supported() > TIDE_FORMAT_LAST ? VERSION_NEXT : TIDE_PUSH_VERSION_LAST;
+    return tide_format_supported() > TIDE_FORMAT_LAST ? KIND_NEXT : TIDE_PUSH_KIND_LAST;
 }
 
 /* Decodes the part before the tenant. */
 static enum tide_err decode_start(struct tide_reader *r, uint8_t *parts)
 {
-    const uint8_t version = tide_get_byte(r);
+    const uint8_t kind = tide_get_byte(r);
     const uint8_t possible =
-        version == TIDE_PUSH_HA_REPLICAS ? PARTS_ALL | PART_HA_REPLICAS : PARTS_ALL;
+        kind == TIDE_PUSH_HA_REPLICAS ? PARTS_ALL | PART_HA_REPLICAS : PARTS_ALL;
 
-    if (version < TIDE_PUSH_VERSION ||
-        (version > TIDE_PUSH_VERSION_LAST && version > tide_push_version_known()))
-        return version > TIDE_PUSH_VERSION && version < 0x80 ? TIDE_ERR_NEWER : TIDE_ERR_CORRUPT;
+    if (kind < TIDE_PUSH_SAMPLES || (kind > TIDE_PUSH_KIND_LAST && kind > tide_push_kind_last()))
+        return kind > TIDE_PUSH_SAMPLES && kind < 0x80 ? TIDE_ERR_NEWER : TIDE_ERR_CORRUPT;
     *parts = tide_get_byte(r);
-    if (version == TIDE_PUSH_SERIES_STATES && *parts != PART_SERIES)
+    if (kind == TIDE_PUSH_SERIES_STATES && *parts != PART_SERIES)
         return TIDE_ERR_CORRUPT;
     return (*parts & ~possible) != 0 ? TIDE_ERR_CORRUPT : tide_get_ok(r);
 }

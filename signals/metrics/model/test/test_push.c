@@ -529,8 +529,8 @@ static void test_push__a_new_version_waits_for_its_level(void **state)
     tide_format_set(TIDE_FORMAT_LAST + 1);
     encode_known(&after);
     tide_format_set(TIDE_FORMAT_LAST);
-    assert_int_equal(before.ptr[0], TIDE_PUSH_VERSION);
-    assert_int_equal(after.ptr[0], TIDE_PUSH_VERSION_LAST + 1);
+    assert_int_equal(before.ptr[0], TIDE_PUSH_SAMPLES);
+    assert_int_equal(after.ptr[0], TIDE_PUSH_KIND_LAST + 1);
     assert_int_equal(decode(tide_buf_view(&before)), TIDE_OK);
     assert_int_equal(decode(tide_buf_view(&after)), TIDE_OK);
     unsetenv("TIDEMARK_TEST_NEXT_FORMAT");
@@ -599,7 +599,7 @@ static void test_push__changed_bytes_never_break_the_decoder(void **state)
 
         bytes.ptr[at] = (uint8_t)random_next(&seed);
         err = decode(tide_buf_view(&bytes));
-        if (bytes.ptr[0] > TIDE_PUSH_VERSION_LAST && bytes.ptr[0] < 0x80)
+        if (bytes.ptr[0] > TIDE_PUSH_KIND_LAST && bytes.ptr[0] < 0x80)
             assert_int_equal(err, TIDE_ERR_NEWER);
         else
             assert_true(err == TIDE_OK || err == TIDE_ERR_CORRUPT);

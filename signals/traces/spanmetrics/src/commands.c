@@ -14,7 +14,7 @@
 
 void tide__span_command_write(const struct command *command, struct tide_buf *out)
 {
-    tide_buf_byte(out, TIDE_SIGNAL_TRACES * TIDE_PUSH_VERSIONS + TIDE_SPAN_COMMAND_VERSION);
+    tide_buf_byte(out, TIDE_SIGNAL_TRACES * TIDE_PUSH_KINDS + TIDE_SPAN_COMMAND_KIND);
     tide_buf_u64(out, (uint64_t)command->clock_ms);
     tide_buf_bytes(out, command->tenant);
     tide_buf_byte(out, (uint8_t)command->kind);

@@ -2,7 +2,7 @@
 
 #include "tide/signal/push_start.h"
 
-static const struct tide_push_format format = {TIDE_SIGNAL_TRACES, TIDE_TRACES_PUSH_VERSION};
+static const struct tide_push_format format = {TIDE_SIGNAL_TRACES, TIDE_TRACES_PUSH_KIND};
 
 _Static_assert(TIDE_TRACES_PUSH_BYTES_TARGET + 2 * TIDE_SPAN_BYTES_MAX <
                    TIDE_TRACES_CHUNK_BYTES_MAX,

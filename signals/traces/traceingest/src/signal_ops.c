@@ -138,10 +138,10 @@ static void collect(void *context, struct tide_buf *out)
 
 /* ---- Pushes ---- */
 
-static uint8_t push_version(void)
+static uint8_t push_kind_last(void)
 {
-    _Static_assert(TIDE_SPAN_COMMAND_VERSION > TIDE_TRACES_PUSH_VERSION, "return the newer one");
-    return TIDE_SPAN_COMMAND_VERSION;
+    _Static_assert(TIDE_SPAN_COMMAND_KIND > TIDE_TRACES_PUSH_KIND, "return the newer one");
+    return TIDE_SPAN_COMMAND_KIND;
 }
 
 static bool peek(struct tide_slice push, struct tide_slice *tenant, bool *has_new_series)
@@ -256,7 +256,7 @@ const struct tide_signal tide_traces_signal = {
     .bulk_bytes = tide_push_heads_bulk_bytes,
     .applier_new = tide__trace_applier_new,
     .applier_free = tide__trace_applier_free,
-    .push_version = push_version,
+    .push_kind_last = push_kind_last,
     .peek = peek,
     .check = check,
     .set_clock = set_clock,

@@ -1,5 +1,5 @@
 /* The start that the pushes of logs and of traces have in common: a byte for the signal and the
- * version, the sender's clock as a u64, and the tenant. The clock has a fixed size and place, so
+ * kind, the sender's clock as a u64, and the tenant. The clock has a fixed size and place, so
  * that it can be replaced without moving the rest. Threads: any. */
 #ifndef TIDE_SIGNAL_PUSH_START_H
 #define TIDE_SIGNAL_PUSH_START_H
@@ -8,7 +8,7 @@
 
 struct tide_push_format {
     enum tide_signal_id signal;
-    uint8_t version;
+    uint8_t kind;
 };
 
 void tide_push_start_write(struct tide_push_format format, struct tide_slice tenant,

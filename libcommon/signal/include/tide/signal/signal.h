@@ -34,9 +34,9 @@ struct tide_tenant_limits;
 
 /* ---- Pushes ---- */
 
-/* The first byte of a push is signal * TIDE_PUSH_VERSIONS + version. The signal defines the rest.
+/* The first byte of a push is signal * TIDE_PUSH_KINDS + kind. The signal defines the rest.
  */
-#define TIDE_PUSH_VERSIONS 32u
+#define TIDE_PUSH_KINDS 32u
 
 /* The contents of a valid push. */
 struct tide_push_summary {
@@ -154,8 +154,8 @@ struct tide_signal {
 
     /* -- Pushes before the Raft log. Threads: any. -- */
 
-    /* Returns the newest version of pushes that this program reads, below TIDE_PUSH_VERSIONS. */
-    uint8_t (*push_version)(void);
+    /* Returns the newest kind of push that this program reads, below TIDE_PUSH_KINDS. */
+    uint8_t (*push_kind_last)(void);
     /* Reads only the header of a push. Returns false if it is unreadable. */
     bool (*peek)(struct tide_slice push, struct tide_slice *tenant, bool *has_new_series);
     /* Decodes a push, and checks that every replica will be able to apply it. Errors with diag:

@@ -8,8 +8,8 @@
 #include "tide/logchunk/chunk.h"
 #include "tide/signal/signal.h"
 
-/* The newest version of pushes, for tide_signal.push_version. */
-#define TIDE_LOGS_PUSH_VERSION 1u
+/* The newest kind of push, for tide_signal.push_kind_last. */
+#define TIDE_LOGS_PUSH_KIND 1u
 
 struct tide_logs_push_stream {
     uint32_t key;             /* Decides the shard: the upper 32 bits of tide_labels_identity(). */

@@ -9,28 +9,28 @@
 #include "tide/model/sample.h"
 #include "tide/signal/push_sink.h"
 
-/* The version of the encoding. It is the first byte of a push, and under 0x80 in every version to
- * come. A later version belongs to a format level (tide/base/format.h). */
-#define TIDE_PUSH_VERSION 4
-/* The version of pushes whose samples are deltas. Otherwise it is encoded in the same way. */
+/* The first byte of a push is its kind. A new kind needs a format level (tide/base/format.h).
+ * This is the usual one. */
+#define TIDE_PUSH_SAMPLES 4
+/* The kind of pushes whose samples are deltas. Otherwise it is encoded in the same way. */
 #define TIDE_PUSH_DELTAS 5
-/* The versions of pushes with results of rules, and of those whose samples replace earlier results
+/* The kinds of pushes with results of rules, and of those whose samples replace earlier results
  * of the same series and time. Otherwise they are encoded in the same way. */
 #define TIDE_PUSH_RULE_RESULTS 6
 #define TIDE_PUSH_REPLACES 7
-/* The version of pushes that name their HA replicas. */
+/* The kind of pushes that name their HA replicas. */
 #define TIDE_PUSH_HA_REPLICAS 8
-/* The version of pushes with a rule range. */
+/* The kind of pushes with a rule range. */
 #define TIDE_PUSH_RULE_RANGE 9
-/* The version of pushes whose samples only raise earlier ones. */
+/* The kind of pushes whose samples only raise earlier ones. */
 #define TIDE_PUSH_RAISES 10
-/* The version of pushes that have only series, each with its state from a backup. */
+/* The kind of pushes that have only series, each with its state from a backup. */
 #define TIDE_PUSH_SERIES_STATES 11
-/* The newest version. */
-#define TIDE_PUSH_VERSION_LAST TIDE_PUSH_SERIES_STATES
-/* Returns the newest version that this program reads: TIDE_PUSH_VERSION_LAST, except in tests that
- * simulate a later one. */
-uint8_t tide_push_version_known(void);
+/* The newest kind. */
+#define TIDE_PUSH_KIND_LAST TIDE_PUSH_SERIES_STATES
+/* Returns the newest kind that this program reads: TIDE_PUSH_KIND_LAST, except in tests that
+ * simulate a later version. */
+uint8_t tide_push_kind_last(void);
 /* Maximum memory that decoding a push may take. Short labels and metadata take much more memory
  * than their encoded bytes. The limit is checked when a push is encoded: a shard that could not
  * decode its own log would never start again. */

@@ -48,13 +48,13 @@ TIDE_CHECK_RESULT enum tide_err tide_span_metrics_add(struct tide_span_metrics *
 
 /* ---- Commands ---- */
 
-/* Commands are the pushes of traces with this version. */
-#define TIDE_SPAN_COMMAND_VERSION 2u
+/* Commands are the pushes of traces of this kind. */
+#define TIDE_SPAN_COMMAND_KIND 2u
 
 static inline bool tide_span_command_is(struct tide_slice push)
 {
     return push.len > 0 &&
-           push.ptr[0] == TIDE_SIGNAL_TRACES * TIDE_PUSH_VERSIONS + TIDE_SPAN_COMMAND_VERSION;
+           push.ptr[0] == TIDE_SIGNAL_TRACES * TIDE_PUSH_KINDS + TIDE_SPAN_COMMAND_KIND;
 }
 
 /* Reads only the tenant, which borrows from the push. Returns false if it is unreadable. Threads:

@@ -8,8 +8,8 @@
 #include "tide/tracechunk/builder.h"
 #include "tide/tracemodel/span_metrics.h"
 
-/* The version of these pushes (TIDE_PUSH_VERSIONS). */
-#define TIDE_TRACES_PUSH_VERSION 1u
+/* The kind of these pushes (TIDE_PUSH_KINDS). */
+#define TIDE_TRACES_PUSH_KIND 1u
 /* End a push when its builder has this size. One more span then always fits. */
 #define TIDE_TRACES_PUSH_BYTES_TARGET ((size_t)4 << 20)
 
