@@ -23,6 +23,7 @@ static struct tide_cluster_view *view;
 static struct tide_rpc_server *servers[NODES];
 static struct tide_read_server *reads[NODES];
 static _Atomic uint64_t cursors_closed;
+static atomic_bool is_overloaded; /* For one request. */
 
 /* ---- The server's side ---- */
 
@@ -38,6 +39,8 @@ static enum tide_err toy_open(const void *source, const struct tide_read_request
     enum tide_err err = TIDE_OK;
 
     (void)source;
+    if (atomic_exchange(&is_overloaded, false))
+        return TIDE_ERR_OVERLOADED;
     if (!tide_slice_eq(request->tenant, TIDE_SLICE("team")))
         return tide_diag_err(diag, TIDE_ERR_INVALID, "no such tenant");
     for (size_t i = 0; err == TIDE_OK && i < request->shard_count; i++) {
@@ -242,6 +245,18 @@ static void test_read__errors_of_the_server_reach_the_client(void **state)
     tide_read_fanout_deinit(&fanout);
 }
 
+static void test_read__an_overloaded_node_is_asked_again(void **state)
+{
+    unsigned seen[SHARDS] = {0};
+    struct tide_read_fanout fanout = fanout_of(&results_only, seen);
+
+    (void)state;
+    is_overloaded = true;
+    assert_int_equal(tide_read_fanout_run(&fanout), TIDE_OK);
+    assert_memory_equal(seen, ((unsigned[SHARDS]){1, 1, 1, 1, 1, 1}), sizeof(seen));
+    tide_read_fanout_deinit(&fanout);
+}
+
 static void test_read__requests_round_trip_and_are_checked(void **state)
 {
     static const struct {
@@ -306,6 +321,7 @@ int main(void)
         cmocka_unit_test(test_read__each_wanted_shard_responds_once),
         cmocka_unit_test(test_read__a_cursor_has_an_index_and_pages),
         cmocka_unit_test(test_read__errors_of_the_server_reach_the_client),
+        cmocka_unit_test(test_read__an_overloaded_node_is_asked_again),
         cmocka_unit_test(test_read__requests_round_trip_and_are_checked),
         cmocka_unit_test(test_read__long_messages_are_sampled_before_compression),
     };

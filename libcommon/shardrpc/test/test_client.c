@@ -1,0 +1,62 @@
+/* Requests to the leader of a shard, through a real RPC server. */
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include <cmocka.h>
+
+#include "support_view.h"
+
+#include "tide/shardrpc/client.h"
+
+#include "shard.pb-c.h"
+
+static _Atomic enum tide_err reply_err;
+
+static void reply(void *context, struct tide_rpc_call *call, struct tide_buf *request)
+{
+    (void)context;
+    (void)request;
+    tide_rpc_reply(call, reply_err, NULL, NULL);
+}
+
+static void test_client__tells_a_conflict_from_a_busy_catalog(void **state)
+{
+    static const struct {
+        Shard__Request__Method method;
+        enum tide_err sent, received;
+    } cases[] = {
+        {SHARD__REQUEST__METHOD__KV_PUT, TIDE_ERR_CONFLICT, TIDE_ERR_CONFLICT},
+        {SHARD__REQUEST__METHOD__REPLACE, TIDE_ERR_BUSY, TIDE_ERR_CONFLICT}, /* From 0.1.0. */
+        {SHARD__REQUEST__METHOD__CATALOG, TIDE_ERR_BUSY, TIDE_ERR_BUSY},
+    };
+    const struct tide_rpc_unary method = {.method = TIDE_SHARD_METHOD, .handle = reply};
+    struct tide_cluster_view *view = fake_view_new(1);
+    struct tide_rpc_server *server;
+
+    (void)state;
+    assert_int_equal(tide_rpc_server_new(view->env, &server), TIDE_OK);
+    assert_int_equal(tide_rpc_server_unary(server, &method), TIDE_OK);
+    assert_int_equal(tide_rpc_server_start(server, "127.0.0.1:0", NULL), TIDE_OK);
+    fake_view_address(view, 1, tide_rpc_server_port(server));
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        Shard__Request request = SHARD__REQUEST__INIT;
+
+        request.ask = cases[i].method;
+        reply_err = cases[i].sent;
+        assert_int_equal(tide_shard_call_node(view, 1, &request, 60000, NULL, NULL, NULL),
+                         cases[i].received);
+    }
+    tide_rpc_server_stop(server, 0);
+    fake_view_free(view);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_client__tells_a_conflict_from_a_busy_catalog),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
