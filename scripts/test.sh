@@ -11,6 +11,7 @@
 #   asan     the tests of `unit` with the address and undefined-behaviour sanitizers
 #   tsan     unit tests with the thread sanitizer
 #   fuzz     each fuzzer for a few seconds
+#   upgrade  the previous release, built from the git history, in one cluster with this program
 #   tidy     clang-tidy on all sources of the program
 # The steps that run only when they are named. They say so if this machine cannot run them, and are skipped:
 #   systemd     the Debian package under a real systemd
@@ -130,6 +131,12 @@ step_fuzz() {
     run_tests fuzz "$cores" -L fuzz
 }
 
+step_upgrade() {
+    say "The previous release in one cluster with this program"
+    [ -n "${TIDEMARK:-}" ] || build release tidemark
+    run_or_skip tests/deploy/upgrade.py
+}
+
 step_systemd() {
     say "The Debian package under a real systemd"
     run_or_skip tests/deploy/packages.py Systemd
@@ -199,7 +206,7 @@ for step in $steps; do
     system) packages="$packages unit system quickstart package" ;;
     systemd | containers) packages="$packages package bootstrap" ;;
     kubernetes) packages="$packages kubernetes" ;;
-    seaweedfs) packages="$packages unit" ;;
+    seaweedfs | upgrade) packages="$packages unit" ;;
     arm64) packages="$packages unit package arm64" ;;
     fuzz | tidy) packages="$packages clang" ;;
     *) echo "test: unknown step \"$step\"; see --help" >&2; exit 2 ;;

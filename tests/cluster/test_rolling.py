@@ -2,8 +2,8 @@
 The newer version is the same program under a test variable (libcommon/base/src/format.c): each of its messages has a field that the
 other one does not know, and it begins the next format level, which has new kinds of pushes and of log entries.
 
-ROLLING_SECONDS lets processes change their version at random for so long, TEST_SEED chooses which. With ROLLING_OTHER the newer
-version is that program, which may be of any commit."""
+ROLLING_SECONDS lets processes change their version at random for so long, TEST_SEED chooses which.
+tests/deploy/upgrade.py runs the real previous release."""
 import glob
 import os
 import random
@@ -12,28 +12,17 @@ import time
 import unittest
 
 from cluster import Cluster
+from rolling import TwoVersions
 from seed import SEED
 from steps import START_MS, Load, Watcher
 from waiting import TIMEOUT_S, wait_until
 
 NEXT = {"TIDEMARK_TEST_NEXT_FORMAT": "no release can read this data"}
 NEXT_LEVEL = 7  # TIDE_FORMAT_LAST + 1
-OTHER = os.environ.get("ROLLING_OTHER")
 SECONDS = int(os.environ.get("ROLLING_SECONDS", "0"))
 TENANT = "rolling"
 # A generous limit for the measured time, because the speed of machines varies.
 REFUSAL_SECONDS_MAX = 30
-
-
-def switch(node, newer):
-    """Sets the version that the process will have after its next start."""
-    if OTHER:
-        node.program = OTHER if newer else node.first_program
-    elif newer:
-        node.env.update(NEXT)
-    else:
-        for name in NEXT:
-            node.env.pop(name, None)
 
 
 def clock_entries(data):
@@ -61,29 +50,20 @@ def written(node):
     return counts
 
 
-class Rolling(unittest.TestCase):
+class Rolling(TwoVersions):
     def setUp(self):
         self.cluster = Cluster()
         self.addCleanup(self.cluster.close)
-        for node in self.cluster.nodes.values():
-            node.first_program = node.program
         self.cluster.start()
         self.cluster.wait_settled()
         self.rng = random.Random(SEED)
 
-    def restart(self, nodes, newer, kill=False):
-        """Restarts the nodes with another version, and waits until all is well."""
-        for node in nodes:
-            if kill:
-                node.kill()
-            else:
-                self.assertEqual(node.stop(), 0, node.log())
-            switch(node, newer)
-            node.launch()
-        for node in nodes:
-            node.wait_for("/-/ready", 120)
-        if nodes[0].role == "ingester":
-            self.cluster.wait_settled()
+    def switch(self, node, newer):
+        if newer:
+            node.env.update(NEXT)
+        else:
+            for name in NEXT:
+                node.env.pop(name, None)
 
     def roll(self, newer):
         """All processes, those who write before those who read; an ingester is killed."""
@@ -110,11 +90,11 @@ class Rolling(unittest.TestCase):
         """A program that does not read what is written says which one does, and ends."""
         for node in (self.cluster.distributors[0], self.cluster.ingesters[0]):
             self.assertEqual(node.stop(), 0)
-            switch(node, False)
+            self.switch(node, False)
             node.launch()
             self.assertEqual(node.process.wait(120), 1, node.log())
             self.assertIn("format level %d" % NEXT_LEVEL, node.log())
-            switch(node, True)
+            self.switch(node, True)
             node.launch().wait_for("/-/ready", 120)
         self.cluster.wait_settled()
 
@@ -140,20 +120,16 @@ class Rolling(unittest.TestCase):
     def there_and_back(self):
         before = self.cluster.status()["format"]["level"]
         self.roll(True)
-        if not OTHER:
-            self.await_known(NEXT_LEVEL)
-            self.assertEqual(self.cluster.status()["format"]["level"], NEXT_LEVEL - 1)
+        self.await_known(NEXT_LEVEL)
+        self.assertEqual(self.cluster.status()["format"]["level"], NEXT_LEVEL - 1)
         self.roll(False)
         self.at_random()
-        if not OTHER:
-            self.assertEqual(self.cluster.status()["format"]["level"], before)
-            for node in self.cluster.ingesters:
-                self.assertEqual(written(node)[1:], [0, 0], node.name)
+        self.assertEqual(self.cluster.status()["format"]["level"], before)
+        for node in self.cluster.ingesters:
+            self.assertEqual(written(node)[1:], [0, 0], node.name)
 
     def for_good(self):
         self.roll(True)
-        if OTHER:
-            return
         self.forgotten_older_ends()
         os.environ.update(NEXT)  # For the command line.
         self.addCleanup(lambda: [os.environ.pop(name) for name in NEXT])

@@ -1,0 +1,167 @@
+"""The previous release and this program in one cluster: a rolling upgrade and a downgrade, while samples, log lines and spans are written
+and rules are evaluated. scripts/build-previous.sh builds that release, unless TIDEMARK_PREVIOUS names its program."""
+import json
+import os
+import subprocess
+import sys
+import time
+import unittest
+
+from clocks import DAY
+from cluster import Cluster
+from log_lifecycle import admin
+from log_steps import LogWriter
+from rolling import TwoVersions
+from seed import SEED
+from span_steps import SpanWriter
+from steps import START_MS, Load, Watcher, time_ms, value
+from tidemark import PROGRAM, v1_series
+from under_load import Retrying
+from waiting import answered, eventually, wait_until
+
+SERIES = 101  # Odd, so that the median is one of the values.
+RULES = {
+    "name": "g",
+    "interval": "1s",
+    "rules": [{"record": "load:sum", "expr": "sum(last_over_time(load[1d]))"}, {"alert": "Loaded", "expr": "load:sum > 0"}],
+}
+# The processes that get another version in each stage, and whether that is the newer one. Every role works with ingesters that are all
+# older, all newer, and mixed.
+STAGES = [
+    ("d1 q1 r1 d2 q2 r2", True),
+    ("i1", True),
+    ("i2 i3", True),
+    ("d1 q1 r1", False),
+    ("d2 q2 r2", False),
+    ("i3", False),
+    ("i2 i1", False),
+]
+
+
+class Upgrade(TwoVersions):
+    previous = os.environ.get("TIDEMARK_PREVIOUS")
+
+    def setUp(self):
+        self.cluster = Cluster(shards=3, more="span_metrics: {interval: 1s}\n")
+        self.cluster.add("r1", "ruler")
+        self.cluster.add("r2", "ruler")
+        self.queriers = [Retrying(node) for node in self.cluster.queriers]
+        self.writers = []  # Of all stages so far.
+        self.retention_days = (time.time() - START_MS / 1000) // DAY + 100
+
+    def switch(self, node, newer):
+        node.program = PROGRAM if newer else self.previous
+
+    def start(self, newer):
+        """Founds the cluster. `newer` names the processes that begin with this program."""
+        for node in self.cluster.nodes.values():
+            self.switch(node, node.name in newer.split())
+        self.enterContext(self.cluster).wait_settled()
+
+    def data(self, path, tenant=None, **params):
+        """Returns the data of a response, which must be the same from all queriers."""
+        replies = [querier.get(path, tenant, **params) for querier in self.queriers]
+        for reply in replies:
+            self.assertEqual(reply.status, 200, reply)
+            self.assertEqual(reply.json()["data"], replies[0].json()["data"])
+        return replies[0].json()["data"]
+
+    def write(self, name, ms, tenant=None):
+        body = v1_series({"__name__": name}, [(ms, 1.0)])
+        self.assertEqual(answered(lambda: self.cluster.distributors[0].write(body, tenant=tenant)).status, 204)
+
+    def stage(self, names, newer):
+        """Restarts processes one after the other under load, and checks all that was acknowledged meanwhile."""
+        cluster, tenant = self.cluster, "t%d" % len(self.writers)
+        load = Load(cluster, writers=1, series=SERIES, samples_per_second=2000, tenant=tenant, seed=SEED)
+        lines = LogWriter(lambda: cluster.distributors, tenant, SEED)
+        spans = SpanWriter(lambda: cluster.distributors, tenant, SEED)
+        watcher = Watcher(lambda: cluster.queriers, load.writers, START_MS / 1000 + DAY, seed=SEED, pause_s=0.05)
+        writers = [load, lines, spans]
+        with load, lines, spans:
+            watcher.start()
+            for name in names.split():
+                # After a kill, the other version replays the Raft log. After a stop, it reads a checkpoint.
+                self.restart([cluster.nodes[name]], newer, kill=name == "i2")
+            admin(cluster.queriers[0], "compact?wait=true")
+            for writer in writers:  # So the tenant has data in blocks and in heads.
+                writer.wait_for_progress()
+            spans.finish()
+            wait_until(lambda: watcher.asked, lambda: watcher.unanswered)
+        watcher.stop()
+        counts = [writer.check(*self.queriers) for writer in writers]
+        self.check_pushdown(tenant)
+        cluster.compare_digests()
+        self.writers += writers
+        upgraded = " ".join(node.name for node in cluster.nodes.values() if node.program == PROGRAM)
+        print("upgraded: %s; %d samples, %d log lines and %d spans are there, each once" % (upgraded or "none", *counts), flush=True)
+
+    def check_pushdown(self, tenant):
+        """A querier reads the series if ingesters decline a pushdown, so a right result is not enough."""
+        values = [value(number, 1) for number in range(SERIES)]
+        cases = {"sum(x)": sum(values), "quantile(0.5, x)": values[SERIES // 2], "topk(1, x)": values[-1]}
+
+        def received():
+            return [node.metrics()["tide_promql_pushdown_received_bytes_total"] for node in self.cluster.queriers]
+
+        for query, expected in cases.items():
+            before = received()
+            result = self.data("/api/v1/query", tenant, query=query, time=time_ms(1) / 1000)["result"]
+            self.assertEqual([float(series["value"][1]) for series in result], [expected], query)
+            for now, then in zip(received(), before):
+                self.assertGreater(now, then, query)
+
+    def check_rules(self):
+        """Waits for a new result of the recording rule, and checks that none is missing. Returns when the alert began."""
+        now = time.time()
+
+        def recorded():
+            result = self.data("/api/v1/query", query="load:sum[1d]", time=now)["result"]
+            self.assertTrue(result)
+            times, values = zip(*result[0]["values"])
+            self.assertGreater(times[-1], now - 2)
+            self.assertLessEqual({round(b - a, 3) for a, b in zip(times, times[1:])}, {1})
+            self.assertEqual(set(values), {"1"})
+
+        eventually(recorded)
+        return [alert["activeAt"] for alert in self.data("/api/v1/alerts")["alerts"]]
+
+    def shorten_retention(self):
+        """Makes the leaders write settings. The grace period that follows is part of the state that replicas compare."""
+        self.retention_days -= 1
+        self.cluster.cli("set", "retention=%dd" % self.retention_days)
+        wait_until(lambda: all(node.metrics()["tide_ingester_retention_grace_seconds"] > 0 for node in self.cluster.ingesters))
+
+    def test_upgrade_and_downgrade(self):
+        self.start(newer="")
+        querier = self.cluster.queriers[0]
+        self.write("expiring", START_MS - 1000 * DAY * 1000, "old")
+        self.write("load", int(time.time() - 60) * 1000)
+        self.assertEqual(answered(lambda: querier.request("POST", "/config/v1/rules/upgrade", body=json.dumps(RULES))).status, 202)
+        wait_until(lambda: self.queriers[0].get("/api/v1/alerts").json()["data"]["alerts"])
+        active_at = self.check_rules()
+        for names, newer in STAGES:
+            self.shorten_retention()
+            self.stage(names, newer)
+            self.assertEqual(self.check_rules(), active_at)
+            if len({node.program for node in self.cluster.nodes.values()}) == 1:
+                for writer in self.writers:  # One version reads all that both have written.
+                    writer.check(self.queriers[0])
+
+    def test_both_versions_found_a_cluster_and_split_a_shard(self):
+        self.start(newer="i1 d1 q1 r1")
+        self.stage("", True)
+        shard = max(self.cluster.status()["shards"], key=lambda shard: shard["series"])["shard"]
+        wait_until(lambda: len(self.cluster.status()["shards"]) > 3 or self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
+        self.stage("i2", True)
+        for writer in self.writers:
+            writer.check(*self.queriers)
+
+
+if __name__ == "__main__":
+    if not Upgrade.previous:
+        built = subprocess.run(["scripts/build-previous.sh"], stdout=subprocess.PIPE, text=True)
+        if built.returncode != 0:
+            sys.exit(built.returncode)
+        Upgrade.previous = built.stdout.strip()
+    unittest.main()
