@@ -11,7 +11,7 @@ foreach(library IN LISTS libraries)
     add_subdirectory(${folder})
 endforeach()
 foreach(folder IN ITEMS proto compactor ingester querier distributor ruler dashboards tidemark/admin bench/loadgen web
-                        tidemark packaging tests bench)
+                        tidemark packaging tests bench/micro)
     add_subdirectory(${folder})
 endforeach()
 tide_check_all_headers()
