@@ -66,6 +66,11 @@ def uses(script, path):
     importable = path.suffix == ".py" and (path.parent in (script.parent, ROOT / "tests/support") or "sys.path" in code)
     if importable and re.search(r"(?m)^\s*(from|import) %s\b" % re.escape(path.stem), code):
         return True
+    in_package = path.suffix == ".py" and path.parent.parent in script.parents
+    if in_package and re.search(r"(?m)^\s*from %s\b" % re.escape(path.parent.name), code):
+        return True
+    if '"%s/*%s"' % (path.parent.relative_to(ROOT), path.suffix) in code:
+        return True
     if path.name in code and (script.parent in path.parents or "%s/%s" % path.parts[-2:] in code or '"%s"' % path.name in code):
         return True
     if script.suffix == ".sh" and script.parent != ROOT / "scripts" and script.parent in path.parents:

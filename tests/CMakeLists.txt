@@ -15,7 +15,7 @@ target_link_libraries(slow_disk PRIVATE ${CMAKE_DL_LIBS})
 add_library(synced MODULE support/synced.c)
 target_link_libraries(synced PRIVATE ${CMAKE_DL_LIBS})
 add_library(moved_clock MODULE support/moved_clock.c)
-# For bench/quiet.py: with the monotonic clock.
+# The same with the monotonic clock.
 add_library(passed_time MODULE support/moved_clock.c)
 target_compile_definitions(passed_time PRIVATE MOVED_CLOCK_WAITS)
 
@@ -46,4 +46,4 @@ system_test(helm/chart ${CMAKE_SOURCE_DIR}/helm/test.sh)
 set_tests_properties(cluster/test_faults cluster/test_network_faults cluster/test_random_faults cluster/test_catching_up
     cluster/test_rolling cluster/test_blocks_crash cluster/test_model cluster/test_examples cluster/test_ruler_faults
     conformance/test_differential packages/test_packages api/test_web api/test_auth api/test_demo
-    scripts/quickstart scripts/cluster PROPERTIES COST 1000)
+    scripts/quickstart scripts/cluster scripts/test_benchmarks PROPERTIES COST 1000)

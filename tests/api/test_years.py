@@ -1,5 +1,5 @@
 """A long history is queried with a cache that is much smaller than its blocks, and a query reads only what it selects.
-bench/years.py measures the same at full size."""
+bench/run.py history measures the same at full size."""
 import time
 import json
 import subprocess

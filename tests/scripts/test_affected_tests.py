@@ -32,6 +32,10 @@ class AffectedTests(unittest.TestCase):
     def test_a_module_affects_what_imports_it_indirectly(self):
         self.expect("tests/support/hostile.py", ["cluster/test_network_faults"], ["api/test_write", "head/test_head"])
 
+    def test_a_module_affects_what_imports_its_package_or_finds_it_by_a_pattern(self):
+        for name in ("harness/probe", "scenarios/idle"):
+            self.expect("bench/%s.py" % name, ["scripts/test_benchmarks"], ["api/test_write"])
+
     def test_data_affects_what_reads_it(self):
         for folder, name in (("ingester/test/golden", "ingester/test_golden"), ("signals/metrics/model/fuzz/corpus/push", "model/fuzz_push")):
             self.expect(next(path for path in (ROOT / folder).rglob("*") if path.is_file()), [name], ["head/test_head"])

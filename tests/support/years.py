@@ -1,4 +1,4 @@
-"""A simulated fleet with a long history, the queries of a dashboard over it, and their calculated answers. Used by bench/years.py and
+"""A simulated fleet with a long history, the queries of a dashboard over it, and their calculated answers. Used by bench/scenarios and
 tests/api/test_years.py. Uses only the standard library.
 
 Every pod has the same 100 series. Values are taken from a few tables of random numbers, at an offset that depends on the pod. So
@@ -131,10 +131,10 @@ class Fleet:
                 yield snappy(b"".join(self.encode(pod, first, min(at_once, pod.count - first), names)
                                       for pod in pods[begin:begin + pods_at_once]))
 
-    def write(self, port, bodies=None):
-        """Sends all samples, or only these requests. Retries after 429 and 503, as Prometheus does."""
+    def write(self, port):
+        """Sends all samples. Retries after 429 and 503, as Prometheus does."""
         connection = http.client.HTTPConnection("127.0.0.1", port, timeout=1800)
-        for body in bodies or self.requests():
+        for body in self.requests():
             while True:
                 connection.request("POST", "/api/v1/write", body, {"Content-Type": V1, "Content-Encoding": "snappy"})
                 reply = connection.getresponse()

@@ -1,6 +1,6 @@
 /* block_bench [--hc] [--slice MS] FILE…: where the bytes of block files go, and what it costs to
  * read and to write them: all samples are read, then written again from memory. CPU time of one
- * thread. compare.sh disk --keep leaves files to try it on. */
+ * thread. bench/run.py compression --data DIR leaves files to try it on. */
 #include "block_private.h"
 
 #include "tide/base/mem.h"

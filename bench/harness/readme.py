@@ -1,0 +1,96 @@
+"""Runs the scenarios behind the comparison in README.md, and prints its tables."""
+import collections
+import pathlib
+import re
+import subprocess
+import sys
+
+from harness import ROOT, Failed
+from harness.results import conditions, figure_text, print_table, read_runs
+from harness.stores import Peer, TidemarkCluster, parse_store
+
+# A figure is lost if Tidemark's is more than this many times a peer's. Runs differ by about as much.
+LOST_RATIO = 1.1
+
+# A table has the figures that match `shown`, and all lost ones among those that match `compared`.
+Table = collections.namedtuple("Table", "title command shown compared", defaults=[""])
+SUMMARY = "^(CPU s|disk|peak memory|geometric mean)"
+HISTORY = "^(CPU s|disk, MB|geometric mean.*, ms)", "^(CPU s|disk, MB)|(cold|warm), ms"
+TABLES = {
+    "recent": Table(
+        "100,000 series, three hours at 15 s",
+        "ingest --scrapes 720 --repeats 10",
+        "^(CPU s per|peak RSS bytes per series$|p99 by service, mean|killed at once: samples lost)",
+        "^(?!samples/s|.*p(50|99) ms)",
+    ),
+    "small": Table("Small requests, 100,000 series", "small_queries", "^(rate of 20 series|all metric names), ms"),
+    "disk": Table("A node exporter, after compaction", "compression", "^each 15 s: bytes"),
+    "year": Table("400,000 series, a sample a week for 56 weeks", "history --load wide --series 400000", *HISTORY),
+    "churn": Table("3.6 million short-lived series in 30 days", "history --load churn", *HISTORY),
+    "nodes": Table(
+        "Tidemark alone: 100,000 series, all processes on one machine",
+        "cluster_scaling --scrapes 60 --store cluster:ingesters=3,cluster:ingesters=24",
+        "CPU",
+    ),
+    "logs": Table("Real log lines, repeated to 200 MB", "logs", SUMMARY),
+    "logs-once": Table("The same lines, each once", "logs --mb 0", "^disk"),
+    "traces": Table("Real traces, repeated to 500,000 spans", "traces", SUMMARY),
+}
+
+
+def add_options(parser):
+    for signal in ("logs", "traces"):
+        parser.add_argument("--victoria-" + signal, metavar="PROGRAM")
+        parser.add_argument("--" + signal, nargs="+", metavar="FILE", help=f"the files of the scenario {signal}")
+    parser.add_argument("--only", nargs="+", choices=TABLES, default=list(TABLES), help="default: all tables")
+    parser.add_argument("--scale", type=float, default=1, help="makes the loads smaller, to try the command")
+    parser.add_argument(
+        "--results",
+        type=pathlib.Path,
+        default=ROOT / "build/readme-results",
+        metavar="DIR",
+        help="tables with a result there are not measured again",
+    )
+
+
+def command_of(table, options):
+    scenario, *words = table.command.split()
+    if scenario in ("logs", "traces"):
+        files, program = getattr(options, scenario), getattr(options, "victoria_" + scenario)
+        if not files or not program:
+            raise Failed(f"the table of {scenario} needs --{scenario} and --victoria-{scenario}")
+        words += ["--store", f"tidemark,victoria{scenario}:program={program}", "--files", *files]
+    return [sys.executable, ROOT / "bench/run.py", scenario, *words, "--scale", str(options.scale)]
+
+
+def title_of(store, versions):
+    if store.kind is TidemarkCluster:
+        return store.options["ingesters"] + " ingesters"
+    return f"{store.kind.__name__} {versions[store.name]}"
+
+
+def print_comparison(table, result):
+    stores, rows = [parse_store(name) for name in result["figures"]], []
+    for name, own in result["figures"][stores[0].name].items():
+        cells, shown = [name], re.search(table.shown, name)
+        for store in stores:
+            value = result["figures"][store.name].get(name)
+            lost = issubclass(store.kind, Peer) and re.search(table.compared, name) and own > value * LOST_RATIO
+            cells.append(f"**{figure_text(value)}**" if lost else figure_text(value))
+            shown = shown or lost
+        if shown:
+            rows.append(cells)
+    print_table([table.title, *(title_of(store, result["versions"]) for store in stores)], rows)
+
+
+def run(options):
+    commands, results = {name: command_of(TABLES[name], options) for name in options.only}, {}
+    options.results.mkdir(parents=True, exist_ok=True)
+    for name, command in commands.items():
+        path = options.results / f"{name}-{options.scale:g}.json"
+        if not path.exists() and subprocess.call([*command, "--json", path], stdout=sys.stderr) != 0:
+            raise Failed(f"the table {name} could not be measured")
+        results[name] = read_runs(path)[-1]
+    print(conditions(list(results.values())) + "\n")
+    for name, result in results.items():
+        print_comparison(TABLES[name], result)

@@ -1,0 +1,131 @@
+"""Runs every scenario of bench/ at its smallest size. The scenarios check their answers; no time is asserted."""
+import json
+import math
+import pathlib
+import subprocess
+import sys
+import tempfile
+import unittest
+import xml.etree.ElementTree
+
+import traces
+
+ROOT = pathlib.Path(__file__).resolve().parents[2]
+SCALE = "0.0001"
+CLUSTER = "cluster:shards=3"
+# A scenario runs with `--store tidemark`, unless it has other arguments here, or a test of its name below.
+ARGUMENTS = {
+    "cluster_overhead": f"--store tidemark,{CLUSTER}",
+    "cluster_scaling": "--store cluster",
+    "compaction": "--loads tenants daily-dense churn",
+    "idle": f"--store {CLUSTER}",
+    "ingester_replacement": f"--store {CLUSTER}",
+    "ingester_restart": f"--store {CLUSTER}",
+    "noisy_neighbour": "--loads all --bound-ms inf",
+    "recording_rules": "--store tidemark --rules small large",
+    "shard_split": "--store cluster",
+}
+
+
+class Benchmarks(unittest.TestCase):
+    def setUp(self):
+        self.folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        self.results = self.folder / "results.json"
+
+    def call(self, words, *more, status=0):
+        command = [sys.executable, ROOT / "bench/run.py", *words.split(), *more, "--scale", SCALE]
+        done = subprocess.run(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
+        self.assertEqual(done.returncode, status, done.stdout)
+        return done.stdout
+
+    def figures(self, words, *more):
+        """Runs a scenario, and returns {store: {figure: value}}."""
+        self.call(words, *more, "--json", self.results)
+        columns = json.loads(self.results.read_text().splitlines()[-1])["figures"]
+        values = [value for figures in columns.values() for value in figures.values()]
+        self.assertTrue(any(values) and all(map(math.isfinite, values)), columns)
+        return columns
+
+    def found(self, scenario, rows):
+        """Returns the sizes of the answers for an input file with these rows, in the order of the queries."""
+        path = self.folder / "input.jsonl"
+        path.write_text("".join(json.dumps(row) + "\n" for row in rows))
+        figures = self.figures(scenario + " --store tidemark --files", path)["tidemark"]
+        return [value for name, value in figures.items() if name.endswith(", found")]
+
+    def test_logs(self):
+        lines = 3 * [("docker", '{"stream":"stdout","log":"Error"}')] + [("docker", '{"stream":"stderr"}')]
+        lines += 5 * [("access", '"GET /" 200 refused')] + [("logfmt", "duration=5ms")]
+        lines += 2 * [("logfmt", "duration=2s trace=" + "a1" * 16)]
+        rows = [{"labels": {"app": kind, "kind": kind}, "ts": n, "line": line} for n, (kind, line) in enumerate(lines)]
+        self.assertEqual(self.found("logs", rows), [5, 2, 0, 12, 8, 3, 2, 5])
+
+    def test_traces(self):
+        spans = [traces.Span(1, n + 1, traces.S + n, name=f"step {n % 3}") for n in range(29)]
+        spans.append(traces.Span(1, 30, 2 * traces.S, service="other", attributes={"color": "red"}))
+        self.assertEqual(self.found("traces", [traces.export_request(spans)]), [2, 3, 30, 10, 10, 10, 10, 0])
+
+    def test_history(self):
+        for load in ("churn", "buckets", "gauges", "few-gauges --queries max", "wide --queries p99"):
+            self.figures("history --store tidemark --load " + load, "--data", self.folder)
+
+    def test_history_uses_kept_data_and_notices_wrong_answers(self):
+        words = ("history --store tidemark --load dense --queries service --data", self.folder)
+        self.figures(*words, "--plot", self.folder / "plot.svg")
+        self.assertEqual(len(xml.etree.ElementTree.parse(self.folder / "plot.svg").findall(".//{*}polyline")), 4)
+        (path,) = self.folder.glob("*/time.json")
+        path.write_text(str(float(path.read_text()) - 3600))
+        self.assertIn("tidemark: one service: {} has 23 steps instead of 24", self.call(*words, status=1))
+
+    def test_different_answers_of_two_stores_fail(self):
+        output = self.call("small_queries --store tidemark,tidemark:query.lookback_delta=1ms", status=1)
+        self.assertIn("lookback_delta=1ms: 20 series: ", output)
+
+    def test_capacity_model(self):
+        self.figures("history --store tidemark,s3:latency_ms=1 --load dense --queries metric")
+        columns = self.figures("capacity_model --fit", self.results)
+        name = "tidemark, dense, 100 series, 1 days: disk, MB"
+        self.assertAlmostEqual(columns["predicted"][name] / columns["measured"][name], 1, delta=0.05)
+        self.assertIn("s3: cold, reads, lowest ratio", columns["predicted"])
+
+    def test_max_load(self):
+        flags = "--flags=--series-max 500 --interval 1s --step 1s --write-p99 0 --query-p99 0 --lag 0"
+        self.figures("max_load --store tidemark --out", self.folder, flags)
+        self.assertIn("</html>", (self.folder / "report.html").read_text())
+        path = self.folder / "tidemark.json"
+        profile = json.loads(path.read_text())
+        for step in profile[
+            "steps"
+        ]:  # Other tests disturb the steps, which may also take less than a tick of CPU time.
+            step["disturbed"], step["processes"][0]["cpu_s"] = False, 0.01
+        path.write_text(json.dumps({**profile, "steps": profile["steps"][:1] * 2}))
+        columns = self.figures("capacity_model --profile", path)
+        self.assertAlmostEqual(columns["predicted"]["cores"] / columns["measured"]["cores"], 1, delta=0.1)
+
+    def test_readme_has_the_fixed_rows_and_all_lost_ones(self):
+        self.figures("small_queries --store tidemark")
+        run = json.loads(self.results.read_text())
+        own = run["figures"]["tidemark"]
+        run["figures"]["prometheus"] = {**own, "series, ms": own["series, ms"] / 2}
+        run["versions"]["prometheus"] = "3"
+        (self.folder / f"small-{SCALE}.json").write_text(json.dumps(run))
+        rows = self.call("readme --only small --results", self.folder).strip().splitlines()[4:]
+        self.assertEqual(
+            {row.split("|")[1].strip(): "**" in row for row in rows},
+            {"series, ms": True, "all metric names, ms": False, "rate of 20 series, ms": False},
+        )
+
+
+def add_test(scenario):
+    def test(self):
+        self.figures(f"{scenario} {ARGUMENTS.get(scenario, '--store tidemark')}")
+
+    if not hasattr(Benchmarks, "test_" + scenario):
+        setattr(Benchmarks, "test_" + scenario, test)
+
+
+for file in ROOT.glob("bench/scenarios/*.py"):
+    add_test(file.stem)
+
+if __name__ == "__main__":
+    unittest.main()
