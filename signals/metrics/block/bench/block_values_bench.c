@@ -103,7 +103,5 @@ int main(int argc, char **argv)
     decode_all("scalar", &tide__kernels_scalar, &encoded);
     if (tide__kernels_avx2() != NULL)
         decode_all("avx2", tide__kernels_avx2(), &encoded);
-    if (tide__kernels_avx512() != NULL)
-        decode_all("avx512", tide__kernels_avx512(), &encoded);
     return 0;
 }

@@ -28,7 +28,7 @@ static uint64_t bits_of(double v)
 /* Encodes and decodes by all kernels of this processor; returns the encoded size. */
 static size_t check(const uint64_t *bits, size_t count)
 {
-    const struct tide__kernels *kernels[] = {tide__kernels_avx2(), tide__kernels_avx512()};
+    const struct tide__kernels *avx2 = tide__kernels_avx2();
     struct tide_buf buf = {0};
     uint64_t scalar[TIDE__VALUES_ROOM], vector[TIDE__VALUES_ROOM];
     size_t used, bytes;
@@ -50,11 +50,9 @@ static size_t check(const uint64_t *bits, size_t count)
         if (scalar[i] != bits[i])
             fail_msg("value %zu of %zu: %016llx, should be %016llx", i, count,
                      (unsigned long long)scalar[i], (unsigned long long)bits[i]);
-    for (size_t i = 0; i < 2; i++) {
-        if (kernels[i] == NULL)
-            continue;
+    if (avx2 != NULL) {
         assert_int_equal(
-            tide__values_decode(kernels[i], (struct tide_slice){in, bytes}, count, vector, &used),
+            tide__values_decode(avx2, (struct tide_slice){in, bytes}, count, vector, &used),
             TIDE_OK);
         assert_int_equal(used, bytes);
         assert_memory_equal(vector, scalar, count * sizeof(*scalar));

@@ -32,16 +32,13 @@ static inline uint64_t tide__load(const uint8_t *in)
 
 /* The reference implementation. */
 extern const struct tide__kernels tide__kernels_scalar;
-/* Return NULL if the processor lacks the instructions. */
+/* Returns NULL if the processor lacks the instructions. */
 const struct tide__kernels *tide__kernels_avx2(void);
-const struct tide__kernels *tide__kernels_avx512(void);
 /* Returns the fastest kernels for this processor. */
 static inline const struct tide__kernels *tide__kernels(void)
 {
-    const struct tide__kernels *best = tide__kernels_avx512();
+    const struct tide__kernels *best = tide__kernels_avx2();
 
-    if (best == NULL)
-        best = tide__kernels_avx2();
     return best != NULL ? best : &tide__kernels_scalar;
 }
 
