@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tide/base/integer.h"
+
 /* The levels of time ranges: everything, block ranges and days. */
 enum { EVERYTHING, BLOCK_RANGES, DAYS, LEVELS };
 static const int64_t range_ms[LEVELS] = {0, TIDE_BLOCK_RANGE_MS, TIDE__DAY_MS};
@@ -145,7 +147,7 @@ static int64_t wait_ms(int64_t range, int64_t length_ms, int64_t now_ms)
     int64_t wait;
 
     /* Beyond this, computing the end of the range could overflow. */
-    if (tide__range_of(now_ms, length_ms) - range > WAIT_DIVISOR * WAIT_MS_MAX / length_ms)
+    if (tide_floor_div(now_ms, length_ms) - range > WAIT_DIVISOR * WAIT_MS_MAX / length_ms)
         return WAIT_MS_MAX;
     wait = (now_ms - (range + 1) * length_ms) / WAIT_DIVISOR;
     return wait < WAIT_MS_MIN ? WAIT_MS_MIN : wait > WAIT_MS_MAX ? WAIT_MS_MAX : wait;
@@ -160,7 +162,7 @@ static bool is_due(const struct planner *p, const struct run *run, unsigned leve
         return false;
     if (p->options->all)
         return true;
-    if (range >= tide__range_of(now_ms - length_ms / DELAY_DIVISOR, length_ms))
+    if (range >= tide_floor_div(now_ms - length_ms / DELAY_DIVISOR, length_ms))
         return false;
     return run->bytes - run->bytes_largest >= run->bytes / REWRITE_DIVISOR ||
            p->options->mono_ms - run->seen_ms >= wait_ms(range, length_ms, now_ms);
@@ -234,8 +236,8 @@ static size_t days_end(const struct planner *p, size_t first, size_t end)
 {
     int64_t max_ms = p->blocks[first].max_ms;
 
-    while (++first < end && tide__range_of(p->blocks[first].min_ms, TIDE__DAY_MS) <=
-                                tide__range_of(max_ms, TIDE__DAY_MS))
+    while (++first < end && tide_floor_div(p->blocks[first].min_ms, TIDE__DAY_MS) <=
+                                tide_floor_div(max_ms, TIDE__DAY_MS))
         max_ms = p->blocks[first].max_ms > max_ms ? p->blocks[first].max_ms : max_ms;
     return first;
 }
@@ -349,7 +351,7 @@ static void plan_days(struct planner *p, size_t first, size_t end)
         next = range_end(p, day, end, DAYS);
         plan_day(p, day, next);
     }
-    if (p->out->merges == merges && range < tide__range_of(p->options->now_ms, TIDE_BLOCK_RANGE_MS))
+    if (p->out->merges == merges && range < tide_floor_div(p->options->now_ms, TIDE_BLOCK_RANGE_MS))
         merge_smallest(p, first, part(p, first, end, is_small), 2, 1);
 }
 
@@ -395,10 +397,10 @@ void tide__plan(struct tide__plan_block *blocks, size_t count,
     for (size_t i = 0; i < count; i++) {
         blocks[i].merge = 0;
         for (unsigned level = 1; level < LEVELS; level++) {
-            const int64_t range = tide__range_of(blocks[i].min_ms, range_ms[level]);
+            const int64_t range = tide_floor_div(blocks[i].min_ms, range_ms[level]);
 
             blocks[i].ranges[level - 1] =
-                range == tide__range_of(blocks[i].max_ms, range_ms[level]) ? range : NONE;
+                range == tide_floor_div(blocks[i].max_ms, range_ms[level]) ? range : NONE;
         }
     }
     if (options->size_tiered) {

@@ -23,14 +23,6 @@
  * each would otherwise rewrite all data. */
 #define TIDE__SHARED_WAIT_MS (INT64_C(600) * 1000)
 
-/* Returns the number of the range that contains a time. */
-static inline int64_t tide__range_of(int64_t ts_ms, int64_t length_ms)
-{
-    const int64_t q = ts_ms / length_ms;
-
-    return ts_ms % length_ms < 0 ? q - 1 : q;
-}
-
 struct tide__plan_block {
     size_t id; /* An identifier for the caller. */
     int64_t min_ms, max_ms;

@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -329,10 +330,10 @@ static bool has_downsampled(const struct tide__planner *planner, size_t first, s
         const struct tide_block_entry *downsampled = &planner->blocks[i].entry;
 
         if (tide_level_resolution_ms(downsampled->level) > 0 &&
-            tide__range_of(downsampled->min_ms, TIDE__DAY_MS) <=
-                tide__range_of(entry->max_ms, TIDE__DAY_MS) &&
-            tide__range_of(downsampled->max_ms, TIDE__DAY_MS) >=
-                tide__range_of(entry->min_ms, TIDE__DAY_MS))
+            tide_floor_div(downsampled->min_ms, TIDE__DAY_MS) <=
+                tide_floor_div(entry->max_ms, TIDE__DAY_MS) &&
+            tide_floor_div(downsampled->max_ms, TIDE__DAY_MS) >=
+                tide_floor_div(entry->min_ms, TIDE__DAY_MS))
             return true;
     }
     return false;

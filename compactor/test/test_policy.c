@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tide/base/integer.h"
+
 #define HOUR_MS (INT64_C(3600) * 1000)
 #define WEEKS_MS (14 * TIDE__DAY_MS)
 #define BLOCKS_MAX 4096u
@@ -58,7 +60,7 @@ static void bring(struct store *s, int64_t min_ms, int64_t max_ms, uint64_t byte
 
 static int64_t block_range(int64_t ts_ms)
 {
-    return tide__range_of(ts_ms, WEEKS_MS);
+    return tide_floor_div(ts_ms, WEEKS_MS);
 }
 
 /* Replaces the blocks by one for each block range between min and max. Most samples are in the

@@ -2,6 +2,7 @@
 #include "json_private.h"
 #include "reader_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 #include <math.h>
@@ -42,11 +43,6 @@ static const struct layout layouts[] = {[GAUGE] = {7, 5, 8},
                                         [HISTOGRAM] = {9, 8, 10},
                                         [EXPONENTIAL] = {1, 11, 10},
                                         [SUMMARY] = {7, 0, 8}};
-
-static int64_t unzigzag(uint64_t v)
-{
-    return (int64_t)(v >> 1) ^ -(int64_t)(v & 1);
-}
 
 /* ---- Fields ---- */
 
@@ -93,7 +89,7 @@ static bool read_buckets(struct tide_wire *w, struct buckets *out)
 
         if (ok && tag == TIDE_WIRE_TAG(1, TIDE_WIRE_VARINT)) {
             ok = tide_wire_uvarint(&m, &v);
-            out->offset = ok ? (int32_t)unzigzag(v) : 0;
+            out->offset = ok ? (int32_t)tide_unzigzag(v) : 0;
         } else if (ok && (tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES) ||
                           tag == TIDE_WIRE_TAG(2, TIDE_WIRE_VARINT))) {
             ok = tide_wire_skip(&m, tag); /* native_histogram.c reads the counts. */
@@ -149,7 +145,7 @@ static bool count_field(struct tide_otlp_reader *r, struct tide_wire *m, uint32_
     case TIDE_WIRE_TAG(6, TIDE_WIRE_VARINT):
         if (!tide_wire_uvarint(m, &v))
             return false;
-        p->exponential.scale = (int32_t)unzigzag(v);
+        p->exponential.scale = (int32_t)tide_unzigzag(v);
         return true;
     case TIDE_WIRE_TAG(7, TIDE_WIRE_64):
         return tide_wire_fixed64(m, &p->exponential.zero_count);
@@ -282,11 +278,11 @@ static enum tide_err emit_buckets(struct tide_otlp_reader *r, const struct point
     if (exemplar_count > 1)
         qsort(r->exemplars, exemplar_count, sizeof(*r->exemplars), by_value);
     for (size_t i = 0; i < r->bounds.bytes.len / 8 && i < counts && err == TIDE_OK; i++) {
-        const double bound = tide_value(tide_wire_load64(r->bounds.bytes.ptr + 8 * i));
+        const double bound = tide_value(tide_load_le64(r->bounds.bytes.ptr + 8 * i));
 
         if (bound == INFINITY) /* The last bucket follows anyway. */
             break;
-        sum += tide_wire_load64(r->counts.bytes.ptr + 8 * i);
+        sum += tide_load_le64(r->counts.bytes.ptr + 8 * i);
         take_exemplars(r, exemplar_count, bound, &at, sample);
         err = emit_part(r, sample, TIDE_OTLP_BUCKET, bound, (double)sum);
     }

@@ -2,6 +2,7 @@
  * "OTel exponential histograms". */
 #include "reader_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 #include <math.h>
@@ -146,9 +147,9 @@ enum tide_err tide__otlp_custom(struct native *room, struct tide_slice bounds,
     err = tide_mem_grow((void **)&room->bounds, &room->bound_capacity, bound_count + 1,
                         sizeof(*room->bounds));
     for (size_t i = 0; i < bound_count && err == TIDE_OK; i++)
-        room->bounds[i] = tide_value(tide_wire_load64(bounds.ptr + 8 * i));
+        room->bounds[i] = tide_value(tide_load_le64(bounds.ptr + 8 * i));
     for (size_t i = 0; i < bucket_count && err == TIDE_OK; i++)
-        err = add_bucket(room, (int64_t)i, tide_wire_load64(counts.ptr + 8 * i), &total, why);
+        err = add_bucket(room, (int64_t)i, tide_load_le64(counts.ptr + 8 * i), &total, why);
     /* A histogram may consist of a count and a sum only. */
     if (err == TIDE_OK && bucket_count == 0)
         err = add_bucket(room, (int64_t)bound_count, count, &total, why);

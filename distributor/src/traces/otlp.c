@@ -4,6 +4,8 @@
 
 #include "otlp/json_private.h"
 
+#include "tide/base/binary.h"
+
 enum { ANY_STRING = 1, ANY_BOOL, ANY_INT, ANY_DOUBLE, ANY_ARRAY, ANY_MAP, ANY_BYTES };
 enum { KEY = 1, VALUE };
 enum { EVENT_TIME = 1, EVENT_NAME, EVENT_ATTRIBUTES, EVENT_DROPPED, EVENT_FIELDS };
@@ -134,7 +136,7 @@ static void read_fields(struct tide__traces_batch *batch, struct tide_slice byte
 
 static uint64_t load_big_endian(const uint8_t *bytes)
 {
-    return __builtin_bswap64(tide_wire_load64(bytes));
+    return __builtin_bswap64(tide_load_le64(bytes));
 }
 
 /* These return 0 for an empty id. */

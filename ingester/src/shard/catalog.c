@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/hash.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/signal/block_name.h"
@@ -300,11 +301,6 @@ struct kept_since {
     int64_t rows_ms[TIDE_RESOLUTIONS];
 };
 
-static int64_t later(int64_t a_ms, int64_t b_ms)
-{
-    return a_ms > b_ms ? a_ms : b_ms;
-}
-
 static struct kept_since kept_in_time(const struct tide_signal_retention *retention, int64_t now_ms)
 {
     struct kept_since since = {.samples_ms = tide__time_before(now_ms, retention->time_ms)};
@@ -333,8 +329,8 @@ static struct kept_since kept_in_size(const struct group *group, uint64_t bytes_
         fitting_since(group, false, rows < bytes_max ? bytes_max - rows : 0, newest_ms);
 
     for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
-        since.rows_ms[i] = later(since.rows_ms[i], fitting_ms);
-    since.samples_ms = later(later(since.samples_ms, fitting_ms), samples_ms);
+        since.rows_ms[i] = tide_max_i64(since.rows_ms[i], fitting_ms);
+    since.samples_ms = tide_max_i64(tide_max_i64(since.samples_ms, fitting_ms), samples_ms);
     return since;
 }
 
@@ -457,7 +453,8 @@ static bool has_grace(const struct policy *p, const struct policy *previous,
 
 static void gone_add(struct expired_blocks *gone, const struct tide_block_entry *entry)
 {
-    gone->newest_ms = gone->blocks == 0 ? entry->max_ms : later(gone->newest_ms, entry->max_ms);
+    gone->newest_ms =
+        gone->blocks == 0 ? entry->max_ms : tide_max_i64(gone->newest_ms, entry->max_ms);
     gone->blocks++;
     gone->samples += tide_block_part(entry, entry->samples);
     gone->bytes += tide_block_part(entry, entry->bytes);

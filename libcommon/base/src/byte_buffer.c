@@ -1,6 +1,7 @@
 /* The growable buffer of tide/base/slice.h. */
 #include "tide/base/slice.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 #include <stdarg.h>
@@ -111,29 +112,21 @@ void tide_buf_printf(struct tide_buf *buf, const char *format, ...)
 void tide_buf_uvarint(struct tide_buf *buf, uint64_t v)
 {
     uint8_t *to = tide_buf_reserve(buf, 10);
-    size_t len = 0;
 
-    if (to == NULL)
-        return;
-    while (v >= 0x80) {
-        to[len++] = (uint8_t)(v | 0x80);
-        v >>= 7;
-    }
-    to[len++] = (uint8_t)v;
-    buf->len += len;
+    if (to != NULL)
+        buf->len += (size_t)(tide_store_uvarint(to, v) - to);
 }
 
 void tide_buf_varint(struct tide_buf *buf, int64_t v)
 {
-    tide_buf_uvarint(buf, ((uint64_t)v << 1) ^ (v < 0 ? UINT64_MAX : 0));
+    tide_buf_uvarint(buf, tide_zigzag(v));
 }
 
 void tide_buf_u32(struct tide_buf *buf, uint32_t v)
 {
     uint8_t bytes[4];
 
-    for (int i = 0; i < 4; i++)
-        bytes[i] = (uint8_t)(v >> (8 * i));
+    tide_store_le32(bytes, v);
     tide_buf_add(buf, bytes, sizeof(bytes));
 }
 
@@ -141,8 +134,7 @@ void tide_buf_u64(struct tide_buf *buf, uint64_t v)
 {
     uint8_t bytes[8];
 
-    for (int i = 0; i < 8; i++)
-        bytes[i] = (uint8_t)(v >> (8 * i));
+    tide_store_le64(bytes, v);
     tide_buf_add(buf, bytes, sizeof(bytes));
 }
 

@@ -1,6 +1,8 @@
 /* The bounds-checked reader of tide/base/slice.h. */
 #include "tide/base/slice.h"
 
+#include "tide/base/binary.h"
+
 void tide_get_fail(struct tide_reader *r)
 {
     r->rest.len = 0; /* Without bytes, all that is read later fails too. */
@@ -89,12 +91,7 @@ uint64_t tide_get_uvarint_max(struct tide_reader *r, uint64_t max)
 
 int64_t tide_get_varint(struct tide_reader *r)
 {
-    uint64_t v = tide_get_uvarint(r);
-    int64_t out;
-
-    v = (v >> 1) ^ ((v & 1) != 0 ? UINT64_MAX : 0);
-    memcpy(&out, &v, sizeof(out)); /* The cast is implementation-defined over INT64_MAX. */
-    return out;
+    return tide_unzigzag(tide_get_uvarint(r));
 }
 
 struct tide_slice tide_get_slice(struct tide_reader *r, uint64_t len)

@@ -4,6 +4,7 @@
 
 #include "snappy_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 #include <lz4frame.h>
@@ -180,11 +181,7 @@ static enum tide_err gzip_stream(z_stream *z, const char *name, size_t bytes_max
  * several members it is that of the last. */
 static uint32_t gzip_claim(struct tide_slice body)
 {
-    const uint8_t *end = body.ptr + body.len;
-
-    return body.len < 18 ? 0
-                         : (uint32_t)end[-4] | (uint32_t)end[-3] << 8 | (uint32_t)end[-2] << 16 |
-                               (uint32_t)end[-1] << 24;
+    return body.len < 18 ? 0 : tide_load_le32(body.ptr + body.len - 4);
 }
 
 /* Returns whether a body begins with zlib's header. Source: RFC 1950, 2.2. */

@@ -1,6 +1,7 @@
 #include "tide/codec/json.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/number.h"
 #include "tide/base/utf8.h"
 
@@ -232,11 +233,6 @@ void tide_json_str(struct tide_json *json, const char *text)
 
 /* ---- Other values ---- */
 
-static uint64_t magnitude(int64_t v)
-{
-    return v < 0 ? 0 - (uint64_t)v : (uint64_t)v;
-}
-
 void tide_json_i64(struct tide_json *json, int64_t v)
 {
     char text[24];
@@ -244,7 +240,7 @@ void tide_json_i64(struct tide_json *json, int64_t v)
 
     if (v < 0)
         *to++ = '-';
-    to = tide_number_put_u64(to, magnitude(v));
+    to = tide_number_put_u64(to, tide_magnitude(v));
     before_value(json);
     tide_buf_add(json->out, text, (size_t)(to - text));
 }
@@ -289,7 +285,7 @@ void tide_json_raw(struct tide_json *json, struct tide_slice text)
 
 static char *put_timestamp(char *to, int64_t ms)
 {
-    uint64_t left = magnitude(ms);
+    uint64_t left = tide_magnitude(ms);
     unsigned fraction = (unsigned)(left % 1000);
 
     if (ms < 0)

@@ -5,6 +5,8 @@
 
 #include <string.h>
 
+#include "tide/base/binary.h"
+
 /* The kind of an element: the lower 2 bits of its first byte. */
 enum { LITERAL = 0, COPY_1 = 1, COPY_2 = 2, COPY_4 = 3 };
 
@@ -20,14 +22,6 @@ struct decoder {
     const uint8_t *out_start;
     const uint8_t *out_end;
 };
-
-static inline uint32_t load32(const uint8_t *p)
-{
-    uint32_t word;
-
-    memcpy(&word, p, sizeof(word));
-    return word;
-}
 
 static inline void copy_block(uint8_t *to, const uint8_t *from)
 {
@@ -61,7 +55,7 @@ static void decode_usual(struct decoder *d)
     uint8_t *out = d->out;
 
     while (d->in_end - in > SHORT_MAX && d->out_end - out >= SHORT_MAX) {
-        const uint32_t word = load32(in);
+        const uint32_t word = tide_load_le32(in);
         size_t len = (word >> 2 & 63) + 1, offset;
 
         if ((word & 3) == COPY_2) {

@@ -7,6 +7,8 @@
 #include <roaring/roaring.h>
 #include <stdlib.h>
 
+#include "tide/base/binary.h"
+
 #define MAGIC UINT32_C(0x58444954) /* "TIDX" */
 #define VERSION 1u
 #define PART_BYTES ((size_t)256 << 10)
@@ -176,14 +178,14 @@ static void write_one_series(struct tide_index_snapshot *snapshot, struct tide_b
 
     if (start == NULL)
         return;
-    at = tide__uvarint_write(at, ref - snapshot->last_ref);
+    at = tide_store_uvarint(at, ref - snapshot->last_ref);
     for (unsigned shift = 0; shift < 32; shift += 8)
         *at++ = (uint8_t)(key >> shift);
-    at = tide__uvarint_write(at, snapshot->shapes[list.shape] - 1);
+    at = tide_store_uvarint(at, snapshot->shapes[list.shape] - 1);
     for (uint32_t i = 0; i < list.count; i++) {
         const uint32_t *renumbered = snapshot->names[list.name_ids[i]].values;
 
-        at = tide__uvarint_write(at, renumbered[tide__uvarint_read(&list.values)] - 1);
+        at = tide_store_uvarint(at, renumbered[tide__uvarint_read(&list.values)] - 1);
     }
     buf->len += (size_t)(at - start);
     snapshot->last_ref = ref + 1;

@@ -2,6 +2,7 @@
 #include "index_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
 
 #include <roaring/roaring.h>
 
@@ -231,14 +232,14 @@ enum tide_err tide__series_append(struct tide_index *index, uint32_t ref, uint32
     const struct tide__shape *shape = tide__shape_at(symbols, shape_id);
     const uint32_t *ids = tide__shape_ids(symbols, shape);
     uint32_t fingerprint = tide__series_fingerprint(key);
-    size_t bytes = tide__uvarint_bytes(shape_id);
+    size_t bytes = tide_uvarint_bytes(shape_id);
     uint32_t position;
     uint8_t *at;
     enum tide_err err;
 
     TIDE_ASSERT(ref >= index->ref_count);
     for (uint32_t i = 0; i < shape->count; i++)
-        bytes += tide__uvarint_bytes(values[i]);
+        bytes += tide_uvarint_bytes(values[i]);
     /* All steps that can fail come before the first change. */
     err = tide__vec_place(&index->labels, index->labels_used, bytes, TIDE__LABELS_SHIFT, 1,
                           &position);
@@ -254,12 +255,12 @@ enum tide_err tide__series_append(struct tide_index *index, uint32_t ref, uint32
         return err;
 
     at = tide__vec_at(&index->labels, position, TIDE__LABELS_SHIFT, 1);
-    at = tide__uvarint_write(at, shape_id);
+    at = tide_store_uvarint(at, shape_id);
     for (uint32_t i = 0; i < shape->count; i++) {
         struct tide__name *name = tide__name_at(symbols, ids[i]);
         struct tide__value *value = tide__value_at(name, values[i]);
 
-        at = tide__uvarint_write(at, values[i]);
+        at = tide_store_uvarint(at, values[i]);
         if (value->postings == 0)
             tide__value_mark_live(symbols, name, values[i]);
         name->live_series++;

@@ -1,6 +1,7 @@
 #include "symbols_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
 
 enum tide_err tide__symbols_init(struct tide__symbols *symbols)
 {
@@ -83,12 +84,12 @@ static enum tide_err text_add(struct tide__symbols *symbols, struct tide_slice t
     if (text.len > UINT32_MAX - TIDE__UVARINT32_BYTES_MAX)
         return TIDE_ERR_LIMIT;
     err = tide__vec_place(&symbols->text, symbols->text_used,
-                          tide__uvarint_bytes((uint32_t)text.len) + text.len, TIDE__TEXT_SHIFT, 1,
+                          tide_uvarint_bytes((uint32_t)text.len) + text.len, TIDE__TEXT_SHIFT, 1,
                           position);
     if (err != TIDE_OK)
         return err;
     at = tide__vec_at(&symbols->text, *position, TIDE__TEXT_SHIFT, 1);
-    at = tide__uvarint_write(at, (uint32_t)text.len);
+    at = tide_store_uvarint(at, (uint32_t)text.len);
     if (text.len > 0)
         memcpy(at, text.ptr, text.len);
     return TIDE_OK;

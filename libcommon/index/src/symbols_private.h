@@ -121,17 +121,6 @@ static inline uint32_t tide__uvarint_read(const uint8_t **at)
     return v;
 }
 #define TIDE__UVARINT32_BYTES_MAX 5u
-static inline size_t tide__uvarint_bytes(uint32_t v)
-{
-    return (31u - (unsigned)__builtin_clz(v | 1)) / 7 + 1;
-}
-static inline uint8_t *tide__uvarint_write(uint8_t *at, uint32_t v)
-{
-    for (; v >= 0x80; v >>= 7)
-        *at++ = (uint8_t)(v | 0x80);
-    *at++ = (uint8_t)v;
-    return at;
-}
 
 static inline struct tide_slice tide__text_at(const struct tide__symbols *symbols,
                                               uint32_t position)

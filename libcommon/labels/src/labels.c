@@ -1,5 +1,6 @@
 #include "tide/labels/labels.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/utf8.h"
 
 struct tide_slice tide_labels_get(struct tide_labels labels, struct tide_slice name)
@@ -99,25 +100,13 @@ struct identity {
     uint8_t block[IDENTITY_BLOCK_BYTES];
 };
 
-static void put_u32(uint8_t *to, uint32_t v)
-{
-    for (int i = 0; i < 4; i++)
-        to[i] = (uint8_t)(v >> (8 * i));
-}
-
-static void put_u64(uint8_t *to, uint64_t v)
-{
-    for (int i = 0; i < 8; i++)
-        to[i] = (uint8_t)(v >> (8 * i));
-}
-
 static void identity_fold(struct identity *id)
 {
     struct tide_hash128 hash =
         tide_hash128((struct tide_slice){id->block, sizeof(id->block)}, id->seed);
 
-    put_u64(id->block, hash.hi);
-    put_u64(id->block + 8, hash.lo);
+    tide_store_le64(id->block, hash.hi);
+    tide_store_le64(id->block + 8, hash.lo);
     id->used = 16;
 }
 
@@ -158,12 +147,12 @@ static void identity_text(struct identity *id, struct tide_slice text)
     uint8_t prefix[4];
 
     if (sizeof(id->block) - id->used > sizeof(prefix) + text.len) { /* The usual case. */
-        put_u32(id->block + id->used, (uint32_t)text.len);
+        tide_store_le32(id->block + id->used, (uint32_t)text.len);
         copy_short(id->block + id->used + sizeof(prefix), text.ptr, text.len);
         id->used += sizeof(prefix) + text.len;
         return;
     }
-    put_u32(prefix, (uint32_t)text.len);
+    tide_store_le32(prefix, (uint32_t)text.len);
     identity_add(id, prefix, sizeof(prefix));
     identity_add(id, text.ptr, text.len);
 }

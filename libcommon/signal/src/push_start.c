@@ -1,5 +1,7 @@
 #include "tide/signal/push_start.h"
 
+#include "tide/base/binary.h"
+
 #define CLOCK_OFFSET 1u
 
 void tide_push_start_write(struct tide_push_format format, struct tide_slice tenant,
@@ -45,7 +47,6 @@ enum tide_err tide_push_start_set_clock(struct tide_push_format format, struct t
 
     if (!tide_push_start_peek(format, tide_buf_view(push), &tenant))
         return TIDE_ERR_CORRUPT;
-    for (unsigned i = 0; i < sizeof(clock_ms); i++)
-        push->ptr[CLOCK_OFFSET + i] = (uint8_t)((uint64_t)clock_ms >> 8 * i);
+    tide_store_le64(push->ptr + CLOCK_OFFSET, (uint64_t)clock_ms);
     return TIDE_OK;
 }

@@ -1,6 +1,7 @@
 /* Encodes and decodes frames and the footer. */
 #include "file_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 
@@ -20,17 +21,6 @@ static bool saves_enough(size_t raw, size_t compressed, bool high_compression)
     return compressed < raw - raw / (high_compression ? 50 : 20);
 }
 
-static uint32_t load32(const uint8_t *in)
-{
-    return (uint32_t)in[0] | (uint32_t)in[1] << 8 | (uint32_t)in[2] << 16 | (uint32_t)in[3] << 24;
-}
-
-static void store32(uint8_t *out, uint32_t v)
-{
-    for (unsigned i = 0; i < 4; i++)
-        out[i] = (uint8_t)(v >> (8 * i));
-}
-
 /* The state is used again, because clearing it takes longer than compressing a small page. */
 static int compress_high(void *state, struct tide_slice raw, uint8_t *out, int room)
 {
@@ -44,10 +34,10 @@ static void frame_end(struct tide_buf *out, size_t stored, size_t raw, enum code
     uint8_t *head = out->ptr + out->len;
     const size_t bytes = TIDE_PAGE_FRAME_HEAD_BYTES + stored;
 
-    store32(head + 4, (uint32_t)stored);
-    store32(head + 8, (uint32_t)raw);
-    store32(head + 12, codec);
-    store32(head, tide_crc32c(0, (struct tide_slice){head + 4, bytes - 4}));
+    tide_store_le32(head + 4, (uint32_t)stored);
+    tide_store_le32(head + 8, (uint32_t)raw);
+    tide_store_le32(head + 12, codec);
+    tide_store_le32(head, tide_crc32c(0, (struct tide_slice){head + 4, bytes - 4}));
     out->len += bytes;
 }
 
@@ -101,14 +91,14 @@ enum tide_err tide__page_frame_store(struct tide_slice raw, struct tide_buf *out
 
 uint64_t tide__page_frame_bytes(const uint8_t *head)
 {
-    return (uint64_t)TIDE_PAGE_FRAME_HEAD_BYTES + load32(head + 4);
+    return (uint64_t)TIDE_PAGE_FRAME_HEAD_BYTES + tide_load_le32(head + 4);
 }
 
 bool tide__page_frame_is_intact(struct tide_slice in)
 {
     return in.len >= TIDE_PAGE_FRAME_HEAD_BYTES && in.len <= TIDE_PAGE_FRAME_BYTES_MAX &&
            tide__page_frame_bytes(in.ptr) == in.len &&
-           load32(in.ptr) == tide_crc32c(0, (struct tide_slice){in.ptr + 4, in.len - 4});
+           tide_load_le32(in.ptr) == tide_crc32c(0, (struct tide_slice){in.ptr + 4, in.len - 4});
 }
 
 enum tide_err tide__page_frame_read(struct tide_slice in, struct tide_buf *out)
@@ -118,9 +108,9 @@ enum tide_err tide__page_frame_read(struct tide_slice in, struct tide_buf *out)
 
     if (!tide__page_frame_is_intact(in))
         return TIDE_ERR_CORRUPT;
-    stored = load32(in.ptr + 4);
-    raw = load32(in.ptr + 8);
-    codec = load32(in.ptr + 12);
+    stored = tide_load_le32(in.ptr + 4);
+    raw = tide_load_le32(in.ptr + 8);
+    codec = tide_load_le32(in.ptr + 12);
     if (raw > (codec == RAW ? stored : TIDE_PAGE_FRAME_RAW_MAX))
         return TIDE_ERR_CORRUPT;
     tide_buf_reset(out);

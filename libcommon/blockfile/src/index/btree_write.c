@@ -1,6 +1,7 @@
 /* Writes B+ trees from the leaves up. Only the last node of each level is in memory. */
 #include "tide/blockfile/btree.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 /* A node is full when its texts take this much. */
@@ -32,17 +33,6 @@ static uint32_t line_fit(const uint64_t *values, uint32_t rows, uint64_t slope, 
     return width_of((uint64_t)high - (uint64_t)low);
 }
 
-static uint64_t gcd(uint64_t a, uint64_t b)
-{
-    while (b != 0) {
-        const uint64_t rest = a % b;
-
-        a = b;
-        b = rest;
-    }
-    return a;
-}
-
 /* Subtracts base from the values, and divides them by their greatest common divisor. Returns it. */
 static uint64_t values_reduce(uint64_t *values, uint32_t rows, uint64_t base)
 {
@@ -51,7 +41,7 @@ static uint64_t values_reduce(uint64_t *values, uint32_t rows, uint64_t base)
     for (uint32_t row = 0; row < rows; row++) {
         values[row] -= base;
         if (step != 1 && values[row] != 0 && values[row] != step)
-            step = gcd(values[row], step);
+            step = tide_gcd(values[row], step);
     }
     for (uint32_t row = 0; step > 1 && row < rows; row++)
         values[row] /= step;

@@ -1,27 +1,14 @@
 #include "entry_payload_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 #define UVARINT_BYTES_MAX 10
 
-static size_t uvarint_put(uint8_t *out, uint64_t value)
-{
-    size_t len = 0;
-
-    while (value >= 0x80) {
-        out[len++] = (uint8_t)(value | 0x80);
-        value >>= 7;
-    }
-    out[len++] = (uint8_t)value;
-    return len;
-}
-
 size_t tide__payload_item_bytes(size_t len)
 {
-    uint8_t head[UVARINT_BYTES_MAX];
-
-    return uvarint_put(head, len) + len;
+    return tide_uvarint_bytes(len) + len;
 }
 
 struct tide__payload *tide__payload_of_items(struct tide__item *items, uint32_t count)
@@ -45,7 +32,7 @@ struct tide__payload *tide__payload_of_items(struct tide__item *items, uint32_t 
     payload->part_count = 2 * count;
     head = (uint8_t *)payload + heads_at;
     for (uint32_t i = 0; i < count; i++) {
-        size_t head_len = uvarint_put(head, items[i].data.len);
+        size_t head_len = (size_t)(tide_store_uvarint(head, items[i].data.len) - head);
 
         payload->items[i] = items[i];
         payload->parts[2 * (size_t)i] = (struct tide_slice){head, head_len};

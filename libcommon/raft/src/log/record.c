@@ -3,21 +3,10 @@
  * are little-endian. */
 #include "record_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/hash.h"
 
 #define CRC_BYTES 4
-
-static void u32_put(uint8_t *out, uint32_t value)
-{
-    for (int i = 0; i < 4; i++)
-        out[i] = (uint8_t)(value >> (8 * i));
-}
-
-static void u64_put(uint8_t *out, uint64_t value)
-{
-    for (int i = 0; i < 8; i++)
-        out[i] = (uint8_t)(value >> (8 * i));
-}
 
 static bool has_index(enum tide__key_kind kind)
 {
@@ -79,7 +68,7 @@ static void crc_put(uint8_t *out, struct tide_slice key, size_t body_len)
 {
     struct tide_slice body = {out + CRC_BYTES, body_len};
 
-    u32_put(out, tide_crc32c(tide_crc32c(0, key), body));
+    tide_store_le32(out, tide_crc32c(tide_crc32c(0, key), body));
 }
 
 static enum tide_err term_and_type_get(struct tide_reader *body, uint64_t *term,
@@ -100,12 +89,12 @@ void tide__entry_head_put(uint8_t out[TIDE__ENTRY_HEAD_BYTES], struct tide_slice
 {
     uint32_t crc = tide_crc32c(0, key);
 
-    u64_put(out + 4, entry->term);
+    tide_store_le64(out + 4, entry->term);
     out[12] = (uint8_t)entry->type;
     crc = tide_crc32c(crc, (struct tide_slice){out + 4, 9});
     for (uint32_t i = 0; i < entry->payload->part_count; i++)
         crc = tide_crc32c(crc, entry->payload->parts[i]);
-    u32_put(out, crc);
+    tide_store_le32(out, crc);
 }
 
 enum tide_err tide__entry_get(struct tide_slice key, struct tide_slice value, uint64_t *term,
@@ -124,7 +113,7 @@ enum tide_err tide__entry_get(struct tide_slice key, struct tide_slice value, ui
 void tide__mark_put(uint8_t out[TIDE__MARK_BYTES], struct tide_slice key, uint64_t term,
                     enum tide__entry_type type)
 {
-    u64_put(out + 4, term);
+    tide_store_le64(out + 4, term);
     out[12] = (uint8_t)type;
     crc_put(out, key, 9);
 }
@@ -145,9 +134,9 @@ enum tide_err tide__mark_get(struct tide_slice key, struct tide_slice value, uin
 void tide__meta_put(uint8_t out[TIDE__META_BYTES], struct tide_slice key,
                     const struct tide__meta *meta)
 {
-    u64_put(out + 4, meta->term);
-    u64_put(out + 12, meta->vote);
-    u64_put(out + 20, meta->replica);
+    tide_store_le64(out + 4, meta->term);
+    tide_store_le64(out + 12, meta->vote);
+    tide_store_le64(out + 20, meta->replica);
     crc_put(out, key, TIDE__META_BYTES - CRC_BYTES);
 }
 

@@ -1,5 +1,6 @@
 #include "wire_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 
@@ -25,12 +26,6 @@ enum flag {
 };
 #define FLAGS_ALL 7u
 
-static void u32_put(uint8_t *out, uint32_t value)
-{
-    for (int i = 0; i < 4; i++)
-        out[i] = (uint8_t)(value >> (8 * i));
-}
-
 /* ---- Writing ---- */
 
 static void put_entries(struct tide_buf *out, const struct tide__message *message, uint32_t *entry)
@@ -52,7 +47,7 @@ static void put_entries(struct tide_buf *out, const struct tide__message *messag
             tide_buf_slice(out, payload->parts[i]);
     }
     if (tide_buf_ok(out) == TIDE_OK)
-        u32_put(out->ptr + count_at, *entry - first);
+        tide_store_le32(out->ptr + count_at, *entry - first);
 }
 
 static void put_body(struct tide_buf *out, const struct tide__message *message, uint32_t *entry)
@@ -129,9 +124,9 @@ enum tide_err tide__frame_end(struct tide__frame *frame, struct tide_buf *out)
     if (err == TIDE_OK) {
         struct tide_slice rest = tide_buf_view(&frame->bytes);
 
-        u32_put(frame->bytes.ptr + COUNT_AT, frame->count);
+        tide_store_le32(frame->bytes.ptr + COUNT_AT, frame->count);
         rest = (struct tide_slice){rest.ptr + COUNT_AT, rest.len - COUNT_AT};
-        u32_put(frame->bytes.ptr + CRC_AT, tide_crc32c(0, rest));
+        tide_store_le32(frame->bytes.ptr + CRC_AT, tide_crc32c(0, rest));
         *out = frame->bytes;
     } else {
         tide_buf_deinit(&frame->bytes);

@@ -1,5 +1,6 @@
 #include "metadata_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/labels/symbols.h"
 
 /* Longer names stay in the packed column, because the directory is not compressed. */
@@ -11,21 +12,13 @@
 
 static size_t packed_bytes(struct tide_slice text)
 {
-    size_t bytes = text.len + 1;
-
-    for (size_t len = text.len; len >= 0x80; len >>= 7)
-        bytes++;
-    return bytes;
+    return tide_uvarint_bytes(text.len) + text.len;
 }
 
 /* Works like tide_buf_bytes(), and returns the end. */
 static uint8_t *pack_text(uint8_t *to, struct tide_slice text)
 {
-    size_t len = text.len;
-
-    for (; len >= 0x80; len >>= 7)
-        *to++ = (uint8_t)(len | 0x80);
-    *to++ = (uint8_t)len;
+    to = tide_store_uvarint(to, text.len);
     if (text.len > 0)
         memcpy(to, text.ptr, text.len);
     return to + text.len;

@@ -5,6 +5,8 @@
 
 #include "vector_private.h"
 
+#include "tide/base/binary.h"
+
 /* The scanner classifies a window at once, and takes the candidates that begin in its first part.
  * The rest is their lookahead. */
 #define WINDOW_BYTES 64u

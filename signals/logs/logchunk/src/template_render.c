@@ -4,6 +4,7 @@
 
 #include "vector_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/hex.h"
 #include "tide/base/mem.h"
 
@@ -184,7 +185,7 @@ static bool render_number(struct renderer *renderer, const struct field *field, 
 
     if (field->kind == TIDE__LOGS_UNIX_TIME) {
         value = tide__logs_unix_time(time_ns, field->digits + field->fraction_digits) +
-                tide_unzigzag(take(&renderer->time_errors));
+                (uint64_t)tide_unzigzag(take(&renderer->time_errors));
     } else {
         bool is_new = false;
         uint64_t *place = take_reference(&renderer->decimal_references, &is_new);
@@ -210,7 +211,8 @@ static bool render_clock(struct renderer *renderer, const struct field *field, i
     } else {
         const uint64_t predicted = tide__logs_clocks_predict(&renderer->clocks, digits);
 
-        clock = predicted + tide_unzigzag(take(&renderer->time_errors));
+        /* Unsigned, so that sums of hostile values wrap around. */
+        clock = predicted + (uint64_t)tide_unzigzag(take(&renderer->time_errors));
         if (clock >= TIDE__LOGS_DAY_S * tide__logs_powers_of_ten[digits])
             return false;
         tide__logs_clocks_update(&renderer->clocks, digits, predicted, clock);

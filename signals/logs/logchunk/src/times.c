@@ -3,21 +3,14 @@
  * have only milliseconds. */
 #include "times_private.h"
 
+#include "tide/base/integer.h"
+
 static uint64_t greatest_common_divisor(const uint64_t *values, size_t count)
 {
     uint64_t divisor = 0;
 
-    for (size_t i = 0; i < count && divisor != 1; i++) {
-        uint64_t other = values[i];
-
-        while (divisor != 0) {
-            const uint64_t rest = other % divisor;
-
-            other = divisor;
-            divisor = rest;
-        }
-        divisor = other;
-    }
+    for (size_t i = 0; i < count && divisor != 1; i++)
+        divisor = tide_gcd(values[i], divisor);
     return divisor == 0 ? 1 : divisor;
 }
 

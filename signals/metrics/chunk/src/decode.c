@@ -3,18 +3,14 @@
  * reads at most 15 bytes past the end. The position is checked once per step, and at the end. */
 #include "tide/chunk/chunk.h"
 
+#include "tide/base/binary.h"
+
 /* A load provides at least this many bits, at any position within the first byte. */
 #define LOAD_BITS 57
 
 static inline uint64_t load(const uint8_t *data, size_t pos)
 {
-    uint64_t word;
-
-    memcpy(&word, data + (pos >> 3), sizeof(word));
-#if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
-    word = __builtin_bswap64(word);
-#endif
-    return word >> (pos & 7);
+    return tide_load_le64(data + (pos >> 3)) >> (pos & 7);
 }
 
 /* Returns 64 bits from any position. */

@@ -3,6 +3,7 @@
 #include "tide/chunk/histogram_chunk.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/model/sample.h"
 
@@ -45,17 +46,6 @@ static bool are_integers(const struct parts *parts)
             if (!tide_histogram_is_integer(parts->items[k][i]))
                 return false;
     return true;
-}
-
-/* Differences are computed modulo 2^64, so that any two timestamps have one. */
-static int64_t minus(int64_t a, int64_t b)
-{
-    return (int64_t)((uint64_t)a - (uint64_t)b);
-}
-
-static int64_t plus(int64_t a, int64_t b)
-{
-    return (int64_t)((uint64_t)a + (uint64_t)b);
 }
 
 /* Returns the integer from which a difference is taken. integers: all counts of the previous
@@ -168,8 +158,8 @@ static enum tide_err put_histogram(struct tide_histogram_chunk *chunk, int64_t s
 enum tide_err tide_histogram_chunk_append(struct tide_histogram_chunk *chunk, int64_t ts_ms,
                                           const struct tide_histogram *h)
 {
-    int64_t delta_ms = chunk->count == 0 ? ts_ms : minus(ts_ms, chunk->last_ms);
-    int64_t step = minus(delta_ms, chunk->delta_ms);
+    int64_t delta_ms = chunk->count == 0 ? ts_ms : tide_wrapping_sub(ts_ms, chunk->last_ms);
+    int64_t step = tide_wrapping_sub(delta_ms, chunk->delta_ms);
     enum tide_err err = TIDE_OK;
 
     TIDE_ASSERT(chunk->count == 0 || ts_ms > chunk->last_ms);
@@ -340,8 +330,8 @@ enum tide_err tide_histogram_chunk_decode(struct tide_slice stream, size_t count
         if (i == 0) {
             times_ms[0] = step;
         } else {
-            delta_ms = plus(delta_ms, step);
-            times_ms[i] = plus(times_ms[i - 1], delta_ms);
+            delta_ms = tide_wrapping_add(delta_ms, step);
+            times_ms[i] = tide_wrapping_add(times_ms[i - 1], delta_ms);
             if (times_ms[i] <= times_ms[i - 1])
                 return TIDE_ERR_CORRUPT;
         }

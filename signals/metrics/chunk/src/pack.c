@@ -7,6 +7,8 @@
 #include "pack_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
+#include "tide/base/integer.h"
 #include "tide/model/sample.h"
 
 #define WIDTH_MAX TIDE__PACK_WIDTH_MAX
@@ -56,11 +58,6 @@ static bool wholes_of(const double *values, size_t n, unsigned *exponent, int64_
     return true;
 }
 
-static unsigned width_of(uint64_t range)
-{
-    return range == 0 ? 0 : 64 - (unsigned)__builtin_clzll(range);
-}
-
 /* The chosen way of packing. */
 struct plan {
     enum mode mode;
@@ -89,7 +86,7 @@ static struct plan plan_bits(const double *values, size_t n)
         high = bits > high ? bits : high;
     }
     return (struct plan){
-        .mode = MODE_BITS, .width = width_of(high - low), .fields = n, .base = low};
+        .mode = MODE_BITS, .width = tide_bit_width(high - low), .fields = n, .base = low};
 }
 
 /* Plans to pack integers, or their differences if those take less space. */
@@ -108,13 +105,13 @@ static struct plan plan_wholes(const int64_t *wholes, size_t n, unsigned exponen
     }
     plan = (struct plan){.mode = MODE_DECIMALS,
                          .exponent = exponent,
-                         .width = width_of((uint64_t)(high - low)),
+                         .width = tide_bit_width((uint64_t)(high - low)),
                          .fields = n,
                          .base = (uint64_t)low};
     if (n > 1 && lowest >= INT32_MIN && lowest <= INT32_MAX) {
         struct plan other = {.mode = MODE_DIFFERENCES,
                              .exponent = exponent,
-                             .width = width_of((uint64_t)(highest - lowest)),
+                             .width = tide_bit_width((uint64_t)(highest - lowest)),
                              .fields = n - 1,
                              .base = (uint64_t)wholes[0],
                              .lowest = (int32_t)lowest};
@@ -177,20 +174,9 @@ size_t tide_chunk_pack(const double *values, size_t n, uint8_t *out, size_t byte
 
 /* ---- Unpacking ---- */
 
-static inline uint64_t load(const uint8_t *at)
-{
-    uint64_t word;
-
-    memcpy(&word, at, sizeof(word));
-#if __BYTE_ORDER__ == __ORDER_BIG_ENDIAN__
-    word = __builtin_bswap64(word);
-#endif
-    return word;
-}
-
 static inline uint64_t field(const uint8_t *fields, size_t pos, uint64_t mask)
 {
-    return load(fields + (pos >> 3)) >> (pos & 7) & mask;
+    return tide_load_le64(fields + (pos >> 3)) >> (pos & 7) & mask;
 }
 
 /* Converts an integer below 2^51 to a double. Larger ones occur only in corrupt streams, and give
@@ -235,15 +221,15 @@ enum tide_err tide_chunk_unpack(struct tide_slice bytes, size_t first, size_t n,
     mode = bytes.ptr[0] & 3;
     exponent = bytes.ptr[0] >> 2;
     p.width = bytes.ptr[1];
-    p.base = load(bytes.ptr + 2);
+    p.base = tide_load_le64(bytes.ptr + 2);
     p.is_differences = mode == MODE_DIFFERENCES;
     if (mode > MODE_DIFFERENCES || exponent > EXPONENT_MAX || p.width > WIDTH_MAX)
         return TIDE_ERR_CORRUPT;
     p.divisor = powers[exponent];
     if (p.is_differences) {
         header = HEADER_BYTES_MAX;
-        p.step =
-            (uint64_t)(int64_t)(int32_t)(uint32_t)(load(bytes.ptr + HEADER_BYTES) & UINT32_MAX);
+        p.step = (uint64_t)(int64_t)(int32_t)(uint32_t)(tide_load_le64(bytes.ptr + HEADER_BYTES) &
+                                                        UINT32_MAX);
     }
     p.fields = bytes.ptr + header;
     /* The last load begins within the stream or at its end, so it reads only padding beyond

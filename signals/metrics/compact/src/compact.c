@@ -1,6 +1,7 @@
 /* Merges the series of blocks into one block for each block range, or downsamples a block. */
 #include "input_blocks_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/block/values.h"
@@ -131,12 +132,6 @@ static enum tide_err find_deleted(const struct compaction *c, bool *out, struct 
 
 /* ---- The new blocks ---- */
 
-/* Divides, rounding down. */
-static int64_t range_of(int64_t ms, int64_t length_ms)
-{
-    return ms / length_ms - (ms % length_ms < 0);
-}
-
 /* Adds bytes to the range that starts with the block range `first`. */
 static enum tide_err range_add(struct compaction *c, int64_t first, uint64_t bytes)
 {
@@ -164,7 +159,7 @@ static void ranges_widen(struct compaction *c)
     size_t kept = 0;
 
     for (size_t i = 0; i < c->range_count; i++) {
-        const int64_t first = range_of(c->ranges[i].first, length) * length;
+        const int64_t first = tide_floor_div(c->ranges[i].first, length) * length;
 
         if (kept > 0 && c->ranges[kept - 1].first == first)
             c->ranges[kept - 1].bytes += c->ranges[i].bytes;
@@ -202,8 +197,8 @@ static enum tide_err page_add(void *context, const struct tide_block_page *page)
     enum tide_err err = TIDE_OK;
 
     for (;; ranges_widen(c)) {
-        first = range_of(page->min_ms, c->range_length * TIDE_BLOCK_RANGE_MS);
-        last = range_of(page->max_ms, c->range_length * TIDE_BLOCK_RANGE_MS);
+        first = tide_floor_div(page->min_ms, c->range_length * TIDE_BLOCK_RANGE_MS);
+        last = tide_floor_div(page->max_ms, c->range_length * TIDE_BLOCK_RANGE_MS);
         if (c->range_count + (uint64_t)(last - first) < RANGES_MAX)
             break;
     }

@@ -4,6 +4,8 @@
 #include "push_columns_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
+#include "tide/base/integer.h"
 #include "tide/model/sample.h"
 
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "columns are copied as they stand");
@@ -43,37 +45,6 @@ static inline int64_t item_at(const struct column *c, uint32_t i)
     }
 }
 
-/* Steps are differences modulo 2^64, so that any two numbers have one. */
-static int64_t step_from(int64_t from, int64_t to)
-{
-    return (int64_t)((uint64_t)to - (uint64_t)from);
-}
-
-static int64_t step_add(int64_t from, int64_t step)
-{
-    return (int64_t)((uint64_t)from + (uint64_t)step);
-}
-
-static unsigned bits_of(uint64_t v)
-{
-    return v == 0 ? 0 : 64u - (unsigned)__builtin_clzll(v);
-}
-
-static size_t uvarint_bytes(uint64_t v)
-{
-    return 1 + (bits_of(v | 1) - 1) / 7;
-}
-
-static uint64_t zigzag(int64_t v)
-{
-    return ((uint64_t)v << 1) ^ (uint64_t)(v >> 63);
-}
-
-static int64_t unzigzag(uint64_t v)
-{
-    return (int64_t)((v >> 1) ^ (0 - (v & 1)));
-}
-
 static uint32_t run_end(const struct column *c, uint32_t first)
 {
     const int64_t item = item_at(c, first);
@@ -101,19 +72,19 @@ static struct sizes measure(const struct column *c)
 
     for (uint32_t i = 0; i < c->count; i = end) {
         const int64_t item = item_at(c, i);
-        const size_t step = uvarint_bytes(zigzag(step_from(before, item)));
+        const size_t step = tide_uvarint_bytes(tide_zigzag(tide_wrapping_sub(item, before)));
 
         end = run_end(c, i);
-        s.runs += step + uvarint_bytes(end - i);
+        s.runs += step + tide_uvarint_bytes(end - i);
         s.deltas += step + (end - i - 1);
         s.least = item < s.least ? item : s.least;
         most = item > most ? item : most;
         before = item;
     }
-    s.width = bits_of((uint64_t)most - (uint64_t)s.least);
-    s.packed = s.width > PACKED_BITS_MAX
-                   ? SIZE_MAX
-                   : uvarint_bytes(zigzag(s.least)) + 1 + ((size_t)c->count * s.width + 7) / 8;
+    s.width = tide_bit_width((uint64_t)most - (uint64_t)s.least);
+    s.packed = s.width > PACKED_BITS_MAX ? SIZE_MAX
+                                         : tide_uvarint_bytes(tide_zigzag(s.least)) + 1 +
+                                               ((size_t)c->count * s.width + 7) / 8;
     return s;
 }
 
@@ -151,14 +122,14 @@ static void encode(const struct column *c, struct tide_buf *out)
         tide_buf_byte(out, FORM_RUNS);
         for (uint32_t i = 0; i < c->count; i = end) {
             end = run_end(c, i);
-            tide_buf_varint(out, step_from(before, item_at(c, i)));
+            tide_buf_varint(out, tide_wrapping_sub(item_at(c, i), before));
             tide_buf_uvarint(out, end - i);
             before = item_at(c, i);
         }
     } else if (s.deltas <= s.raw && s.deltas <= s.packed) {
         tide_buf_byte(out, FORM_DELTAS);
         for (uint32_t i = 0; i < c->count; i++) {
-            tide_buf_varint(out, step_from(before, item_at(c, i)));
+            tide_buf_varint(out, tide_wrapping_sub(item_at(c, i), before));
             before = item_at(c, i);
         }
     } else if (s.raw <= s.packed) {
@@ -216,7 +187,7 @@ static enum tide_err decode_runs(struct tide_reader *r, const struct target *to,
 
         if (len == 0 || len > count - at)
             return TIDE_ERR_CORRUPT;
-        item = step_add(item, step);
+        item = tide_wrapping_add(item, step);
         err = put(to, at, at + (size_t)len, item);
         if (err != TIDE_OK)
             return err;
@@ -231,7 +202,7 @@ static enum tide_err decode_deltas(struct tide_reader *r, const struct target *t
     int64_t item = 0;
 
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
-        item = step_add(item, tide_get_varint(r));
+        item = tide_wrapping_add(item, tide_get_varint(r));
         err = put(to, i, i + 1, item);
     }
     return err == TIDE_OK ? tide_get_ok(r) : err;
@@ -260,7 +231,7 @@ static enum tide_err decode_packed(struct tide_reader *r, const struct target *t
         const uint64_t word = byte + 8 <= packed.len ? load(packed.ptr + byte, 8)
                                                      : load(packed.ptr + byte, packed.len - byte);
 
-        err = put(to, i, i + 1, step_add(least, (int64_t)(word >> bit % 8 & mask)));
+        err = put(to, i, i + 1, tide_wrapping_add(least, (int64_t)(word >> bit % 8 & mask)));
     }
     return err;
 }
@@ -336,7 +307,7 @@ static double cents(int64_t number)
 
 static unsigned short_bytes(uint64_t zigzagged)
 {
-    return (bits_of(zigzagged) + 7) / 8;
+    return (tide_bit_width(zigzagged) + 7) / 8;
 }
 
 static unsigned choose(uint64_t bits, uint64_t *word)
@@ -347,7 +318,7 @@ static unsigned choose(uint64_t bits, uint64_t *word)
         const int64_t whole = (int64_t)v;
 
         if (tide_value_bits((double)whole) == bits) { /* Not -0. */
-            *word = zigzag(whole);
+            *word = tide_zigzag(whole);
             return CODE_WHOLE + short_bytes(*word);
         }
     }
@@ -355,7 +326,7 @@ static unsigned choose(uint64_t bits, uint64_t *word)
         const int64_t hundredths = (int64_t)(v * 100.0 + (v < 0 ? -0.5 : 0.5));
 
         if (hundredths != 0 && tide_value_bits(cents(hundredths)) == bits) {
-            *word = zigzag(hundredths);
+            *word = tide_zigzag(hundredths);
             return CODE_CENTS + short_bytes(*word);
         }
     }
@@ -406,9 +377,9 @@ void tide__push_values_encode(const struct tide_buf *values, uint32_t count, str
 static uint64_t value_of(unsigned code, uint64_t word)
 {
     if (code <= 6)
-        return tide_value_bits((double)unzigzag(word));
+        return tide_value_bits((double)tide_unzigzag(word));
     if (code < CODE_TOP_4)
-        return tide_value_bits(cents(unzigzag(word)));
+        return tide_value_bits(cents(tide_unzigzag(word)));
     return code == CODE_TOP_4 ? word << 32 : code == CODE_TOP_6 ? word << 16 : word;
 }
 

@@ -4,6 +4,7 @@
 #include "wire_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 #include <lz4.h>
@@ -17,20 +18,15 @@ enum { VALUES_RAW = 0, VALUES_LZ4 = 1 };
 
 /* ---- Columns of whole numbers ---- */
 
-static int64_t step_of(int64_t from, int64_t to)
-{
-    return (int64_t)((uint64_t)to - (uint64_t)from);
-}
-
 /* Appends the first item, then pairs of a step and how often it is taken. count is at least one. */
 static void column_encode(const int64_t *items, size_t count, struct tide_buf *out)
 {
     tide_buf_varint(out, items[0]);
     for (size_t i = 1; i < count;) {
-        const int64_t step = step_of(items[i - 1], items[i]);
+        const int64_t step = tide_wrapping_sub(items[i], items[i - 1]);
         size_t end = i + 1;
 
-        while (end < count && step_of(items[end - 1], items[end]) == step)
+        while (end < count && tide_wrapping_sub(items[end], items[end - 1]) == step)
             end++;
         tide_buf_varint(out, step);
         tide_buf_uvarint(out, end - i);

@@ -3,6 +3,7 @@
 #include "merge/merge_private.h"
 #include "storage_private.h"
 
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
 #include <stdatomic.h>
@@ -68,9 +69,9 @@ enum tide_err tide__input_select(const struct tide__block_query *a, size_t i,
         out->samples_max_ms = entry->max_ms;
         out->precedence = tide__resolution_precedence(&select->downsample, resolution_ms);
         own.mint_ms = tide_downsampled_time(
-            tide__time_moved(select->mint_ms, -TIDE_MERGE_RESOLUTION_MS_MAX), aggregate);
+            tide_saturating_add(select->mint_ms, -TIDE_MERGE_RESOLUTION_MS_MAX), aggregate);
         own.maxt_ms = tide_downsampled_time(
-            tide__time_moved(select->maxt_ms, TIDE_MERGE_RESOLUTION_MS_MAX), aggregate);
+            tide_saturating_add(select->maxt_ms, TIDE_MERGE_RESOLUTION_MS_MAX), aggregate);
         if (select->present)
             tide__downsampled_select_all(&own);
     }

@@ -2,6 +2,7 @@
 #include "state_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 /* A label set gets an exemplar at most once in so many intervals, and a tenant on average at most
@@ -78,8 +79,7 @@ enum tide_err tide_span_command_set_clock(struct tide_buf *push, int64_t clock_m
 {
     if (push->len < 1 + sizeof(clock_ms))
         return TIDE_ERR_CORRUPT;
-    for (size_t i = 0; i < sizeof(clock_ms); i++)
-        push->ptr[1 + i] = (uint8_t)((uint64_t)clock_ms >> 8 * i);
+    tide_store_le64(push->ptr + 1, (uint64_t)clock_ms);
     return TIDE_OK;
 }
 

@@ -1,6 +1,7 @@
 #include "decoder_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 /* The most bytes of the code of a text or of a parent. */
@@ -240,7 +241,7 @@ static void ids_read(struct tide_traces_decoder *d)
         return;
     for (size_t row = 0; row < d->table.span_count; row++) {
         const uint64_t code = code_get(&codes);
-        const uint64_t parent = row - tide_unzigzag(code - TIDE__PARENT_ROW);
+        const uint64_t parent = row - (uint64_t)tide_unzigzag(code - TIDE__PARENT_ROW);
 
         if (code == TIDE__PARENT_NONE)
             d->parents[row] = 0;

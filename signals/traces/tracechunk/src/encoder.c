@@ -1,6 +1,7 @@
 #include "chunk_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/dictionary.h"
 

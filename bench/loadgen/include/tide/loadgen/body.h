@@ -4,6 +4,7 @@
 #ifndef TIDE_LOADGEN_BODY_H
 #define TIDE_LOADGEN_BODY_H
 
+#include "tide/base/binary.h"
 #include "tide/labels/labels.h"
 
 /* Series that share their timestamps have the same clock: a number from 0, up to this. */
@@ -44,10 +45,7 @@ TIDE_CHECK_RESULT enum tide_err tide_body_end(struct tide_body_scratch *scratch,
 void tide_body_set_time(struct tide_body *body, uint32_t clock, int64_t ms);
 static inline void tide_body_set_value(struct tide_body *body, uint32_t index, uint64_t bits)
 {
-    uint8_t *to = body->bytes + body->values[index];
-
-    for (int i = 0; i < 8; i++) /* Compilers turn this into one store. */
-        to[i] = (uint8_t)(bits >> (8 * i));
+    tide_store_le64(body->bytes + body->values[index], bits);
 }
 
 #endif

@@ -16,17 +16,6 @@ enum tide_frame_compression {
 
 _Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "words are copied as they stand");
 
-static inline uint64_t tide_zigzag(int64_t v)
-{
-    return ((uint64_t)v << 1) ^ (v < 0 ? UINT64_MAX : 0);
-}
-
-/* The result is in two's complement, so that sums of hostile values wrap around. */
-static inline uint64_t tide_unzigzag(uint64_t v)
-{
-    return (v >> 1) ^ (0 - (v & 1));
-}
-
 /* ---- Writing ---- */
 
 /* Running out of memory sets out.failed. Later calls then do nothing. */

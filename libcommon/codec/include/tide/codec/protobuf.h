@@ -4,6 +4,7 @@
 #ifndef TIDE_CODEC_PROTOBUF_H
 #define TIDE_CODEC_PROTOBUF_H
 
+#include "tide/base/binary.h"
 #include "tide/base/slice.h"
 
 enum tide_wire_type {
@@ -96,20 +97,11 @@ static inline bool tide_wire_bytes(struct tide_wire *w, struct tide_slice *out)
     return true;
 }
 
-static inline uint64_t tide_wire_load64(const uint8_t *p)
-{
-    uint64_t v = 0;
-
-    for (int i = 0; i < 8; i++) /* Compilers turn this into one load. */
-        v |= (uint64_t)p[i] << (8 * i);
-    return v;
-}
-
 static inline bool tide_wire_fixed64(struct tide_wire *w, uint64_t *out)
 {
     if (w->end - w->at < 8)
         return tide_wire_fail(w, "a 64-bit value is truncated");
-    *out = tide_wire_load64(w->at);
+    *out = tide_load_le64(w->at);
     w->at += 8;
     return true;
 }

@@ -3,6 +3,8 @@
 #include "integers_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
+#include "tide/base/integer.h"
 
 /* ---- Mini-blocks ---- */
 
@@ -14,11 +16,6 @@ static unsigned width_of(uint64_t range)
     unsigned width = range == 0 ? 0 : 64 - (unsigned)__builtin_clzll(range);
 
     return width > 56 ? 64 : width;
-}
-
-size_t tide__varint_bytes(uint64_t v)
-{
-    return v == 0 ? 1 : (70 - (size_t)__builtin_clzll(v)) / 7;
 }
 
 static uint64_t distance(int64_t low, int64_t high)
@@ -61,7 +58,7 @@ static bool is_inside(const struct tide__mini *plan, int64_t v)
  * values. */
 static int64_t high_part(int64_t v, int64_t base, unsigned width)
 {
-    return tide__minus(v, base) >> width;
+    return tide_wrapping_sub(v, base) >> width;
 }
 
 static size_t places_bytes(size_t patches, size_t count)
@@ -138,7 +135,7 @@ static void plan_patched(const int64_t *sorted, size_t count, unsigned layer,
 
         width = other.width = width_of(closest(sorted, count, left_out, &first));
         other.base = sorted[first];
-        other.bytes = 1 + tide__varint_bytes(tide__zigzag(other.base)) + (count * width + 7) / 8;
+        other.bytes = 1 + tide_uvarint_bytes(tide_zigzag(other.base)) + (count * width + 7) / 8;
         if (other.bytes < plan->bytes)
             other.bytes += patches_bytes(sorted, count, &other, layer);
         if (other.bytes < plan->bytes) {
@@ -155,7 +152,7 @@ static struct tide__mini plan_sorted(const int64_t *sorted, size_t count, unsign
     const int64_t low = sorted[0];
     const uint64_t range = distance(low, sorted[count - 1]);
     const unsigned width = width_of(range);
-    const size_t head_bytes = 1 + tide__varint_bytes(tide__zigzag(low));
+    const size_t head_bytes = 1 + tide_uvarint_bytes(tide_zigzag(low));
     struct tide__mini plan = {
         .width = width, .base = low, .bytes = head_bytes + (count * width + 7) / 8};
     size_t at_low = 0, sparse_bytes;
@@ -283,22 +280,6 @@ void tide__minis_write(const struct tide__minis *plans, const int64_t *v, size_t
 
 /* ---- Integers ---- */
 
-static uint64_t magnitude(int64_t v)
-{
-    return v < 0 ? 0 - (uint64_t)v : (uint64_t)v;
-}
-
-static uint64_t common_divisor(uint64_t a, uint64_t b)
-{
-    while (b != 0) {
-        uint64_t rest = a % b;
-
-        a = b;
-        b = rest;
-    }
-    return a;
-}
-
 /* Returns the greatest common divisor of all differences, or 1 if there are none. For raw bits only
  * powers of two are considered, because other divisors would be coincidence. */
 static uint64_t multiplier_of(const int64_t *x, size_t count, bool powers_of_two)
@@ -306,14 +287,14 @@ static uint64_t multiplier_of(const int64_t *x, size_t count, bool powers_of_two
     uint64_t divisor = 0, ones = 0;
 
     for (size_t i = 1; i < count && divisor != 1; i++) {
-        int64_t difference = tide__minus(x[i], x[i - 1]);
+        int64_t difference = tide_wrapping_sub(x[i], x[i - 1]);
 
         /* Raw bits may differ by INT64_MIN, which has no magnitude, or wrap around, after which
          * divisors are wrong. */
         if (powers_of_two)
             ones |= (uint64_t)difference;
         else
-            divisor = common_divisor(magnitude(difference), divisor);
+            divisor = tide_gcd(tide_magnitude(difference), divisor);
     }
     if (powers_of_two)
         divisor = ones & (0 - ones);
@@ -329,7 +310,7 @@ static void residuals_make(const int64_t *x, size_t count, bool delta, uint64_t 
         (multiplier & (multiplier - 1)) == 0 ? (unsigned)__builtin_ctzll(multiplier) : 64;
 
     for (size_t i = 1; i < count; i++) {
-        int64_t difference = tide__minus(x[i], delta ? x[i - 1] : x[0]);
+        int64_t difference = tide_wrapping_sub(x[i], delta ? x[i - 1] : x[0]);
 
         /* An arithmetic shift is exact, even for INT64_MIN. */
         out[i - 1] = shift < 64 ? difference >> shift : difference / (int64_t)multiplier;
@@ -381,8 +362,8 @@ void tide__integers_plan(const int64_t *x, size_t count, bool is_bits, struct ti
         memcpy(best->residuals, offsets, (count - 1) * sizeof(*offsets));
         best->plans = offset_plans;
     }
-    best->bytes = tide__varint_bytes(tide__zigzag(best->first)) + best->plans.bytes +
-                  (best->multiplier > 1 ? tide__varint_bytes(best->multiplier) : 0);
+    best->bytes = tide_uvarint_bytes(tide_zigzag(best->first)) + best->plans.bytes +
+                  (best->multiplier > 1 ? tide_uvarint_bytes(best->multiplier) : 0);
 }
 
 void tide__integers_write(const struct tide__integers *x, size_t count, struct tide_buf *out)

@@ -26,19 +26,6 @@
 /* Size of arrays that are written by whole vectors. */
 #define TIDE__VALUES_ROOM (TIDE_VALUES_MAX + 32)
 
-static inline uint64_t tide__zigzag(int64_t v)
-{
-    return ((uint64_t)v << 1) ^ (uint64_t)(v >> 63);
-}
-
-static inline int64_t tide__minus(int64_t a, int64_t b)
-{
-    return (int64_t)((uint64_t)a - (uint64_t)b);
-}
-
-/* Returns the number of bytes of a uvarint. */
-size_t tide__varint_bytes(uint64_t v);
-
 /* The plan for writing a mini-block. */
 struct tide__mini {
     unsigned width;

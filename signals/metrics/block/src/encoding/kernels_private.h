@@ -16,20 +16,6 @@ struct tide__kernels {
     void (*decimals)(const uint64_t *x, size_t count, double divisor, uint64_t *out);
 };
 
-/* Reads eight bytes, least significant first. */
-static inline uint64_t tide__load(const uint8_t *in)
-{
-    uint64_t word = 0;
-
-#if __BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__
-    memcpy(&word, in, sizeof(word));
-#else
-    for (unsigned i = 0; i < 8; i++)
-        word |= (uint64_t)in[i] << (8 * i);
-#endif
-    return word;
-}
-
 /* The reference implementation. */
 extern const struct tide__kernels tide__kernels_scalar;
 /* Returns NULL if the processor lacks the instructions. */

@@ -1,6 +1,8 @@
 /* The reference implementation of the kernels, for any processor. */
 #include "kernels_private.h"
 
+#include "tide/base/binary.h"
+
 /* Eight values take `width` bytes, so each group of eight begins at a byte. If the compiler knows
  * the width, all shifts are constant. */
 __attribute__((always_inline)) static inline void
@@ -10,7 +12,7 @@ unpack_groups(const uint8_t *in, unsigned width, size_t count, uint64_t base, ui
 
     for (size_t i = 0; i < count; i += 8, in += width)
         for (unsigned k = 0; k < 8; k++)
-            out[i + k] = base + (tide__load(in + k * width / 8) >> (k * width % 8) & mask);
+            out[i + k] = base + (tide_load_le64(in + k * width / 8) >> (k * width % 8) & mask);
 }
 
 #define CASE(w)                                                                                    \

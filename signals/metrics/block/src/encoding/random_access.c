@@ -6,6 +6,7 @@
 #include "samples_private.h"
 #include "values_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 /* Values of a line; a multiple of eight, so that each line begins at a byte. */
@@ -272,7 +273,7 @@ void tide__random_access_pick(const struct tide__chunk *chunk, const struct tide
         const uint32_t place = picks->places[i] - picks->first, k = place % LINE;
         const struct line *line = &random_access->lines[place / LINE];
         const size_t bit = (size_t)k * line->width;
-        const uint64_t distance = tide__load(chunk->bytes.ptr + line->at + bit / 8) >> bit % 8 &
+        const uint64_t distance = tide_load_le64(chunk->bytes.ptr + line->at + bit / 8) >> bit % 8 &
                                   ((UINT64_C(1) << line->width) - 1);
 
         picked[i] = (double)(int64_t)(line->base + rise(line->slope, k) + distance) /

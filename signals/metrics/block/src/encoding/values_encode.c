@@ -1,6 +1,8 @@
 /* Encodes values. Finds the domain in which they take the fewest bytes. */
 #include "values_private.h"
 
+#include "tide/base/binary.h"
+#include "tide/base/integer.h"
 #include "tide/model/sample.h"
 
 #include <math.h>
@@ -64,7 +66,8 @@ static bool exponent_find(const uint64_t *bits, size_t count, unsigned *out)
 
 static int64_t ulps_between(uint64_t bits, int64_t x, unsigned e)
 {
-    return tide__minus((int64_t)bits, (int64_t)tide_value_bits((double)x / tide__powers_of_ten[e]));
+    return tide_wrapping_sub((int64_t)bits,
+                             (int64_t)tide_value_bits((double)x / tide__powers_of_ten[e]));
 }
 
 /* Finds the smallest exponent with which all examined values are decimals, apart from small
@@ -159,7 +162,7 @@ static bool constant_write(const uint64_t *bits, size_t count, struct tide_buf *
         if (bits[i] != bits[0])
             return false;
     for (unsigned e = 0; e < TIDE__CONSTANT_RAW; e++) {
-        if (is_decimal(bits[0], e, &x) && tide__varint_bytes(tide__zigzag(x)) < 8) {
+        if (is_decimal(bits[0], e, &x) && tide_uvarint_bytes(tide_zigzag(x)) < 8) {
             tide_buf_byte(out, (uint8_t)(TIDE__CONSTANT | e << 2));
             tide_buf_varint(out, x);
             return true;

@@ -1,18 +1,10 @@
 /* Encodes labels, samples and histograms for remote_write requests. */
 #include "tide/formats/write_encode.h"
 
+#include "tide/base/binary.h"
 #include "tide/codec/protobuf.h"
 
 /* ---- Fields ---- */
-
-static size_t uvarint_bytes(uint64_t v)
-{
-    size_t bytes = 1;
-
-    for (; v >= 0x80; v >>= 7)
-        bytes++;
-    return bytes;
-}
 
 static void put_bytes(struct tide_buf *out, uint32_t field, struct tide_slice bytes)
 {
@@ -38,12 +30,12 @@ static void put_double(struct tide_buf *out, uint32_t field, uint64_t bits)
 
 static size_t bytes_size(struct tide_slice bytes)
 {
-    return 1 + uvarint_bytes(bytes.len) + bytes.len;
+    return 1 + tide_uvarint_bytes(bytes.len) + bytes.len;
 }
 
 static size_t uvarint_size(uint64_t v)
 {
-    return v == 0 ? 0 : 1 + uvarint_bytes(v);
+    return v == 0 ? 0 : 1 + tide_uvarint_bytes(v);
 }
 
 static size_t double_size(uint64_t bits)
@@ -53,7 +45,7 @@ static size_t double_size(uint64_t bits)
 
 static size_t record_size(size_t content)
 {
-    return 1 + uvarint_bytes(content) + content;
+    return 1 + tide_uvarint_bytes(content) + content;
 }
 
 static void put_record(struct tide_buf *out, uint32_t field, size_t content)
@@ -85,16 +77,11 @@ static size_t samples_size(const struct tide_sample *samples, size_t count)
     return size;
 }
 
-static uint64_t zigzag(int64_t v)
-{
-    return ((uint64_t)v << 1) ^ (uint64_t)(v >> 63);
-}
-
 static void put_spans(struct tide_buf *out, uint32_t field, const struct tide_bucket_span *spans,
                       uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t offset = zigzag(spans[i].offset);
+        uint64_t offset = tide_zigzag(spans[i].offset);
 
         put_record(out, field, uvarint_size(offset) + uvarint_size(spans[i].length));
         put_uvarint(out, 1, offset);
@@ -138,7 +125,7 @@ static void put_histogram(struct tide_buf *out, int64_t ts_ms, const struct tide
         tide_buf_u64(out, tide_value_bits(h->count));
     }
     put_double(out, 3, tide_value_bits(h->sum));
-    put_uvarint(out, 4, zigzag(h->schema));
+    put_uvarint(out, 4, tide_zigzag(h->schema));
     put_double(out, 5, tide_value_bits(h->zero_threshold));
     if (integers)
         put_uvarint(out, 6, (uint64_t)h->zero_count);

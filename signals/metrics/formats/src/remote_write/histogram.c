@@ -2,6 +2,7 @@
  * prompb/types.proto, prompb/io/prometheus/write/v2/types.proto (Histogram). */
 #include "scanner_private.h"
 
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 #include <math.h>
@@ -86,11 +87,6 @@ struct record {
     bool is_float;
 };
 
-static int64_t unzigzag(uint64_t v)
-{
-    return (int64_t)(v >> 1) ^ -(int64_t)(v & 1);
-}
-
 static bool add_double(struct record *r, struct doubles *list, double v)
 {
     if (list->count >= ITEMS_MAX)
@@ -106,7 +102,7 @@ static bool add_double(struct record *r, struct doubles *list, double v)
 /* Adds an integer bucket, which is sent as difference to the previous one. */
 static bool add_delta(struct record *r, struct side *side, uint64_t wire)
 {
-    int64_t delta = unzigzag(wire);
+    int64_t delta = tide_unzigzag(wire);
     uint64_t magnitude = delta < 0 ? -(uint64_t)delta : (uint64_t)delta;
 
     if (delta < 0 ? magnitude > side->last : magnitude > UINT64_MAX - side->last)
@@ -153,7 +149,7 @@ static bool read_doubles(struct record *r, uint32_t tag, struct doubles *list)
     if (packed.len % 8 != 0)
         return tide_wire_fail(&r->w, "a list of doubles is truncated");
     for (size_t at = 0; at < packed.len; at += 8)
-        if (!add_double(r, list, tide_value(tide_wire_load64(packed.ptr + at))))
+        if (!add_double(r, list, tide_value(tide_load_le64(packed.ptr + at))))
             return false;
     return true;
 }
@@ -181,7 +177,8 @@ static bool read_span(struct record *r, struct spans *list)
         if (!ok)
             return tide_wire_fail(&r->w, m.why);
     }
-    if (unzigzag(offset) < INT32_MIN || unzigzag(offset) > INT32_MAX || length > UINT32_MAX)
+    if (tide_unzigzag(offset) < INT32_MIN || tide_unzigzag(offset) > INT32_MAX ||
+        length > UINT32_MAX)
         return tide_wire_fail(&r->w, "a span is out of range");
     if (list->count >= ITEMS_MAX)
         return tide_wire_fail(&r->w, "it has too many spans");
@@ -190,7 +187,7 @@ static bool read_span(struct record *r, struct spans *list)
     if (r->err != TIDE_OK)
         return false;
     list->items[list->count++] =
-        (struct tide_bucket_span){(int32_t)unzigzag(offset), (uint32_t)length};
+        (struct tide_bucket_span){(int32_t)tide_unzigzag(offset), (uint32_t)length};
     return true;
 }
 
@@ -217,7 +214,7 @@ static bool read_number(struct record *r, uint32_t tag)
     case TIDE_WIRE_TAG(SCHEMA, TIDE_WIRE_VARINT):
         if (!tide_wire_uvarint(&r->w, &v))
             return false;
-        r->schema = unzigzag(v);
+        r->schema = tide_unzigzag(v);
         return true;
     case TIDE_WIRE_TAG(ZERO_THRESHOLD, TIDE_WIRE_64):
         return tide_wire_fixed64(&r->w, &r->threshold_bits);

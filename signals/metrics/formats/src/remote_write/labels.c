@@ -2,6 +2,7 @@
 #include "scanner_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
 #include "tide/base/mem.h"
 
 /* Limits on what a message quotes: bytes of a label set, bytes of one name, and labels. */
@@ -86,7 +87,7 @@ static bool is_ascii(struct tide_slice s)
     size_t i = 0;
 
     for (; s.len - i >= 8; i += 8)
-        bits |= tide_wire_load64(s.ptr + i);
+        bits |= tide_load_le64(s.ptr + i);
     for (; i < s.len; i++)
         bits |= s.ptr[i];
     return (bits & 0x8080808080808080U) == 0;

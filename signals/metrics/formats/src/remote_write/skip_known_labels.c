@@ -4,6 +4,7 @@
 #include "scanner_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/binary.h"
 
 /* A Sample record at the end of a series: its tag and length, the value, and the timestamp, whose
  * varint takes 6 bytes from 1971 to 2109. A value of 0 is omitted. */
@@ -32,12 +33,12 @@ static size_t read_last_sample(struct tide_slice message, struct tide_sample *ou
     if (message.len <= SAMPLE_BYTES)
         return 0;
     end = message.ptr + message.len;
-    if (!read_time(tide_wire_load64(end - 8), &out->ts_ms))
+    if (!read_time(tide_load_le64(end - 8), &out->ts_ms))
         return 0;
     if (end[-SAMPLE_BYTES] == TIDE_WIRE_TAG(V1_SERIES_SAMPLES, TIDE_WIRE_BYTES) &&
         end[1 - SAMPLE_BYTES] == SAMPLE_BYTES - 2 &&
         end[2 - SAMPLE_BYTES] == TIDE_WIRE_TAG(1, TIDE_WIRE_64)) {
-        out->bits = tide_wire_load64(end + 3 - SAMPLE_BYTES);
+        out->bits = tide_load_le64(end + 3 - SAMPLE_BYTES);
         return SAMPLE_BYTES;
     }
     out->bits = 0;

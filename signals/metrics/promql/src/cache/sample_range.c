@@ -1,12 +1,9 @@
 #include "tide/promql/sample_range.h"
 
+#include "tide/base/integer.h"
+
 /* Results with longer ranges and offsets (about 140 years) are not cached. */
 #define NEEDS_MS_MAX ((int64_t)1 << 42)
-
-static int64_t larger(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* Moves the window of a selector or a subquery, and makes it longer. Returns false if its time does
  * not depend on the step. */
@@ -16,8 +13,8 @@ static bool extend(const struct tide_shift *shift, int64_t range_ms,
     if (shift->at != TIDE_AT_NONE || range_ms > NEEDS_MS_MAX || shift->offset_ms > NEEDS_MS_MAX ||
         shift->offset_ms < -NEEDS_MS_MAX)
         return false;
-    needs->before_ms = larger(needs->before_ms + range_ms + shift->offset_ms, 0);
-    needs->after_ms = larger(needs->after_ms - shift->offset_ms, 0);
+    needs->before_ms = tide_max_i64(needs->before_ms + range_ms + shift->offset_ms, 0);
+    needs->after_ms = tide_max_i64(needs->after_ms - shift->offset_ms, 0);
     return needs->before_ms <= NEEDS_MS_MAX && needs->after_ms <= NEEDS_MS_MAX;
 }
 
@@ -50,8 +47,8 @@ bool tide_promql_sample_range(const struct tide_expr *expr, int64_t lookback_ms,
 
         if (!tide_promql_sample_range(child, lookback_ms, &needs))
             return false;
-        out->before_ms = larger(out->before_ms, needs.before_ms);
-        out->after_ms = larger(out->after_ms, needs.after_ms);
+        out->before_ms = tide_max_i64(out->before_ms, needs.before_ms);
+        out->after_ms = tide_max_i64(out->after_ms, needs.after_ms);
     }
     if (expr->kind == TIDE_EXPR_SUBQUERY)
         return extend(&expr->u.subquery.shift, expr->u.subquery.range_ms, out);

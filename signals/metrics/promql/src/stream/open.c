@@ -5,6 +5,7 @@
 #include "stats/node_stats_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 
@@ -17,15 +18,6 @@
 
 /* Maximum number of steps of one subquery. Its value needs at least 8 bytes for each point. */
 #define SUBQUERY_STEPS_MAX (16u << 20)
-
-static int64_t add_sat(int64_t a, int64_t b)
-{
-    int64_t sum;
-
-    if (__builtin_add_overflow(a, b, &sum))
-        return b < 0 ? INT64_MIN : INT64_MAX;
-    return sum;
-}
 
 static int64_t sub_sat(int64_t a, int64_t b)
 {
@@ -143,11 +135,7 @@ enum tide_err tide__read(struct tide__eval *eval, struct tide_series_set *set, s
 /* Returns the first multiple of `step` after t. */
 static int64_t multiple_after(int64_t t, int64_t step)
 {
-    int64_t quotient = t / step;
-
-    if (t % step < 0)
-        quotient--;
-    return add_sat(quotient * step, step);
+    return tide_saturating_add(tide_floor_div(t, step) * step, step);
 }
 
 /* Makes the grid of a subquery's steps in (start_ms, end_ms]. *out is NULL if there are none. */
@@ -286,7 +274,7 @@ static enum tide_err set_windows(struct tide__stream *stream, const struct tide_
     stream->range_ms = range_ms;
     stream->start_ms = start;
     stream->end_ms = end;
-    stream->mint_ms = add_sat(start[0], 1);
+    stream->mint_ms = tide_saturating_add(start[0], 1);
     stream->maxt_ms = end[grid->step_count - 1];
     return TIDE_OK;
 }
@@ -332,7 +320,7 @@ static enum tide_err open_selector(struct tide__eval *eval, const struct tide_ex
     if (err == TIDE_OK)
         err = set_windows(stream, &selector->shift, eval->lookback_ms);
     if (err == TIDE_OK && stream->smoothed)
-        stream->maxt_ms = add_sat(stream->maxt_ms, eval->lookback_ms);
+        stream->maxt_ms = tide_saturating_add(stream->maxt_ms, eval->lookback_ms);
     if (err == TIDE_OK)
         err = select_series(stream, expr);
     if (err != TIDE_OK) {
@@ -425,7 +413,7 @@ static enum tide_err open_range_samples(struct tide__stream *stream, const struc
     if (stream->extended)
         stream->mint_ms = sub_sat(stream->mint_ms, eval->lookback_ms);
     if (selector->u.selector.smoothed)
-        stream->maxt_ms = add_sat(stream->maxt_ms, eval->lookback_ms);
+        stream->maxt_ms = tide_saturating_add(stream->maxt_ms, eval->lookback_ms);
     stream->finds_resets = eval->finds_resets[selector->id];
     if (stream->finds_resets && !stream->extended && reports_resets(stream->call.expr->u.call.fn))
         stream->mint_ms = sub_sat(stream->mint_ms, eval->lookback_ms);

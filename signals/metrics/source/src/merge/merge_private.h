@@ -123,16 +123,6 @@ void tide__merge_ranges_find(struct tide__merge_ranges *ranges, const struct tid
 void tide__merge_prefetch(struct tide__merge *merge, const struct tide__merge_ranges *run,
                           int64_t mint_ms, int64_t maxt_ms);
 
-/* Returns a time, moved by by_ms as far as there is room. */
-static inline int64_t tide__time_moved(int64_t ts_ms, int64_t by_ms)
-{
-    int64_t sum_ms;
-
-    return !__builtin_add_overflow(ts_ms, by_ms, &sum_ms) ? sum_ms
-           : by_ms < 0                                    ? INT64_MIN
-                                                          : INT64_MAX;
-}
-
 /* Implements tide_series_set_ops.read. */
 enum tide_err tide__merge_read(struct tide_series_set *set, size_t first, size_t count,
                                int64_t mint_ms, int64_t maxt_ms, struct tide_batch *batch);

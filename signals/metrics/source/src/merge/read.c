@@ -5,8 +5,8 @@
 
 #include "tide/base/arena.h"
 #include "tide/base/assert.h"
+#include "tide/base/integer.h"
 #include "tide/base/mem.h"
-#include "tide/base/search.h"
 
 #include <stdlib.h>
 
@@ -156,9 +156,10 @@ static void mark_replaced(const struct tide_series_samples *fragment,
 static enum tide_err replaced_find(struct reader *rd, const struct tide__merge_input *input,
                                    const struct tide_series_samples *fragment, uint8_t **marks)
 {
-    const int64_t min_ms = tide__time_moved(fragment->times_ms[0], -TIDE_MERGE_RESOLUTION_MS_MAX),
-                  max_ms = tide__time_moved(fragment->times_ms[fragment->count - 1],
-                                            TIDE_MERGE_RESOLUTION_MS_MAX);
+    const int64_t min_ms =
+                      tide_saturating_add(fragment->times_ms[0], -TIDE_MERGE_RESOLUTION_MS_MAX),
+                  max_ms = tide_saturating_add(fragment->times_ms[fragment->count - 1],
+                                               TIDE_MERGE_RESOLUTION_MS_MAX);
 
     *marks = NULL;
     for (size_t i = 0; input->overridden && i < rd->share_count; i++) {
@@ -470,8 +471,8 @@ static enum tide_err inputs_read(struct reader *rd, size_t first, size_t count, 
         const struct tide__merge_input *input = &rd->merge->inputs[rd->ranges.inputs[i]];
         /* An interval overrides samples even if the time range covers only a part of it. */
         const int64_t more_ms = input->overrides ? TIDE_MERGE_RESOLUTION_MS_MAX : 0;
-        const int64_t from_ms = tide__time_moved(mint_ms, -more_ms),
-                      to_ms = tide__time_moved(maxt_ms, more_ms);
+        const int64_t from_ms = tide_saturating_add(mint_ms, -more_ms),
+                      to_ms = tide_saturating_add(maxt_ms, more_ms);
 
         if (input->min_ms <= to_ms && input->max_ms >= from_ms)
             err = input_read(rd, rd->ranges.inputs[i], from_ms, to_ms, kept);
