@@ -2,6 +2,7 @@
  * model". */
 #include "dashboards_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/hash.h"
 #include "tide/codec/json.h"
 
@@ -35,12 +36,9 @@ static struct tide_slice text_of(const struct tide_json_value *value)
 
 static bool is_uid(struct tide_slice uid)
 {
-    for (size_t i = 0; i < uid.len; i++) {
-        const uint8_t c = uid.ptr[i], lower = c | 0x20;
-
-        if (!(lower >= 'a' && lower <= 'z') && !(c >= '0' && c <= '9') && c != '-' && c != '_')
+    for (size_t i = 0; i < uid.len; i++)
+        if (!tide_is_word_char(uid.ptr[i]) && uid.ptr[i] != '-')
             return false;
-    }
     return uid.len <= UID_BYTES_MAX;
 }
 

@@ -1,6 +1,7 @@
 #include "api.h"
 
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -77,12 +78,6 @@ enum tide_err api_post(struct api *api, const char *path, struct tide_diag *diag
     return end(api, err);
 }
 
-void api_escape(struct tide_buf *out, const char *text)
-{
-    for (; *text != '\0'; text++)
-        tide_buf_printf(out, "%%%02X", (unsigned char)*text);
-}
-
 enum tide_err api_query(struct api *api, const char *query, const struct api_range *range,
                         bool fresh, struct tide_diag *diag)
 {
@@ -95,7 +90,7 @@ enum tide_err api_query(struct api *api, const char *query, const struct api_ran
                    range->step_s > 0 ? "_range" : "");
     tide_buf_reset(&api->request);
     tide_buf_str(&api->request, "query=");
-    api_escape(&api->request, query);
+    tide_buf_percent_encoded(&api->request, tide_slice_str(query));
     if (range->step_s > 0)
         tide_buf_printf(&api->request, "&start=%.3f&end=%.3f&step=%.3f", range->start_s,
                         range->end_s, range->step_s);

@@ -27,8 +27,6 @@ TIDE_CHECK_RESULT enum tide_err api_get(struct api *api, const char *path, struc
 /* Sends a POST request without a body, and gets the response into api->answer. Errors, with diag:
  * those of http_client_post(); TIDE_ERR_EXECUTION for any status other than 2xx. */
 TIDE_CHECK_RESULT enum tide_err api_post(struct api *api, const char *path, struct tide_diag *diag);
-/* Appends a text with all bytes percent-encoded. */
-void api_escape(struct tide_buf *out, const char *text);
 
 /* A range of time in seconds. If step_s is 0, an instant query at end_s is sent. */
 struct api_range {

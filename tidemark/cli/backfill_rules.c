@@ -3,6 +3,7 @@
 #include "api.h"
 #include "options.h"
 #include "tide/base/clock.h"
+#include "tide/base/text.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -73,11 +74,11 @@ static enum tide_err request(struct backfill *b, const char *file, const char *g
     enum tide_err err;
 
     tide_buf_str(&path, PATH "?file=");
-    api_escape(&path, file);
+    tide_buf_percent_encoded(&path, tide_slice_str(file));
     tide_buf_str(&path, "&group=");
-    api_escape(&path, group);
+    tide_buf_percent_encoded(&path, tide_slice_str(group));
     tide_buf_str(&path, "&rule=");
-    api_escape(&path, b->rule);
+    tide_buf_percent_encoded(&path, tide_slice_str(b->rule));
     if (is_logql)
         tide_buf_str(&path, "&logql=true");
     if (start_ms >= 0)

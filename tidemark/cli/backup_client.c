@@ -2,6 +2,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 #include "backup.pb-c.h"
 #include "store.pb-c.h"
@@ -83,8 +84,7 @@ static enum tide_err request(struct backup_client *client, const char *path,
     enum tide_err err;
 
     tide_buf_str(&url, path);
-    for (size_t i = 0; i < value.len; i++)
-        tide_buf_printf(&url, "%%%02X", value.ptr[i]);
+    tide_buf_percent_encoded(&url, value);
     tide_buf_byte(&url, '\0');
     err = tide_buf_ok(&url);
     if (err == TIDE_OK)

@@ -8,6 +8,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/shardrpc/client.h"
 
 #include <fnmatch.h>
@@ -236,21 +237,6 @@ static int run_node_command(struct cli *cli, enum tide_cluster_command_type what
     return run_commands(cli, &order, 1);
 }
 
-static bool is_listed(const char *list, const char *address)
-{
-    const size_t len = strlen(address);
-
-    for (const char *at = list;; at++) {
-        const size_t item_len = strcspn(at, ",");
-
-        if (item_len == len && memcmp(at, address, len) == 0)
-            return true;
-        at += item_len;
-        if (*at == '\0')
-            return false;
-    }
-}
-
 static int drain_others(struct cli *cli)
 {
     struct tide_cluster_command orders[TIDE_CLUSTER_NODES_MAX];
@@ -264,7 +250,8 @@ static int drain_others(struct cli *cli)
         const struct tide_cluster_node *node = &map->nodes[n];
 
         if (node->state == TIDE_NODE_REMOVED || node->state == TIDE_NODE_DRAINED ||
-            fnmatch(cli->args[0], node->address, 0) != 0 || is_listed(cli->except, node->address))
+            fnmatch(cli->args[0], node->address, 0) != 0 ||
+            tide_comma_list_has(tide_slice_str(cli->except), tide_slice_str(node->address)))
             continue;
         printf("draining node %u at %s\n", node->id, node->address);
         orders[count++] =

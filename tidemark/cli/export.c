@@ -4,7 +4,7 @@
 #include "http_client.h"
 #include "options.h"
 #include "tide/base/clock.h"
-#include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/formats/remote_read.h"
 #include "tide/formats/tsdb_block.h"
 #include "tide/formats/write_encode.h"
@@ -297,7 +297,7 @@ static enum tide_err add_selector(struct export *export, const char *text, struc
     if (err != TIDE_OK)
         return err;
     tide_buf_str(&export->parameters, "&match%5B%5D=");
-    api_escape(&export->parameters, text);
+    tide_buf_percent_encoded(&export->parameters, tide_slice_str(text));
     export->queries[export->query_count++] =
         (struct tide_read_query){.matchers = selector->root->u.selector.matchers,
                                  .matcher_count = selector->root->u.selector.matcher_count};

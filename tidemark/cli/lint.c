@@ -1,6 +1,7 @@
 #include "cli.h"
 
 #include "http_client.h"
+#include "tide/base/text.h"
 #include "tide/tenant/tenant.h"
 
 #include <jansson.h>
@@ -91,8 +92,7 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
 
     tide_buf_reset(&store->request);
     tide_buf_str(&store->request, "query=");
-    for (size_t i = 0; i < expr.len; i++)
-        tide_buf_printf(&store->request, "%%%02X", expr.ptr[i]);
+    tide_buf_percent_encoded(&store->request, expr);
     err = tide_buf_ok(&store->request);
     if (err == TIDE_OK)
         err = http_client_post(store->client, "/api/v1/query", tide_buf_view(&store->request),

@@ -5,6 +5,7 @@
 #include "options.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/base/utf8.h"
 #include "tide/labels/labels.h"
 
@@ -312,7 +313,7 @@ static enum tide_err read_arguments(int argc, char **argv, struct http_client_op
     tide_buf_printf(path,
                     "/loki/api/v1/%s?direction=%s&query=", p->follows ? "tail" : "query_range",
                     forward ? "forward" : "backward");
-    api_escape(path, argv[1]);
+    tide_buf_percent_encoded(path, tide_slice_str(argv[1]));
     add_time_param(path, "since", since_ms, "ms");
     add_time_param(path, "step", step_ms, "ms");
     add_time_param(path, "start", from_ms, "e-3");

@@ -5,6 +5,7 @@
 #include "supported_signals.h"
 #include "tide/backup/backup.h"
 #include "tide/base/clock.h"
+#include "tide/base/text.h"
 #include "tide/codec/compression.h"
 #include "tide/dashboards/dashboards.h"
 #include "tide/model/push.h"
@@ -259,8 +260,7 @@ static enum tide_err restore_state(const struct restore *restore, struct tide_di
 static void add_escaped(struct tide_buf *path, ProtobufCBinaryData text)
 {
     tide_buf_byte(path, '/');
-    for (size_t i = 0; i < text.len; i++)
-        tide_buf_printf(path, "%%%02X", text.data[i]);
+    tide_buf_percent_encoded(path, tide_proto_slice(text));
 }
 
 /* A client whose requests name a tenant of the backup. */

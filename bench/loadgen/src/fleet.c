@@ -1,5 +1,6 @@
 #include "tide/loadgen/fleet.h"
 
+#include "tide/base/text.h"
 #include "tide/loadgen/recording.h"
 
 #include <math.h>
@@ -140,18 +141,6 @@ static const char *const target_labels[] = {"cluster",   "env", "instance", "job
 
 _Static_assert(SHAPE_COUNT <= TIDE_FLEET_SHAPES_MAX, "an instance has more kinds of series");
 
-static bool is_listed(const char *metrics, const char *name)
-{
-    size_t len = strlen(name);
-
-    for (const char *at = metrics; at != NULL; at = strchr(at, ',')) {
-        at += *at == ',';
-        if (strncmp(at, name, len) == 0 && (at[len] == ',' || at[len] == '\0'))
-            return true;
-    }
-    return false;
-}
-
 bool tide_fleet_choose(struct tide_fleet *fleet, const char *metrics)
 {
     size_t wanted = *metrics == '\0' ? 0 : 1;
@@ -161,7 +150,8 @@ bool tide_fleet_choose(struct tide_fleet *fleet, const char *metrics)
         wanted += *at == ',';
     fleet->shape_count = 0;
     for (uint32_t i = 0; i < SHAPE_COUNT; i++) {
-        if (wanted > 0 && !is_listed(metrics, shapes[i].name))
+        if (wanted > 0 &&
+            !tide_comma_list_has(tide_slice_str(metrics), tide_slice_str(shapes[i].name)))
             continue;
         /* Keep the series of one metric together. */
         found += fleet->shape_count == 0 ||

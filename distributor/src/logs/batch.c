@@ -3,9 +3,11 @@
 #include "discovery_private.h"
 #include "otlp/name_translation_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/search.h"
+#include "tide/base/text.h"
 
 #include <stdlib.h>
 
@@ -74,8 +76,6 @@ static struct tide_slice take_scratch(struct tide__logs_batch *batch)
 struct tide_slice tide__logs_json_text(struct tide__logs_batch *batch,
                                        const struct tide_json_value *value, const char *problem)
 {
-    char number[TIDE_NUMBER_TEXT_MAX];
-
     if (value->type == TIDE_JSON_STRING)
         return value->as.text;
     if (value->type == TIDE_JSON_BOOL)
@@ -83,7 +83,7 @@ struct tide_slice tide__logs_json_text(struct tide__logs_batch *batch,
     if (value->type == TIDE_JSON_INTEGER)
         tide_buf_printf(&batch->scratch, "%lld", (long long)value->as.integer);
     else if (value->type == TIDE_JSON_REAL)
-        tide_buf_add(&batch->scratch, number, tide_number_format_api(value->as.real, number));
+        tide_buf_number(&batch->scratch, value->as.real, tide_number_format_api);
     else if (value->type != TIDE_JSON_NULL)
         tide__logs_problem(batch, problem);
     return tide__bulk_copy(&batch->base, take_scratch(batch));
@@ -95,17 +95,6 @@ void tide__logs_problem(struct tide__logs_batch *batch, const char *problem)
 {
     if (batch->pairs.problem == NULL)
         batch->pairs.problem = problem;
-}
-
-static bool is_valid_name(struct tide_slice name)
-{
-    for (size_t i = 0; i < name.len; i++) {
-        const uint8_t c = name.ptr[i];
-
-        if ((uint8_t)((c | 0x20) - 'a') >= 26 && c != '_' && (i == 0 || (uint8_t)(c - '0') >= 10))
-            return false;
-    }
-    return name.len > 0;
 }
 
 /* Sets a pair whose name is valid. There must be room for one more. */
@@ -131,11 +120,11 @@ void tide__logs_pair(struct tide__logs_batch *batch, struct tide_slice name,
     /* Keeping the order moves the other pairs. */
     if (!tide__bulk_charge(&batch->base, batch->pairs.count / 8) || batch->pairs.problem != NULL)
         return;
-    if (!is_valid_name(name)) {
+    if (!tide_is_identifier(name, false)) {
         if (tide__otlp_label_name(name, TIDE_OTLP_UNDERSCORES, &batch->scratch) != NULL)
             tide__logs_problem(batch, "the name of a label or of metadata has no letter or digit");
         name = tide__bulk_copy(&batch->base, take_scratch(batch));
-        if (!is_valid_name(name))
+        if (!tide_is_identifier(name, false))
             tide__logs_problem(batch, "the name of a label or of metadata is invalid");
     }
     set_pair(&batch->pairs, name, value);

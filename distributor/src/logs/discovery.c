@@ -1,5 +1,6 @@
 #include "discovery_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/number.h"
 
 #define TEXT(literal)                                                                              \
@@ -54,23 +55,12 @@ static const struct spelling {
     {TEXT("inf"), TEXT("info"), false},         {TEXT("dbg"), TEXT("debug"), false},
     {TEXT("wrn"), TEXT("warn"), false},         {TEXT("trc"), TEXT("trace"), false}};
 
-/* Returns whether a word equals one in lower case, apart from the case of ASCII letters. */
-static bool is_word(struct tide_slice word, struct tide_slice lower)
-{
-    if (word.len != lower.len)
-        return false;
-    for (size_t i = 0; i < word.len; i++)
-        if (word.ptr[i] + ((uint8_t)(word.ptr[i] - 'A') < 26 ? 'a' - 'A' : 0) != lower.ptr[i])
-            return false;
-    return true;
-}
-
 /* Returns the index of a name in `fields`, or their number. */
 static size_t field_index(struct tide_slice name)
 {
     size_t i = 0;
 
-    while (i < COUNT(fields) && !is_word(name, fields[i]))
+    while (i < COUNT(fields) && !tide_equal_fold(name, fields[i]))
         i++;
     return i;
 }
@@ -78,7 +68,7 @@ static size_t field_index(struct tide_slice name)
 static const struct spelling *spelling_of(struct tide_slice word)
 {
     for (size_t i = 0; i < COUNT(spellings); i++)
-        if (is_word(word, spellings[i].word))
+        if (tide_equal_fold(word, spellings[i].word))
             return &spellings[i];
     return NULL;
 }

@@ -4,25 +4,15 @@
 #include "decoders_private.h"
 
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/codec/json.h"
-
-/* Takes the text before the next separator from the front of *rest, which is not empty. */
-static struct tide_slice take_until(struct tide_slice *rest, uint8_t separator)
-{
-    const uint8_t *end = memchr(rest->ptr, separator, rest->len);
-    const struct tide_slice part = {rest->ptr, end != NULL ? (size_t)(end - rest->ptr) : rest->len};
-    const size_t taken = part.len + (end != NULL);
-
-    *rest = (struct tide_slice){rest->ptr + taken, rest->len - taken};
-    return part;
-}
 
 /* Gets the next line that is not empty, without its LF or CR LF. */
 static bool next_line(const struct tide__logs_batch *batch, struct tide_slice *rest,
                       struct tide_slice *out)
 {
     while (rest->len > 0 && batch->base.err == TIDE_OK) {
-        *out = take_until(rest, '\n');
+        *out = tide_slice_split(rest, '\n');
         out->len -= out->len > 0 && out->ptr[out->len - 1] == '\r';
         if (out->len > 0)
             return true;
@@ -53,7 +43,7 @@ static const struct tide_json_value *find_field(const struct tide_json_value *ob
 
         if (value != NULL || memchr(path.ptr, '.', path.len) == NULL)
             return value;
-        object = tide_json_member(object, take_until(&path, '.'));
+        object = tide_json_member(object, tide_slice_split(&path, '.'));
     }
     return NULL;
 }
@@ -110,7 +100,7 @@ static bool add_line(struct tide__logs_batch *batch, struct tide_slice line,
 
     while (names.len > 0 && document != NULL &&
            tide__bulk_charge(&batch->base, 1 + document->span / 8)) {
-        const struct tide_slice name = take_until(&names, ',');
+        const struct tide_slice name = tide_slice_split(&names, ',');
         const struct tide_json_value *value = find_field(document, name);
 
         if (value != NULL)

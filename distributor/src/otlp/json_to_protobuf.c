@@ -8,6 +8,7 @@
 #include "json_messages_private.h"
 #include "json_private.h"
 
+#include "tide/base/base64.h"
 #include "tide/base/hex.h"
 #include "tide/base/number.h"
 #include "tide/base/utf8.h"
@@ -24,18 +25,6 @@
 #define DEPTH_MAX 64u
 
 /* ---- Scalars ---- */
-
-static int base64_digit(uint32_t byte)
-{
-    const int c = (int)byte;
-
-    return c >= 'A' && c <= 'Z'   ? c - 'A'
-           : c >= 'a' && c <= 'z' ? c - 'a' + 26
-           : c >= '0' && c <= '9' ? c - '0' + 52
-           : c == '+' || c == '-' ? 62
-           : c == '/' || c == '_' ? 63
-                                  : -1;
-}
 
 /* Appends what digits of `width` bits each stand for. Returns false if one of them is none. */
 static bool put_digits(const char *text, size_t len, unsigned width, int (*digit)(uint32_t),
@@ -65,7 +54,7 @@ static bool put_digits(const char *text, size_t len, unsigned width, int (*digit
 static bool put_id(const char *text, size_t len, struct tide_buf *out)
 {
     if (len > 0 && text[len - 1] == '=')
-        return put_digits(text, len, 6, base64_digit, out);
+        return put_digits(text, len, 6, tide_base64_digit, out);
     return len % 2 == 0 && put_digits(text, len, 4, tide_hex_digit, out);
 }
 
@@ -302,7 +291,7 @@ static enum tide_err put_value(struct writer *w, const struct field *field,
         else if (field->type == ID)
             ok = put_id(text, len, w->out);
         else
-            ok = put_digits(text, len, 6, base64_digit, w->out);
+            ok = put_digits(text, len, 6, tide_base64_digit, w->out);
         end_length(w->out, start);
     }
     return ok ? TIDE_OK

@@ -1,5 +1,6 @@
 #include "name_translation_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/utf8.h"
 
 #define NOTHING_LEFT "nothing is left of its name (otlp.translation_strategy)"
@@ -76,14 +77,9 @@ static void unit_words(struct tide_slice unit, struct tide_slice *main, struct t
 
 /* ---- Metric names with underscores ---- */
 
-static bool is_alphanumeric(uint8_t c)
-{
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
-}
-
 static bool is_metric_char(uint8_t c)
 {
-    return is_alphanumeric(c) || c == ':';
+    return tide_is_alnum(c) || c == ':';
 }
 
 /* Returns the next run of accepted characters, and removes it from the front of *rest. The run is
@@ -306,13 +302,13 @@ const char *tide__otlp_label_name(struct tide_slice name, enum tide_otlp_strateg
     good = second >= name.len; /* A single character becomes key_, if it is no letter or digit. */
     if (name.ptr[0] >= '0' && name.ptr[0] <= '9')
         tide_buf_str(out, "key_");
-    else if (!is_alphanumeric(name.ptr[0]) && (good || is_alphanumeric(name.ptr[second])))
+    else if (!tide_is_alnum(name.ptr[0]) && (good || tide_is_alnum(name.ptr[second])))
         tide_buf_str(out, "key");
     for (size_t i = 0; i < name.len; i++) {
         if (tide_utf8_is_continuation(name.ptr[i])) /* Each character becomes one underscore. */
             continue;
-        good = good || is_alphanumeric(name.ptr[i]);
-        tide_buf_byte(out, is_alphanumeric(name.ptr[i]) ? name.ptr[i] : '_');
+        good = good || tide_is_alnum(name.ptr[i]);
+        tide_buf_byte(out, tide_is_alnum(name.ptr[i]) ? name.ptr[i] : '_');
     }
     return good ? NULL : fault;
 }

@@ -2,9 +2,8 @@
  * of types, parameters and codings in any case, optional blanks, values with or without quotes. */
 #include "content_negotiation_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/slice.h"
-
-#include <strings.h>
 
 #define MEDIA_TYPE "application/x-protobuf"
 #define MESSAGE_V1 "prometheus.WriteRequest"
@@ -12,11 +11,6 @@
 
 /* Longest value of a parameter that is compared. The names of the messages are shorter. */
 #define PARAMETER_BYTES_MAX 64
-
-static bool same_word(struct tide_slice word, const char *known)
-{
-    return word.len == strlen(known) && strncasecmp((const char *)word.ptr, known, word.len) == 0;
-}
 
 /* Removes the part before the next separator from the front of *rest, and returns it without blanks
  * around it. Separators within quotes do not count. */
@@ -63,7 +57,7 @@ enum tide_err tide__negotiate_type(struct tide_slice type, enum tide_write_versi
     *out = TIDE_WRITE_V1;
     if (rest.len == 0)
         return TIDE_OK;
-    if (!same_word(take(&rest, ';'), MEDIA_TYPE))
+    if (!tide_equal_fold_str(take(&rest, ';'), MEDIA_TYPE))
         return tide_diag_err(diag, TIDE_ERR_MEDIA_TYPE,
                              "Content-Type %.*s is not accepted: send " MEDIA_TYPE,
                              TIDE_SLICE_ARGS(type));
@@ -72,7 +66,7 @@ enum tide_err tide__negotiate_type(struct tide_slice type, enum tide_write_versi
         struct tide_slice value = take(&rest, ';');
         const struct tide_slice name = take(&value, '=');
 
-        if (!same_word(name, "proto"))
+        if (!tide_equal_fold_str(name, "proto"))
             continue;
         value = unquote(tide_slice_trim(value), room);
         if (tide_slice_eq(value, TIDE_SLICE(MESSAGE_V1)))
@@ -90,7 +84,7 @@ enum tide_err tide__negotiate_type(struct tide_slice type, enum tide_write_versi
 
 bool tide__is_media_type(struct tide_slice type, const char *name)
 {
-    return type.len > 0 && same_word(take(&type, ';'), name);
+    return type.len > 0 && tide_equal_fold_str(take(&type, ';'), name);
 }
 
 enum tide_err tide__negotiate_otlp_type(struct tide_slice type, bool *is_json,
@@ -118,7 +112,7 @@ static bool find_coding(struct tide_slice name, bool for_logs, enum tide_write_e
         {"identity", TIDE_ENCODING_IDENTITY, false}};
 
     for (size_t i = 0; i < sizeof(codings) / sizeof(codings[0]); i++)
-        if (same_word(name, codings[i].name) && (for_logs || !codings[i].only_logs)) {
+        if (tide_equal_fold_str(name, codings[i].name) && (for_logs || !codings[i].only_logs)) {
             *out = codings[i].encoding;
             return true;
         }

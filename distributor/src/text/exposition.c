@@ -2,7 +2,9 @@
 #include "line_ingestion_private.h"
 #include "write_request_private.h"
 
+#include "tide/base/base64.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/base/utf8.h"
 #include "tide/formats/exposition.h"
 #include "tide/formats/metric_family.h"
@@ -209,17 +211,6 @@ static enum tide_err check_type(struct tide__lines_params *head, struct tide_dia
                                TIDE_SLICE_ARGS(type));
 }
 
-static int sextet(uint8_t c)
-{
-    if (c >= 'A' && c <= 'Z')
-        return c - 'A';
-    if (c >= 'a' && c <= 'z')
-        return c - 'a' + 26;
-    if (c >= '0' && c <= '9')
-        return c - '0' + 52;
-    return c == '-' || c == '+' ? 62 : c == '_' || c == '/' ? 63 : -1;
-}
-
 /* Decodes base64url, with or without padding. Returns false if text is none, or there is no
  * memory. */
 static bool decode_base64(struct tide_slice text, struct tide_arena *arena, struct tide_slice *out)
@@ -233,7 +224,7 @@ static bool decode_base64(struct tide_slice text, struct tide_arena *arena, stru
     if (to == NULL || text.len % 4 == 1)
         return false;
     for (size_t i = 0; i < text.len; i++) {
-        const int value = sextet(text.ptr[i]);
+        const int value = tide_base64_digit(text.ptr[i]);
 
         if (value < 0)
             return false;
@@ -245,17 +236,6 @@ static bool decode_base64(struct tide_slice text, struct tide_arena *arena, stru
     return true;
 }
 
-static struct tide_slice cut_segment(struct tide_slice *rest)
-{
-    const uint8_t *slash = rest->len == 0 ? NULL : memchr(rest->ptr, '/', rest->len);
-    const struct tide_slice segment = {rest->ptr,
-                                       slash == NULL ? rest->len : (size_t)(slash - rest->ptr)};
-    const size_t used = segment.len + (slash != NULL);
-
-    *rest = (struct tide_slice){rest->ptr + used, rest->len - used};
-    return segment;
-}
-
 /* Reads labels from the path, as a Pushgateway does: job/NAME/LABEL/VALUE…, where a value after
  * LABEL@base64 is encoded. */
 static enum tide_err read_group(struct tide__lines_params *head, struct tide_diag *diag)
@@ -265,7 +245,7 @@ static enum tide_err read_group(struct tide__lines_params *head, struct tide_dia
     enum tide_err err = check_type(head, diag);
 
     if (tide_slice_starts(rest, TIDE_SLICE("metrics/")))
-        (void)cut_segment(&rest);
+        (void)tide_slice_split(&rest, '/');
     if (err == TIDE_OK && !tide_slice_starts(rest, TIDE_SLICE("job/")) &&
         !tide_slice_starts(rest, TIDE_SLICE("job@base64/")))
         err = tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "the path must continue with job/NAME");
@@ -275,8 +255,8 @@ static enum tide_err read_group(struct tide__lines_params *head, struct tide_dia
         if (memchr(rest.ptr, '/', rest.len) == NULL)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "the path has no value for label %.*s",
                                  TIDE_SLICE_ARGS(rest));
-        name = cut_segment(&rest);
-        value = cut_segment(&rest);
+        name = tide_slice_split(&rest, '/');
+        value = tide_slice_split(&rest, '/');
         if (tide_slice_ends(name, coded)) {
             name.len -= coded.len;
             if (!decode_base64(value, head->arena, &value))

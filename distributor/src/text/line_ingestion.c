@@ -5,6 +5,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/formats/text_labels.h"
 
 #include <stdio.h>
@@ -23,8 +24,7 @@ static struct tide_slice find_line(struct tide_slice body, uint32_t number)
 
     while (--number > 0 && body.len > 0 && (end = memchr(body.ptr, '\n', body.len)) != NULL)
         body = (struct tide_slice){end + 1, body.len - (size_t)(end + 1 - body.ptr)};
-    end = body.len == 0 ? NULL : memchr(body.ptr, '\n', body.len);
-    return end == NULL ? body : (struct tide_slice){body.ptr, (size_t)(end - body.ptr)};
+    return tide_slice_split(&body, '\n');
 }
 
 bool tide__lines_print(struct tide__stager *s, struct tide_slice body, uint32_t index,

@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 /* Quotas of metrics are only added to the list while it is shorter than this. */
 #define METRICS_MAX 100000u
@@ -47,23 +48,13 @@ size_t tide__quota_key_bytes(const struct quota_key *key)
     return key->tenant.len + key->name.len + key->value.len;
 }
 
-static struct tide_slice copy(uint8_t **to, struct tide_slice text)
-{
-    const struct tide_slice copied = {*to, text.len};
-
-    if (text.len > 0)
-        memcpy(*to, text.ptr, text.len);
-    *to += text.len;
-    return copied;
-}
-
 struct quota_key tide__quota_key_copy(const struct quota_key *key, uint8_t *bytes)
 {
     struct quota_key copied;
 
-    copied.tenant = copy(&bytes, key->tenant);
-    copied.name = copy(&bytes, key->name);
-    copied.value = copy(&bytes, key->value);
+    copied.tenant = tide_slice_copy_to(&bytes, key->tenant);
+    copied.name = tide_slice_copy_to(&bytes, key->name);
+    copied.value = tide_slice_copy_to(&bytes, key->value);
     return copied;
 }
 

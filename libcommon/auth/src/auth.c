@@ -5,6 +5,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/text.h"
 #include "tide/base/worker.h"
 
 #include <openssl/crypto.h>
@@ -283,9 +284,7 @@ enum tide_err tide_auth_open(const char *path, struct tide_auth **out, struct ti
     pthread_mutex_init(&auth->reload_lock, NULL);
     pthread_mutex_init(&auth->lock, NULL);
     auth->throttle = tide__login_throttle_new();
-    auth->path = tide_mem_alloc(strlen(path) + 1);
-    if (auth->path != NULL)
-        memcpy(auth->path, path, strlen(path) + 1);
+    auth->path = tide_strdup(path);
     err = auth->path == NULL || auth->throttle == NULL ? TIDE_ERR_NO_MEMORY
                                                        : tide_auth_reload(auth, diag);
     if (err == TIDE_OK)

@@ -3,17 +3,8 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/tenant/tenant.h"
-
-static struct tide_slice copy(uint8_t **to, struct tide_slice text)
-{
-    const struct tide_slice out = {*to, text.len};
-
-    if (text.len > 0)
-        memcpy(*to, text.ptr, text.len);
-    *to += text.len;
-    return out;
-}
 
 struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights,
                                          const struct tide_yaml_strings *tenants)
@@ -32,12 +23,12 @@ struct tide_identity *tide__identity_new(struct tide_slice name, uint32_t rights
     identity->rights = rights;
     identity->tenants = (struct tide_slice *)(identity + 1);
     to = (uint8_t *)(identity + 1) + list_bytes;
-    identity->name = copy(&to, name);
+    identity->name = tide_slice_copy_to(&to, name);
     for (size_t i = 0; i < tenants->count; i++)
         if (tide_slice_eq(tenants->list[i], TIDE_SLICE("*")))
             identity->all_tenants = true;
         else
-            identity->tenants[identity->tenant_count++] = copy(&to, tenants->list[i]);
+            identity->tenants[identity->tenant_count++] = tide_slice_copy_to(&to, tenants->list[i]);
     return identity;
 }
 

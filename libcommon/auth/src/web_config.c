@@ -1,6 +1,7 @@
 /* Parses and validates the web configuration file. */
 #include "auth_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/number.h"
 #include "tide/tenant/tenant.h"
 
@@ -58,16 +59,11 @@ static enum tide_err read_tenants(struct tide_yaml *yaml, const struct yaml_node
 
 /* ---- Users ---- */
 
-static bool is_one_of(uint8_t c, const char *set)
-{
-    return c != '\0' && strchr(set, c) != NULL;
-}
-
 /* Checks the form of a bcrypt hash: $2y$10$ and 53 characters. */
 static bool is_bcrypt(struct tide_slice hash)
 {
     if (hash.len != 60 || hash.ptr[0] != '$' || hash.ptr[1] != '2' ||
-        !is_one_of(hash.ptr[2], "aby") || hash.ptr[3] != '$' || hash.ptr[6] != '$')
+        !tide_is_one_of(hash.ptr[2], "aby") || hash.ptr[3] != '$' || hash.ptr[6] != '$')
         return false;
     for (size_t i = 4; i < hash.len; i++) {
         const uint8_t c = hash.ptr[i];
@@ -85,7 +81,7 @@ static bool is_bcrypt(struct tide_slice hash)
 static bool is_sha256(struct tide_slice text)
 {
     for (size_t i = 0; i < text.len; i++)
-        if (!is_one_of(text.ptr[i], "0123456789abcdef"))
+        if (!tide_is_one_of(text.ptr[i], "0123456789abcdef"))
             return false;
     return text.len == 2 * (size_t)TIDE__DIGEST_BYTES;
 }
@@ -360,9 +356,9 @@ static enum tide_err read_interval(struct tide_yaml *yaml, const struct yaml_nod
         size_t unit = at, end, u = 0;
         double value;
 
-        while (unit < text.len && is_one_of(text.ptr[unit], "0123456789."))
+        while (unit < text.len && tide_is_one_of(text.ptr[unit], "0123456789."))
             unit++;
-        for (end = unit; end < text.len && !is_one_of(text.ptr[end], "0123456789.");)
+        for (end = unit; end < text.len && !tide_is_one_of(text.ptr[end], "0123456789.");)
             end++;
         while (u < 6 && !tide_slice_eq((struct tide_slice){text.ptr + unit, end - unit},
                                        tide_slice_str(units[u].name)))

@@ -16,3 +16,14 @@ void tide_base64_encode(struct tide_slice bytes, struct tide_buf *out)
         tide_buf_byte(out, left > 2 ? (uint8_t)digits[group & 63] : '=');
     }
 }
+
+int tide_base64_digit(uint32_t c)
+{
+    if (c >= 'A' && c <= 'Z')
+        return (int)c - 'A';
+    if (c >= 'a' && c <= 'z')
+        return (int)c - 'a' + 26;
+    if (c >= '0' && c <= '9')
+        return (int)c - '0' + 52;
+    return c == '-' || c == '+' ? 62 : c == '_' || c == '/' ? 63 : -1;
+}

@@ -6,6 +6,7 @@
 
 #include "tide/base/file.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #include <fcntl.h>
 #include <stdatomic.h>
@@ -30,30 +31,10 @@ struct controller {
  * left. */
 static bool next(struct tide_slice *rest, char separator, struct tide_slice *out)
 {
-    const uint8_t *end;
-
     if (rest->len == 0)
         return false;
-    end = memchr(rest->ptr, separator, rest->len);
-    out->ptr = rest->ptr;
-    out->len = end == NULL ? rest->len : (size_t)(end - rest->ptr);
-    rest->ptr += out->len;
-    rest->len -= out->len;
-    if (end != NULL) {
-        rest->ptr++;
-        rest->len--;
-    }
+    *out = tide_slice_split(rest, (uint8_t)separator);
     return true;
-}
-
-static bool lists(struct tide_slice words, struct tide_slice wanted)
-{
-    struct tide_slice word;
-
-    while (next(&words, ',', &word))
-        if (tide_slice_eq(word, wanted))
-            return true;
-    return false;
 }
 
 /* Reads /proc/self/cgroup: "4:cpu,memory:/a" is version 1, "0::/a" is version 2. */
@@ -66,7 +47,7 @@ static void find_groups(struct tide_slice text, struct controller *v1, struct co
             continue;
         if (line.ptr[0] == ':') {
             v2->group = (struct tide_slice){line.ptr + 1, line.len - 1};
-        } else if (next(&line, ':', &controllers) && lists(controllers, v1->name)) {
+        } else if (next(&line, ':', &controllers) && tide_comma_list_has(controllers, v1->name)) {
             v1->group = line;
         }
     }
@@ -88,7 +69,8 @@ static void find_mount(struct tide_slice text, struct controller *c)
             count++;
         }
         if (dash < 5 || dash + 3 >= count || !tide_slice_eq(fields[dash + 1], c->type) ||
-            (tide_slice_eq(c->type, TIDE_SLICE("cgroup")) && !lists(fields[dash + 3], c->name)))
+            (tide_slice_eq(c->type, TIDE_SLICE("cgroup")) &&
+             !tide_comma_list_has(fields[dash + 3], c->name)))
             continue;
         c->root = fields[3];
         c->mount = fields[4];

@@ -5,6 +5,7 @@
 #include "tide/base/file.h"
 #include "tide/base/memory_limit.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #include <dirent.h>
 #include <pthread.h>
@@ -146,11 +147,7 @@ void tide_metrics_family(struct tide_buf *out, const char *name, const char *typ
 
 static void put_value(struct tide_buf *out, double value)
 {
-    uint8_t *to = tide_buf_reserve(out, TIDE_NUMBER_TEXT_MAX + 1);
-
-    if (to == NULL)
-        return;
-    out->len += tide_number_format_g(value, (char *)to);
+    tide_buf_number(out, value, tide_number_format_g);
     tide_buf_byte(out, '\n');
 }
 

@@ -1,5 +1,6 @@
 #include "tide/base/number.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/assert.h"
 
 #include <math.h>
@@ -182,21 +183,6 @@ size_t tide_number_format_e(double v, char *text)
 
 /* ---- Text to numbers ---- */
 
-static bool equals_in_any_case(const uint8_t *text, size_t len, const char *lower)
-{
-    if (len != strlen(lower))
-        return false;
-    for (size_t i = 0; i < len; i++)
-        if ((text[i] | 0x20) != lower[i])
-            return false;
-    return true;
-}
-
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
 /* Returns infinity or 0 for a well-formed number that is out of range, depending on the power of
  * ten of its first nonzero digit. */
 static double overflow_or_zero(const uint8_t *text, size_t len)
@@ -208,7 +194,7 @@ static double overflow_or_zero(const uint8_t *text, size_t len)
     bool negative = false;
     size_t at = 0;
 
-    for (; at < len && (is_digit(text[at]) || text[at] == '.'); at++) {
+    for (; at < len && (tide_is_digit(text[at]) || text[at] == '.'); at++) {
         if (text[at] == '.') {
             seen_point = true;
             continue;
@@ -222,7 +208,7 @@ static double overflow_or_zero(const uint8_t *text, size_t len)
     if (at < len) { /* 'e' */
         at++;
         negative = text[at] == '-';
-        if (!is_digit(text[at]))
+        if (!tide_is_digit(text[at]))
             at++;
         for (; at < len; at++)
             if (exponent < INT64_MAX / 100)
@@ -245,15 +231,16 @@ bool tide_number_parse(struct tide_slice text, double *out)
     }
     if (len == 0)
         return false;
-    if (equals_in_any_case(at, len, "inf") || equals_in_any_case(at, len, "infinity")) {
+    if (tide_equal_fold_str((struct tide_slice){at, len}, "inf") ||
+        tide_equal_fold_str((struct tide_slice){at, len}, "infinity")) {
         v = (double)INFINITY;
-    } else if (!has_sign && equals_in_any_case(at, len, "nan")) {
+    } else if (!has_sign && tide_equal_fold_str((struct tide_slice){at, len}, "nan")) {
         /* Go's math.NaN(), which Prometheus uses as its normal NaN. */
         uint64_t bits = 0x7ff8000000000001U;
 
         memcpy(&v, &bits, sizeof(v));
     } else {
-        if (!is_digit(at[0]) && at[0] != '.')
+        if (!tide_is_digit(at[0]) && at[0] != '.')
             return false;
         switch (tide__double_from_text((const char *)at, len, &v)) {
         case TIDE__DOUBLE_OK:
@@ -281,7 +268,7 @@ bool tide_number_parse_i64(struct tide_slice text, int64_t *out)
     for (; at < text.len; at++) {
         uint64_t digit = (uint64_t)text.ptr[at] - '0';
 
-        if (!is_digit(text.ptr[at]) || v > (limit - digit) / 10)
+        if (!tide_is_digit(text.ptr[at]) || v > (limit - digit) / 10)
             return false;
         v = v * 10 + digit;
     }
@@ -332,10 +319,10 @@ static bool duration_parse(struct tide_slice text, bool months, int64_t *out_ms)
         int64_t count;
         size_t unit;
 
-        while (name_at < text.len && is_digit(text.ptr[name_at]))
+        while (name_at < text.len && tide_is_digit(text.ptr[name_at]))
             name_at++;
         name_end = name_at;
-        while (name_end < text.len && !is_digit(text.ptr[name_end]))
+        while (name_end < text.len && !tide_is_digit(text.ptr[name_end]))
             name_end++;
         if (!tide_number_parse_i64((struct tide_slice){text.ptr + at, name_at - at}, &count))
             return false;

@@ -1,5 +1,6 @@
 #include "tide/base/regex.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/mem.h"
 #include "tide/base/regex_groups.h"
 #include "tide/base/utf8.h"
@@ -223,11 +224,6 @@ bool tide_regex_match(const struct tide_regex *regex, struct tide_slice text)
 
 /* ---- Templates ---- */
 
-static bool is_word(uint8_t c)
-{
-    return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
-}
-
 /* Reads the name after a `$`. *used is the length of the name with its braces. Returns false if it
  * is malformed: then the `$` stands for itself. */
 static bool reference(struct tide_slice text, struct tide_slice *name, size_t *used)
@@ -236,7 +232,7 @@ static bool reference(struct tide_slice text, struct tide_slice *name, size_t *u
     size_t start = braces ? 1 : 0;
     size_t end = start;
 
-    while (end < text.len && is_word(text.ptr[end]))
+    while (end < text.len && tide_is_word_char(text.ptr[end]))
         end++;
     if (end == start || (braces && (end == text.len || text.ptr[end] != '}')))
         return false;

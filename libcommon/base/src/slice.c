@@ -1,5 +1,7 @@
 #include "tide/base/slice.h"
 
+#include "tide/base/ascii.h"
+
 struct tide_slice tide_slice_str(const char *text)
 {
     return (struct tide_slice){(const uint8_t *)text, strlen(text)};
@@ -20,16 +22,11 @@ bool tide_slice_starts(struct tide_slice s, struct tide_slice prefix)
     return s.len >= prefix.len && (prefix.len == 0 || memcmp(s.ptr, prefix.ptr, prefix.len) == 0);
 }
 
-static bool is_blank(uint8_t c)
-{
-    return c == ' ' || c == '\t';
-}
-
 struct tide_slice tide_slice_trim(struct tide_slice s)
 {
-    while (s.len > 0 && is_blank(s.ptr[0]))
+    while (s.len > 0 && tide_is_blank(s.ptr[0]))
         s = (struct tide_slice){s.ptr + 1, s.len - 1};
-    while (s.len > 0 && is_blank(s.ptr[s.len - 1]))
+    while (s.len > 0 && tide_is_blank(s.ptr[s.len - 1]))
         s.len--;
     return s;
 }

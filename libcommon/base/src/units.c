@@ -1,5 +1,6 @@
 #include "tide/base/units.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/hex.h"
 #include "tide/base/number.h"
 
@@ -8,11 +9,6 @@
 
 /* Longest number with separators or in hexadecimal, which is copied to be read. */
 #define COPY_BYTES_MAX 127
-
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
 
 /* Reads the rare forms: underscores between digits, and hexadecimal numbers with an exponent. */
 static bool parse_rare_number(struct tide_slice text, double *out)
@@ -49,7 +45,7 @@ bool tide_units_parse_number(struct tide_slice text, double *out)
 
     if (text.len == 0 || (!tide_number_parse(text, &v) && !parse_rare_number(text, &v)))
         return false;
-    if (isinf(v) && (is_digit(text.ptr[text.len - 1]) || text.ptr[text.len - 1] == '.'))
+    if (isinf(v) && (tide_is_digit(text.ptr[text.len - 1]) || text.ptr[text.len - 1] == '.'))
         return false;
     *out = v;
     return true;
@@ -72,7 +68,7 @@ static uint64_t read_time_unit(struct tide_slice text, size_t *at)
                  {"h", 1, UINT64_C(3600000000000)}};
     const size_t start = *at;
 
-    while (*at < text.len && text.ptr[*at] != '.' && !is_digit(text.ptr[*at]))
+    while (*at < text.len && text.ptr[*at] != '.' && !tide_is_digit(text.ptr[*at]))
         (*at)++;
     for (size_t i = 0; i < sizeof(units) / sizeof(units[0]); i++)
         if (*at - start == units[i].len &&
@@ -87,12 +83,12 @@ static bool add_time_part(struct tide_slice text, size_t *at, uint64_t *sum)
     uint64_t whole = 0, fraction = 0, scale = 1, unit;
     size_t digits = 0;
 
-    for (; *at < text.len && is_digit(text.ptr[*at]); (*at)++, digits++)
+    for (; *at < text.len && tide_is_digit(text.ptr[*at]); (*at)++, digits++)
         if (__builtin_mul_overflow(whole, 10u, &whole) ||
             __builtin_add_overflow(whole, (unsigned)(text.ptr[*at] - '0'), &whole))
             return false;
     if (*at < text.len && text.ptr[*at] == '.')
-        for ((*at)++; *at < text.len && is_digit(text.ptr[*at]); (*at)++, digits++)
+        for ((*at)++; *at < text.len && tide_is_digit(text.ptr[*at]); (*at)++, digits++)
             if (scale < UINT64_C(1000000000000000000)) {
                 fraction = fraction * 10 + (unsigned)(text.ptr[*at] - '0');
                 scale *= 10;
@@ -148,7 +144,8 @@ bool tide_units_parse_bytes(struct tide_slice text, uint64_t *out)
     size_t at = 0, len = 0;
     double number, unit;
 
-    for (; at < text.len && (is_digit(text.ptr[at]) || text.ptr[at] == '.' || text.ptr[at] == ',');
+    for (; at < text.len &&
+           (tide_is_digit(text.ptr[at]) || text.ptr[at] == '.' || text.ptr[at] == ',');
          at++) {
         if (len == sizeof(copy))
             return false;

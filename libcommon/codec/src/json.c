@@ -3,6 +3,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/integer.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/base/utf8.h"
 
 #include <math.h>
@@ -255,14 +256,12 @@ void tide_json_u64(struct tide_json *json, uint64_t v)
 
 void tide_json_number(struct tide_json *json, double v)
 {
-    char text[TIDE_NUMBER_TEXT_MAX];
-
     if (!isfinite(v)) {
         tide_json_null(json);
         return;
     }
     before_value(json);
-    tide_buf_add(json->out, text, tide_number_format_api(v, text));
+    tide_buf_number(json->out, v, tide_number_format_api);
 }
 
 void tide_json_bool(struct tide_json *json, bool v)

@@ -3,6 +3,7 @@
  * of wrong passwords delays no user who is logged in already. */
 #include "event_loop_private.h"
 
+#include "tide/base/text.h"
 #include "tide/base/thread.h"
 #include "tide/base/worker.h"
 
@@ -29,13 +30,11 @@ static struct tide_slice address_of(const struct tide_http_exchange *x)
  * name ends with "=". Returns false if there is none. */
 static bool add_parameter(struct tide_slice query, struct tide_slice name, struct tide_buf *out)
 {
-    for (size_t at = 0, len; at < query.len; at += len + 1) {
-        const uint8_t *end = memchr(query.ptr + at, '&', query.len - at);
+    while (query.len > 0) {
+        const struct tide_slice pair = tide_slice_split(&query, '&');
 
-        len = end == NULL ? query.len - at : (size_t)(end - query.ptr) - at;
-        if (tide_slice_starts((struct tide_slice){query.ptr + at, len}, name))
-            return tide_http_decode((struct tide_slice){query.ptr + at + name.len, len - name.len},
-                                    true, out);
+        if (tide_slice_starts(pair, name))
+            return tide_http_decode(tide_slice_from(pair, name.len), true, out);
     }
     return false;
 }

@@ -5,6 +5,8 @@
 
 #include <arpa/inet.h>
 
+#include "tide/base/ascii.h"
+
 struct authority {
     struct tide_slice host;
     struct tide_slice port; /* Empty if there is none. */
@@ -44,7 +46,7 @@ static bool is_local_name(struct tide_slice host)
 {
     if (host.len > 2 && host.ptr[0] == '[' && host.ptr[host.len - 1] == ']')
         host = (struct tide_slice){host.ptr + 1, host.len - 2};
-    return tide__http_equal_fold(host, TIDE_SLICE("localhost")) || is_loopback(host);
+    return tide_equal_fold(host, TIDE_SLICE("localhost")) || is_loopback(host);
 }
 
 /* Returns the part after "http://" or "https://", or an empty slice for "null" and anything
@@ -65,7 +67,7 @@ bool tide__http_is_own_page(const struct tide_http_exchange *x)
 
     if (origin.len == 0 || from.len == 0)
         return origin.len == 0;
-    return tide__http_equal_fold(from, host) ||
+    return tide_equal_fold(from, host) ||
            (is_local_name(split(from).host) && is_local_name(split(host).host) &&
             tide_slice_eq(split(from).port, split(host).port));
 }
@@ -81,10 +83,10 @@ static struct tide_slice proxy_header(const struct tide_http_exchange *x)
 
     while (tide__http_field_next(&fields, &name, &value)) {
         for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-            if (tide__http_equal_fold(name, tide_slice_str(names[i])))
+            if (tide_equal_fold(name, tide_slice_str(names[i])))
                 return name;
         if (name.len > family.len &&
-            tide__http_equal_fold((struct tide_slice){name.ptr, family.len}, family))
+            tide_equal_fold((struct tide_slice){name.ptr, family.len}, family))
             return name;
     }
     return (struct tide_slice){NULL, 0};

@@ -1,6 +1,7 @@
 #include "content_encoding_private.h"
 
 #include "parse_private.h"
+#include "tide/base/ascii.h"
 #include "tide/base/mem.h"
 
 #include <isa-l/igzip_lib.h>
@@ -62,7 +63,7 @@ enum tide__http_coding tide__http_coding_of(struct tide_slice accept)
         if (tide_slice_eq(name, TIDE_SLICE("*")))
             of_others = weight_of(item);
         for (size_t i = 0; i < sizeof(names) / sizeof(names[0]); i++)
-            if (tide__http_equal_fold(name, tide_slice_str(names[i])))
+            if (tide_equal_fold(name, tide_slice_str(names[i])))
                 weights[i] = weight_of(item);
     }
     for (int i = TIDE__HTTP_GZIP; i <= TIDE__HTTP_ZSTD; i++) {

@@ -1,6 +1,8 @@
 /* Lets pages of other sites read responses (Fetch standard, "CORS protocol"). */
 #include "server_private.h"
 
+#include "tide/base/ascii.h"
+
 /* How long a browser may cache the response to a preflight request. */
 #define MAX_AGE_S "600"
 
@@ -36,7 +38,7 @@ bool tide__http_cors_allows(const struct tide_http_exchange *x)
     while (origin.len > 0 && rest.len > 0) {
         const struct tide_slice allowed = tide__http_list_next(&rest, ',');
 
-        if (tide_slice_eq(allowed, TIDE_SLICE("*")) || tide__http_equal_fold(allowed, origin))
+        if (tide_slice_eq(allowed, TIDE_SLICE("*")) || tide_equal_fold(allowed, origin))
             return true;
     }
     return false;

@@ -1,8 +1,10 @@
 /* Parses the parameters of query strings and form bodies, and decodes percent escapes. */
 #include "server_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/hex.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 int tide__http_percent(struct tide_slice text)
 {
@@ -64,22 +66,12 @@ static bool decode_part(struct tide_http_exchange *x, struct tide_slice part,
 static void parse(struct tide_http_exchange *x, struct tide_slice text)
 {
     while (text.len > 0) {
-        const uint8_t *amp = memchr(text.ptr, '&', text.len);
-        struct tide_slice pair = {text.ptr, amp != NULL ? (size_t)(amp - text.ptr) : text.len};
-        const uint8_t *equals = pair.len > 0 ? memchr(pair.ptr, '=', pair.len) : NULL;
-        struct tide_slice name = pair;
-        struct tide_slice value = {NULL, 0};
+        const struct tide_slice pair = tide_slice_split(&text, '&');
+        struct tide_slice value = pair;
+        const struct tide_slice name = tide_slice_split(&value, '=');
         struct tide__http_param *param = &x->params[x->param_count];
 
-        text.ptr += pair.len + (amp != NULL);
-        text.len -= pair.len + (amp != NULL);
-        if (pair.len == 0)
-            continue;
-        if (equals != NULL) {
-            name.len = (size_t)(equals - pair.ptr);
-            value = (struct tide_slice){equals + 1, pair.len - name.len - 1};
-        }
-        if (!decode_part(x, name, &param->name))
+        if (pair.len == 0 || !decode_part(x, name, &param->name))
             continue;
         param->is_malformed = !decode_part(x, value, &param->value);
         if (param->is_malformed)
@@ -95,7 +87,7 @@ static bool has_type(const struct tide_http_exchange *x, const char *wanted)
     size_t len = strlen(wanted);
 
     if (type.len < len ||
-        !tide__http_equal_fold((struct tide_slice){type.ptr, len}, tide_slice_str(wanted)))
+        !tide_equal_fold((struct tide_slice){type.ptr, len}, tide_slice_str(wanted)))
         return false;
     return type.len == len || type.ptr[len] == ';' || type.ptr[len] == ' ';
 }

@@ -2,6 +2,7 @@
  * response as a message and a status. */
 #include "http2_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/clock.h"
 
 #include <stdio.h>
@@ -94,8 +95,8 @@ static bool is_grpc(const struct tide_http_exchange *x)
     struct tide_slice type = tide_http_header(x, "Content-Type");
 
     type = tide__http_list_next(&type, ';');
-    return tide__http_equal_fold(type, TIDE_SLICE("application/grpc")) ||
-           tide__http_equal_fold(type, TIDE_SLICE("application/grpc+proto"));
+    return tide_equal_fold(type, TIDE_SLICE("application/grpc")) ||
+           tide_equal_fold(type, TIDE_SLICE("application/grpc+proto"));
 }
 
 /* Sends the response of the exchange. An error has no message, so flow control cannot delay it. */

@@ -3,6 +3,7 @@
 #include "event_loop_private.h"
 #include "server_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"
@@ -150,7 +151,7 @@ struct tide_slice tide_http_header(const struct tide_http_exchange *x, const cha
     struct tide_slice value;
 
     while (tide__http_field_next(&fields, &at, &value))
-        if (tide__http_equal_fold(at, wanted))
+        if (tide_equal_fold(at, wanted))
             return value;
     return (struct tide_slice){NULL, 0};
 }

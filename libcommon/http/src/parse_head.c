@@ -1,6 +1,9 @@
 /* Parses the request line and the header fields of an HTTP/1.1 request. */
 #include "parse_private.h"
 
+#include "tide/base/ascii.h"
+#include "tide/base/text.h"
+
 /* Headers that decide where the body ends or whose data it is. They may occur only once, because a
  * proxy might have used the other one (RFC 9112, section 6.3). */
 enum single_header {
@@ -25,43 +28,12 @@ static const char *const single_headers[SINGLE_HEADERS] = {
 /* RFC 9110, section 5.6.2. */
 static bool is_token(uint8_t c)
 {
-    static const char others[] = "!#$%&'*+-.^_`|~";
-
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           (c != '\0' && strchr(others, c) != NULL);
-}
-
-static uint8_t lower(uint8_t c)
-{
-    return c >= 'A' && c <= 'Z' ? (uint8_t)(c + 0x20) : c;
-}
-
-bool tide__http_equal_fold(struct tide_slice a, struct tide_slice b)
-{
-    if (a.len != b.len)
-        return false;
-    for (size_t i = 0; i < a.len; i++)
-        if (lower(a.ptr[i]) != lower(b.ptr[i]))
-            return false;
-    return true;
-}
-
-/* Takes the text up to the next c from *rest, and removes c as well. Takes everything if there is
- * no c. */
-static struct tide_slice take_until(struct tide_slice *rest, uint8_t c)
-{
-    const uint8_t *end = rest->len > 0 ? memchr(rest->ptr, c, rest->len) : NULL;
-    struct tide_slice before = {rest->ptr, end != NULL ? (size_t)(end - rest->ptr) : rest->len};
-    size_t used = before.len + (end != NULL);
-
-    if (used > 0) /* An empty slice may have no pointer. */
-        *rest = (struct tide_slice){rest->ptr + used, rest->len - used};
-    return before;
+    return tide_is_alnum(c) || tide_is_one_of(c, "!#$%&'*+-.^_`|~");
 }
 
 struct tide_slice tide__http_list_next(struct tide_slice *list, uint8_t separator)
 {
-    return tide_slice_trim(take_until(list, separator));
+    return tide_slice_trim(tide_slice_split(list, separator));
 }
 
 /* ---- End of the head ---- */
@@ -97,7 +69,7 @@ size_t tide__http_head_end(struct tide_slice bytes, size_t *seen)
  * of a value. Returns false if the endings differ. */
 static bool next_line(struct tide_slice *text, bool ends_in_cr, struct tide_slice *line)
 {
-    *line = take_until(text, '\n');
+    *line = tide_slice_split(text, '\n');
     if (ends_in_cr != (line->len > 0 && line->ptr[line->len - 1] == '\r'))
         return false;
     if (ends_in_cr)
@@ -118,8 +90,8 @@ static int parse_request_line(struct tide_slice line, struct tide__http_head *ou
 {
     struct tide_slice version;
 
-    out->method = take_until(&line, ' ');
-    out->target = take_until(&line, ' ');
+    out->method = tide_slice_split(&line, ' ');
+    out->target = tide_slice_split(&line, ' ');
     version = line;
     for (size_t i = 0; i < out->method.len; i++)
         if (!is_token(out->method.ptr[i]))
@@ -143,13 +115,13 @@ static int parse_request_line(struct tide_slice line, struct tide__http_head *ou
 bool tide__http_field_next(struct tide_slice *fields, struct tide_slice *name,
                            struct tide_slice *value)
 {
-    struct tide_slice line = take_until(fields, '\n');
+    struct tide_slice line = tide_slice_split(fields, '\n');
 
     if (line.len > 0 && line.ptr[line.len - 1] == '\r')
         line.len--;
     if (line.len == 0)
         return false;
-    *name = take_until(&line, ':');
+    *name = tide_slice_split(&line, ':');
     *value = tide_slice_trim(line);
     return true;
 }
@@ -157,7 +129,7 @@ bool tide__http_field_next(struct tide_slice *fields, struct tide_slice *name,
 static bool check_field(struct tide_slice line, struct tide_diag *diag)
 {
     struct tide_slice value = line;
-    const struct tide_slice name = take_until(&value, ':');
+    const struct tide_slice name = tide_slice_split(&value, ':');
     size_t i = 0;
 
     /* Refuses a blank before the colon, and lines that continue the previous one. */
@@ -199,9 +171,9 @@ static void parse_connection(struct tide_slice value, struct tide__http_head *ou
     while (value.len > 0) {
         const struct tide_slice option = tide__http_list_next(&value, ',');
 
-        if (tide__http_equal_fold(option, TIDE_SLICE("keep-alive")))
+        if (tide_equal_fold(option, TIDE_SLICE("keep-alive")))
             out->keeps_alive = true;
-        closes = closes || tide__http_equal_fold(option, TIDE_SLICE("close"));
+        closes = closes || tide_equal_fold(option, TIDE_SLICE("close"));
     }
     if (closes)
         out->keeps_alive = false;
@@ -215,7 +187,7 @@ static int parse_single(enum single_header which, struct tide_slice value,
         return 400;
     }
     if (which == TRANSFER_ENCODING) {
-        if (!tide__http_equal_fold(value, TIDE_SLICE("chunked"))) {
+        if (!tide_equal_fold(value, TIDE_SLICE("chunked"))) {
             tide_diag_set(diag, "transfer encoding is not supported");
             return 501;
         }
@@ -231,7 +203,7 @@ static int parse_field(struct tide_slice name, struct tide_slice value,
                        struct tide_diag *diag)
 {
     for (unsigned i = 0; i < SINGLE_HEADERS; i++) {
-        if (!tide__http_equal_fold(name, tide_slice_str(single_headers[i])))
+        if (!tide_equal_fold(name, tide_slice_str(single_headers[i])))
             continue;
         if (seen[i].ptr != NULL && i >= CONTENT_TYPE && tide_slice_eq(seen[i], value))
             return 0;
@@ -242,10 +214,10 @@ static int parse_field(struct tide_slice name, struct tide_slice value,
         seen[i] = value;
         return parse_single((enum single_header)i, value, out, diag);
     }
-    if (tide__http_equal_fold(name, TIDE_SLICE("Connection"))) {
+    if (tide_equal_fold(name, TIDE_SLICE("Connection"))) {
         parse_connection(value, out);
-    } else if (tide__http_equal_fold(name, TIDE_SLICE("Expect"))) {
-        out->expects_continue = tide__http_equal_fold(value, TIDE_SLICE("100-continue"));
+    } else if (tide_equal_fold(name, TIDE_SLICE("Expect"))) {
+        out->expects_continue = tide_equal_fold(value, TIDE_SLICE("100-continue"));
         if (!out->expects_continue) {
             tide_diag_set(diag, "unsupported Expect header: only 100-continue is supported");
             return 417;
@@ -279,7 +251,7 @@ int tide__http_head_parse(struct tide_slice text, struct tide__http_head *out,
         if (!check_field(line, diag))
             return 400;
         value = line;
-        line = take_until(&value, ':');
+        line = tide_slice_split(&value, ':');
         status = parse_field(line, tide_slice_trim(value), seen, out, diag);
     }
     if (status != 0)

@@ -32,9 +32,6 @@ int tide__http_head_parse(struct tide_slice text, struct tide__http_head *out,
 bool tide__http_field_next(struct tide_slice *fields, struct tide_slice *name,
                            struct tide_slice *value);
 
-/* Compares two texts, ignoring the case of ASCII letters. */
-bool tide__http_equal_fold(struct tide_slice a, struct tide_slice b);
-
 /* Takes the next item from a list, without the blanks around it. */
 struct tide_slice tide__http_list_next(struct tide_slice *list, uint8_t separator);
 

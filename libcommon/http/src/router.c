@@ -1,13 +1,10 @@
 /* The table of routes: finds the route for the method and path of a request. */
 #include "server_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/codec/json.h"
-
-static struct tide_slice from(struct tide_slice s, size_t at)
-{
-    return (struct tide_slice){s.ptr + at, s.len - at};
-}
 
 static struct tide_slice until(struct tide_slice s, size_t at)
 {
@@ -62,7 +59,7 @@ enum tide_err tide__http_routes_init(struct tide_http_server *server,
         route->is_grpc = strcmp(route->route.methods, TIDE_HTTP_GRPC) == 0;
         route->has_star = star != SIZE_MAX;
         route->before = route->has_star ? until(path, star + 1) : path;
-        route->after = route->has_star ? from(path, star + 2) : TIDE_SLICE("");
+        route->after = route->has_star ? tide_slice_from(path, star + 2) : TIDE_SLICE("");
         route->is_deep = tide_slice_eq(route->after, TIDE_SLICE("*"));
         if (route->is_deep)
             route->after.len = 0;
@@ -142,17 +139,16 @@ static struct tide_slice path_and_query(struct tide_slice uri)
     at = tide_slice_find(uri, TIDE_SLICE("://"));
     if (at == SIZE_MAX)
         return uri;
-    uri = from(uri, at + 3);
+    uri = tide_slice_from(uri, at + 3);
     slash = uri.len > 0 ? memchr(uri.ptr, '/', uri.len) : NULL;
-    return slash == NULL ? TIDE_SLICE("/") : from(uri, (size_t)(slash - uri.ptr));
+    return slash == NULL ? TIDE_SLICE("/") : tide_slice_from(uri, (size_t)(slash - uri.ptr));
 }
 
 /* These characters have the same meaning with and without percent-encoding (RFC 3986, section
  * 2.3). */
 static bool is_unreserved(uint8_t c)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           (c != '\0' && strchr("-._~", c) != NULL);
+    return tide_is_alnum(c) || tide_is_one_of(c, "-._~");
 }
 
 /* Normalises a path: removes repeated slashes, which appear when clients join a base URL and a
@@ -166,7 +162,7 @@ static struct tide_slice clean(struct tide_http_exchange *x, struct tide_slice p
         (path.len == 0 || memchr(path.ptr, '%', path.len) == NULL))
         return path;
     for (size_t i = 0; i < path.len; i++) {
-        const int code = path.ptr[i] == '%' ? tide__http_percent(from(path, i)) : -1;
+        const int code = path.ptr[i] == '%' ? tide__http_percent(tide_slice_from(path, i)) : -1;
 
         if (code >= 0 && is_unreserved((uint8_t)code)) {
             tide_buf_byte(out, (uint8_t)code);
@@ -191,7 +187,7 @@ static struct tide_slice without_prefix(const char *prefix, struct tide_slice pa
         return path;
     if (path.len == p.len)
         return TIDE_SLICE("/");
-    return path.ptr[p.len] == '/' ? from(path, p.len) : path;
+    return path.ptr[p.len] == '/' ? tide_slice_from(path, p.len) : path;
 }
 
 void tide__http_route(struct tide_http_exchange *x)
@@ -204,7 +200,7 @@ void tide__http_route(struct tide_http_exchange *x)
     x->path = target;
     if (question != NULL) {
         x->path = until(target, (size_t)(question - target.ptr));
-        x->query = from(target, x->path.len + 1);
+        x->query = tide_slice_from(target, x->path.len + 1);
     }
     x->path = without_prefix(x->server->prefix, clean(x, x->path));
 

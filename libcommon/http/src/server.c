@@ -4,6 +4,7 @@
 #include "tide/base/cond.h"
 #include "tide/base/listen.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/base/thread.h"
 
 #include <signal.h>
@@ -47,15 +48,10 @@ enum tide_err tide_http_server_serve(struct tide_http_server *server, struct tid
 /* Copies text. *out stays NULL if text is NULL or empty. */
 static enum tide_err copy_text(const char *text, char **out)
 {
-    const size_t bytes = text != NULL ? strlen(text) + 1 : 0;
-
-    if (bytes <= 1)
+    if (text == NULL || text[0] == '\0')
         return TIDE_OK;
-    *out = tide_mem_alloc(bytes);
-    if (*out == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    memcpy(*out, text, bytes);
-    return TIDE_OK;
+    *out = tide_strdup(text);
+    return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 static enum tide_err init(struct tide_http_server *server, const struct tide_http_options *options,

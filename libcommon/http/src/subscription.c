@@ -4,6 +4,7 @@
 #include "tide/http/subscription.h"
 
 #include "event_loop_private.h"
+#include "tide/base/ascii.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/codec/json.h"
@@ -71,7 +72,7 @@ static bool header_has(const struct tide_http_exchange *x, const char *name, con
     struct tide_slice rest = tide_http_header(x, name);
 
     while (rest.len > 0)
-        if (tide__http_equal_fold(tide__http_list_next(&rest, ','), tide_slice_str(token)))
+        if (tide_equal_fold(tide__http_list_next(&rest, ','), tide_slice_str(token)))
             return true;
     return false;
 }

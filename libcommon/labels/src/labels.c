@@ -1,6 +1,8 @@
 #include "tide/labels/labels.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/binary.h"
+#include "tide/base/text.h"
 #include "tide/base/utf8.h"
 
 struct tide_slice tide_labels_get(struct tide_labels labels, struct tide_slice name)
@@ -199,26 +201,11 @@ void tide_print_quoted(struct tide_buf *out, struct tide_slice text)
     tide_buf_byte(out, '"');
 }
 
-/* Returns whether PromQL reads this name without quotes: letters, underscores, and digits after the
- * first character; in metric names also colons. */
-static bool is_plain_name(struct tide_slice name, bool colons)
-{
-    for (size_t i = 0; i < name.len; i++) {
-        uint8_t c = name.ptr[i];
-        bool letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
-        bool digit = c >= '0' && c <= '9';
-
-        if (!letter && !(digit && i > 0) && !(colons && c == ':'))
-            return false;
-    }
-    return name.len > 0;
-}
-
 void tide_labels_print(struct tide_labels labels, struct tide_buf *out)
 {
     struct tide_slice metric_name = TIDE_SLICE(TIDE_LABEL_METRIC);
     struct tide_slice metric = tide_labels_get(labels, metric_name);
-    bool plain = is_plain_name(metric, true);
+    bool plain = tide_is_identifier(metric, true);
     bool open = false;
 
     if (plain)
@@ -235,7 +222,7 @@ void tide_labels_print(struct tide_labels labels, struct tide_buf *out)
             continue;
         tide_buf_str(out, open ? ", " : "{");
         open = true;
-        if (is_plain_name(pair.name, false))
+        if (tide_is_identifier(pair.name, false))
             tide_buf_slice(out, pair.name);
         else
             tide_print_quoted(out, pair.name);
@@ -287,16 +274,6 @@ enum tide_err tide_labels_unpack(struct tide_reader *r, struct tide_arena *arena
     return TIDE_OK;
 }
 
-static struct tide_slice copy_text(uint8_t **to, struct tide_slice text)
-{
-    struct tide_slice copy = {*to, text.len};
-
-    if (text.len > 0)
-        memcpy(*to, text.ptr, text.len);
-    *to += text.len;
-    return copy;
-}
-
 enum tide_err tide_labels_copy(struct tide_arena *arena, struct tide_labels labels,
                                struct tide_labels *out)
 {
@@ -311,8 +288,8 @@ enum tide_err tide_labels_copy(struct tide_arena *arena, struct tide_labels labe
         return TIDE_ERR_NO_MEMORY;
     text = (uint8_t *)(pairs + labels.count);
     for (size_t i = 0; i < labels.count; i++) {
-        pairs[i].name = copy_text(&text, labels.pairs[i].name);
-        pairs[i].value = copy_text(&text, labels.pairs[i].value);
+        pairs[i].name = tide_slice_copy_to(&text, labels.pairs[i].name);
+        pairs[i].value = tide_slice_copy_to(&text, labels.pairs[i].value);
     }
     *out = (struct tide_labels){pairs, labels.count};
     return TIDE_OK;

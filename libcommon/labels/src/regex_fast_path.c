@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "tide/base/ascii.h"
+
 /* All strings that a part of a pattern without wildcards matches. */
 struct literals {
     struct tide_slice *items;
@@ -97,15 +99,10 @@ static uint8_t peek(const struct parser *p)
     return at_end(p) ? 0 : p->pattern.ptr[p->at];
 }
 
-static bool is_one_of(uint8_t c, const char *set)
-{
-    return c != 0 && strchr(set, c) != NULL;
-}
-
 /* Returns whether a repetition follows, which no simple form has. */
 static bool repetition_follows(const struct parser *p)
 {
-    return is_one_of(peek(p), "*+?{");
+    return tide_is_one_of(peek(p), "*+?{");
 }
 
 static bool alternation(struct parser *p, unsigned depth, struct literals *out);
@@ -118,13 +115,13 @@ static bool literal_run(struct parser *p, struct tide_slice *out)
     uint8_t *text;
     size_t len = 0;
 
-    while (!at_end(p) && !is_one_of(peek(p), "|().*+?[]{}^$")) {
+    while (!at_end(p) && !tide_is_one_of(peek(p), "|().*+?[]{}^$")) {
         if (peek(p) == '\\') {
             escapes++;
             p->at++;
             /* Only escaped punctuation stands for itself. Letters and digits would be classes, and
              * RE2 rejects `\_`. */
-            if (!is_one_of(peek(p), "!\"#$%&'()*+,-./:;<=>?@[\\]^`{|}~ "))
+            if (!tide_is_one_of(peek(p), "!\"#$%&'()*+,-./:;<=>?@[\\]^`{|}~ "))
                 return give_up(p, false);
         }
         p->at++;
@@ -166,7 +163,7 @@ static bool group(struct parser *p, unsigned depth, struct literals *out)
  * else. */
 static bool sequence(struct parser *p, unsigned depth, struct literals *set)
 {
-    while (!at_end(p) && !is_one_of(peek(p), "|).$")) {
+    while (!at_end(p) && !tide_is_one_of(peek(p), "|).$")) {
         struct literals part = {0};
         struct tide_slice text = {0};
 

@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 #include <stdatomic.h>
 #include <stdlib.h>
@@ -45,15 +46,10 @@ static int by_tenant(const void *a, const void *b)
 
 static enum tide_err copy_text(const char *text, char **out)
 {
-    const size_t bytes = text == NULL ? 0 : strlen(text) + 1;
-
     if (text == NULL)
         return TIDE_OK;
-    *out = tide_mem_alloc(bytes);
-    if (*out == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    memcpy(*out, text, bytes);
-    return TIDE_OK;
+    *out = tide_strdup(text);
+    return *out == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
 static enum tide_err settings_read(const struct tide_tenant_relabel_config *from,

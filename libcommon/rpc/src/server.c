@@ -5,10 +5,10 @@
 #include "tide/base/cond.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 #include <grpc/support/time.h>
 #include <stdio.h>
-#include <time.h>
 
 #define IN_FLIGHT_DEFAULT 256
 #define OPEN_DEFAULT 1024
@@ -361,18 +361,16 @@ enum tide_err tide_rpc_server_new(struct tide_rpc_env *env, struct tide_rpc_serv
 static struct tide__rpc_method *method_new(struct tide_rpc_server *server, const char *name)
 {
     struct tide__rpc_method *method = tide_mem_new(sizeof(*method));
-    size_t bytes = strlen(name) + 1;
 
     TIDE_ASSERT(server->server == NULL);
     TIDE_ASSERT(name[0] == '/');
     if (method == NULL)
         return NULL;
-    method->name = tide_mem_alloc(bytes);
+    method->name = tide_strdup(name);
     if (method->name == NULL) {
         tide_mem_free(method);
         return NULL;
     }
-    memcpy(method->name, name, bytes);
     method->server = server;
     method->next = server->methods;
     server->methods = method;

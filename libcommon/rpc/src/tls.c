@@ -4,6 +4,7 @@
 #include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 #include <openssl/err.h>
 #include <openssl/pem.h>
@@ -121,14 +122,6 @@ static enum tide_err load(const struct tide__rpc_tls *tls, struct pems *out, str
     return err;
 }
 
-static char *copy_text(const char *text)
-{
-    size_t bytes = strlen(text) + 1;
-    char *copy = tide_mem_alloc(bytes);
-
-    return copy == NULL ? NULL : memcpy(copy, text, bytes);
-}
-
 enum tide_err tide__rpc_tls_new(const struct tide_rpc_tls *paths, struct tide__rpc_tls **out,
                                 struct tide_diag *diag)
 {
@@ -142,11 +135,11 @@ enum tide_err tide__rpc_tls_new(const struct tide_rpc_tls *paths, struct tide__r
     if (tls == NULL)
         return tide_diag_err(diag, TIDE_ERR_NO_MEMORY, "no memory for TLS");
     pthread_mutex_init(&tls->lock, NULL);
-    tls->ca_path = copy_text(paths->ca_path);
-    tls->cert_path = copy_text(paths->cert_path);
-    tls->key_path = copy_text(paths->key_path);
+    tls->ca_path = tide_strdup(paths->ca_path);
+    tls->cert_path = tide_strdup(paths->cert_path);
+    tls->key_path = tide_strdup(paths->key_path);
     if (paths->server_name != NULL)
-        tls->server_name = copy_text(paths->server_name);
+        tls->server_name = tide_strdup(paths->server_name);
     tls->generation = 1;
     if (tls->ca_path != NULL && tls->cert_path != NULL && tls->key_path != NULL &&
         (paths->server_name == NULL || tls->server_name != NULL))

@@ -1,5 +1,6 @@
 #include "tide/signal/block_name.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/number.h"
 #include "tide/base/random.h"
 
@@ -18,8 +19,7 @@ _Static_assert(FOLDER_NAME_BYTES_MAX + REST_BYTES_MAX <= TIDE_BLOCK_NAME_BYTES_M
  * names. */
 static bool stays(uint8_t c)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           (c != 0 && strchr("!-_.*'()", c) != NULL);
+    return tide_is_alnum(c) || tide_is_one_of(c, "!-_.*'()");
 }
 
 /* Writes the encoded name of a tenant. Returns its length, or 0 if it is empty or too long. */

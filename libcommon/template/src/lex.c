@@ -1,5 +1,6 @@
 #include "lex_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/hex.h"
 #include "tide/base/number.h"
 #include "tide/base/utf8.h"
@@ -38,11 +39,6 @@ static void advance(struct tide__scan *lexer, size_t bytes)
     lexer->at += bytes;
 }
 
-static bool is_space(uint8_t c)
-{
-    return c == ' ' || c == '\t' || c == '\r' || c == '\n';
-}
-
 static bool is_word(uint8_t c)
 {
     return isalnum(c) || c == '_' || c >= 0x80;
@@ -61,7 +57,7 @@ static bool skip_comment(struct tide__scan *lexer)
     if (close == SIZE_MAX)
         return false;
     advance(lexer, close + 2);
-    lexer->trims = lexer->at < lexer->text.len && is_space(lexer->text.ptr[lexer->at]);
+    lexer->trims = lexer->at < lexer->text.len && tide_is_space(lexer->text.ptr[lexer->at]);
     if (lexer->trims) {
         advance(lexer, 1);
         if (!looking_at(lexer, TIDE_SLICE("-}}")))
@@ -80,7 +76,7 @@ struct tide_slice tide__template_text(struct tide__scan *lexer, enum tide__after
     size_t open;
 
     if (lexer->trims)
-        while (lexer->at < lexer->text.len && is_space(lexer->text.ptr[lexer->at]))
+        while (lexer->at < lexer->text.len && tide_is_space(lexer->text.ptr[lexer->at]))
             advance(lexer, 1);
     lexer->trims = false;
     text = rest_of(lexer);
@@ -93,9 +89,9 @@ struct tide_slice tide__template_text(struct tide__scan *lexer, enum tide__after
         return text;
     advance(lexer, 2);
     if (lexer->at + 1 < lexer->text.len && lexer->text.ptr[lexer->at] == '-' &&
-        is_space(lexer->text.ptr[lexer->at + 1])) {
+        tide_is_space(lexer->text.ptr[lexer->at + 1])) {
         advance(lexer, 2);
-        while (text.len > 0 && is_space(text.ptr[text.len - 1]))
+        while (text.len > 0 && tide_is_space(text.ptr[text.len - 1]))
             text.len--;
     }
     if (skip_comment(lexer))
@@ -370,7 +366,7 @@ struct tide__token tide__template_token(struct tide__scan *lexer)
     struct tide__token token;
     bool spaced = false;
 
-    while (lexer->at < lexer->text.len && is_space(lexer->text.ptr[lexer->at])) {
+    while (lexer->at < lexer->text.len && tide_is_space(lexer->text.ptr[lexer->at])) {
         advance(lexer, 1);
         spaced = true;
     }

@@ -1,9 +1,10 @@
 #include "tide/tenant/tenant.h"
 
+#include "tide/base/ascii.h"
+
 static bool tenant_byte_ok(uint8_t c)
 {
-    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
-           (c != 0 && strchr("!-_.*'()", c) != NULL);
+    return tide_is_alnum(c) || tide_is_one_of(c, "!-_.*'()");
 }
 
 enum tide_err tide_tenant_check(const char *what, struct tide_slice name, struct tide_diag *diag)

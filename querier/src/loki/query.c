@@ -1,19 +1,13 @@
 /* The endpoints query, query_range, explain and format_query. */
 #include "loki_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/metrics.h"
-
-#include <strings.h>
 
 TIDE_HISTOGRAM_SECONDS(logql_seconds, "tide_querier_query_duration_seconds", "kind=\"logql\"",
                        "Duration of query evaluation, excluding sending the response.");
 
 /* ---- Parameters ---- */
-
-static bool is_word(struct tide_slice text, const char *word)
-{
-    return text.len == strlen(word) && strncasecmp((const char *)text.ptr, word, text.len) == 0;
-}
 
 static enum tide_err read_log_params(struct call *call, struct tide_logs_params *params)
 {
@@ -25,8 +19,8 @@ static enum tide_err read_log_params(struct call *call, struct tide_logs_params 
         return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
                              "invalid parameter \"interval\": it is negative or too long");
     params->interval_ns = interval_ms * TIDE_NS_PER_MS;
-    params->forward = is_word(direction, "forward");
-    if (!params->forward && direction.len > 0 && !is_word(direction, "backward"))
+    params->forward = tide_equal_fold_str(direction, "forward");
+    if (!params->forward && direction.len > 0 && !tide_equal_fold_str(direction, "backward"))
         return tide_diag_err(&call->diag, TIDE_ERR_INVALID,
                              "invalid parameter \"direction\": neither forward nor backward");
     return err == TIDE_OK ? tide__loki_entry_limit(call, "limit", params) : err;

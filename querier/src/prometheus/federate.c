@@ -4,9 +4,11 @@
 #include "federate_protobuf_private.h"
 #include "querier_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/base/utf8.h"
 
 /* Series that are read together. */
@@ -39,18 +41,7 @@ static struct tide_slice metric_of(const struct latest *item)
 
 static bool is_plain(uint8_t c, size_t at, bool colons)
 {
-    const uint8_t lower = c | 0x20;
-
-    return (lower >= 'a' && lower <= 'z') || c == '_' || (colons && c == ':') ||
-           (at > 0 && c >= '0' && c <= '9');
-}
-
-static bool all_plain(struct tide_slice name, bool colons)
-{
-    for (size_t i = 0; i < name.len; i++)
-        if (!is_plain(name.ptr[i], i, colons))
-            return false;
-    return name.len > 0;
+    return tide_is_alpha(c) || c == '_' || (colons && c == ':') || (at > 0 && tide_is_digit(c));
 }
 
 /* Returns the next character of a name in which each character that is not plain is an underscore.
@@ -200,21 +191,10 @@ static enum tide_err gather_all(struct list *items)
 
 /* ---- Writing ---- */
 
-static void put_escaped(struct tide_slice text, struct tide_buf *out)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        const uint8_t c = text.ptr[i];
-
-        if (c == '\\' || c == '"' || c == '\n')
-            tide_buf_byte(out, '\\');
-        tide_buf_byte(out, c == '\n' ? 'n' : c);
-    }
-}
-
 static void put_quoted(struct tide_slice text, struct tide_buf *out)
 {
     tide_buf_byte(out, '"');
-    put_escaped(text, out);
+    tide_buf_escaped(out, text);
     tide_buf_byte(out, '"');
 }
 
@@ -233,7 +213,7 @@ static void spell(struct tide_slice name, bool colons, bool utf8, struct tide_bu
 /* Does the same for the text format, in which such characters need quotation marks. */
 static void put_name(struct tide_slice name, bool colons, bool utf8, struct tide_buf *out)
 {
-    if (utf8 && !all_plain(name, colons))
+    if (utf8 && !tide_is_identifier(name, colons))
         put_quoted(name, out);
     else
         spell(name, colons, utf8, out);
@@ -260,14 +240,13 @@ static bool is_left_out(struct tide_labels labels, size_t i, bool utf8)
 /* Writes the value of label i with put(). If others become the same name without UTF-8, their
  * values are joined, as OTLP translation does. */
 static void put_value(struct tide_labels labels, size_t i, bool utf8,
-                      void (*put)(struct tide_slice text, struct tide_buf *out),
-                      struct tide_buf *out)
+                      void (*put)(struct tide_buf *, struct tide_slice), struct tide_buf *out)
 {
-    put(labels.pairs[i].value, out);
+    put(out, labels.pairs[i].value);
     for (size_t k = i + 1; !utf8 && k < labels.count; k++)
         if (compare_plain(labels.pairs[k].name, labels.pairs[i].name, false) == 0) {
             tide_buf_byte(out, ';');
-            put(labels.pairs[k].value, out);
+            put(out, labels.pairs[k].value);
         }
 }
 
@@ -277,7 +256,7 @@ static void put_value(struct tide_labels labels, size_t i, bool utf8,
 static void put_labels(const struct latest *item, bool utf8, struct tide_buf *out)
 {
     const struct tide_slice metric = metric_of(item);
-    const bool quoted = utf8 && !all_plain(metric, true);
+    const bool quoted = utf8 && !tide_is_identifier(metric, true);
     const char *before = quoted ? "," : "";
 
     if (!quoted)
@@ -291,7 +270,7 @@ static void put_labels(const struct latest *item, bool utf8, struct tide_buf *ou
         tide_buf_str(out, before);
         put_name(item->labels.pairs[i].name, false, utf8, out);
         tide_buf_str(out, "=\"");
-        put_value(item->labels, i, utf8, put_escaped, out);
+        put_value(item->labels, i, utf8, tide_buf_escaped, out);
         tide_buf_byte(out, '"');
         before = ",";
     }
@@ -302,11 +281,9 @@ static void put_labels(const struct latest *item, bool utf8, struct tide_buf *ou
 
 static void put_sample(const struct latest *item, bool utf8, struct tide_buf *out)
 {
-    char value[TIDE_NUMBER_TEXT_MAX];
-
     put_labels(item, utf8, out);
     tide_buf_byte(out, ' ');
-    tide_buf_add(out, value, tide_number_format_g(item->value, value));
+    tide_buf_number(out, item->value, tide_number_format_g);
     tide_buf_printf(out, " %lld\n", (long long)item->ts_ms);
 }
 
@@ -331,11 +308,6 @@ static void put_line(const struct latest *before, const struct latest *item, boo
 
 /* ---- Protobuf messages ---- */
 
-static void put_as_it_is(struct tide_slice text, struct tide_buf *out)
-{
-    tide_buf_slice(out, text);
-}
-
 static void put_family(const struct latest *item, bool utf8, struct tide_buf *out)
 {
     struct tide_buf metric = {0}, name = {0}, value = {0};
@@ -346,7 +318,7 @@ static void put_family(const struct latest *item, bool utf8, struct tide_buf *ou
         tide_buf_reset(&name);
         tide_buf_reset(&value);
         spell(item->labels.pairs[i].name, false, utf8, &name);
-        put_value(item->labels, i, utf8, put_as_it_is, &value);
+        put_value(item->labels, i, utf8, tide_buf_slice, &value);
         tide__metric_family_label(&metric, tide_buf_view(&name), tide_buf_view(&value));
     }
     if (tide_labels_get(item->labels, TIDE_SLICE("instance")).len == 0)

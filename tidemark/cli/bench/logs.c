@@ -4,6 +4,7 @@
 
 #include "bulk_run.h"
 #include "run.h"
+#include "tide/base/text.h"
 #include "tide/loadgen/log_fleet.h"
 
 #include <math.h>
@@ -96,7 +97,7 @@ static enum tide_err measure(const struct tide_log_fleet *fleet, const struct lo
     tide_buf_printf(&path,
                     "/loki/api/v1/%s?nocache=1&start=%lld&end=%lld&time=%lld&query=", query->path,
                     (long long)fleet->start_ns, (long long)fleet->end_ns, (long long)fleet->end_ns);
-    api_escape(&path, text);
+    tide_buf_percent_encoded(&path, tide_slice_str(text));
     for (int i = 0; i < 2 && err == TIDE_OK; i++)
         err = bulk_query(queries, &path, &seconds[i], diag);
     tide_buf_deinit(&path);

@@ -6,6 +6,7 @@
 #include "latency.h"
 #include "run.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/loadgen/service_graph.h"
 
 /* About 2,000 spans. */
@@ -159,7 +160,7 @@ static enum tide_err measure_search(const struct history *h, const struct search
     tide_buf_printf(&path, "/tempo/api/search?limit=%u&start=%lld&end=%lld&q=", SEARCH_LIMIT,
                     (long long)(h->start_ns / 1000000000),
                     (long long)(h->end_ns / 1000000000) + 60);
-    api_escape(&path, search->query);
+    tide_buf_percent_encoded(&path, tide_slice_str(search->query));
     for (int i = 0; i < 2 && err == TIDE_OK; i++)
         err = bulk_query(queries, &path, &seconds[i], diag);
     tide_buf_deinit(&path);

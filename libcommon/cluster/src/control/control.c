@@ -4,19 +4,10 @@
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
+#include "tide/base/text.h"
 #include "tide/proto/proto.h"
 
 #include <stdlib.h>
-
-static char *copy_text(const char *text)
-{
-    size_t bytes = strlen(text) + 1;
-    char *copy = tide_mem_alloc(bytes);
-
-    if (copy != NULL)
-        memcpy(copy, text, bytes);
-    return copy;
-}
 
 static int compare_text(const void *a, const void *b)
 {
@@ -33,7 +24,7 @@ static enum tide_err seeds_copy(struct tide_control *control,
     if (control->seeds == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (uint32_t i = 0; i < options->seed_count; i++) {
-        control->seeds[i] = copy_text(options->seeds[i]);
+        control->seeds[i] = tide_strdup(options->seeds[i]);
         control->seed_count = i + 1;
         if (control->seeds[i] == NULL)
             return TIDE_ERR_NO_MEMORY;
@@ -107,9 +98,9 @@ static enum tide_err init(struct tide_control *control, const struct tide_contro
     control->dead_after_ms = options->dead_after_ms;
     control->report = options->report;
     control->context = options->context;
-    control->data_dir = copy_text(options->data_dir);
-    control->advertise = copy_text(options->advertise);
-    control->zone = copy_text(options->zone);
+    control->data_dir = tide_strdup(options->data_dir);
+    control->advertise = tide_strdup(options->advertise);
+    control->zone = tide_strdup(options->zone);
     tide_buf_slice(&control->settings, options->settings);
     if (control->data_dir == NULL || control->advertise == NULL || control->zone == NULL ||
         tide_buf_ok(&control->settings) != TIDE_OK)

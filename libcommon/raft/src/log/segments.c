@@ -12,6 +12,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -297,10 +298,9 @@ enum tide_err tide__segments_open(const char *dir, const char *manifest, bool sy
     enum tide_err err;
 
     *out = (struct tide__segments){.sync = sync, .lock = -1, .fd = -1, .seq = 1, .manifest.fd = -1};
-    out->dir = tide_mem_alloc(strlen(dir) + 1);
+    out->dir = tide_strdup(dir);
     if (out->dir == NULL)
         return TIDE_ERR_NO_MEMORY;
-    memcpy(out->dir, dir, strlen(dir) + 1);
     err = tide_file_mkdirs(dir, diag);
     if (err == TIDE_OK)
         err = tide_file_lock(dir, &out->lock, diag);

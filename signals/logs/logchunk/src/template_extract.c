@@ -5,6 +5,7 @@
 
 #include "vector_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/binary.h"
 
 /* The scanner classifies a window at once, and takes the candidates that begin in its first part.
@@ -112,18 +113,13 @@ static bool add_reference(const struct extractor *extractor, const uint8_t *star
 
 /* ---- Tokens. Each take_ function returns where the scan continues. ---- */
 
-static bool is_digit(uint8_t c)
-{
-    return (uint8_t)(c - '0') <= 9;
-}
-
 /* Appends up to count_max digits to *value, and returns their number. */
 static size_t parse_digits(const uint8_t *text, size_t count_max, uint64_t *value)
 {
     uint64_t sum = *value;
     size_t count = 0;
 
-    for (; count < count_max && is_digit(text[count]); count++)
+    for (; count < count_max && tide_is_digit(text[count]); count++)
         sum = sum * 10 + (uint64_t)(text[count] - '0');
     *value = sum;
     return count;
@@ -164,7 +160,7 @@ static uint8_t *take_number(struct extractor *extractor, uint8_t *start)
 
     /* Further dots make it an address or a version. */
     if (whole == 0 || tide__logs_is_hex(start[-1]) || start[-1] == '.' ||
-        tide__logs_is_hex(start[len]) || (start[len] == '.' && is_digit(start[len + 1])))
+        tide__logs_is_hex(start[len]) || (start[len] == '.' && tide_is_digit(start[len + 1])))
         return NULL;
     if (whole >= UNIX_TIME_DIGITS_MIN) {
         predicted = tide__logs_unix_time(extractor->time_ns, whole + fraction);
@@ -257,10 +253,10 @@ static uint8_t *take_candidate(struct extractor *extractor, uint8_t *at)
     if (tide__logs_is_hex(*at))
         return take_hex_run(extractor, at);
     /* These walk back only over digits, so they cannot enter an earlier variable. */
-    if (*at == ':' && is_digit(at[-1]) && is_digit(at[-2])) {
+    if (*at == ':' && tide_is_digit(at[-1]) && tide_is_digit(at[-2])) {
         end = take_clock(extractor, at - 2);
     } else if (*at == '.') {
-        while (is_digit(start[-1]) && at - start < (ptrdiff_t)UNIX_TIME_DIGITS_MIN)
+        while (tide_is_digit(start[-1]) && at - start < (ptrdiff_t)UNIX_TIME_DIGITS_MIN)
             start--;
         end = take_number(extractor, start);
     }

@@ -5,6 +5,7 @@
 #include "range/leaf_private.h"
 
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #include <inttypes.h>
 
@@ -26,21 +27,13 @@ static void write_number(struct translator *t, const char *function, double numb
     tide_buf_printf(t->out, "%s(%.*s)", function, (int)tide_number_format_g(number, text), text);
 }
 
-static bool has_name(const struct tide_slice *names, size_t count, struct tide_slice name)
-{
-    for (size_t i = 0; i < count; i++)
-        if (tide_slice_eq(names[i], name))
-            return true;
-    return false;
-}
-
 /* Writes a keyword with its labels, except for those that `on` has already. */
 static void write_names(struct translator *t, const char *keyword, const struct tide_slice *names,
                         size_t count, const struct tide_matching *on)
 {
     tide_buf_printf(t->out, " %s (", keyword);
     for (size_t i = 0; i < count; i++) {
-        if (on != NULL && has_name(on->labels, on->label_count, names[i]))
+        if (on != NULL && tide_slices_contain(on->labels, on->label_count, names[i]))
             continue;
         tide_print_quoted(t->out, names[i]);
         tide_buf_byte(t->out, ',');

@@ -2,6 +2,7 @@
 
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 #include <pthread.h>
 #include <stdlib.h>
@@ -54,16 +55,6 @@ static struct tide_slice cut(struct tide_slice text)
     return tide_slice_cut_utf8(text, TIDE_METADATA_TEXT_BYTES_MAX);
 }
 
-static struct tide_slice place(uint8_t **at, struct tide_slice text)
-{
-    struct tide_slice copy = {*at, text.len};
-
-    if (text.len > 0)
-        memcpy(*at, text.ptr, text.len);
-    *at += text.len;
-    return copy;
-}
-
 static struct record *record_new(const struct tide_metadata *metadata)
 {
     const struct tide_slice help = cut(metadata->help);
@@ -75,9 +66,9 @@ static struct record *record_new(const struct tide_metadata *metadata)
     if (record == NULL)
         return NULL;
     record->metadata.kind = metadata->kind;
-    record->metadata.metric = place(&at, metadata->metric);
-    record->metadata.help = place(&at, help);
-    record->metadata.unit = place(&at, unit);
+    record->metadata.metric = tide_slice_copy_to(&at, metadata->metric);
+    record->metadata.help = tide_slice_copy_to(&at, help);
+    record->metadata.unit = tide_slice_copy_to(&at, unit);
     return record;
 }
 

@@ -206,7 +206,6 @@ void tide__rows_sort(struct tide__row *rows, size_t count);
 TIDE_CHECK_RESULT enum tide_err tide__names_sorted(struct tide__eval *eval,
                                                    const struct tide_slice *names, size_t count,
                                                    struct tide_slice **out, size_t *out_count);
-bool tide__names_have(const struct tide_slice *sorted, size_t count, struct tide_slice name);
 /* Appends labels in the form of Prometheus' errors: {__name__="x", a="b"}. */
 void tide__labels_print(struct tide_labels labels, struct tide_buf *out);
 /* Which labels tide__labels_filter() removes in addition: none, the metric name, or all labels that

@@ -6,6 +6,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/sort.h"
+#include "tide/base/text.h"
 
 #include <stdlib.h>
 
@@ -347,14 +348,6 @@ enum tide_err tide__names_sorted(struct tide__eval *eval, const struct tide_slic
     return TIDE_OK;
 }
 
-bool tide__names_have(const struct tide_slice *sorted, size_t count, struct tide_slice name)
-{
-    for (size_t i = 0; i < count; i++)
-        if (tide_slice_eq(sorted[i], name))
-            return true;
-    return false;
-}
-
 void tide__labels_print(struct tide_labels labels, struct tide_buf *out)
 {
     tide_buf_byte(out, '{');
@@ -385,7 +378,7 @@ size_t tide__labels_filter(struct tide_labels labels, const struct tide_slice *n
     size_t kept = 0;
 
     for (size_t i = 0; i < labels.count; i++) {
-        if (tide__names_have(names, count, labels.pairs[i].name) != keep)
+        if (tide_slices_contain(names, count, labels.pairs[i].name) != keep)
             continue;
         if (is_dropped(labels.pairs[i].name, drop))
             continue;

@@ -4,6 +4,7 @@
 
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 #include <stdlib.h>
 
@@ -171,14 +172,6 @@ static struct group *group_get(struct tide_traces_builder *b, struct tide_trace_
                                                                                          : NULL;
 }
 
-static void text_move(struct tide_slice *text, uint8_t **to)
-{
-    if (text->len > 0)
-        memcpy(*to, text->ptr, text->len);
-    text->ptr = *to;
-    *to += text->len;
-}
-
 enum tide_err tide_traces_builder_add(struct tide_traces_builder *b, struct tide_trace_id id,
                                       const struct tide_span *from)
 {
@@ -198,12 +191,12 @@ enum tide_err tide_traces_builder_add(struct tide_traces_builder *b, struct tide
     span->scope = scope_copy(b, from->scope);
     if (span->resource == NULL || span->scope == NULL || (group = group_get(b, id)) == NULL)
         return TIDE_ERR_NO_MEMORY;
-    text_move(&span->name, &texts);
-    text_move(&span->attributes, &texts);
-    text_move(&span->events, &texts);
-    text_move(&span->links, &texts);
-    text_move(&span->status_message, &texts);
-    text_move(&span->trace_state, &texts);
+    span->name = tide_slice_copy_to(&texts, span->name);
+    span->attributes = tide_slice_copy_to(&texts, span->attributes);
+    span->events = tide_slice_copy_to(&texts, span->events);
+    span->links = tide_slice_copy_to(&texts, span->links);
+    span->status_message = tide_slice_copy_to(&texts, span->status_message);
+    span->trace_state = tide_slice_copy_to(&texts, span->trace_state);
     group->span_count++;
     b->places[b->span_count++].group = group;
     b->bytes += bytes;

@@ -6,5 +6,7 @@
 
 /* Appends bytes as text. */
 void tide_base64_encode(struct tide_slice bytes, struct tide_buf *out);
+/* Returns the value of a digit, also of the URL-safe alphabet (section 5), or -1. */
+int tide_base64_digit(uint32_t c);
 
 #endif

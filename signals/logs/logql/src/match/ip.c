@@ -3,6 +3,7 @@
 
 #include "tide/base/hex.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #include <arpa/inet.h>
 
@@ -31,7 +32,7 @@ bool tide__ip_range_parse(struct tide_slice text, struct tide_logql_ip_range *ou
     memcpy(out->last, out->first, out->bytes);
     if (separator == SIZE_MAX)
         return true;
-    text = tide__slice_from(text, separator + 1);
+    text = tide_slice_from(text, separator + 1);
     if (separator == dash)
         return parse_address(text, out->bytes, out->last) &&
                memcmp(out->first, out->last, out->bytes) <= 0;
@@ -53,7 +54,7 @@ static bool is_address_byte(uint8_t c, size_t bytes)
 static struct tide_slice trim(struct tide_slice word)
 {
     while (word.len > 1 && (word.ptr[0] == '.' || (word.ptr[0] == ':' && word.ptr[1] != ':')))
-        word = tide__slice_from(word, 1);
+        word = tide_slice_from(word, 1);
     while (word.len > 1 && (word.ptr[word.len - 1] == '.' ||
                             (word.ptr[word.len - 1] == ':' && word.ptr[word.len - 2] != ':')))
         word.len--;

@@ -121,12 +121,6 @@ static inline bool tide__logql_compare(enum tide_binary_op op, double a, double 
                               : a <= b;
 }
 
-/* Returns whether a byte may be part of a label's name. */
-static inline bool tide__is_name_byte(uint8_t c)
-{
-    return (uint8_t)((c | 0x20) - 'a') < 26 || (uint8_t)(c - '0') < 10 || c == '_';
-}
-
 /* Returns whether two short texts of this length are equal. A call of memcmp() would take longer.
  */
 static inline bool tide__same_bytes(const uint8_t *a, const uint8_t *b, size_t len)
@@ -145,12 +139,6 @@ static inline bool tide__same_bytes(const uint8_t *a, const uint8_t *b, size_t l
 static inline bool tide__same_name(struct tide_slice a, struct tide_slice b)
 {
     return a.len == b.len && tide__same_bytes(a.ptr, b.ptr, a.len);
-}
-
-/* Returns a text without its first bytes. */
-static inline struct tide_slice tide__slice_from(struct tide_slice text, size_t start)
-{
-    return start == 0 ? text : (struct tide_slice){text.ptr + start, text.len - start};
 }
 
 #endif

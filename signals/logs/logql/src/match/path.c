@@ -1,6 +1,7 @@
 /* The expressions of `| json name="path"` and `| logfmt name="key"`. */
 #include "match_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/number.h"
 
 static bool next_is(const struct tide_reader *r, uint8_t low, uint8_t high)
@@ -26,7 +27,7 @@ static struct tide_slice read_word(struct tide_reader *r, bool is_number)
     size_t len = 0;
 
     skip_space(r);
-    while (len < r->rest.len && tide__is_name_byte(r->rest.ptr[len]))
+    while (len < r->rest.len && tide_is_word_char(r->rest.ptr[len]))
         len++;
     if (len == 0 || next_is(r, '0', '9') != is_number)
         tide_get_fail(r);

@@ -1,6 +1,9 @@
 /* Patterns of literals and captures, such as `<ip> - <_> "<method> <path>"`. */
 #include "match_private.h"
 
+#include "tide/base/ascii.h"
+#include "tide/base/text.h"
+
 /* Returns the length of the capture that a text begins with, or 0. */
 static size_t capture_len(struct tide_slice text)
 {
@@ -8,7 +11,7 @@ static size_t capture_len(struct tide_slice text)
 
     if (text.len < 3 || text.ptr[0] != '<' || (text.ptr[1] >= '0' && text.ptr[1] <= '9'))
         return 0;
-    while (len < text.len && tide__is_name_byte(text.ptr[len]))
+    while (len < text.len && tide_is_word_char(text.ptr[len]))
         len++;
     return len > 1 && len < text.len && text.ptr[len] == '>' ? len + 1 : 0;
 }
@@ -18,7 +21,7 @@ static struct tide__literal read_literal(struct tide_slice *rest)
 {
     struct tide__literal literal = {.text = {rest->ptr, 0}};
 
-    for (; rest->len > 0 && capture_len(*rest) == 0; *rest = tide__slice_from(*rest, 1))
+    for (; rest->len > 0 && capture_len(*rest) == 0; *rest = tide_slice_from(*rest, 1))
         literal.text.len++;
     tide__literal_prepare(&literal);
     return literal;
@@ -30,7 +33,7 @@ enum tide_err tide__pattern_init(struct tide_logql_pattern *pattern, struct tide
     size_t count = 0, named = 0;
 
     for (size_t i = 0; i < text.len; i++)
-        count += capture_len(tide__slice_from(text, i)) > 0;
+        count += capture_len(tide_slice_from(text, i)) > 0;
     *pattern = (struct tide_logql_pattern){.prefix = read_literal(&text), .capture_count = count};
     pattern->captures = tide_arena_new_array(arena, count, sizeof(*pattern->captures));
     if (pattern->captures == NULL)
@@ -38,7 +41,7 @@ enum tide_err tide__pattern_init(struct tide_logql_pattern *pattern, struct tide
     for (size_t i = 0; i < count; i++) {
         const struct tide_slice name = {text.ptr + 1, capture_len(text) - 2};
 
-        text = tide__slice_from(text, name.len + 2);
+        text = tide_slice_from(text, name.len + 2);
         pattern->captures[i].until = read_literal(&text);
         if (i + 1 < count && pattern->captures[i].until.text.len == 0)
             return tide_diag_err(diag, TIDE_ERR_INVALID, "found consecutive capture behind <%.*s>",
@@ -67,14 +70,14 @@ bool tide__pattern_matches(const struct tide_logql_pattern *pattern, struct tide
 
     if (start == SIZE_MAX)
         return false;
-    line = tide__slice_from(line, start + pattern->prefix.text.len);
+    line = tide_slice_from(line, start + pattern->prefix.text.len);
     for (size_t i = 0; i < pattern->capture_count; i++) {
         const struct tide__literal *until = &pattern->captures[i].until;
         const size_t len = until->text.len == 0 ? line.len : tide__literal_find(until, line);
 
         if (len == 0 || len == SIZE_MAX)
             return false;
-        line = tide__slice_from(line, len + until->text.len);
+        line = tide_slice_from(line, len + until->text.len);
     }
     return line.len == 0;
 }

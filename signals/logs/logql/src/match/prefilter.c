@@ -3,6 +3,7 @@
  * Source: Russ Cox, "Regular Expression Matching with a Trigram Index". */
 #include "match_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/mem.h"
 #include "tide/base/utf8.h"
 
@@ -119,11 +120,6 @@ static bool take(struct analysis *a, uint8_t c)
     return peek(a, 0) == c && tide_get_byte(&a->pattern) == c;
 }
 
-static bool is_one_of(uint8_t c, const char *set)
-{
-    return c != 0 && strchr(set, c) != NULL;
-}
-
 /* Moves past the next occurrence of a byte. */
 static void skip_past(struct analysis *a, uint8_t c)
 {
@@ -157,13 +153,13 @@ static int read_escape(struct analysis *a)
     static const char controls[] = "a\af\fn\nr\rt\tv\v";
     const uint8_t c = tide_get_byte(&a->pattern);
 
-    if (is_one_of(c, "afnrtv"))
+    if (tide_is_one_of(c, "afnrtv"))
         return strchr(controls, c)[1];
-    if (c < 0x80 && !tide__is_name_byte(c))
+    if (c < 0x80 && !tide_is_word_char(c))
         return c;
     if ((c == 'p' || c == 'P') && tide_get_byte(&a->pattern) == '{')
         skip_past(a, '}');
-    else if (!is_one_of(c, "pPdDsSwWbBAz"))
+    else if (!tide_is_one_of(c, "pPdDsSwWbBAz"))
         tide_get_fail(&a->pattern);
     return -1;
 }
@@ -220,7 +216,7 @@ static void read_flags(struct analysis *a)
 {
     bool on = true;
 
-    while (is_one_of(peek(a, 0), "imsU-")) {
+    while (tide_is_one_of(peek(a, 0), "imsU-")) {
         const uint8_t flag = tide_get_byte(&a->pattern);
 
         on = on && flag != '-';
@@ -238,7 +234,7 @@ static void read_group(struct analysis *a, size_t depth, struct words *out)
         if (take(a, ')')) {
             /* The flags hold until the enclosing group ends. A repetition would apply to what
              * stands before them. */
-            if (is_one_of(peek(a, 0), "*+?{"))
+            if (tide_is_one_of(peek(a, 0), "*+?{"))
                 tide_get_fail(&a->pattern);
             set_empty(out, true, true);
             return;
@@ -273,9 +269,10 @@ static void read_atom(struct analysis *a, size_t depth, struct words *out)
     } else {
         (void)tide_get_byte(&a->pattern);
         /* A repetition of a repetition, or a brace that RE2 may take for one. */
-        if (is_one_of((uint8_t)c, "*+?") || (c == '{' && is_one_of(peek(a, 0), "0123456789")))
+        if (tide_is_one_of((uint8_t)c, "*+?") ||
+            (c == '{' && tide_is_one_of(peek(a, 0), "0123456789")))
             tide_get_fail(&a->pattern);
-        c = c == '\\' ? read_escape(a) : is_one_of((uint8_t)c, ".^$") ? -1 : c;
+        c = c == '\\' ? read_escape(a) : tide_is_one_of((uint8_t)c, ".^$") ? -1 : c;
         if (c < 0)
             set_unknown(out);
         else
@@ -289,7 +286,7 @@ static int read_count(struct analysis *a)
     const int first = tide_get_byte(&a->pattern) - '0';
     size_t digits = 1;
 
-    for (; is_one_of(peek(a, 0), "0123456789"); digits++)
+    for (; tide_is_one_of(peek(a, 0), "0123456789"); digits++)
         (void)tide_get_byte(&a->pattern);
     /* RE2 takes the braces as literals if a number begins with 0, or is very long. */
     if (first < 0 || first > 9 || (first == 0 && digits > 1) || digits > 4)
@@ -303,7 +300,7 @@ static void read_repetition(struct analysis *a, struct words *atom)
     const uint8_t op = peek(a, 0);
     int least = op == '+';
 
-    if (!is_one_of(op, "*+?") && (op != '{' || !is_one_of(peek(a, 1), "0123456789")))
+    if (!tide_is_one_of(op, "*+?") && (op != '{' || !tide_is_one_of(peek(a, 1), "0123456789")))
         return;
     (void)tide_get_byte(&a->pattern);
     if (op == '{') {

@@ -1,6 +1,7 @@
 /* Splits a query into tokens, and words the parser's errors. */
 #include "parser_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/number.h"
 #include "tide/base/unicode.h"
 #include "tide/base/units.h"
@@ -91,20 +92,10 @@ static size_t skip_set(const struct tide__parser *p, size_t at, const char *set)
     return at;
 }
 
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
-static bool same_word(struct tide_slice text, const char *word)
-{
-    return text.len == strlen(word) && strncasecmp((const char *)text.ptr, word, text.len) == 0;
-}
-
 static bool is_among(struct tide_slice text, const char *const *words, size_t count)
 {
     for (size_t i = 0; i < count; i++)
-        if (words[i] != NULL && same_word(text, words[i]))
+        if (words[i] != NULL && tide_equal_fold_str(text, words[i]))
             return true;
     return false;
 }
@@ -150,8 +141,9 @@ static bool is_call(struct tide__parser *p, size_t end)
     const size_t at = skip_space(p, end), behind = skip_word(p, at);
     const struct tide_slice word = {p->text.ptr + at, behind - at};
 
-    return byte_at(p, same_word(word, "by") || same_word(word, "without") ? skip_space(p, behind)
-                                                                          : at) == '(';
+    return byte_at(p, tide_equal_fold_str(word, "by") || tide_equal_fold_str(word, "without")
+                          ? skip_space(p, behind)
+                          : at) == '(';
 }
 
 static size_t lex_word(struct tide__parser *p, size_t start, struct tide__token *out)
@@ -167,10 +159,12 @@ static size_t lex_word(struct tide__parser *p, size_t start, struct tide__token 
 
     for (int op = 0; op < TIDE_LOGQL_RANGE_OPS; op++)
         is_function =
-            is_function || same_word(word, tide_logql_range_op_text((enum tide_logql_range_op)op));
+            is_function ||
+            tide_equal_fold_str(word, tide_logql_range_op_text((enum tide_logql_range_op)op));
     for (int op = 0; op < TIDE_LOGQL_VECTOR_OPS; op++)
-        is_function = is_function ||
-                      same_word(word, tide_logql_vector_op_text((enum tide_logql_vector_op)op));
+        is_function =
+            is_function ||
+            tide_equal_fold_str(word, tide_logql_vector_op_text((enum tide_logql_vector_op)op));
     out->kind = is_among(word, keywords, COUNT(keywords)) ||
                         is_among(word, tide__logql_stage_names, COUNT(tide__logql_stage_names)) ||
                         (is_function && is_call(p, end))
@@ -227,7 +221,7 @@ static size_t skip_number(const struct tide__parser *p, size_t at)
     const char *digits = base == 'x' ? "0123456789abcdefABCDEF_" : "0123456789_";
 
     /* "0B" is a size. */
-    if (base == 'x' || ((base == 'o' || base == 'b') && is_digit(byte_at(p, at + 2))))
+    if (base == 'x' || ((base == 'o' || base == 'b') && tide_is_digit(byte_at(p, at + 2))))
         at += 2;
     at = skip_set(p, at, digits);
     if (byte_at(p, at) == '.')
@@ -324,13 +318,13 @@ static size_t lex(struct tide__parser *p, size_t start, struct tide__token *out)
     const size_t negative_end = c == '-' ? lex_duration(p, start, start + 1, out) : 0;
 
     /* "-0" is a duration for Go, but a number here. */
-    if (negative_end > 0 && !is_digit(p->text.ptr[negative_end - 1]))
+    if (negative_end > 0 && !tide_is_digit(p->text.ptr[negative_end - 1]))
         return negative_end;
     if (c == '"' || c == '`')
         return lex_string(p, start, out);
     if (c == '[')
         return lex_range(p, start, out);
-    if (is_digit(c) || (c == '.' && is_digit(byte_at(p, start + 1))))
+    if (tide_is_digit(c) || (c == '.' && tide_is_digit(byte_at(p, start + 1))))
         return lex_number(p, start, out);
     return skip_word(p, start) > start ? lex_word(p, start, out) : lex_symbol(p, start, out);
 }
@@ -352,7 +346,7 @@ struct tide__token tide__logql_next(struct tide__parser *p)
 
 bool tide__logql_is(const struct tide__parser *p, const char *word)
 {
-    return p->token.kind == TIDE__TOKEN_WORD && same_word(p->token.text, word);
+    return p->token.kind == TIDE__TOKEN_WORD && tide_equal_fold_str(p->token.text, word);
 }
 
 bool tide__logql_take(struct tide__parser *p, const char *word)

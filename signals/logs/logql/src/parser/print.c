@@ -2,6 +2,7 @@
 #include "parser_private.h"
 
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/base/unicode.h"
 
 #include <inttypes.h>
@@ -51,10 +52,8 @@ static void print_ip(struct tide_slice text, struct tide_buf *out)
 /* LogQL has no words for NaN and infinity, but the parser's arithmetic can produce them. */
 static void print_number(double v, struct tide_buf *out)
 {
-    char text[TIDE_NUMBER_TEXT_MAX];
-
     if (isfinite(v))
-        tide_buf_add(out, text, tide_number_format_api(v, text));
+        tide_buf_number(out, v, tide_number_format_api);
     else
         tide_buf_str(out, isnan(v) ? "(0 / 0)" : v > 0 ? "(2 ^ 1024)" : "(-2 ^ 1025)");
 }

@@ -3,6 +3,7 @@
  * behind the value is not checked. */
 #include "pipeline_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/search.h"
 
 #define JSON_ERROR TIDE_SLICE("JSONParserErr")
@@ -34,15 +35,10 @@ static bool fail(struct scanner *s, const char *error)
     return false;
 }
 
-static bool is_space(uint8_t c)
-{
-    return c <= ' ' && (c == ' ' || c == '\t' || c == '\n' || c == '\r');
-}
-
 /* Moves past white space. Returns the next byte, or 0 at the end. */
 static inline uint8_t peek(struct scanner *s)
 {
-    while (s->at < s->end && is_space(*s->at))
+    while (s->at < s->end && tide_is_space(*s->at))
         s->at++;
     return s->at < s->end ? *s->at : 0;
 }
@@ -79,7 +75,8 @@ static enum type read_value(struct scanner *s, struct tide__string *out)
                : read_string(s, out) ? STRING
                                      : INVALID;
     }
-    while (s->at < s->end && *s->at != ',' && *s->at != '}' && *s->at != ']' && !is_space(*s->at))
+    while (s->at < s->end && *s->at != ',' && *s->at != '}' && *s->at != ']' &&
+           !tide_is_space(*s->at))
         s->at++;
     out->text.len = (size_t)(s->at - out->text.ptr);
     if (first == '-' || (first >= '0' && first <= '9') ||

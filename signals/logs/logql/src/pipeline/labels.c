@@ -4,6 +4,8 @@
  * name_extracted; under that name a parsed value replaces metadata. */
 #include "pipeline_private.h"
 
+#include "tide/base/ascii.h"
+#include "tide/base/text.h"
 #include "tide/base/unicode.h"
 
 /* __error_details__ quotes at most this much of a value. */
@@ -102,17 +104,12 @@ static bool is_space(uint8_t c)
     return c == ' ' || (c >= '\t' && c <= '\r');
 }
 
-static bool is_digit(uint8_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
 void tide__append_key(struct tide_logql_runner *r, struct tide_slice key)
 {
     uint8_t *to;
 
     while (key.len > 0 && is_space(key.ptr[0]))
-        key = tide__slice_from(key, 1);
+        key = tide_slice_from(key, 1);
     while (key.len > 0 && is_space(key.ptr[key.len - 1]))
         key.len--;
     if (key.len == 0)
@@ -122,12 +119,12 @@ void tide__append_key(struct tide_logql_runner *r, struct tide_slice key)
         tide__runner_fail(r, TIDE_ERR_NO_MEMORY);
         return;
     }
-    if (r->name.len > 0 || is_digit(key.ptr[0]))
+    if (r->name.len > 0 || tide_is_digit(key.ptr[0]))
         *to++ = '_';
     for (size_t at = 0; at < key.len;) {
         const uint8_t c = key.ptr[at];
 
-        *to++ = tide__is_name_byte(c) ? c : '_';
+        *to++ = tide_is_word_char(c) ? c : '_';
         if (c < 0x80)
             at++;
         else
@@ -138,10 +135,10 @@ void tide__append_key(struct tide_logql_runner *r, struct tide_slice key)
 
 static bool is_name(struct tide_slice key)
 {
-    bool valid = key.len > 0 && !is_digit(key.ptr[0]);
+    bool valid = key.len > 0 && !tide_is_digit(key.ptr[0]);
 
     for (size_t i = 0; i < key.len; i++)
-        valid &= tide__is_name_byte(key.ptr[i]);
+        valid &= tide_is_word_char(key.ptr[i]);
     return valid;
 }
 

@@ -2,6 +2,7 @@
 #include "pipeline_private.h"
 
 #include "tide/base/regex_groups.h"
+#include "tide/base/text.h"
 #include "tide/template/log_template.h"
 
 #define ESCAPE 0x1b
@@ -36,7 +37,7 @@ static void run_pattern(struct tide_logql_runner *r, const struct tide_logql_pat
 
     if (rest.len == 0 || !tide_slice_starts(rest, pattern->prefix.text))
         return;
-    rest = tide__slice_from(rest, pattern->prefix.text.len);
+    rest = tide_slice_from(rest, pattern->prefix.text.len);
     for (size_t i = 0; i < pattern->capture_count; i++) {
         const struct tide__capture *capture = &pattern->captures[i];
         const size_t len =
@@ -48,7 +49,7 @@ static void run_pattern(struct tide_logql_runner *r, const struct tide_logql_pat
                                 false);
         if (len == SIZE_MAX)
             return;
-        rest = tide__slice_from(rest, len + capture->until.text.len);
+        rest = tide_slice_from(rest, len + capture->until.text.len);
     }
 }
 
@@ -177,7 +178,7 @@ static void run_decolorize(struct tide_logql_runner *r)
     if (made == NULL)
         return;
     for (size_t at = 0; at < line.len;) {
-        const size_t skipped = sequence_len(tide__slice_from(line, at));
+        const size_t skipped = sequence_len(tide_slice_from(line, at));
 
         if (skipped == 0)
             made[len++] = line.ptr[at++];

@@ -3,6 +3,7 @@
 #include "pipeline_private.h"
 
 #include "tide/base/hex.h"
+#include "tide/base/text.h"
 #include "tide/base/utf8.h"
 
 /* Returns the address of the next quote or backslash, or `end`. Adds to *high the highest bits of
@@ -66,7 +67,7 @@ static size_t read_escape(struct tide_slice text, uint32_t *rune)
     *rune = code_unit(text);
     if (*rune > 0xffff)
         return 0;
-    low = code_unit(tide__slice_from(text, 6));
+    low = code_unit(tide_slice_from(text, 6));
     if (*rune >> 10 != 0xd800 >> 10 || low >> 10 != 0xdc00 >> 10)
         return 6;
     *rune = 0x10000 + ((*rune & 0x3ff) << 10 | (low & 0x3ff));
@@ -93,12 +94,12 @@ bool tide__string_unescape(struct tide_logql_runner *r, const struct tide__strin
         len += used;
         if (escape == NULL)
             break;
-        rest = tide__slice_from(rest, used);
+        rest = tide_slice_from(rest, used);
         used = read_escape(rest, &rune);
         if (used == 0)
             return false;
         len += tide_utf8_encode(rune, made + len);
-        rest = tide__slice_from(rest, used);
+        rest = tide_slice_from(rest, used);
     }
     *out = (struct tide_slice){made, len};
     return true;

@@ -5,6 +5,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 #include "tide/blockfile/index_writer.h"
 
 #define SLICE_MS_MAX ((int64_t)1 << 40)
@@ -93,16 +94,6 @@ void tide__builder_seed(struct tide_block_builder *b, uint64_t identity_seed)
     tide_block_index_writer_seed(b->index, identity_seed);
 }
 
-static struct tide_slice text_copy(struct tide_slice text, uint8_t **to)
-{
-    const struct tide_slice copy = {*to, text.len};
-
-    if (text.len > 0)
-        memcpy(*to, text.ptr, text.len);
-    *to += text.len;
-    return copy;
-}
-
 enum tide_err tide_block_builder_series(struct tide_block_builder *b, struct tide_hash128 identity,
                                         struct tide_labels labels, struct tide_diag *diag)
 {
@@ -119,8 +110,8 @@ enum tide_err tide_block_builder_series(struct tide_block_builder *b, struct tid
         return TIDE_ERR_NO_MEMORY;
     texts = (uint8_t *)(pairs + labels.count);
     for (size_t i = 0; i < labels.count; i++) {
-        pairs[i].name = text_copy(labels.pairs[i].name, &texts);
-        pairs[i].value = text_copy(labels.pairs[i].value, &texts);
+        pairs[i].name = tide_slice_copy_to(&texts, labels.pairs[i].name);
+        pairs[i].value = tide_slice_copy_to(&texts, labels.pairs[i].value);
     }
     tide__builder_series_borrowed(b, identity, (struct tide_labels){pairs, labels.count});
     return TIDE_OK;

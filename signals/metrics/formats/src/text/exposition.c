@@ -1,7 +1,9 @@
 #include "tide/formats/exposition.h"
 
 #include "scan_private.h"
+#include "tide/base/ascii.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #include <math.h>
 
@@ -10,8 +12,8 @@
 
 static void skip_blanks(struct tide_slice *rest)
 {
-    while (rest->len > 0 && tide__is_blank(rest->ptr[0]))
-        *rest = tide__from(*rest, 1);
+    while (rest->len > 0 && tide_is_blank(rest->ptr[0]))
+        *rest = tide_slice_from(*rest, 1);
 }
 
 /* Cuts off the text up to the next blank, and the blanks after it. */
@@ -20,7 +22,7 @@ static struct tide_slice cut_word(struct tide_slice *rest)
     size_t len = 0;
     struct tide_slice word;
 
-    while (len < rest->len && !tide__is_blank(rest->ptr[len]))
+    while (len < rest->len && !tide_is_blank(rest->ptr[len]))
         len++;
     word = tide__cut(rest, len);
     skip_blanks(rest);
@@ -51,9 +53,9 @@ static struct tide_slice cut_series(struct tide_slice *rest)
     size_t name = 0, open, end;
     struct tide_slice series;
 
-    while (name < rest->len && !tide__is_blank(rest->ptr[name]) && rest->ptr[name] != '{')
+    while (name < rest->len && !tide_is_blank(rest->ptr[name]) && rest->ptr[name] != '{')
         name++;
-    for (open = name; open < rest->len && tide__is_blank(rest->ptr[open]);)
+    for (open = name; open < rest->len && tide_is_blank(rest->ptr[open]);)
         open++;
     end = open < rest->len && rest->ptr[open] == '{' ? labels_end(*rest, open) : name;
     series = tide__cut(rest, end);
@@ -105,7 +107,7 @@ static const char *read_sample(struct tide_slice line, struct tide_exposition_it
         return why;
     if (line.ptr[0] != '#')
         return "unexpected text after the timestamp";
-    line = tide__from(line, 1);
+    line = tide_slice_from(line, 1);
     skip_blanks(&line);
     out->exemplar = line.len > 0 && line.ptr[0] == '{' ? cut_series(&line) : (struct tide_slice){0};
     if (out->exemplar.len == 0)
@@ -160,7 +162,7 @@ static bool add_comment(struct tide_exposition *in, struct tide_slice line)
     struct tide_metadata *metadata = &in->metadata;
     struct tide_slice word, family;
 
-    line = tide__from(line, 1);
+    line = tide_slice_from(line, 1);
     skip_blanks(&line);
     word = cut_word(&line);
     if (!tide_slice_eq(word, TIDE_SLICE("HELP")) && !tide_slice_eq(word, TIDE_SLICE("TYPE")) &&
@@ -214,20 +216,6 @@ enum tide_err tide_exposition_next(struct tide_exposition *in, struct tide_expos
 
 /* ---- Labels ---- */
 
-static bool is_name(struct tide_slice text, bool colons)
-{
-    if (text.len == 0 || (text.ptr[0] >= '0' && text.ptr[0] <= '9'))
-        return false;
-    for (size_t i = 0; i < text.len; i++) {
-        const uint8_t c = text.ptr[i], lower = c | 0x20;
-
-        if (!(lower >= 'a' && lower <= 'z') && !(c >= '0' && c <= '9') && c != '_' &&
-            !(colons && c == ':'))
-            return false;
-    }
-    return true;
-}
-
 /* Reads a quoted text, without its escapes, and the blanks after it. Returns false if it is not
  * closed or there is no memory, which sets *err. */
 static bool cut_quoted(struct tide_slice *rest, struct tide_arena *arena, struct tide_slice *out,
@@ -241,7 +229,7 @@ static bool cut_quoted(struct tide_slice *rest, struct tide_arena *arena, struct
     if (end >= rest->len)
         return false;
     *out = (struct tide_slice){rest->ptr + 1, end - 1};
-    *rest = tide__from(*rest, end + 1);
+    *rest = tide_slice_from(*rest, end + 1);
     skip_blanks(rest);
     if (out->len == 0 || memchr(out->ptr, '\\', out->len) == NULL)
         return true;
@@ -280,12 +268,12 @@ static const char *cut_label(struct tide_slice *rest, struct tide_arena *arena,
             len++;
         out->name = tide__cut(rest, len);
         skip_blanks(rest);
-        if (!is_name(out->name, false))
+        if (!tide_is_identifier(out->name, false))
             return "the name of a label is invalid";
     }
     if (rest->len == 0 || rest->ptr[0] != '=')
         return "a label has no =";
-    *rest = tide__from(*rest, 1);
+    *rest = tide_slice_from(*rest, 1);
     skip_blanks(rest);
     if (rest->len == 0 || rest->ptr[0] != '"' || !cut_quoted(rest, arena, &out->value, err))
         return "the value of a label is not quoted";
@@ -301,15 +289,15 @@ enum tide_err tide_exposition_labels(struct tide_slice text, struct tide_arena *
     size_t len = 0;
 
     *count = 0;
-    while (len < rest.len && rest.ptr[len] != '{' && !tide__is_blank(rest.ptr[len]))
+    while (len < rest.len && rest.ptr[len] != '{' && !tide_is_blank(rest.ptr[len]))
         len++;
     name = tide__cut(&rest, len);
-    *why = name.len == 0 || is_name(name, true) ? NULL : "the metric name is invalid";
+    *why = name.len == 0 || tide_is_identifier(name, true) ? NULL : "the metric name is invalid";
     if (name.len > 0 && pairs_max > 0)
         pairs[(*count)++] = (struct tide_label){TIDE_SLICE(TIDE_LABEL_METRIC), name};
     skip_blanks(&rest);
     if (rest.len > 0)
-        rest = tide__from(rest, 1); /* The brace. */
+        rest = tide_slice_from(rest, 1); /* The brace. */
     skip_blanks(&rest);
     while (*why == NULL && rest.len > 0 && rest.ptr[0] != '}') {
         *why = *count == pairs_max ? TIDE__TOO_MANY
@@ -317,7 +305,7 @@ enum tide_err tide_exposition_labels(struct tide_slice text, struct tide_arena *
         if (*why == NULL && (rest.len == 0 || (rest.ptr[0] != ',' && rest.ptr[0] != '}')))
             *why = "there is no comma between two labels";
         if (*why == NULL && rest.ptr[0] == ',')
-            rest = tide__from(rest, 1);
+            rest = tide_slice_from(rest, 1);
         skip_blanks(&rest);
     }
     if (err != TIDE_OK)

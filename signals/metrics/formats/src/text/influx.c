@@ -1,8 +1,10 @@
 #include "tide/formats/influx.h"
 
 #include "scan_private.h"
+#include "tide/base/ascii.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #define NS_PER_MS 1000000
 /* A malformed point costs only its first line, so what it has read beyond that is read again. After
@@ -85,7 +87,7 @@ static const char *read_fields(struct tide_influx *in, struct tide_slice *rest, 
 
         if (name_len == 0 || name_len == rest->len || rest->ptr[name_len] != '=')
             return "a field has no name, or no =";
-        *rest = tide__from(*rest, name_len + 1);
+        *rest = tide_slice_from(*rest, name_len + 1);
         value = tide__cut(rest, value_len(*rest));
         if (!read_value(value, &field.bits, &is_number)) {
             in->invalid_count++;
@@ -97,10 +99,10 @@ static const char *read_fields(struct tide_influx *in, struct tide_slice *rest, 
             in->fields[in->field_count++] = field;
         }
         if (rest->len == 0 || rest->ptr[0] != ',')
-            return ends_line(*rest, 0) || tide__is_blank(rest->ptr[0])
+            return ends_line(*rest, 0) || tide_is_blank(rest->ptr[0])
                        ? NULL
                        : "unexpected text after a field value";
-        *rest = tide__from(*rest, 1);
+        *rest = tide_slice_from(*rest, 1);
     }
 }
 
@@ -137,8 +139,8 @@ static const char *read_point(struct tide_influx *in, struct tide_slice *text, e
     if (ends_line(line, series_len))
         return "there are no fields";
     in->series = tide__cut(&line, series_len);
-    while (line.len > 0 && tide__is_blank(line.ptr[0]))
-        line = tide__from(line, 1);
+    while (line.len > 0 && tide_is_blank(line.ptr[0]))
+        line = tide_slice_from(line, 1);
     why = read_fields(in, &line, err);
     *text = line;
     if (why != NULL)
@@ -263,7 +265,7 @@ enum tide_err tide_influx_labels(struct tide_slice series, struct tide_slice fie
     while (series.len > 0) {
         struct tide_label *pair = &pairs[*count];
 
-        series = tide__from(series, 1); /* The comma. */
+        series = tide_slice_from(series, 1); /* The comma. */
         len = find(series, '=', ',');
         *why = len == 0 || len == series.len || series.ptr[len] != '='
                    ? "a tag has no name, or no ="
@@ -273,7 +275,7 @@ enum tide_err tide_influx_labels(struct tide_slice series, struct tide_slice fie
             return TIDE_ERR_INVALID;
         ++*count;
         pair->name = plain(tide__cut(&series, len), arena);
-        series = tide__from(series, 1);
+        series = tide_slice_from(series, 1);
         pair->value = plain(tide__cut(&series, find(series, ',', ',')), arena);
         if (pair->name.ptr == NULL || (pair->value.ptr == NULL && pair->value.len > 0))
             return TIDE_ERR_NO_MEMORY;

@@ -1,6 +1,7 @@
 #include "tide/formats/metric_family.h"
 
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/codec/protobuf.h"
 #include "tide/model/sample.h"
 
@@ -49,24 +50,6 @@ struct printer {
     int64_t ts_ms;          /* 0: there is none. */
 };
 
-static void put_escaped(struct tide_buf *out, struct tide_slice text)
-{
-    for (size_t i = 0; i < text.len; i++) {
-        const uint8_t c = text.ptr[i];
-
-        if (c == '\\' || c == '"' || c == '\n')
-            tide_buf_byte(out, '\\');
-        tide_buf_byte(out, c == '\n' ? 'n' : c);
-    }
-}
-
-static void put_number(struct tide_buf *out, double value)
-{
-    char text[TIDE_NUMBER_TEXT_MAX];
-
-    tide_buf_add(out, text, tide_number_format_g(value, text));
-}
-
 /* Checks whether the text is too long. */
 static bool is_too_large(struct printer *p)
 {
@@ -82,16 +65,16 @@ static bool put_sample(struct printer *p, const char *suffix, const char *label,
     struct tide_buf *out = p->out;
 
     tide_buf_str(out, "{\"");
-    put_escaped(out, p->name);
+    tide_buf_escaped(out, p->name);
     tide_buf_printf(out, "%s\"", suffix);
     tide_buf_slice(out, tide_buf_view(&p->labels));
     if (label != NULL) {
         tide_buf_printf(out, ",%s=\"", label);
-        put_number(out, label_value);
+        tide_buf_number(out, label_value, tide_number_format_g);
         tide_buf_byte(out, '"');
     }
     tide_buf_str(out, "} ");
-    put_number(out, value);
+    tide_buf_number(out, value, tide_number_format_g);
     if (p->ts_ms != 0)
         tide_buf_printf(out, " %lld", (long long)p->ts_ms);
     tide_buf_byte(out, '\n');
@@ -174,9 +157,9 @@ static bool add_label(struct printer *p, struct tide_slice message)
             value = f.bytes;
     }
     tide_buf_str(&p->labels, ",\"");
-    put_escaped(&p->labels, name);
+    tide_buf_escaped(&p->labels, name);
     tide_buf_str(&p->labels, "\"=\"");
-    put_escaped(&p->labels, value);
+    tide_buf_escaped(&p->labels, value);
     tide_buf_byte(&p->labels, '"');
     p->why = w.why;
     return w.why == NULL;
@@ -226,9 +209,9 @@ static bool put_comment(struct printer *p, const char *word, struct tide_slice t
     if (text.len == 0)
         return true;
     tide_buf_printf(p->out, "# %s \"", word);
-    put_escaped(p->out, p->name);
+    tide_buf_escaped(p->out, p->name);
     tide_buf_str(p->out, "\" ");
-    put_escaped(p->out, text);
+    tide_buf_escaped(p->out, text);
     tide_buf_byte(p->out, '\n');
     return !is_too_large(p);
 }

@@ -4,47 +4,35 @@
 
 #include "tide/base/number.h"
 #include "tide/base/slice.h"
+#include "tide/base/text.h"
 #include "tide/model/sample.h"
 
 #include <math.h>
-
-static inline struct tide_slice tide__from(struct tide_slice s, size_t at)
-{
-    return (struct tide_slice){s.ptr + at, s.len - at};
-}
 
 /* Cuts the first len bytes off *rest. */
 static inline struct tide_slice tide__cut(struct tide_slice *rest, size_t len)
 {
     const struct tide_slice head = {rest->ptr, len};
 
-    *rest = tide__from(*rest, len);
+    *rest = tide_slice_from(*rest, len);
     return head;
 }
 
 /* Cuts the first line off *rest, with its end. Returns it without. */
 static inline struct tide_slice tide__cut_line(struct tide_slice *rest)
 {
-    const uint8_t *end = rest->len == 0 ? NULL : memchr(rest->ptr, '\n', rest->len);
-    struct tide_slice line = tide__cut(rest, end == NULL ? rest->len : (size_t)(end - rest->ptr));
+    struct tide_slice line = tide_slice_split(rest, '\n');
 
-    if (end != NULL)
-        *rest = tide__from(*rest, 1);
     if (line.len > 0 && line.ptr[line.len - 1] == '\r')
         line.len--;
     return line;
-}
-
-static inline bool tide__is_blank(uint8_t c)
-{
-    return c == ' ' || c == '\t';
 }
 
 /* Cuts off the byte order mark with which some programs of Windows begin a file. */
 static inline void tide__skip_bom(struct tide_slice *rest)
 {
     if (tide_slice_starts(*rest, TIDE_SLICE("\xef\xbb\xbf")))
-        *rest = tide__from(*rest, 3);
+        *rest = tide_slice_from(*rest, 3);
 }
 
 /* Reads the value of a sample. Returns false if the text is not a number, or too large for a

@@ -7,6 +7,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -489,7 +490,7 @@ static enum tide_err grouped_count_values(struct tide__grouped *w, struct tide__
         return tide__eval_fail(w->eval, TIDE_ERR_EXECUTION, "invalid label name \"%.*s\"",
                                TIDE_SLICE_ARGS(c.label));
     c.label_dropped =
-        w->agg->without && (tide__names_have(w->agg->labels, w->agg->label_count, c.label) ||
+        w->agg->without && (tide_slices_contain(w->agg->labels, w->agg->label_count, c.label) ||
                             tide__is_metric_name(c.label));
     err = count_all(&c);
     if (err == TIDE_OK)

@@ -7,6 +7,8 @@
 #include <float.h>
 #include <stdlib.h>
 
+#include "tide/base/text.h"
+
 /* Relative differences below this are rounding errors. */
 #define SMALL_DIFFERENCE 1e-12
 
@@ -182,15 +184,7 @@ bool tide__le_parse(struct tide_slice text, double *out)
 static void add_quoted(struct tide_buf *out, struct tide_slice text)
 {
     tide_buf_byte(out, '"');
-    for (size_t i = 0; i < text.len; i++) {
-        if (text.ptr[i] == '\n') {
-            tide_buf_str(out, "\\n");
-            continue;
-        }
-        if (text.ptr[i] == '"' || text.ptr[i] == '\\')
-            tide_buf_byte(out, '\\');
-        tide_buf_byte(out, text.ptr[i]);
-    }
+    tide_buf_escaped(out, text);
     tide_buf_byte(out, '"');
 }
 

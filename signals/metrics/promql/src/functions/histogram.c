@@ -4,6 +4,8 @@
 #include "histogram_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #include <time.h>
 
@@ -70,9 +72,9 @@ static void report(const struct tide__call *call, size_t arg, struct tide_slice 
     if (name.len > 0)
         tide_buf_printf(&text, " for metric name \"%.*s\"", TIDE_SLICE_ARGS(name));
     tide_buf_str(&text, ", from buckets ");
-    tide__add_number(&text, info->all.bound_min);
+    tide_buf_number(&text, info->all.bound_min, tide_number_format_g);
     tide_buf_str(&text, " to ");
-    tide__add_number(&text, info->all.bound_max);
+    tide_buf_number(&text, info->all.bound_max, tide_number_format_g);
     tide_buf_printf(&text, ", with a max diff of %.2g, over %zu samples from ",
                     info->all.difference_max, info->sample_count);
     add_time(&text, info->first_ms);

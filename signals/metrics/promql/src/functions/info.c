@@ -4,6 +4,7 @@
 #include "stream/stream_private.h"
 
 #include "tide/base/mem.h"
+#include "tide/base/text.h"
 
 struct info_join {
     struct tide__eval *eval;
@@ -133,7 +134,7 @@ static enum tide_err new_row(struct info_join *j, const struct tide__row *base,
 
             if (tide__is_metric_name(name) ||
                 (j->data_name_count > 0 &&
-                 !tide__names_have(j->data_names, j->data_name_count, name)) ||
+                 !tide_slices_contain(j->data_names, j->data_name_count, name)) ||
                 tide_labels_get(base->labels, name).len > 0)
                 continue;
             had = tide_labels_get(row.labels, name);

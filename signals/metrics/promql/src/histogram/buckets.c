@@ -2,6 +2,7 @@
 #include "hist_private.h"
 
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 
 #include <math.h>
 
@@ -186,33 +187,26 @@ bool tide__hist_equal(const struct tide_histogram *a, const struct tide_histogra
     return equal_sides(a, b, true) && equal_sides(a, b, false);
 }
 
-void tide__add_number(struct tide_buf *out, double v)
-{
-    char text[TIDE_NUMBER_TEXT_MAX];
-
-    tide_buf_add(out, text, tide_number_format_g(v, text));
-}
-
 void tide_promql_print_histogram(const struct tide_histogram *h, struct tide_buf *out)
 {
     struct tide__hist_iter it;
     struct tide__hist_bucket b;
 
     tide_buf_str(out, "{count:");
-    tide__add_number(out, h->count);
+    tide_buf_number(out, h->count, tide_number_format_g);
     tide_buf_str(out, ", sum:");
-    tide__add_number(out, h->sum);
+    tide_buf_number(out, h->sum, tide_number_format_g);
     tide__hist_iter_init(&it, h, false);
     it.printed = true;
     while (tide__hist_iter_next(&it, &b)) {
         if (b.count == 0)
             continue;
         tide_buf_str(out, b.lower_inclusive ? ", [" : ", (");
-        tide__add_number(out, b.lower);
+        tide_buf_number(out, b.lower, tide_number_format_g);
         tide_buf_byte(out, ',');
-        tide__add_number(out, b.upper);
+        tide_buf_number(out, b.upper, tide_number_format_g);
         tide_buf_str(out, b.upper_inclusive ? "]:" : "):");
-        tide__add_number(out, b.count);
+        tide_buf_number(out, b.count, tide_number_format_g);
     }
     tide_buf_byte(out, '}');
 }

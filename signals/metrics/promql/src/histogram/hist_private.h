@@ -69,8 +69,6 @@ bool tide__hist_iter_next(struct tide__hist_iter *it, struct tide__hist_bucket *
 /* Returns true if two histograms are equal bit for bit, empty buckets included. The reset hint and
  * the division into spans are ignored. */
 bool tide__hist_equal(const struct tide_histogram *a, const struct tide_histogram *b);
-/* Appends a number in the form that Go gives it in a text. */
-void tide__add_number(struct tide_buf *out, double v);
 
 /* ---- Sums (sum.c, align.c) ---- */
 

@@ -3,6 +3,7 @@
  * case. Messages and error positions are those of Prometheus' lexer. */
 #include "parse_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/hex.h"
 #include "tide/base/unicode.h"
 
@@ -66,24 +67,9 @@ static const struct {
     {"min", TOKEN_MIN_OF}, {"max_of", TOKEN_MAX_OF}, {"max", TOKEN_MAX_OF},
 };
 
-static bool is_digit(uint32_t c)
-{
-    return c >= '0' && c <= '9';
-}
-
 static bool is_alpha(uint32_t c)
 {
-    return c == '_' || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
-}
-
-static bool is_alnum(uint32_t c)
-{
-    return is_alpha(c) || is_digit(c);
-}
-
-static bool is_space(uint32_t c)
-{
-    return c == ' ' || c == '\t' || c == '\n' || c == '\r';
+    return c == '_' || tide_is_alpha(c);
 }
 
 /* Returns the current byte, or RUNE_EOF at the end. This is enough wherever only ASCII matters. */
@@ -188,7 +174,7 @@ static bool scan_number(struct tide__lexer *lexer)
             break;
         }
     }
-    return lexer->pos > lexer->start && !is_alnum(peek(lexer));
+    return lexer->pos > lexer->start && !tide_is_word_char(peek(lexer));
 }
 
 /* Scans the rest of a duration after its first digits. */
@@ -204,7 +190,7 @@ static bool scan_duration(struct tide__lexer *lexer)
             return false;
         (void)accept(lexer, "s");
     }
-    if (!is_alnum(peek(lexer)))
+    if (!tide_is_word_char(peek(lexer)))
         return true;
     lexer->pos++;
     return false;
@@ -327,19 +313,13 @@ static void lex_string(struct tide__lexer *lexer, uint32_t quote, struct tide__t
 
 /* ---- Words ---- */
 
-static bool word_is(struct tide_slice word, const char *keyword)
-{
-    return word.len == strlen(keyword) &&
-           strncasecmp((const char *)word.ptr, keyword, word.len) == 0;
-}
-
 /* `fill`, `fill_left` and `fill_right` are keywords only before a parenthesis. Metrics with these
  * names remain valid. */
 static bool paren_follows(const struct tide__lexer *lexer)
 {
     uint32_t pos = lexer->pos;
 
-    while (pos < lexer->text.len && is_space(lexer->text.ptr[pos]))
+    while (pos < lexer->text.len && tide_is_space(lexer->text.ptr[pos]))
         pos++;
     return pos < lexer->text.len && lexer->text.ptr[pos] == '(';
 }
@@ -348,11 +328,11 @@ static void lex_word(struct tide__lexer *lexer, struct tide__token *out)
 {
     struct tide_slice word;
 
-    while (is_alnum(peek(lexer)) || peek(lexer) == ':')
+    while (tide_is_word_char(peek(lexer)) || peek(lexer) == ':')
         lexer->pos++;
     word = token_text(lexer);
     for (size_t i = 0; i < sizeof(keywords) / sizeof(keywords[0]); i++) {
-        if (!word_is(word, keywords[i].text))
+        if (!tide_equal_fold_str(word, keywords[i].text))
             continue;
         if (keywords[i].kind >= TOKEN_FILL && keywords[i].kind <= TOKEN_FILL_RIGHT &&
             !paren_follows(lexer))
@@ -375,7 +355,7 @@ static bool lex_duration_word(struct tide__lexer *lexer, struct tide__token *out
         lexer->pos++;
     word = token_text(lexer);
     for (size_t i = 0; i < sizeof(duration_words) / sizeof(duration_words[0]); i++) {
-        if (word_is(word, duration_words[i].text)) {
+        if (tide_equal_fold_str(word, duration_words[i].text)) {
             emit(lexer, duration_words[i].kind, 0, out);
             return true;
         }
@@ -426,7 +406,7 @@ static void lex_in_braces(struct tide__lexer *lexer, struct tide__token *out)
         fail_rune(lexer, "unexpected character inside braces", rune, out);
         return;
     }
-    while (is_alnum(peek(lexer)))
+    while (tide_is_word_char(peek(lexer)))
         lexer->pos++;
     emit(lexer, TOKEN_IDENTIFIER, 0, out);
 }
@@ -497,7 +477,7 @@ static void lex_before_number(struct tide__lexer *lexer, struct tide__token *out
         }
         lexer->got_colon = true;
         emit(lexer, TOKEN_COLON, 0, out);
-    } else if (is_digit(rune) || (rune == '.' && is_digit(peek(lexer)))) {
+    } else if (tide_is_digit(rune) || (rune == '.' && tide_is_digit(peek(lexer)))) {
         lexer->pos = lexer->start;
         lexer->before_number = false;
         lexer->got_duration = true;
@@ -601,7 +581,7 @@ static void lex_statement(struct tide__lexer *lexer, struct tide__token *out)
     default:
         break;
     }
-    if (is_digit(rune) || (rune == '.' && is_digit(peek(lexer)))) {
+    if (tide_is_digit(rune) || (rune == '.' && tide_is_digit(peek(lexer)))) {
         lexer->pos = lexer->start;
         lex_number_or_duration(lexer, out);
     } else if (is_alpha(rune) || rune == ':') {
@@ -614,7 +594,7 @@ static void lex_statement(struct tide__lexer *lexer, struct tide__token *out)
 void tide__lex_next(struct tide__lexer *lexer, struct tide__token *out)
 {
     for (;;) {
-        while (is_space(peek(lexer)))
+        while (tide_is_space(peek(lexer)))
             lexer->pos++;
         if (peek(lexer) != '#')
             break;

@@ -9,9 +9,6 @@
 
 /* Formats a code point like Go's %q, for example 'x'. Writes at most 16 bytes and a NUL. */
 void tide__quote_rune(uint32_t rune, char *text, size_t text_bytes);
-/* Returns true if a label name needs no quotes, which means that it matches
- * [a-zA-Z_][a-zA-Z0-9_]*. */
-bool tide__is_plain_label(struct tide_slice name);
 
 /* ---- Tokens (lex.c) ---- */
 

@@ -1,10 +1,12 @@
 /* Prints expressions as Prometheus does, on one line or on several. */
 #include "parse_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/sort.h"
+#include "tide/base/text.h"
 #include "tide/base/unicode.h"
 
 #include <math.h>
@@ -18,13 +20,6 @@
 #define INDENT_LEVELS_MAX 50
 
 /* ---- Parts of expressions ---- */
-
-static void print_number(double value, struct tide_buf *out)
-{
-    char text[TIDE_NUMBER_TEXT_MAX];
-
-    tide_buf_add(out, text, tide_number_format(value, text));
-}
 
 static void print_duration_ms(int64_t ms, struct tide_buf *out)
 {
@@ -46,7 +41,7 @@ static void print_duration_number(const struct tide_duration *duration, struct t
     if (duration->is_duration)
         print_duration_ms(ms_of_seconds(duration->seconds), out);
     else
-        print_number(duration->seconds, out);
+        tide_buf_number(out, duration->seconds, tide_number_format);
 }
 
 static void print_duration(const struct tide_duration *duration, struct tide_buf *out)
@@ -108,7 +103,7 @@ void tide_promql_print_matcher(const struct tide_matcher *matcher, struct tide_b
                                             [TIDE_MATCH_RE] = "=~",
                                             [TIDE_MATCH_NRE] = "!~"};
 
-    if (tide__is_plain_label(matcher->name))
+    if (tide_is_identifier(matcher->name, false))
         tide_buf_slice(out, matcher->name);
     else
         tide_unicode_quote(matcher->name, false, out);
@@ -122,7 +117,7 @@ static void print_labels(const struct tide_slice *labels, size_t count, struct t
     for (size_t i = 0; i < count; i++) {
         if (i > 0)
             tide_buf_str(out, ", ");
-        if (tide__is_plain_label(labels[i]))
+        if (tide_is_identifier(labels[i], false))
             tide_buf_slice(out, labels[i]);
         else
             tide_unicode_quote(labels[i], false, out);
@@ -245,10 +240,8 @@ static void print_aggregate_head(const struct tide_aggregation *aggregation, str
 
 static void print_fill(const char *word, double value, struct tide_buf *out)
 {
-    char text[TIDE_NUMBER_TEXT_MAX];
-
     tide_buf_str(out, word);
-    tide_buf_add(out, text, tide_number_format_g(value, text));
+    tide_buf_number(out, value, tide_number_format_g);
     tide_buf_byte(out, ')');
 }
 
@@ -291,7 +284,7 @@ static void print_literal(const struct tide_expr *expr, struct tide_buf *out)
     else if (expr->number_is_duration)
         print_duration_ms(ms_of_seconds(expr->u.number), out);
     else
-        print_number(expr->u.number, out);
+        tide_buf_number(out, expr->u.number, tide_number_format);
 }
 
 static void print_expr(const struct tide_expr *expr, bool children, struct tide_buf *out);

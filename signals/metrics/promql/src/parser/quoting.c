@@ -13,15 +13,3 @@ void tide__quote_rune(uint32_t rune, char *text, size_t text_bytes)
     snprintf(text, text_bytes, "%.*s", (int)quoted.len, quoted.len > 0 ? (char *)quoted.ptr : "");
     tide_buf_deinit(&quoted);
 }
-
-bool tide__is_plain_label(struct tide_slice name)
-{
-    for (size_t i = 0; i < name.len; i++) {
-        uint8_t c = name.ptr[i];
-        bool letter = (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || c == '_';
-
-        if (!letter && (i == 0 || c < '0' || c > '9'))
-            return false;
-    }
-    return name.len > 0;
-}
