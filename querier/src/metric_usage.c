@@ -6,6 +6,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/base/worker.h"
 #include "tide/proto/proto.h"
 #include "tide/tenant/tenant.h"
@@ -62,14 +63,7 @@ static size_t find_use(const struct tide_metric_usage *usage, struct tide_slice 
 {
     size_t low = 0, high = usage->count;
 
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-
-        if (tide_slice_cmp(text_of(usage->uses[middle]), text) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    TIDE_SEARCH(low, high, middle, tide_slice_cmp(text_of(usage->uses[middle]), text) < 0);
     return low;
 }
 

@@ -1,8 +1,8 @@
 /* Lists that collect and sort the responses of several shards. */
 #include "querier_private.h"
 
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
-#include "tide/base/sort.h"
 
 #include <stdlib.h>
 
@@ -99,6 +99,6 @@ bool tide__take_text(void *context, const union tide_source_response *response)
 
 const struct tide_slice *tide__list_sort_texts(struct list *list)
 {
-    tide__list_sort(list, tide_slices_compare, true);
+    tide__list_sort(list, tide_compare_slices, true);
     return list->items;
 }

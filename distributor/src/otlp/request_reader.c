@@ -1,6 +1,7 @@
 /* Walks through an ExportMetricsServiceRequest: resources, scopes, metrics. */
 #include "reader_private.h"
 
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -271,13 +272,6 @@ static enum tide_err read_scope(struct tide_otlp_reader *r, struct tide_slice re
     return err;
 }
 
-static int compare_times(const void *a, const void *b)
-{
-    const int64_t x = *(const int64_t *)a, y = *(const int64_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 /* Passes on the samples of target_info, which carries the attributes of the resource. Each data
  * point can be joined with one of them. They have the times of data points, so a wrong time costs
  * one sample and not all those up to it. */
@@ -293,7 +287,7 @@ static enum tide_err emit_target_info(struct tide_otlp_reader *r)
     enum tide_err err = TIDE_OK;
 
     if (count > 1)
-        qsort(times_ms, count, sizeof(*times_ms), compare_times);
+        qsort(times_ms, count, sizeof(*times_ms), tide_compare_i64);
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
         const bool is_covered =
             i > 0 && i + 1 < count && times_ms[i + 1] - sample.ts_ms <= INFO_INTERVAL_MS;

@@ -1,6 +1,7 @@
 #include "push_builder_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 #include "tide/model/downsample.h"
 
@@ -430,13 +431,6 @@ static enum tide_err make_push(const struct tide__stager *s, uint32_t index,
     return tide_push_encode(&stage->builder, s->body->tenant, tide_clock_wall_ms(), &push->bytes);
 }
 
-static int by_number(const void *a, const void *b)
-{
-    const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 static enum tide_err make_pushes(struct tide__stager *s, struct tide__staged *out)
 {
     struct tide__staged staged = {0};
@@ -445,7 +439,7 @@ static enum tide_err make_pushes(struct tide__stager *s, struct tide__staged *ou
     staged.pushes = tide_mem_array(s->used_count, sizeof(*staged.pushes));
     if (staged.pushes == NULL)
         return TIDE_ERR_NO_MEMORY;
-    qsort(s->used, s->used_count, sizeof(*s->used), by_number);
+    qsort(s->used, s->used_count, sizeof(*s->used), tide_compare_u32);
     for (uint32_t i = 0; err == TIDE_OK && i < s->used_count; i++) {
         if (tide_push_builder_empty(&s->stages[s->used[i]].builder))
             continue;

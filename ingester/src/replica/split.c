@@ -7,6 +7,7 @@
 #include "replica_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/compare.h"
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
@@ -30,13 +31,6 @@ struct names {
     struct splits *splits;
 };
 
-static int by_value(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-
-    return x < y ? -1 : x > y;
-}
-
 /* Implements tide_catalog_sink.block. */
 static void note_uncopied(void *context, const struct tide_block_entry *block)
 {
@@ -44,8 +38,8 @@ static void note_uncopied(void *context, const struct tide_block_entry *block)
     const struct splits *splits = names->splits;
     const uint64_t hash = tide_hash64(block->name, 0);
 
-    if (splits->copied_count > 0 &&
-        bsearch(&hash, splits->copied, splits->copied_count, sizeof(hash), by_value) != NULL)
+    if (splits->copied_count > 0 && bsearch(&hash, splits->copied, splits->copied_count,
+                                            sizeof(hash), tide_compare_u64) != NULL)
         return;
     tide_buf_slice(&names->text, block->name);
     tide_buf_byte(&names->text, 0);
@@ -81,7 +75,7 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
         splits->copied_count = 0;
     splits->copied_for = split->shard;
     if (splits->copied_count > 1)
-        qsort(splits->copied, splits->copied_count, sizeof(*splits->copied), by_value);
+        qsort(splits->copied, splits->copied_count, sizeof(*splits->copied), tide_compare_u64);
     pthread_rwlock_rdlock(&state->lock);
     split->blocks_hash = tide__split_blocks(
         state, split->position, &(struct tide_catalog_sink){&names, note_uncopied, NULL});

@@ -4,6 +4,7 @@
 #include "service_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
@@ -26,13 +27,6 @@ TIDE_COUNTER(known_only, "tide_ingester_pushes_memory_limited_total", "rejected=
 TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"all\"",
              "Pushes rejected in whole or in part because of the memory limit.");
 
-static int compare(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 /* Returns the memory of the smallest tenant among those that together hold half of all. A tenant
  * that is alone is never large. */
 static uint64_t weigh(struct shard_state *state)
@@ -48,7 +42,7 @@ static uint64_t weigh(struct shard_state *state)
                 sum += bytes[count++] = tide__state_head_usage(head).bytes;
     pthread_rwlock_unlock(&state->lock);
     if (count > 1) {
-        qsort(bytes, count, sizeof(*bytes), compare);
+        qsort(bytes, count, sizeof(*bytes), tide_compare_u64);
         while (half < sum / 2)
             half += large = bytes[--count];
     }

@@ -2,6 +2,7 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/proto/proto.h"
 
 #include <pthread.h>
@@ -94,21 +95,11 @@ static enum tide_err store_report(struct tide__usage_totals *usages, const Shard
 static const Shard__Usage *find(const struct process_report *process_report,
                                 struct tide_slice tenant)
 {
-    size_t low = 0, high = process_report->request->n_usage;
+    size_t at;
 
-    while (low < high) {
-        const size_t mid = low + (high - low) / 2;
-        const int order =
-            tide_slice_cmp(tide_proto_slice(process_report->request->usage[mid]->tenant), tenant);
-
-        if (order == 0)
-            return process_report->request->usage[mid];
-        if (order < 0)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return NULL;
+    TIDE_FIND(at, process_report->request->n_usage,
+              tide_slice_cmp(tide_proto_slice(process_report->request->usage[at]->tenant), tenant));
+    return at == SIZE_MAX ? NULL : process_report->request->usage[at];
 }
 
 /* Adds the refusals of a process to those in sum, which has room for REFUSALS_MAX. */

@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 
 /* Most bytes of values in one response. */
 #define ANSWER_BYTES ((size_t)4 << 20)
@@ -26,14 +27,7 @@ static size_t find(const struct kv *kv, struct tide_slice key)
 {
     size_t low = 0, high = kv->count;
 
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-
-        if (tide_slice_cmp(kv->list[middle]->key, key) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    TIDE_SEARCH(low, high, middle, tide_slice_cmp(kv->list[middle]->key, key) < 0);
     return low;
 }
 

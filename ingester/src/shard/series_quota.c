@@ -3,6 +3,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/base/text.h"
 
 /* Quotas of metrics are only added to the list while it is shorter than this. */
@@ -65,14 +66,7 @@ static size_t find(const struct quotas *quotas, const struct quota_key *key)
 {
     size_t low = 0, high = quotas->count;
 
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-
-        if (tide__quota_key_cmp(&quotas->list[middle]->key, key) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    TIDE_SEARCH(low, high, middle, tide__quota_key_cmp(&quotas->list[middle]->key, key) < 0);
     return low;
 }
 

@@ -15,20 +15,10 @@ const struct tide_retention *tide_retention_of(const struct tide_tenant_retentio
                                                const struct tide_retention *others,
                                                struct tide_slice tenant)
 {
-    size_t low = 0, high = tenant_count;
+    size_t at;
 
-    while (low < high) {
-        const size_t mid = low + (high - low) / 2;
-        const int order = tide_slice_cmp(tenants[mid].tenant, tenant);
-
-        if (order == 0)
-            return &tenants[mid].retention;
-        if (order < 0)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return others;
+    TIDE_FIND(at, tenant_count, tide_slice_cmp(tenants[at].tenant, tenant));
+    return at == SIZE_MAX ? others : &tenants[at].retention;
 }
 
 struct tide_signal_retention tide__shard_settings_retention(const struct shard_settings *settings,

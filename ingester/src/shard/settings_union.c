@@ -3,6 +3,8 @@
 
 #include <stdlib.h>
 
+#include "tide/base/compare.h"
+
 /* Returns the higher of two limits. 0 means no limit. */
 static uint64_t higher(uint64_t a, uint64_t b)
 {
@@ -31,11 +33,6 @@ static struct tide_signal_retention retention_union(struct tide_signal_retention
     return out;
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    return tide_slice_cmp(*(const struct tide_slice *)a, *(const struct tide_slice *)b);
-}
-
 /* Returns copies of the names of all tenants with settings of their own, sorted, after an empty
  * name for the other tenants. Returns NULL if there is no memory. */
 static struct tide_slice *tenant_names(const struct shard_settings *const both[2],
@@ -55,7 +52,7 @@ static struct tide_slice *tenant_names(const struct shard_settings *const both[2
         for (size_t i = 1; i < both[k]->selectors.count; i++)
             names[n++] = both[k]->selectors.list[i].tenant;
     }
-    qsort(names + 1, n - 1, sizeof(*names), compare_names);
+    qsort(names + 1, n - 1, sizeof(*names), tide_compare_slices);
     *count = 1;
     for (size_t i = 1; i < n; i++) {
         if (tide_slice_eq(names[i], names[*count - 1]))

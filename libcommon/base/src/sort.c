@@ -38,8 +38,3 @@ void tide_sort_by_key(uint64_t *items, uint64_t *spare, size_t count)
     if (from != items)
         memcpy(items, from, count * sizeof(*items));
 }
-
-int tide_slices_compare(const void *a, const void *b)
-{
-    return tide_slice_cmp(*(const struct tide_slice *)a, *(const struct tide_slice *)b);
-}

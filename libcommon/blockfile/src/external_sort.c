@@ -1,5 +1,6 @@
 #include "tide/blockfile/external_sort.h"
 
+#include "tide/base/heap.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/spill_file.h"
 
@@ -72,23 +73,19 @@ enum tide_err tide_sorter_add(struct tide_sorter *s, const void *record, struct 
                : TIDE_OK;
 }
 
-static bool precedes(const struct tide_sorter *s, size_t a, size_t b)
+static bool precedes(const void *context, const void *a, const void *b)
 {
-    return s->options.compare(s->runs[a].rest.rest.ptr, s->runs[b].rest.rest.ptr) < 0;
+    const struct tide_sorter *s = context;
+    const struct tide_spill_stream *x = a, *y = b;
+
+    return s->options.compare(x->rest.rest.ptr, y->rest.rest.ptr) < 0;
 }
 
 static void sift_down(struct tide_sorter *s, size_t parent)
 {
-    for (size_t child; (child = 2 * parent + 1) < s->run_count; parent = child) {
-        struct tide_spill_stream moved;
+    const struct tide_spill_stream run = s->runs[parent];
 
-        child += child + 1 < s->run_count && precedes(s, child + 1, child);
-        if (!precedes(s, child, parent))
-            return;
-        moved = s->runs[parent];
-        s->runs[parent] = s->runs[child];
-        s->runs[child] = moved;
-    }
+    tide_heap_replace(s->runs, s->run_count, parent, &run, sizeof(run), precedes, s);
 }
 
 static enum tide_err reading_begin(struct tide_sorter *s, struct tide_diag *diag)

@@ -7,6 +7,7 @@
 #include "tide/base/file.h"
 #include "tide/base/hash.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/proto/proto.h"
 #include "tide/raft/node.h"
 
@@ -562,19 +563,10 @@ struct tide_routing tide_cluster_map_routing(const struct tide_cluster_map *map,
 const struct tide_cluster_node *tide_cluster_map_node(const struct tide_cluster_map *map,
                                                       uint32_t id)
 {
-    uint32_t low = 0, high = map->node_count;
+    size_t at;
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-
-        if (map->nodes[middle].id == id)
-            return &map->nodes[middle];
-        if (map->nodes[middle].id < id)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return NULL;
+    TIDE_FIND(at, map->node_count, map->nodes[at].id < id ? -1 : map->nodes[at].id > id);
+    return at == SIZE_MAX ? NULL : &map->nodes[at];
 }
 
 const struct tide_cluster_replica *

@@ -4,6 +4,8 @@
 
 #include "cluster.pb-c.h"
 
+#include "tide/base/search.h"
+
 static bool members_add(uint64_t own, uint64_t last_index, const struct tide_raft_members *members,
                         struct tide_arena *arena, Cluster__ShardReport *out)
 {
@@ -57,19 +59,11 @@ Cluster__ShardReport *tide_report_shard(uint32_t shard, uint64_t replica,
 
 const Cluster__ShardReport *tide_report_find_shard(const Cluster__Report *report, uint32_t shard)
 {
-    size_t first = 0, end = report == NULL ? 0 : report->n_shards;
+    size_t at;
 
-    while (first < end) {
-        const size_t middle = first + (end - first) / 2;
-
-        if (report->shards[middle]->shard == shard)
-            return report->shards[middle];
-        if (report->shards[middle]->shard < shard)
-            first = middle + 1;
-        else
-            end = middle;
-    }
-    return NULL;
+    TIDE_FIND(at, report == NULL ? 0 : report->n_shards,
+              report->shards[at]->shard < shard ? -1 : report->shards[at]->shard > shard);
+    return at == SIZE_MAX ? NULL : report->shards[at];
 }
 
 enum tide_err tide__report_check(const Cluster__Report *report, struct tide_diag *diag)

@@ -2,6 +2,9 @@
 
 #include "matcher_private.h"
 
+#include "tide/base/search.h"
+#include "tide/base/text.h"
+
 /* Up to this length, linear search is faster than binary search. */
 #define LINEAR_LITERALS_MAX 6
 
@@ -100,27 +103,12 @@ void tide_matchers_release(const struct tide_matcher *matchers, size_t count)
 
 static bool literals_have(const struct tide_matcher *m, struct tide_slice value)
 {
-    size_t low = 0;
-    size_t high = m->literal_count;
+    size_t at;
 
-    if (high <= LINEAR_LITERALS_MAX) {
-        for (size_t i = 0; i < high; i++)
-            if (tide_slice_eq(m->literals[i], value))
-                return true;
-        return false;
-    }
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-        int order = tide_slice_cmp(m->literals[middle], value);
-
-        if (order == 0)
-            return true;
-        if (order < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return false;
+    if (m->literal_count <= LINEAR_LITERALS_MAX)
+        return tide_slices_contain(m->literals, m->literal_count, value);
+    TIDE_FIND(at, m->literal_count, tide_slice_cmp(m->literals[at], value));
+    return at != SIZE_MAX;
 }
 
 /* Returns whether the pattern matches, ignoring negation. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "tide/base/ascii.h"
+#include "tide/base/compare.h"
 
 /* All strings that a part of a pattern without wildcards matches. */
 struct literals {
@@ -196,23 +197,13 @@ static bool alternation(struct parser *p, unsigned depth, struct literals *out)
     }
 }
 
-static int slice_order(const void *a, const void *b)
-{
-    struct tide_slice x;
-    struct tide_slice y;
-
-    memcpy(&x, a, sizeof(x));
-    memcpy(&y, b, sizeof(y));
-    return tide_slice_cmp(x, y);
-}
-
 static void sort_distinct(struct literals *set)
 {
     size_t kept = 0;
 
     if (set->count < 2)
         return;
-    qsort(set->items, set->count, sizeof(*set->items), slice_order);
+    qsort(set->items, set->count, sizeof(*set->items), tide_compare_slices);
     for (size_t i = 0; i < set->count; i++)
         if (kept == 0 || !tide_slice_eq(set->items[kept - 1], set->items[i]))
             set->items[kept++] = set->items[i];

@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/base/text.h"
 
 #include <stdatomic.h>
@@ -126,21 +127,11 @@ void tide_tenant_relabel_unref(struct tide_tenant_relabel *tenant_relabel)
 static const struct settings *find_own(const struct tide_tenant_relabel *tenant_relabel,
                                        struct tide_slice tenant)
 {
-    size_t low = 0, high = tenant_relabel->count;
+    size_t at;
 
-    while (low < high) {
-        const size_t middle = (low + high) / 2;
-        const int order =
-            tide_slice_cmp(tide_slice_str(tenant_relabel->own[middle].tenant), tenant);
-
-        if (order == 0)
-            return &tenant_relabel->own[middle];
-        if (order < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return NULL;
+    TIDE_FIND(at, tenant_relabel->count,
+              tide_slice_cmp(tide_slice_str(tenant_relabel->own[at].tenant), tenant));
+    return at == SIZE_MAX ? NULL : &tenant_relabel->own[at];
 }
 
 static struct tide_slice text_of(const char *text)

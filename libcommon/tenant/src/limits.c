@@ -2,6 +2,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/base/regex.h"
+#include "tide/base/search.h"
 
 #include <pthread.h>
 
@@ -26,20 +27,10 @@ struct tide_limits {
 static const struct tide_limits_override *find(const struct tide_limits_table *table,
                                                struct tide_slice tenant)
 {
-    size_t low = 0, high = table->count;
+    size_t at;
 
-    while (low < high) {
-        const size_t mid = low + (high - low) / 2;
-        const int order = tide_slice_cmp(table->tenants[mid].tenant, tenant);
-
-        if (order == 0)
-            return &table->tenants[mid];
-        if (order < 0)
-            low = mid + 1;
-        else
-            high = mid;
-    }
-    return NULL;
+    TIDE_FIND(at, table->count, tide_slice_cmp(table->tenants[at].tenant, tenant));
+    return at == SIZE_MAX ? NULL : &table->tenants[at];
 }
 
 const struct tide_tenant_limits *tide_limits_find(const struct tide_limits_table *table,

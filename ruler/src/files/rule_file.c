@@ -3,9 +3,9 @@
 #include "logs/logs_private.h"
 #include "yaml_fields_private.h"
 
+#include "tide/base/compare.h"
 #include "tide/base/hash.h"
 #include "tide/base/regex.h"
-#include "tide/base/sort.h"
 #include "tide/promql/parse.h"
 #include "tide/tenant/tenant.h"
 
@@ -367,7 +367,7 @@ static enum tide_err check_names(struct reader *r, const struct yaml_node_s *nod
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < file->group_count; i++)
         names[i] = file->groups[i].name;
-    qsort(names, file->group_count, sizeof(*names), tide_slices_compare);
+    qsort(names, file->group_count, sizeof(*names), tide_compare_slices);
     for (size_t i = 1; i < file->group_count; i++)
         if (tide_slice_eq(names[i - 1], names[i]))
             return tide_yaml_fail(&r->yaml, node,

@@ -2,6 +2,7 @@
  * pass over the series. */
 #include "index_write_private.h"
 
+#include "tide/base/heap.h"
 #include "tide/base/mem.h"
 
 /* A leaf of series is full with this many labels. It has a column for each distinct name. */
@@ -65,11 +66,13 @@ struct merge {
 
 /* ---- The heap ---- */
 
-static bool is_before(const struct merge *m, uint32_t a, uint32_t b)
+static bool is_before(const void *context, const void *a, const void *b)
 {
-    const int order = tide_label_pair_cmp(&m->inputs[a].pair, &m->inputs[b].pair);
+    const struct merge *m = context;
+    const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
+    const int order = tide_label_pair_cmp(&m->inputs[x].pair, &m->inputs[y].pair);
 
-    return order != 0 ? order < 0 : a < b;
+    return order != 0 ? order < 0 : x < y;
 }
 
 /* Reads the next pair of an input, if it has one, and puts it on the heap. */
@@ -77,7 +80,6 @@ static enum tide_err input_advance(struct merge *m, uint32_t number)
 {
     struct input *in = &m->inputs[number];
     struct tide_reader *r = &in->run->dictionary.rest;
-    size_t at;
     enum tide_err err;
 
     if (in->pairs_left == 0) {
@@ -95,25 +97,15 @@ static enum tide_err input_advance(struct merge *m, uint32_t number)
     in->summary.first = (uint32_t)tide_get_uvarint(r);
     in->summary.last = in->summary.first + (uint32_t)tide_get_uvarint(r);
     in->summary.times = tide__time_range_get(r);
-    for (at = m->heap_count++; at > 0 && is_before(m, number, m->heap[(at - 1) / 2]);
-         at = (at - 1) / 2)
-        m->heap[at] = m->heap[(at - 1) / 2];
-    m->heap[at] = number;
+    tide_heap_push(m->heap, m->heap_count++, &number, sizeof(number), is_before, m);
     return TIDE_OK;
 }
 
 static uint32_t heap_pop(struct merge *m)
 {
     const uint32_t top = m->heap[0], last = m->heap[--m->heap_count];
-    size_t at = 0;
 
-    for (size_t child = 1; child < m->heap_count; at = child, child = 2 * at + 1) {
-        child += child + 1 < m->heap_count && is_before(m, m->heap[child + 1], m->heap[child]);
-        if (!is_before(m, m->heap[child], last))
-            break;
-        m->heap[at] = m->heap[child];
-    }
-    m->heap[at] = last;
+    tide_heap_replace(m->heap, m->heap_count, 0, &last, sizeof(last), is_before, m);
     return top;
 }
 

@@ -1,5 +1,6 @@
 #include "tide/blockfile/range_set.h"
 
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 #include "tide/base/sort.h"
@@ -58,13 +59,6 @@ enum tide_err tide_ranges_add(struct tide_ranges *ranges, uint32_t first, uint32
     return TIDE_OK;
 }
 
-static int items_compare(const void *a, const void *b)
-{
-    const uint64_t x = *(const uint64_t *)a, y = *(const uint64_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 static void insertion_sort(uint64_t *items, size_t count)
 {
     for (size_t i = 1; i < count; i++) {
@@ -82,7 +76,7 @@ void tide_ranges_sort_items(uint64_t *items, uint64_t *spare, size_t count)
     if (count <= INSERTION_SORT_MAX)
         insertion_sort(items, count);
     else if (count < RADIX_SORT_MIN)
-        qsort(items, count, sizeof(*items), items_compare);
+        qsort(items, count, sizeof(*items), tide_compare_u64);
     else
         tide_sort_by_key(items, spare, count);
 }

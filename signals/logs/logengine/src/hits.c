@@ -2,6 +2,7 @@
 
 #include "job_private.h"
 
+#include "tide/base/heap.h"
 #include "tide/base/mem.h"
 
 #include <pthread.h>
@@ -41,29 +42,10 @@ static bool precedes(const struct tide__hits *hits, const struct tide__hit *a,
     return hits->forward ? compare(a, b) < 0 : compare(a, b) > 0;
 }
 
-/* Replaces the root among the first `count` items. */
-static void sift_down(struct tide__hits *hits, size_t count, struct tide__hit *hit)
+/* The root is the last hit of the result. */
+static bool follows(const void *context, const void *a, const void *b)
 {
-    struct tide__hit **items = hits->items;
-    size_t at = 0;
-
-    for (size_t child = 1; child < count; at = child, child = 2 * at + 1) {
-        if (child + 1 < count && precedes(hits, items[child], items[child + 1]))
-            child++;
-        if (!precedes(hits, hit, items[child]))
-            break;
-        items[at] = items[child];
-    }
-    items[at] = hit;
-}
-
-static void sift_up(struct tide__hits *hits, struct tide__hit *hit)
-{
-    size_t at = hits->count++;
-
-    for (; at > 0 && precedes(hits, hits->items[(at - 1) / 2], hit); at = (at - 1) / 2)
-        hits->items[at] = hits->items[(at - 1) / 2];
-    hits->items[at] = hit;
+    return precedes(context, *(struct tide__hit *const *)b, *(struct tide__hit *const *)a);
 }
 
 static enum tide_err hit_read(struct tide_slice record, struct tide__hit *out)
@@ -104,12 +86,12 @@ static enum tide_err offer(struct tide__hits *hits, struct tide_slice record)
     memcpy(hit + 1, record.ptr, record.len);
     (void)hit_read((struct tide_slice){(const uint8_t *)(hit + 1), record.len}, hit);
     if (!is_full) {
-        sift_up(hits, hit);
+        tide_heap_push(hits->items, hits->count++, &hit, sizeof(struct tide__hit *), follows, hits);
         return TIDE_OK;
     }
     tide_query_memory_release(&hits->memory, sizeof(*hit) + hits->items[0]->record.len);
     tide_mem_free(hits->items[0]);
-    sift_down(hits, hits->count, hit);
+    tide_heap_replace(hits->items, hits->count, 0, &hit, sizeof(struct tide__hit *), follows, hits);
     return TIDE_OK;
 }
 
@@ -126,7 +108,8 @@ void tide__hits_sort(struct tide__hits *hits)
         struct tide__hit *last = hits->items[count - 1];
 
         hits->items[count - 1] = hits->items[0];
-        sift_down(hits, count - 1, last);
+        tide_heap_replace(hits->items, count - 1, 0, &last, sizeof(struct tide__hit *), follows,
+                          hits);
     }
 }
 

@@ -4,7 +4,7 @@
 
 #include "job_private.h"
 
-#include "tide/base/sort.h"
+#include "tide/base/compare.h"
 #include "tide/model/tenant_federation.h"
 
 #include <stdlib.h>
@@ -139,7 +139,7 @@ static enum tide_err add_to_group(struct summary *summary,
 
 static bool has_name(const struct summary *summary, struct tide_slice name)
 {
-    return bsearch(&name, summary->names, summary->name_count, sizeof(name), tide_slices_compare) !=
+    return bsearch(&name, summary->names, summary->name_count, sizeof(name), tide_compare_slices) !=
            NULL;
 }
 
@@ -212,7 +212,7 @@ static enum tide_err sort_names(struct summary *summary)
     if (names == NULL || request->name_count == 0)
         return err;
     memcpy(names, request->names, request->name_count * sizeof(*names));
-    qsort(names, request->name_count, sizeof(*names), tide_slices_compare);
+    qsort(names, request->name_count, sizeof(*names), tide_compare_slices);
     summary->name_count = request->name_count;
     return TIDE_OK;
 }
@@ -327,7 +327,7 @@ enum tide_err tide__fetch_labels(struct tide__result *result, const struct tide_
     if (texts != NULL) {
         TIDE_MAP_EACH (const struct group, group, &groups.map)
             texts[result->base.text_count++] = group->node.key;
-        qsort(texts, groups.map.count, sizeof(*texts), tide_slices_compare);
+        qsort(texts, groups.map.count, sizeof(*texts), tide_compare_slices);
         result->base.texts = texts;
     }
     tide_map_clear(&groups.map, NULL);

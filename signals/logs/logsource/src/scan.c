@@ -3,6 +3,7 @@
  * backward scan, so that they always rise. */
 #include "scan_private.h"
 
+#include "tide/base/heap.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -50,9 +51,12 @@ struct tide__scan {
 
 /* ---- The heaps ---- */
 
-static bool is_before(const struct item *a, const struct item *b)
+static bool is_before(const void *context, const void *a, const void *b)
 {
-    return a->position != b->position ? a->position < b->position : a->order < b->order;
+    const struct item *x = a, *y = b;
+
+    (void)context;
+    return x->position != y->position ? x->position < y->position : x->order < y->order;
 }
 
 static enum tide_err heap_push(struct heap *heap, struct item item)
@@ -62,24 +66,15 @@ static enum tide_err heap_push(struct heap *heap, struct item item)
     if (at == heap->capacity &&
         tide_mem_grow((void **)&heap->items, &heap->capacity, at + 1, sizeof(item)) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
-    for (heap->count++; at > 0 && is_before(&item, &heap->items[(at - 1) / 2]); at = (at - 1) / 2)
-        heap->items[at] = heap->items[(at - 1) / 2];
-    heap->items[at] = item;
+    tide_heap_push(heap->items, heap->count++, &item, sizeof(item), is_before, NULL);
     return TIDE_OK;
 }
 
 static struct item heap_pop(struct heap *heap)
 {
     const struct item top = heap->items[0], last = heap->items[--heap->count];
-    size_t at = 0;
 
-    for (size_t child = 1; child < heap->count; at = child, child = 2 * at + 1) {
-        child += child + 1 < heap->count && is_before(&heap->items[child + 1], &heap->items[child]);
-        if (!is_before(&heap->items[child], &last))
-            break;
-        heap->items[at] = heap->items[child];
-    }
-    heap->items[at] = last;
+    tide_heap_replace(heap->items, heap->count, 0, &last, sizeof(last), is_before, NULL);
     return top;
 }
 

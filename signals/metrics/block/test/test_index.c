@@ -1,9 +1,9 @@
 /* The index of blocks against a model: a sorted array of series that is searched one by one. */
 #include "block_private.h"
 
+#include "tide/base/compare.h"
 #include "tide/base/file.h"
 #include "tide/base/mem.h"
-#include "tide/base/sort.h"
 #include "tide/block/cursor.h"
 #include "tide/blockfile/spill_file.h"
 
@@ -349,7 +349,7 @@ static void list_check(struct tide_block *block, const struct tide_select *selec
                 texts.of[texts.count++] = pair->name;
         }
     }
-    qsort(texts.of, texts.count, sizeof(*texts.of), tide_slices_compare);
+    qsort(texts.of, texts.count, sizeof(*texts.of), tide_compare_slices);
     assert_int_equal(tide_block_list(block, select, name, limits, text_check, &texts), TIDE_OK);
     assert_int_equal(texts.at, texts.count);
     free(texts.of);

@@ -1,8 +1,8 @@
 #include "tide/compact/metadata_backup.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
-#include "tide/base/sort.h"
 #include "tide/proto/proto.h"
 #include "tide/signal/push_group.h"
 #include "tide/signal/tenant_routing.h"
@@ -157,14 +157,14 @@ static enum tide_err route_metadata(const struct tide_metadata_store *store,
         err = tide_buf_ok(&names.list);
     count = err == TIDE_OK ? names.list.len / sizeof(struct tide_slice) : 0;
     if (count > 0)
-        qsort(names.list.ptr, count, sizeof(struct tide_slice), tide_slices_compare);
+        qsort(names.list.ptr, count, sizeof(struct tide_slice), tide_compare_slices);
     for (uint32_t i = 0; err == TIDE_OK && i < push->metadata_count; i++) {
         const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), push->metadata[i].metric};
         const struct tide_hash128 identity = tide_labels_identity(
             push->tenant, (struct tide_labels){&name, 1}, store->identity_seed);
 
         if (count == 0 || bsearch(&name.value, names.list.ptr, count, sizeof(struct tide_slice),
-                                  tide_slices_compare) == NULL)
+                                  tide_compare_slices) == NULL)
             tide_push_add_metadata(&push_of(pushes, identity)->builder, &push->metadata[i]);
     }
     tide_buf_deinit(&names.list);

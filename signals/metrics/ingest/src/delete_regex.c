@@ -6,8 +6,8 @@
 #include "ingest_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
-#include "tide/base/sort.h"
 
 #include <sched.h>
 #include <stdlib.h>
@@ -33,7 +33,7 @@ struct part {
 /* Appends the values as an alternation of literals, each once. */
 static void write_pattern(struct tide_slice *values, size_t count, struct tide_buf *out)
 {
-    qsort(values, count, sizeof(*values), tide_slices_compare);
+    qsort(values, count, sizeof(*values), tide_compare_slices);
     for (size_t i = 0; i < count; i++) {
         if (i > 0 && tide_slice_eq(values[i], values[i - 1]))
             continue;

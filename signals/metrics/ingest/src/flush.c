@@ -147,14 +147,8 @@ static int64_t block_range_end(struct tide_head *head, const struct census *cens
 {
     int64_t low = -TIDE_HEAD_TIME_MS_MAX / TIDE_BLOCK_RANGE_MS, high = -low + 1;
 
-    while (low < high) {
-        const int64_t mid = low + (high - low) / 2;
-
-        if (samples_between(head, census, min_ms, mid * TIDE_BLOCK_RANGE_MS) >= CUT_SAMPLES)
-            high = mid;
-        else
-            low = mid + 1;
-    }
+    TIDE_SEARCH(low, high, mid,
+                samples_between(head, census, min_ms, mid * TIDE_BLOCK_RANGE_MS) < CUT_SAMPLES);
     return low * TIDE_BLOCK_RANGE_MS;
 }
 

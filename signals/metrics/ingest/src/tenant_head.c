@@ -1,6 +1,7 @@
 /* All that one tenant has in the memory of one shard: what the ingester knows as a head. */
 #include "ingest_private.h"
 
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -96,13 +97,6 @@ static bool owns_series(void *context, struct tide_labels series)
     return tide_keys_have(tenant->keys, tide_identity_key(identity));
 }
 
-static int by_ref(const void *a, const void *b)
-{
-    const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-    return x < y ? -1 : x > y;
-}
-
 /* Removes the series of other shards, also those without samples, so that their references are
  * rejected. HA deduplication, sums of deltas and idle series go with them. */
 static enum tide_err keep_series(struct tenant *tenant)
@@ -123,7 +117,7 @@ static enum tide_err keep_series(struct tenant *tenant)
     set->ops->free(set);
     /* In the order of the index, which saves many cache misses. */
     if (count > 1)
-        qsort(refs, count, sizeof(*refs), by_ref);
+        qsort(refs, count, sizeof(*refs), tide_compare_u32);
     err = refs == NULL ? TIDE_ERR_NO_MEMORY : tide__tenant_remove(tenant, refs, count);
     tide_mem_free(refs);
     return err == TIDE_OK ? tide_head_repack(tenant->head) : err;

@@ -4,8 +4,8 @@
 #include "matrix_sparse_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
-#include "tide/base/sort.h"
 #include "tide/base/text.h"
 
 #include <stdlib.h>
@@ -339,7 +339,7 @@ enum tide_err tide__names_sorted(struct tide__eval *eval, const struct tide_slic
         return tide__eval_no_memory(eval);
     if (count > 0)
         memcpy(sorted, names, count * sizeof(*sorted));
-    qsort(sorted, count, sizeof(*sorted), tide_slices_compare);
+    qsort(sorted, count, sizeof(*sorted), tide_compare_slices);
     for (size_t i = 0; i < count; i++)
         if (kept == 0 || !tide_slice_eq(sorted[kept - 1], sorted[i]))
             sorted[kept++] = sorted[i];

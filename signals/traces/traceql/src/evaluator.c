@@ -2,6 +2,7 @@
  * of them, so the sets of a list never overlap. */
 #include "evaluator_private.h"
 
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 
 #include <math.h>
@@ -88,13 +89,6 @@ static struct tide__spans spans_of(const struct tide_traceql_set *set)
     return (struct tide__spans){set->spans, set->count};
 }
 
-static int compare_indices(const void *a, const void *b)
-{
-    const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 static struct tide__spans coalesce(struct tide_traceql_evaluator *evaluator,
                                    const struct tide_traceql_set *sets)
 {
@@ -110,7 +104,7 @@ static struct tide__spans coalesce(struct tide_traceql_evaluator *evaluator,
         return (struct tide__spans){0};
     for (size_t at = 0; sets != NULL; at += sets->count, sets = sets->next)
         memcpy(all + at, sets->spans, sets->count * sizeof(*all));
-    qsort(all, count, sizeof(*all), compare_indices);
+    qsort(all, count, sizeof(*all), tide_compare_u32);
     return (struct tide__spans){all, count};
 }
 
@@ -194,7 +188,7 @@ static int compare_keyed(const void *a, const void *b)
     const struct keyed_span *x = a, *y = b;
     const int order = tide_traceql_value_order(x->key, y->key);
 
-    return order != 0 ? order : compare_indices(&x->span, &y->span);
+    return order != 0 ? order : tide_compare_u32(&x->span, &y->span);
 }
 
 static void group(struct output *out, const struct tide_traceql_node *node,

@@ -1,4 +1,4 @@
-/* Radix sort by a 32-bit key, and a comparison of slices for qsort(). */
+/* Radix sort by a 32-bit key. */
 #ifndef TIDE_BASE_SORT_H
 #define TIDE_BASE_SORT_H
 
@@ -8,8 +8,5 @@
 /* Sorts items by their upper 32 bits. The sort is stable. spare must have room for count items.
  * Takes at most three passes whatever the count: it pays off from a few hundred items. */
 void tide_sort_by_key(uint64_t *items, uint64_t *spare, size_t count);
-
-/* Compares two struct tide_slice for qsort(). */
-int tide_slices_compare(const void *a, const void *b);
 
 #endif

@@ -2,8 +2,8 @@
 #include "match/match_private.h"
 #include "parser_private.h"
 
+#include "tide/base/compare.h"
 #include "tide/base/regex_groups.h"
-#include "tide/base/sort.h"
 #include "tide/base/units.h"
 #include "tide/logql/pipeline.h"
 #include "tide/template/log_template.h"
@@ -54,7 +54,7 @@ static void check_unique(struct tide__parser *p, const struct tide_slice *names,
         return;
     for (size_t i = 0; i < count; i++)
         memcpy(&sorted[i], (const uint8_t *)names + i * stride, sizeof(*sorted));
-    qsort(sorted, count, sizeof(*sorted), tide_slices_compare);
+    qsort(sorted, count, sizeof(*sorted), tide_compare_slices);
     for (size_t i = 1; i < count; i++)
         if (sorted[i].len > 0 && tide_slice_eq(sorted[i - 1], sorted[i]))
             tide__logql_fail(p, start, "%s '%.*s'", message, TIDE_SLICE_ARGS(sorted[i]));

@@ -1,7 +1,7 @@
 /* Orders the stages of a pipeline, and finds out what they need of the entries. */
 #include "pipeline_private.h"
 
-#include "tide/base/sort.h"
+#include "tide/base/compare.h"
 #include "tide/template/log_template.h"
 
 #include <stdlib.h>
@@ -35,7 +35,7 @@ static struct tide_slice *finish_names(struct tide_buf *list, struct tide_arena 
 
     *count = 0;
     if (all > 0)
-        qsort(names, all, sizeof(*names), tide_slices_compare);
+        qsort(names, all, sizeof(*names), tide_compare_slices);
     for (size_t i = 0; i < all; i++)
         if (*count == 0 || !tide_slice_eq(names[*count - 1], names[i]))
             names[(*count)++] = names[i];

@@ -5,6 +5,7 @@
 #include "tide/base/assert.h"
 #include "tide/base/binary.h"
 #include "tide/base/integer.h"
+#include "tide/base/search.h"
 
 /* ---- Mini-blocks ---- */
 
@@ -109,14 +110,7 @@ static size_t leave_out(const int64_t *sorted, size_t count, size_t left_out, un
 
     if (low > high || width_of(closest(sorted, count, high, &first)) >= width)
         return 0;
-    while (low < high) {
-        const size_t mid = low + (high - low) / 2;
-
-        if (width_of(closest(sorted, count, mid, &first)) < width)
-            high = mid;
-        else
-            low = mid + 1;
-    }
+    TIDE_SEARCH(low, high, mid, width_of(closest(sorted, count, mid, &first)) >= width);
     return low;
 }
 

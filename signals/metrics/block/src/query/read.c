@@ -138,14 +138,6 @@ static enum tide_err read_ahead(void *context, struct tide_diag *diag)
 
 /* ---- Selecting samples of a series ---- */
 
-static size_t time_find(const int64_t *times_ms, size_t count, int64_t from_ms)
-{
-    size_t low = 0, high = count;
-
-    TIDE_SEARCH(low, high, mid, times_ms[mid] < from_ms);
-    return low;
-}
-
 /* Returns how many samples of a regular column are not later than a time. */
 static uint16_t regular_until(const struct tide__column *column, int64_t at_ms)
 {
@@ -175,9 +167,9 @@ static void column_cut(struct reader *rd, const struct tide__column *column,
         range->high = known->high;
     } else {
         tide__column_decode(column, times_ms);
-        range->low = (uint16_t)time_find(times_ms, column->count, mint_ms);
+        range->low = (uint16_t)tide_search_times(times_ms, column->count, mint_ms);
         if (column->max_ms > maxt_ms)
-            range->high = (uint16_t)time_find(times_ms, column->count, maxt_ms + 1);
+            range->high = (uint16_t)tide_search_times(times_ms, column->count, maxt_ms + 1);
         *known = (struct bounds){range->ref, range->low, range->high};
     }
 }
@@ -352,10 +344,10 @@ static enum tide_err optional_columns(struct reader *rd, struct columns *c)
 static size_t histograms_add(struct reader *rd, struct columns *c, size_t *count)
 {
     const struct tide__decoded *d = rd->decoded;
-    const size_t low = time_find(d->times_ms, d->count, rd->pins.mint_ms),
+    const size_t low = tide_search_times(d->times_ms, d->count, rd->pins.mint_ms),
                  high = rd->pins.maxt_ms == INT64_MAX
                             ? d->count
-                            : time_find(d->times_ms, d->count, rd->pins.maxt_ms + 1);
+                            : tide_search_times(d->times_ms, d->count, rd->pins.maxt_ms + 1);
 
     /* series_decode() allocated it, because some chunk has histograms. */
     TIDE_ASSERT(c->times_ms != NULL);

@@ -2,6 +2,7 @@
  * table, the pages of samples, and the pages of the columns that these refer to. */
 #include "samples_private.h"
 
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -126,13 +127,6 @@ static enum tide_err columns_find(struct ahead *a, const uint32_t *series, size_
     return err;
 }
 
-static int by_number(const void *a, const void *b)
-{
-    const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-    return x < y ? -1 : x > y;
-}
-
 static enum tide_err columns_prefetch(struct ahead *a)
 {
     enum tide_err err;
@@ -140,7 +134,7 @@ static enum tide_err columns_prefetch(struct ahead *a)
     tide__table_release(&a->table);
     a->table.root = a->block->columns;
     a->extent_count = 0;
-    qsort(a->numbers, a->number_count, sizeof(*a->numbers), by_number);
+    qsort(a->numbers, a->number_count, sizeof(*a->numbers), tide_compare_u32);
     err = tide__table_prefetch(&a->table, a->numbers, &a->number_count, a->diag);
     for (size_t i = 0; err == TIDE_OK && i < a->number_count; i++) {
         err = tide__table_seek(&a->table, a->numbers[i], a->diag);

@@ -8,15 +8,6 @@
 
 #define WORDS ((TIDE_VALUES_MAX + 63) / 64)
 
-/* Returns the index of the first time that is not before at_ms. */
-static size_t first_from(const int64_t *times_ms, size_t count, int64_t at_ms)
-{
-    size_t low = 0, high = count;
-
-    TIDE_SEARCH(low, high, mid, times_ms[mid] < at_ms);
-    return low;
-}
-
 /* Returns an upper bound for the number of needed samples: for each time within the chunk ranges
  * the one before it, and for counters the one after it, and one or both ends of each range. */
 static size_t samples_max(const struct tide_window_edges *edges,
@@ -80,7 +71,7 @@ static void choose_near(struct column *c, const int64_t *times_ms, size_t count,
     size_t i = *next;
 
     if (i < count && times_ms[i] < c->of->min_ms)
-        i += first_from(times_ms + i, count - i, c->of->min_ms);
+        i += tide_search_times(times_ms + i, count - i, c->of->min_ms);
     for (; i < count && times_ms[i] < c->of->max_ms; i++) {
         uint32_t until;
 

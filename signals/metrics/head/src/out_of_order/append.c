@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 
 #define PREFETCH_AHEAD 8u
 
@@ -183,16 +184,10 @@ static void sort_in(struct tide__ooo *ooo, size_t added)
         struct tide__ooo_chunk *chunk = ooo->chunks[i];
         size_t low = 0, high = i;
 
-        while (low < high) {
-            const size_t mid = low + (high - low) / 2;
-            const struct tide__ooo_chunk *other = ooo->chunks[mid];
-
-            if (other->start_ms < chunk->start_ms ||
-                (other->start_ms == chunk->start_ms && other->first <= chunk->first))
-                low = mid + 1;
-            else
-                high = mid;
-        }
+        TIDE_SEARCH(low, high, mid,
+                    ooo->chunks[mid]->start_ms < chunk->start_ms ||
+                        (ooo->chunks[mid]->start_ms == chunk->start_ms &&
+                         ooo->chunks[mid]->first <= chunk->first));
         memmove(&ooo->chunks[low + 1], &ooo->chunks[low],
                 (i - low) * sizeof(struct tide__ooo_chunk *));
         ooo->chunks[low] = chunk;

@@ -5,6 +5,7 @@
 #include "histogram/hist_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/heap.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
@@ -75,23 +76,17 @@ static bool better(const struct tide__grouped *w, struct pick a, struct pick b)
     return w->agg->op == TIDE_AGG_TOPK ? a.v > b.v : a.v < b.v;
 }
 
+static bool worse(const void *context, const void *a, const void *b)
+{
+    return better(context, *(const struct pick *)b, *(const struct pick *)a);
+}
+
 /* Restores the order of a heap whose root is the worst pick. */
 static void sift_down(const struct tide__grouped *w, struct pick *heap, size_t count, size_t at)
 {
-    for (;;) {
-        size_t worst = at;
-        struct pick swap;
+    const struct pick pick = heap[at];
 
-        for (size_t child = 2 * at + 1; child < count && child <= 2 * at + 2; child++)
-            if (better(w, heap[worst], heap[child]))
-                worst = child;
-        if (worst == at)
-            return;
-        swap = heap[at];
-        heap[at] = heap[worst];
-        heap[worst] = swap;
-        at = worst;
-    }
+    tide_heap_replace(heap, count, at, &pick, sizeof(pick), worse, w);
 }
 
 /* Moves the k best picks to the front and returns their number. If `sorted`, the best one comes

@@ -7,6 +7,7 @@
 #include <float.h>
 #include <stdlib.h>
 
+#include "tide/base/search.h"
 #include "tide/base/text.h"
 
 /* Relative differences below this are rounding errors. */
@@ -77,14 +78,7 @@ static size_t bucket_of(const struct tide__bucket *buckets, size_t count, double
     size_t low = 0;
     size_t high = count - 1;
 
-    while (low < high) {
-        size_t middle = (low + high) / 2;
-
-        if (buckets[middle].count >= rank)
-            high = middle;
-        else
-            low = middle + 1;
-    }
+    TIDE_SEARCH(low, high, mid, !(buckets[mid].count >= rank)); /* Either may be NaN. */
     return low;
 }
 

@@ -2,6 +2,7 @@
 #include "over_time_private.h"
 
 #include "tide/base/number.h"
+#include "tide/base/search.h"
 
 #include <stdlib.h>
 
@@ -46,16 +47,7 @@ static size_t lower_bound(const double *sorted, size_t count, double v)
 {
     size_t low = 0;
 
-    while (count > 0) {
-        size_t half = count / 2;
-
-        if (precedes(sorted[low + half], v)) {
-            low += half + 1;
-            count -= half + 1;
-        } else {
-            count = half;
-        }
-    }
+    TIDE_SEARCH(low, count, mid, precedes(sorted[mid], v));
     return low;
 }
 

@@ -3,9 +3,9 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/assert.h"
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
-#include "tide/base/sort.h"
 #include "tide/base/text.h"
 #include "tide/base/unicode.h"
 
@@ -180,7 +180,7 @@ static void print_matchers(const struct tide_selector *selector, struct tide_buf
             slices[i].ptr = texts.ptr + start;
             start += slices[i].len;
         }
-        qsort(slices, count, sizeof(*slices), tide_slices_compare);
+        qsort(slices, count, sizeof(*slices), tide_compare_slices);
         tide_buf_byte(out, '{');
         for (size_t i = 0; i < count; i++) {
             if (i > 0)

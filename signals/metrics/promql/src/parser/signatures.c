@@ -2,6 +2,7 @@
 #include "tide/promql/functions.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/search.h"
 
 /* Converts a letter of the function list to a type. */
 static enum tide_promql_type type_of_letter(char letter)
@@ -73,25 +74,14 @@ struct tide_fn_signature tide_fn_signature(enum tide_fn fn)
 /* Uses binary search, because the list is sorted by name. */
 bool tide_fn_find(struct tide_slice name, enum tide_fn *out)
 {
-    int low = 0;
-    int high = TIDE_FN_COUNT;
+    size_t at;
 
     if (tide_slice_eq(name, tide_slice_str(fn_rows[TIDE_FN_LOGQL].name))) {
         *out = TIDE_FN_LOGQL;
         return true;
     }
-    while (low < high) {
-        int middle = low + (high - low) / 2;
-        int order = tide_slice_cmp(name, tide_slice_str(fn_rows[middle].name));
-
-        if (order == 0) {
-            *out = (enum tide_fn)middle;
-            return true;
-        }
-        if (order < 0)
-            high = middle;
-        else
-            low = middle + 1;
-    }
-    return false;
+    TIDE_FIND(at, TIDE_FN_COUNT, tide_slice_cmp(tide_slice_str(fn_rows[at].name), name));
+    if (at != SIZE_MAX)
+        *out = (enum tide_fn)at;
+    return at != SIZE_MAX;
 }

@@ -2,7 +2,7 @@
  * of several errors is reported. */
 #include "parse_private.h"
 
-#include "tide/base/sort.h"
+#include "tide/base/compare.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -105,10 +105,10 @@ static void check_on_and_group(struct tide__parser *p, struct tide_expr *expr)
         return;
     }
     memcpy(sorted, matching->include, bytes);
-    qsort(sorted, matching->include_count, sizeof(*sorted), tide_slices_compare);
+    qsort(sorted, matching->include_count, sizeof(*sorted), tide_compare_slices);
     for (size_t i = 0; i < matching->label_count && p->err == TIDE_OK; i++) {
         if (bsearch(&matching->labels[i], sorted, matching->include_count, sizeof(*sorted),
-                    tide_slices_compare) != NULL)
+                    tide_compare_slices) != NULL)
             tide__parse_fail(p, operator_range(p, expr),
                              "label %s must not occur in ON and GROUP clause at once",
                              tide__parse_quoted(p, matching->labels[i]));

@@ -9,6 +9,7 @@
 #include "merge_private.h"
 
 #include "tide/base/assert.h"
+#include "tide/base/compare.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -126,13 +127,6 @@ static enum tide_err hashes_get(struct match *m, uint32_t number, size_t first, 
 
 /* ---- The table ---- */
 
-static int compare_numbers(const void *a, const void *b)
-{
-    const uint32_t x = *(const uint32_t *)a, y = *(const uint32_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 /* Appends the current word to the table. */
 static enum tide_err word_finish(struct match *m)
 {
@@ -147,7 +141,7 @@ static enum tide_err word_finish(struct match *m)
     for (size_t i = 1; i < m->touched_count; i++)
         sorted = sorted && m->touched[i - 1] < m->touched[i];
     if (!sorted)
-        qsort(m->touched, m->touched_count, sizeof(*m->touched), compare_numbers);
+        qsort(m->touched, m->touched_count, sizeof(*m->touched), tide_compare_u32);
     merge->starts[word] = at;
     for (size_t i = 0; i < m->touched_count; i++) {
         struct progress *progress = &m->progress[m->touched[i]];
