@@ -5,6 +5,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/base/rfc3339.h"
 #include "tide/block/block.h"
 #include "tide/codec/json.h"
 #include "tide/logblock/block.h"
@@ -14,7 +15,6 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 enum { EXIT_GOOD = 0, EXIT_BAD = 1 };
 
@@ -104,27 +104,6 @@ static enum tide_err series_each(struct tide_block *block,
 
 /* ---- For people ---- */
 
-static const char *time_text(int64_t ms, char text[40])
-{
-    int64_t second = ms / 1000, rest = ms % 1000;
-    struct tm parts;
-    size_t len = 0;
-    time_t at;
-
-    if (rest < 0) {
-        rest += 1000;
-        second--;
-    }
-    at = (time_t)second;
-    if (gmtime_r(&at, &parts) != NULL)
-        len = strftime(text, 30, "%Y-%m-%dT%H:%M:%S", &parts);
-    if (len > 0)
-        snprintf(text + len, 40 - len, ".%03dZ", (int)rest);
-    else /* Years beyond what the system can represent. */
-        snprintf(text, 40, "%" PRId64 " ms", ms);
-    return text;
-}
-
 static double per(uint64_t bytes, uint64_t count)
 {
     return count == 0 ? 0 : (double)bytes / (double)count;
@@ -133,12 +112,13 @@ static double per(uint64_t bytes, uint64_t count)
 static void print_series(void *context, const struct listed *s)
 {
     struct tide_buf labels = {0};
-    char from[40], to[40];
+    char from[TIDE_RFC3339_TEXT_MAX], to[TIDE_RFC3339_TEXT_MAX];
 
     (void)context;
     tide_labels_print(s->labels, &labels);
-    printf("  %s  %s  %8" PRIu64 "  %.*s\n", time_text(s->min_ms, from), time_text(s->max_ms, to),
-           s->samples, TIDE_SLICE_ARGS(tide_buf_view(&labels)));
+    printf("  %s  %s  %8" PRIu64 "  %.*s\n", tide_rfc3339_write(s->min_ms, 1000, 3, from),
+           tide_rfc3339_write(s->max_ms, 1000, 3, to), s->samples,
+           TIDE_SLICE_ARGS(tide_buf_view(&labels)));
     tide_buf_deinit(&labels);
 }
 
@@ -147,13 +127,14 @@ static void print_text(const char *path, const struct tide_block *block)
     const struct tide_block_info *info = tide_block_info(block);
     const uint64_t pages = info->sample_bytes;
     const int64_t resolution_ms = tide_level_resolution_ms(info->level);
-    char from[40], to[40], slice[64];
+    char from[TIDE_RFC3339_TEXT_MAX], to[TIDE_RFC3339_TEXT_MAX], slice[64];
 
     slice[tide_duration_format(info->slice_ms, slice)] = '\0';
     printf("%s\n", path);
     printf("  tenant      %s\n  shard       %" PRIu32 "\n  level       %" PRIu32 "\n", info->tenant,
            info->shard, info->level);
-    printf("  times       %s to %s\n", time_text(info->min_ms, from), time_text(info->max_ms, to));
+    printf("  times       %s to %s\n", tide_rfc3339_write(info->min_ms, 1000, 3, from),
+           tide_rfc3339_write(info->max_ms, 1000, 3, to));
     if (resolution_ms > 0)
         printf("  downsampled to %" PRId64
                " minutes; the aggregates of a series are stored at shifted timestamps\n",
@@ -326,7 +307,7 @@ static enum tide_err print_chunked(const struct inspect *how, const struct chunk
     const struct tide_block_entry *entry = &block->entry;
     struct tide_buf text = {0};
     struct tide_json json = tide_json(&text);
-    char from[40], to[40];
+    char from[TIDE_RFC3339_TEXT_MAX], to[TIDE_RFC3339_TEXT_MAX];
     enum tide_err err = TIDE_OK;
 
     if (how->json) {
@@ -351,8 +332,9 @@ static enum tide_err print_chunked(const struct inspect *how, const struct chunk
         tide_buf_printf(
             &text, "%s\n  tenant      %.*s\n  shard       %" PRIu32 "\n  level       %" PRIu32 "\n",
             path, TIDE_SLICE_ARGS(entry->tenant), entry->shard, entry->level);
-        tide_buf_printf(&text, "  times       %s to %s\n", time_text(entry->min_ms, from),
-                        time_text(entry->max_ms, to));
+        tide_buf_printf(&text, "  times       %s to %s\n",
+                        tide_rfc3339_write(entry->min_ms, 1000, 3, from),
+                        tide_rfc3339_write(entry->max_ms, 1000, 3, to));
         tide_buf_printf(&text, "  %-12s%" PRIu64 "\n  %-12s%" PRIu64 "\n", of->series,
                         entry->series, of->items, entry->samples);
         tide_buf_printf(&text, "  bytes       %" PRIu64 ", %.1f a %s\n", entry->bytes,

@@ -4,6 +4,7 @@
 #include "http_client.h"
 #include "options.h"
 #include "tide/base/clock.h"
+#include "tide/base/rfc3339.h"
 #include "tide/base/text.h"
 #include "tide/formats/remote_read.h"
 #include "tide/formats/tsdb_block.h"
@@ -15,7 +16,6 @@
 
 #include <inttypes.h>
 #include <stdio.h>
-#include <time.h>
 
 /* The time range of one block, as Prometheus makes them. */
 #define SLICE_MS INT64_C(7200000)
@@ -123,13 +123,9 @@ static enum tide_err take_bytes(void *context, struct tide_slice bytes, struct t
 
 static void print_time(int64_t ms)
 {
-    const time_t seconds = (time_t)(ms / 1000);
-    struct tm parts;
-    char text[40] = "";
+    char text[TIDE_RFC3339_TEXT_MAX];
 
-    if (gmtime_r(&seconds, &parts) != NULL)
-        strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%SZ", &parts);
-    printf("%s", text);
+    printf("%s", tide_rfc3339_write(ms, 1000, 0, text));
 }
 
 static enum tide_err end_slice(struct export *export, struct tide_diag *diag)

@@ -5,13 +5,13 @@
 #include "options.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
+#include "tide/base/rfc3339.h"
 #include "tide/base/text.h"
 #include "tide/base/utf8.h"
 #include "tide/labels/labels.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 #include <unistd.h>
 
 #define NS_PER_S INT64_C(1000000000)
@@ -90,14 +90,9 @@ static void print_escaped(struct tide_slice line)
 
 static void add_time(struct tide_buf *out, int64_t time_ns, bool with_ns)
 {
-    const time_t seconds = (time_t)(time_ns / NS_PER_S);
-    struct tm utc;
-    char text[32] = "";
+    char text[TIDE_RFC3339_TEXT_MAX];
 
-    if (gmtime_r(&seconds, &utc) != NULL)
-        (void)strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S", &utc);
-    tide_buf_printf(out, "%s.%0*lldZ", text, with_ns ? 9 : 3,
-                    (long long)(time_ns % NS_PER_S / (with_ns ? 1 : 1000000)));
+    tide_buf_str(out, tide_rfc3339_write(time_ns, NS_PER_S, with_ns ? 9 : 3, text));
 }
 
 static void add_labels(struct tide_buf *out, json_t *labels)

@@ -1,6 +1,8 @@
 #include "options.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/number.h"
+#include "tide/base/units.h"
 
 #include <math.h>
 #include <stdio.h>
@@ -16,29 +18,13 @@ static size_t least(size_t a, size_t b)
 /* Reads a number with a unit behind it. */
 static bool parse_size(const char *text, double max, double *out)
 {
-    static const struct {
-        const char *unit;
-        double factor;
-    } units[] = {{"kB", 1e3},
-                 {"MB", 1e6},
-                 {"GB", 1e9},
-                 {"TB", 1e12},
-                 {"KiB", 1024},
-                 {"MiB", 1024.0 * 1024},
-                 {"GiB", 1024.0 * 1024 * 1024},
-                 {"TiB", 1024.0 * 1024 * 1024 * 1024},
-                 {"k", 1e3},
-                 {"M", 1e6},
-                 {"G", 1e9}};
     struct tide_slice number = tide_slice_str(text);
-    double factor = 1;
+    double factor;
 
-    for (size_t i = 0; i < sizeof(units) / sizeof(units[0]) && factor == 1; i++)
-        if (tide_slice_ends(number, tide_slice_str(units[i].unit))) {
-            factor = units[i].factor;
-            number.len -= strlen(units[i].unit);
-        }
-    if (!tide_number_parse(number, out) || isnan(*out))
+    while (number.len > 0 && tide_is_alpha(number.ptr[number.len - 1]))
+        number.len--;
+    factor = tide_units_size_factor(tide_slice_str(text + number.len));
+    if (factor == 0 || !tide_number_parse(number, out))
         return false;
     *out = floor(*out * factor);
     return *out >= 0 && *out <= max;

@@ -2,6 +2,7 @@
 #include "values.h"
 
 #include "tide/base/number.h"
+#include "tide/base/units.h"
 #include "tide/cluster/map.h"
 
 #include <arpa/inet.h>
@@ -68,6 +69,8 @@ static const char *parse_digits(const char *text, uint64_t *out)
     return text + len;
 }
 
+/* Unlike tide_units_parse_bytes(), it is exact above 2^53. It is also stricter, because older
+ * versions in a cluster must be able to read every setting. */
 static bool parse_size(const char *text, uint64_t *out)
 {
     const char *unit = parse_digits(text, out);

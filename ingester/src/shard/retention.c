@@ -6,11 +6,9 @@
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
+#include "tide/base/rfc3339.h"
 
 #include <stdio.h>
-#include <time.h>
-
-#define TIME_TEXT_BYTES 32u
 
 TIDE_COUNTER(deleted, "tide_ingester_retention_deleted_samples_total", "",
              "Samples deleted by time or size retention. Each replica counts its own.");
@@ -30,17 +28,6 @@ static void count_deleted(const struct tide_shard *shard, enum tide_signal_id si
     tide_metric_add(&deleted, (int64_t)samples);
     if (tide__shard_proposes(shard))
         atomic_fetch_add_explicit(&shard->ingester->samples_deleted, samples, memory_order_relaxed);
-}
-
-static const char *time_text(int64_t ms, char text[TIME_TEXT_BYTES])
-{
-    const time_t seconds = (time_t)(ms / 1000);
-    struct tm parts;
-
-    if (gmtime_r(&seconds, &parts) == NULL ||
-        strftime(text, TIME_TEXT_BYTES, "%Y-%m-%dT%H:%M:%SZ", &parts) == 0)
-        snprintf(text, TIME_TEXT_BYTES, "%lld ms", (long long)ms);
-    return text;
 }
 
 static int64_t accepted_since(const struct shard_settings *settings, enum tide_signal_id signal,
@@ -98,7 +85,7 @@ static enum tide_err truncate_head(const struct tide_shard *shard, const struct 
     const int64_t retention_ms =
         tide__shard_settings_retention(&state->settings, head->signal->id, head->tenant).time_ms;
     struct tide_head_usage before, after;
-    char time[TIME_TEXT_BYTES], retention[65];
+    char time[TIDE_RFC3339_TEXT_MAX], retention[65];
     enum tide_err err;
 
     if (oldest_ms == INT64_MIN)
@@ -115,7 +102,7 @@ static enum tide_err truncate_head(const struct tide_shard *shard, const struct 
              "tenant=%.*s shard=%u samples=%llu series=%u before=%s retention=%s signal=%s",
              TIDE_SLICE_ARGS(head->tenant), shard->id,
              (unsigned long long)(before.items - after.items), before.series - after.series,
-             time_text(oldest_ms, time), retention, head->signal->name);
+             tide_rfc3339_write(oldest_ms, 1000, 0, time), retention, head->signal->name);
     return TIDE_OK;
 }
 
@@ -126,7 +113,7 @@ static void log_expired(void *context, struct tide_slice tenant, const struct ex
                         bool by_size)
 {
     struct tide_shard *shard = context;
-    char time[TIME_TEXT_BYTES];
+    char time[TIDE_RFC3339_TEXT_MAX];
 
     tide__catalog_note_change(shard);
     count_deleted(shard, gone->signal, gone->samples);
@@ -136,7 +123,7 @@ static void log_expired(void *context, struct tide_slice tenant, const struct ex
              "tenant=%.*s shard=%u blocks=%llu samples=%llu bytes=%llu newest=%s signal=%s",
              TIDE_SLICE_ARGS(tenant), shard->id, (unsigned long long)gone->blocks,
              (unsigned long long)gone->samples, (unsigned long long)gone->bytes,
-             time_text(gone->newest_ms, time), tide_signal_name(gone->signal));
+             tide_rfc3339_write(gone->newest_ms, 1000, 0, time), tide_signal_name(gone->signal));
 }
 
 void tide__retention_blocks(struct tide_shard *shard)

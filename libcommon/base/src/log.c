@@ -1,6 +1,7 @@
 #include "tide/base/log.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/rfc3339.h"
 #include "tide/base/slice.h"
 
 #include <inttypes.h>
@@ -10,7 +11,6 @@
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <time.h>
 
 #include "log_private.h"
 #include "utf8_private.h"
@@ -302,15 +302,9 @@ static void put_pairs(struct tide__log_line *line, const char *format, va_list *
 
 static void put_time(struct tide__log_line *line, int64_t wall_ms)
 {
-    time_t seconds = (time_t)(wall_ms / 1000);
-    struct tm parts;
-    char text[64];
+    char text[TIDE_RFC3339_TEXT_MAX];
 
-    gmtime_r(&seconds, &parts);
-    snprintf(text, sizeof(text), "%04d-%02d-%02dT%02d:%02d:%02d.%03dZ", parts.tm_year + 1900,
-             parts.tm_mon + 1, parts.tm_mday, parts.tm_hour, parts.tm_min, parts.tm_sec,
-             (int)(wall_ms % 1000));
-    put_text_pair(line, "ts", text);
+    put_text_pair(line, "ts", tide_rfc3339_write(wall_ms, 1000, 3, text));
 }
 
 void tide__log_format(struct tide__log_line *line, int64_t wall_ms, enum tide_log_level level,

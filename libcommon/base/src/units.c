@@ -119,8 +119,7 @@ bool tide_units_parse_duration(struct tide_slice text, int64_t *out_ns)
     return true;
 }
 
-/* Returns the bytes of a unit such as "", "k", "MB" or "GiB", or 0 if it is unknown. */
-static double size_of_unit(struct tide_slice unit)
+double tide_units_size_factor(struct tide_slice unit)
 {
     static const char prefixes[] = "kmgtpe";
     const char *prefix;
@@ -154,7 +153,8 @@ bool tide_units_parse_bytes(struct tide_slice text, uint64_t *out)
     }
     if (len == 0 || !tide_number_parse((struct tide_slice){copy, len}, &number))
         return false;
-    unit = size_of_unit(tide_slice_trim((struct tide_slice){text.ptr + at, text.len - at}));
+    unit =
+        tide_units_size_factor(tide_slice_trim((struct tide_slice){text.ptr + at, text.len - at}));
     if (unit == 0 || number * unit >= 0x1p64)
         return false;
     *out = (uint64_t)(number * unit);

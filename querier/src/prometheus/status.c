@@ -3,10 +3,10 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
+#include "tide/base/rfc3339.h"
 
 #include <stdio.h>
 #include <stdlib.h>
-#include <time.h>
 
 /* ---- status/tsdb ---- */
 
@@ -305,13 +305,9 @@ void tide__handle_version(void *context, struct tide_http_exchange *x)
 
 static void write_runtimeinfo(const struct tide_querier *querier, struct tide_json *json)
 {
-    const time_t started = (time_t)(querier->started_ms / 1000);
-    struct tm tm;
-    char text[32];
+    char text[TIDE_RFC3339_TEXT_MAX];
 
-    gmtime_r(&started, &tm);
-    strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%SZ", &tm);
-    tide_json_field_str(json, "startTime", text);
+    tide_json_field_str(json, "startTime", tide_rfc3339_write(querier->started_ms, 1000, 0, text));
 }
 
 void tide__handle_runtimeinfo(void *context, struct tide_http_exchange *x)

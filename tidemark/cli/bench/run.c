@@ -5,6 +5,7 @@
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_limit.h"
+#include "tide/base/rfc3339.h"
 
 #include <math.h>
 #include <stdlib.h>
@@ -299,12 +300,9 @@ static json_t *limit(double value)
 static json_t *new_profile(const struct run_options *o)
 {
     char processor[128];
-    char made[32];
-    time_t now = time(NULL);
-    struct tm utc;
+    char made[TIDE_RFC3339_TEXT_MAX];
 
-    gmtime_r(&now, &utc);
-    (void)strftime(made, sizeof(made), "%Y-%m-%dT%H:%M:%SZ", &utc);
+    tide_rfc3339_write(tide_clock_wall_ms(), 1000, 0, made);
     copy_processor(processor, sizeof(processor));
     return json_pack(
         "{s:i,s:s,s:{s:s,s:s},s:{s:s,s:s,s:s,s:s},s:{s:i,s:I,s:s},s:o,"

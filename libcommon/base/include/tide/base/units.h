@@ -13,6 +13,8 @@ bool tide_units_parse_number(struct tide_slice text, double *out);
 bool tide_units_parse_duration(struct tide_slice text, int64_t *out_ns);
 /* Reads a size such as "42", "1.5 kB" or "1,024MiB", rounded down. Units may have any case. */
 bool tide_units_parse_bytes(struct tide_slice text, uint64_t *out);
+/* Returns the bytes of a unit such as "", "k", "MB" or "GiB", or 0 if it is unknown. */
+double tide_units_size_factor(struct tide_slice unit);
 
 /* Converts nanoseconds to seconds, with the result of Go's Duration.Seconds(). */
 static inline double tide_units_seconds(int64_t ns)

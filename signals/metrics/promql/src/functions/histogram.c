@@ -5,9 +5,8 @@
 
 #include "tide/base/hash.h"
 #include "tide/base/number.h"
+#include "tide/base/rfc3339.h"
 #include "tide/base/text.h"
-
-#include <time.h>
 
 /* ---- The info about decreasing counts ---- */
 
@@ -53,13 +52,9 @@ static void gather(struct forced_info *info, const struct tide__forced *forced, 
 
 static void add_time(struct tide_buf *out, int64_t ms)
 {
-    time_t seconds = (time_t)(ms / 1000);
-    struct tm tm;
-    char text[64];
+    char text[TIDE_RFC3339_TEXT_MAX];
 
-    if (gmtime_r(&seconds, &tm) != NULL &&
-        strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%SZ", &tm) > 0)
-        tide_buf_str(out, text);
+    tide_buf_str(out, tide_rfc3339_write(ms / 1000, 1, 0, text));
 }
 
 static void report(const struct tide__call *call, size_t arg, struct tide_slice name,
