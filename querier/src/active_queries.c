@@ -188,8 +188,7 @@ static void write_query(const struct tide_querier *querier, struct tide_json *js
     tide_json_field_str(json, "state", q->waits ? "waiting" : "running");
     tide_json_key_str(json, "start");
     tide_json_timestamp(json, q->begun_wall_ms);
-    tide_json_key_str(json, "elapsedSeconds");
-    tide_json_number(json, (double)q->elapsed_ms / 1000);
+    tide_json_field_number(json, "elapsedSeconds", (double)q->elapsed_ms / 1000);
     write_u64(json, "series", &q->limits->series);
     write_u64(json, "samples", &q->limits->samples);
     write_u64(json, "memoryBytes", &q->limits->memory_bytes);

@@ -86,10 +86,8 @@ static void write_cost(const struct tide_querier *querier, struct tide_json *jso
     tide_json_field_string(json, "query",
                            (struct tide_slice){key.ptr + cost->path_len, key.len - cost->path_len});
     tide_json_field_u64(json, "count", cost->count);
-    tide_json_key_str(json, "totalSeconds");
-    tide_json_number(json, (double)cost->ns / 1e9);
-    tide_json_key_str(json, "maxSeconds");
-    tide_json_number(json, (double)cost->ns_max / 1e9);
+    tide_json_field_number(json, "totalSeconds", (double)cost->ns / 1e9);
+    tide_json_field_number(json, "maxSeconds", (double)cost->ns_max / 1e9);
     tide_json_field_u64(json, "samples", cost->samples);
     tide_json_field_u64(json, "memoryPeakBytes", cost->memory_peak_bytes);
     tide_json_key_str(json, "last");

@@ -156,16 +156,6 @@ static void print_text(const char *path, const struct tide_block *block)
 
 /* ---- For programs ---- */
 
-static void pair_u64(struct tide_json *json, const char *key, uint64_t value)
-{
-    tide_json_field_u64(json, key, value);
-}
-
-static void pair_i64(struct tide_json *json, const char *key, int64_t value)
-{
-    tide_json_field_i64(json, key, value);
-}
-
 static void flush_text(struct tide_buf *text)
 {
     fwrite(text->ptr, 1, text->len, stdout);
@@ -188,9 +178,9 @@ static void series_json(void *context, const struct listed *s)
 
     tide_json_object_begin(json);
     labels_json(json, s->labels);
-    pair_i64(json, "minTimeMs", s->min_ms);
-    pair_i64(json, "maxTimeMs", s->max_ms);
-    pair_u64(json, "samples", s->samples);
+    tide_json_field_i64(json, "minTimeMs", s->min_ms);
+    tide_json_field_i64(json, "maxTimeMs", s->max_ms);
+    tide_json_field_u64(json, "samples", s->samples);
     tide_json_object_end(json);
     if (json->out->len > TEXT_BYTES)
         flush_text(json->out);
@@ -208,23 +198,23 @@ static enum tide_err print_json(const char *path, struct tide_block *block, bool
     tide_json_object_begin(&json);
     tide_json_field_str(&json, "file", path);
     tide_json_field_str(&json, "tenant", info->tenant);
-    pair_u64(&json, "shard", info->shard);
-    pair_u64(&json, "level", info->level);
+    tide_json_field_u64(&json, "shard", info->shard);
+    tide_json_field_u64(&json, "level", info->level);
     if (tide_level_resolution_ms(info->level) > 0)
-        pair_i64(&json, "rowMs", tide_level_resolution_ms(info->level));
-    pair_i64(&json, "minTimeMs", info->min_ms);
-    pair_i64(&json, "maxTimeMs", info->max_ms);
-    pair_u64(&json, "series", info->series);
-    pair_u64(&json, "samples", info->samples);
-    pair_u64(&json, "histograms", info->histograms);
-    pair_u64(&json, "chunks", info->chunks);
-    pair_u64(&json, "pages", info->pages);
-    pair_i64(&json, "pageMs", info->slice_ms);
-    pair_u64(&json, "bytes", info->bytes);
-    pair_u64(&json, "sampleBytes", pages);
-    pair_u64(&json, "indexBytes", info->index_bytes);
-    pair_u64(&json, "rawTimestampBytes", info->times_bytes);
-    pair_u64(&json, "rawValueBytes", info->values_bytes);
+        tide_json_field_i64(&json, "rowMs", tide_level_resolution_ms(info->level));
+    tide_json_field_i64(&json, "minTimeMs", info->min_ms);
+    tide_json_field_i64(&json, "maxTimeMs", info->max_ms);
+    tide_json_field_u64(&json, "series", info->series);
+    tide_json_field_u64(&json, "samples", info->samples);
+    tide_json_field_u64(&json, "histograms", info->histograms);
+    tide_json_field_u64(&json, "chunks", info->chunks);
+    tide_json_field_u64(&json, "pages", info->pages);
+    tide_json_field_i64(&json, "pageMs", info->slice_ms);
+    tide_json_field_u64(&json, "bytes", info->bytes);
+    tide_json_field_u64(&json, "sampleBytes", pages);
+    tide_json_field_u64(&json, "indexBytes", info->index_bytes);
+    tide_json_field_u64(&json, "rawTimestampBytes", info->times_bytes);
+    tide_json_field_u64(&json, "rawValueBytes", info->values_bytes);
     if (with_series) {
         tide_json_field_array(&json, "labelSets");
         err = series_each(block, series_json, &json, diag);
@@ -314,13 +304,13 @@ static enum tide_err print_chunked(const struct inspect *how, const struct chunk
         tide_json_object_begin(&json);
         tide_json_field_str(&json, "file", path);
         tide_json_field_string(&json, "tenant", entry->tenant);
-        pair_u64(&json, "shard", entry->shard);
-        pair_u64(&json, "level", entry->level);
-        pair_i64(&json, "minTimeMs", entry->min_ms);
-        pair_i64(&json, "maxTimeMs", entry->max_ms);
-        pair_u64(&json, of->series, entry->series);
-        pair_u64(&json, of->items, entry->samples);
-        pair_u64(&json, "bytes", entry->bytes);
+        tide_json_field_u64(&json, "shard", entry->shard);
+        tide_json_field_u64(&json, "level", entry->level);
+        tide_json_field_i64(&json, "minTimeMs", entry->min_ms);
+        tide_json_field_i64(&json, "maxTimeMs", entry->max_ms);
+        tide_json_field_u64(&json, of->series, entry->series);
+        tide_json_field_u64(&json, of->items, entry->samples);
+        tide_json_field_u64(&json, "bytes", entry->bytes);
         if (how->series) {
             tide_json_field_array(&json, "labelSets");
             err = print_streams(block, true, &json, diag);

@@ -152,15 +152,6 @@ static void serve_signals(struct process *process)
     pthread_mutex_unlock(&signals.lock);
 }
 
-/* Waits until load balancers have seen at /-/ready that this process stops, before the port closes.
- */
-static void wait_shutdown_delay(int64_t ms)
-{
-    const struct timespec pause = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
-
-    nanosleep(&pause, NULL);
-}
-
 /* ---- The process ---- */
 
 struct grace {
@@ -282,7 +273,8 @@ enum tide_err run(const struct config_flags *flags, const struct config *config,
             companion->stop(companion->context);
         systemd_notify("STOPPING=1");
         tide_self_scrape_end(process.own_metrics); /* Others of a cluster may soon stop, too. */
-        wait_shutdown_delay(config->http_shutdown_delay_ms);
+        /* Load balancers must see at /-/ready that it stops, before the port closes. */
+        tide_clock_sleep_ms(config->http_shutdown_delay_ms);
         /* It stopped itself. The exit status tells a supervisor that this was a failure. */
         if (process.member != NULL && tide_cluster_view_excluded(member_view(process.member), diag))
             err = TIDE_ERR_NEWER;

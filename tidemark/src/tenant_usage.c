@@ -288,8 +288,8 @@ static void show_refusals(const Shard__Usage *usage, const char *limit, struct t
     tide_json_field_u64(json, "refused", refusals == NULL ? 0 : refusals->count);
     if (refusals == NULL)
         return;
-    tide_json_key_str(json, "lastErrorTime");
-    tide_json_number(json, (double)(now_ms - (int64_t)refusals->age_ms) / 1000);
+    tide_json_field_number(json, "lastErrorTime",
+                           (double)(now_ms - (int64_t)refusals->age_ms) / 1000);
     tide_json_field_str(json, "lastError", refusals->text);
 }
 

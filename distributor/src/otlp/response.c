@@ -1,17 +1,12 @@
 #include "response_private.h"
 
 #include "tide/codec/json.h"
+#include "tide/codec/protobuf_writer.h"
 
 /* Returns the code of google.rpc.Code for an HTTP status. */
 static unsigned code_of(int status)
 {
     return status == 429 ? 8 : status >= 500 ? 14 : 3; /* Exhausted, unavailable, invalid. */
-}
-
-static void add_message(struct tide_buf *out, uint8_t field, struct tide_slice message)
-{
-    tide_buf_byte(out, (uint8_t)(field << 3 | 2));
-    tide_buf_bytes(out, message);
 }
 
 /* Writes an Export...ServiceResponse, or the Status of an error. */
@@ -23,9 +18,10 @@ static void write_protobuf(int status, const char *text, uint64_t rejected, stru
         return;
     tide_buf_byte(status == 200 ? &partial : body, 1 << 3);
     tide_buf_uvarint(status == 200 ? &partial : body, status == 200 ? rejected : code_of(status));
-    add_message(status == 200 ? &partial : body, 2, tide_slice_str(text != NULL ? text : ""));
+    tide_protobuf_bytes(status == 200 ? &partial : body, 2,
+                        tide_slice_str(text != NULL ? text : ""));
     if (status == 200)
-        add_message(body, 1, tide_buf_view(&partial));
+        tide_protobuf_bytes(body, 1, tide_buf_view(&partial));
     tide_buf_deinit(&partial);
 }
 

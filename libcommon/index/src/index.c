@@ -68,11 +68,6 @@ static bool labels_are(const struct tide_index *index, uint32_t ref, struct tide
     return true;
 }
 
-static uint32_t order_key(struct tide_hash128 identity)
-{
-    return (uint32_t)(identity.hi >> 32);
-}
-
 static uint32_t find(const struct tide_index *index, uint32_t key, struct tide_labels labels)
 {
     struct tide__table_probe probe =
@@ -88,7 +83,7 @@ static uint32_t find(const struct tide_index *index, uint32_t key, struct tide_l
 enum tide_err tide_index_find(const struct tide_index *index, struct tide_hash128 identity,
                               struct tide_labels labels, uint32_t *ref)
 {
-    uint32_t found = find(index, order_key(identity), labels);
+    uint32_t found = find(index, tide_identity_key(identity), labels);
 
     if (found == TIDE_INDEX_NONE)
         return TIDE_ERR_NOT_FOUND;
@@ -300,7 +295,7 @@ static enum tide_err add(struct tide_index *index, uint32_t key, struct tide_lab
 enum tide_err tide_index_add(struct tide_index *index, struct tide_hash128 identity,
                              struct tide_labels labels, uint32_t *ref, bool *created)
 {
-    uint32_t key = order_key(identity);
+    uint32_t key = tide_identity_key(identity);
     uint32_t found = find(index, key, labels);
     enum tide_err err;
 

@@ -61,10 +61,8 @@ static void write_stats(struct tide_json *json, const struct tide_logs_result *r
     tide_json_field_u64(json, "totalPostFilterLines", stats->matches);
     tide_json_field_u64(json, "totalEntriesReturned",
                         result->metric != NULL ? result->metric->series_count : result->hit_count);
-    tide_json_key_str(json, "execTime");
-    tide_json_number(json, seconds);
-    tide_json_key_str(json, "queueTime");
-    tide_json_number(json, (double)queue_ms / 1000);
+    tide_json_field_number(json, "execTime", seconds);
+    tide_json_field_number(json, "queueTime", (double)queue_ms / 1000);
     tide_json_object_end(json);
     tide_json_object_end(json);
 }

@@ -30,11 +30,6 @@ static void write_bucket(struct tide_json *json, const struct bucket *b, bool *a
     tide_json_array_end(json);
 }
 
-static bool is_custom(const struct tide_histogram *h)
-{
-    return h->schema == TIDE_HISTOGRAM_SCHEMA_CUSTOM;
-}
-
 static void write_positive(struct tide_json *json, const struct tide_histogram *h, bool *any)
 {
     int64_t index = 0;
@@ -47,9 +42,10 @@ static void write_positive(struct tide_json *json, const struct tide_histogram *
                                .upper = tide_histogram_bound(h, index),
                                .count = h->positive[at++]};
 
-            b.lower_inclusive = is_custom(h) ? index == 0 : false;
-            b.upper_inclusive = is_custom(h) || b.upper > 0;
-            if (!is_custom(h) && b.lower < h->zero_threshold) /* The zero bucket holds the rest. */
+            b.lower_inclusive = tide_histogram_is_custom(h) ? index == 0 : false;
+            b.upper_inclusive = tide_histogram_is_custom(h) || b.upper > 0;
+            if (!tide_histogram_is_custom(h) &&
+                b.lower < h->zero_threshold) /* The zero bucket holds the rest. */
                 b.lower = h->zero_threshold;
             write_bucket(json, &b, any);
         }
@@ -93,7 +89,7 @@ void tide__json_histogram(struct tide_json *json, int64_t ts_ms, const struct ti
     tide_json_value(json, h->count);
     tide_json_key_str(json, "sum");
     tide_json_value(json, h->sum);
-    if (!is_custom(h)) {
+    if (!tide_histogram_is_custom(h)) {
         write_negative(json, h, &any);
         if (h->zero_count > 0)
             write_bucket(json, &zero, &any);

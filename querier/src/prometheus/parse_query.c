@@ -225,8 +225,7 @@ static void write_stats(struct tide_json *json, const struct tide_node_stats *st
     tide_json_field_u64(json, "series", stats->series);
     tide_json_field_u64(json, "samplesRead", stats->samples);
     tide_json_field_u64(json, "bytesRead", stats->bytes);
-    tide_json_key_str(json, "evalTime");
-    tide_json_number(json, (double)stats->own_ns / 1e9);
+    tide_json_field_number(json, "evalTime", (double)stats->own_ns / 1e9);
     tide_json_object_end(json);
 }
 

@@ -3,8 +3,7 @@
 
 static void write_seconds(struct tide_json *json, const char *key, int64_t ns)
 {
-    tide_json_key_str(json, key);
-    tide_json_number(json, (double)ns / 1e9);
+    tide_json_field_number(json, key, (double)ns / 1e9);
 }
 
 static void write_timings(struct tide_json *json, const struct tide_engine_stats *stats,

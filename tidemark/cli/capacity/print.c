@@ -357,26 +357,20 @@ void print_table(const struct answer *answer)
 
 /* ---- For programs ---- */
 
-static void field_number(struct tide_json *json, const char *key, double number)
-{
-    tide_json_key_str(json, key);
-    tide_json_number(json, number);
-}
-
 static void json_use(struct tide_json *json, const char *key, const struct capacity_use *use)
 {
     tide_json_field_object(json, key);
     tide_json_field_str(json, "from", origin_text(ORIGIN_CALCULATED));
-    field_number(json, "cores", use->cores);
-    field_number(json, "memoryBytes", use->memory_bytes);
-    field_number(json, "diskBytes", use->disk_bytes);
-    field_number(json, "seriesBytes", use->series_bytes);
-    field_number(json, "chunksBytes", use->chunks_bytes);
-    field_number(json, "queriesBytes", use->queries_bytes);
-    field_number(json, "blocksBytes", use->blocks_bytes);
-    field_number(json, "compactionBytes", use->compaction_bytes);
-    field_number(json, "receivedBytesPerSecond", use->received_bytes);
-    field_number(json, "sentBytesPerSecond", use->sent_bytes);
+    tide_json_field_number(json, "cores", use->cores);
+    tide_json_field_number(json, "memoryBytes", use->memory_bytes);
+    tide_json_field_number(json, "diskBytes", use->disk_bytes);
+    tide_json_field_number(json, "seriesBytes", use->series_bytes);
+    tide_json_field_number(json, "chunksBytes", use->chunks_bytes);
+    tide_json_field_number(json, "queriesBytes", use->queries_bytes);
+    tide_json_field_number(json, "blocksBytes", use->blocks_bytes);
+    tide_json_field_number(json, "compactionBytes", use->compaction_bytes);
+    tide_json_field_number(json, "receivedBytesPerSecond", use->received_bytes);
+    tide_json_field_number(json, "sentBytesPerSecond", use->sent_bytes);
     tide_json_object_end(json);
 }
 
@@ -388,17 +382,17 @@ static void json_nodes(struct tide_json *json, const struct answer *answer)
     tide_json_field_u64(json, "shards", plan->shards);
     tide_json_field_object(json, "machine");
     tide_json_field_str(json, "name", answer->machine->name);
-    field_number(json, "cores", answer->machine->cores);
-    field_number(json, "memoryBytes", answer->machine->memory_bytes);
-    field_number(json, "diskBytes", plan->disk_bytes);
+    tide_json_field_number(json, "cores", answer->machine->cores);
+    tide_json_field_number(json, "memoryBytes", answer->machine->memory_bytes);
+    tide_json_field_number(json, "diskBytes", plan->disk_bytes);
     tide_json_object_end(json);
     json_use(json, "eachNode", &plan->normal);
     tide_json_field_u64(json, "failing", plan->failing);
     json_use(json, "eachOtherNode", &plan->degraded);
     tide_json_field_object(json, "fullAtMost");
-    field_number(json, "cores", CAPACITY_CORES_FULL);
-    field_number(json, "memory", CAPACITY_MEMORY_FULL);
-    field_number(json, "disk", CAPACITY_DISK_FULL);
+    tide_json_field_number(json, "cores", CAPACITY_CORES_FULL);
+    tide_json_field_number(json, "memory", CAPACITY_MEMORY_FULL);
+    tide_json_field_number(json, "disk", CAPACITY_DISK_FULL);
     tide_json_object_end(json);
 }
 
@@ -408,18 +402,18 @@ static void json_blocks(struct tide_json *json, const struct answer *answer)
 
     tide_json_field_object(json, "blocks");
     tide_json_field_str(json, "from", origin_text(ORIGIN_CALCULATED));
-    field_number(json, "samplesBytes", plan->blocks.samples_bytes);
-    field_number(json, "samplesBytesPerDay", plan->blocks.samples_bytes_per_day);
-    field_number(json, "rowsBytes", plan->blocks.rows_bytes);
-    field_number(json, "rowsBytesPerDay", plan->blocks.rows_bytes_per_day);
-    field_number(json, "logsBytes", plan->blocks.logs.bytes);
-    field_number(json, "logsBytesPerDay", plan->blocks.logs.bytes_per_day);
-    field_number(json, "tracesBytes", plan->blocks.traces.bytes);
-    field_number(json, "tracesBytesPerDay", plan->blocks.traces.bytes_per_day);
-    field_number(json, "importCpuSecondsPerDay", plan->blocks.import_cpu_per_day);
-    field_number(json, "s3Bytes", plan->s3.bytes);
-    field_number(json, "s3WritesPerMonth", plan->s3.writes);
-    field_number(json, "s3ReadsPerMonth", plan->s3.reads);
+    tide_json_field_number(json, "samplesBytes", plan->blocks.samples_bytes);
+    tide_json_field_number(json, "samplesBytesPerDay", plan->blocks.samples_bytes_per_day);
+    tide_json_field_number(json, "rowsBytes", plan->blocks.rows_bytes);
+    tide_json_field_number(json, "rowsBytesPerDay", plan->blocks.rows_bytes_per_day);
+    tide_json_field_number(json, "logsBytes", plan->blocks.logs.bytes);
+    tide_json_field_number(json, "logsBytesPerDay", plan->blocks.logs.bytes_per_day);
+    tide_json_field_number(json, "tracesBytes", plan->blocks.traces.bytes);
+    tide_json_field_number(json, "tracesBytesPerDay", plan->blocks.traces.bytes_per_day);
+    tide_json_field_number(json, "importCpuSecondsPerDay", plan->blocks.import_cpu_per_day);
+    tide_json_field_number(json, "s3Bytes", plan->s3.bytes);
+    tide_json_field_number(json, "s3WritesPerMonth", plan->s3.writes);
+    tide_json_field_number(json, "s3ReadsPerMonth", plan->s3.reads);
     tide_json_object_end(json);
 }
 
@@ -427,18 +421,18 @@ static void json_query(struct tide_json *json, const struct capacity_query *quer
 {
     tide_json_field_object(json, "longQuery");
     tide_json_field_str(json, "from", origin_text(ORIGIN_CALCULATED));
-    field_number(json, "nodes", query->nodes);
-    field_number(json, "series", query->series);
-    field_number(json, "samples", query->samples);
-    field_number(json, "blocks", query->blocks);
-    field_number(json, "rowSeconds", query->row_s);
-    field_number(json, "coldCpuSeconds", query->cold_cpu_s);
-    field_number(json, "warmCpuSeconds", query->warm_cpu_s);
-    field_number(json, "memoryBytes", query->memory_bytes);
-    field_number(json, "cachedBytes", query->cached_bytes);
-    field_number(json, "readBytes", query->read_bytes);
-    field_number(json, "s3Requests", query->s3_requests);
-    field_number(json, "s3WaitSeconds", query->s3_wait_s);
+    tide_json_field_number(json, "nodes", query->nodes);
+    tide_json_field_number(json, "series", query->series);
+    tide_json_field_number(json, "samples", query->samples);
+    tide_json_field_number(json, "blocks", query->blocks);
+    tide_json_field_number(json, "rowSeconds", query->row_s);
+    tide_json_field_number(json, "coldCpuSeconds", query->cold_cpu_s);
+    tide_json_field_number(json, "warmCpuSeconds", query->warm_cpu_s);
+    tide_json_field_number(json, "memoryBytes", query->memory_bytes);
+    tide_json_field_number(json, "cachedBytes", query->cached_bytes);
+    tide_json_field_number(json, "readBytes", query->read_bytes);
+    tide_json_field_number(json, "s3Requests", query->s3_requests);
+    tide_json_field_number(json, "s3WaitSeconds", query->s3_wait_s);
     tide_json_object_end(json);
 }
 
@@ -450,7 +444,7 @@ static void json_load(struct tide_json *json, const struct answer *answer)
     tide_json_field_object(json, "load");
     for (size_t i = 0; i < count; i++) {
         tide_json_field_object(json, rows[i].key);
-        field_number(json, "value", rows[i].value);
+        tide_json_field_number(json, "value", rows[i].value);
         tide_json_field_str(json, "from", origin_text(rows[i].origin));
         tide_json_object_end(json);
     }
@@ -460,7 +454,7 @@ static void json_load(struct tide_json *json, const struct answer *answer)
 static void json_costs(struct tide_json *json, const char *key, const struct capacity_costs *costs)
 {
     tide_json_field_object(json, key);
-#define COST(name, alone, cluster) field_number(json, #name, costs->name);
+#define COST(name, alone, cluster) tide_json_field_number(json, #name, costs->name);
     CAPACITY_COSTS(COST)
 #undef COST
     tide_json_object_end(json);
@@ -486,11 +480,11 @@ static void json_money(struct tide_json *json, const struct answer *answer)
     tide_json_field_object(json, "costPerMonth");
     tide_json_field_str(json, "from", origin_text(ORIGIN_CALCULATED));
     tide_json_field_str(json, "currency", answer->prices->currency);
-    field_number(json, "sum", money.sum);
-    field_number(json, "machines", money.machines);
-    field_number(json, "disks", money.disks);
-    field_number(json, "network", money.network);
-    field_number(json, "s3", money.s3);
+    tide_json_field_number(json, "sum", money.sum);
+    tide_json_field_number(json, "machines", money.machines);
+    tide_json_field_number(json, "disks", money.disks);
+    tide_json_field_number(json, "network", money.network);
+    tide_json_field_number(json, "s3", money.s3);
     tide_json_object_end(json);
 }
 

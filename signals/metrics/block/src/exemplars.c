@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/blockfile/bloom_filter.h"
 
 /* A page ends with the series that brings it to this size. */
 #define PAGE_BYTES ((size_t)16 << 10)
@@ -88,29 +89,8 @@ void tide__exemplars_writer_deinit(struct tide__exemplars_writer *w)
 
 /* ---- Reading ---- */
 
-struct page {
-    struct tide_cached_page base;
-    size_t len;
-    uint8_t bytes[];
-};
-
-static enum tide_err page_parse(struct tide_slice raw, struct tide_cached_page **out)
-{
-    struct page *page;
-
-    if (raw.len == 0)
-        return TIDE_ERR_CORRUPT;
-    page = tide_mem_alloc(sizeof(*page) + raw.len);
-    if (page == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    page->base.memory_bytes = sizeof(*page) + raw.len;
-    page->len = raw.len;
-    memcpy(page->bytes, raw.ptr, raw.len);
-    *out = &page->base;
-    return TIDE_OK;
-}
-
-static const struct tide_page_type page_type = {.name = "a page of exemplars", .parse = page_parse};
+static const struct tide_page_type page_type = {.name = "a page of exemplars",
+                                                .parse = tide_bytes_page_parse};
 
 bool tide_block_has_exemplars(const struct tide_block *block)
 {
@@ -139,8 +119,7 @@ static enum tide_err page_enter(struct tide__exemplars_reader *reader, struct ti
     tide_page_unref(reader->page);
     reader->page = loaded;
     reader->offset = extent.offset;
-    reader->rest =
-        (struct tide_slice){((struct page *)loaded)->bytes, ((struct page *)loaded)->len};
+    reader->rest = ((struct tide_bytes_page *)loaded)->bytes;
     return TIDE_OK;
 }
 

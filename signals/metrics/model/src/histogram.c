@@ -16,11 +16,6 @@ enum flag {
     FLAG_INTEGERS = 8
 };
 
-static bool is_custom(const struct tide_histogram *h)
-{
-    return h->schema == TIDE_HISTOGRAM_SCHEMA_CUSTOM;
-}
-
 static bool is_schema(int64_t schema)
 {
     return schema == TIDE_HISTOGRAM_SCHEMA_CUSTOM ||
@@ -45,7 +40,7 @@ struct walk {
 static const char *walk_span(struct walk *w, const struct tide_histogram *h,
                              const struct tide_bucket_span *span)
 {
-    if (span->offset < 0 && (w->spans > 0 || is_custom(h)))
+    if (span->offset < 0 && (w->spans > 0 || tide_histogram_is_custom(h)))
         return "a span has a negative offset";
     if (span->length > TIDE_HISTOGRAM_BUCKETS_MAX - w->buckets)
         return "it has too many buckets";
@@ -54,7 +49,7 @@ static const char *walk_span(struct walk *w, const struct tide_histogram *h,
     w->spans++;
     if (span->offset < -INDEX_MAX || w->next > INDEX_MAX)
         return "a bucket index is out of range";
-    if (is_custom(h) && w->next > (int64_t)h->custom_count + 1)
+    if (tide_histogram_is_custom(h) && w->next > (int64_t)h->custom_count + 1)
         return "it has fewer custom bounds than buckets";
     return NULL;
 }
@@ -148,7 +143,7 @@ enum tide_err tide_histogram_check(const struct tide_histogram *h, struct tide_d
     else if (h->positive_count > TIDE_HISTOGRAM_BUCKETS_MAX)
         why = "it has too many buckets";
     if (why == NULL)
-        why = is_custom(h) ? check_custom(h) : check_exponential(h);
+        why = tide_histogram_is_custom(h) ? check_custom(h) : check_exponential(h);
     if (why == NULL)
         why = check_spans(h, h->positive_spans, h->positive_span_count, h->positive_count);
     if (why == NULL)
@@ -168,8 +163,8 @@ static bool same_values(const double *a, uint32_t a_count, const double *b, uint
     return a_count == b_count && (a_count == 0 || memcmp(a, b, a_count * sizeof(*a)) == 0);
 }
 
-static bool same_spans(const struct tide_bucket_span *a, uint32_t a_count,
-                       const struct tide_bucket_span *b, uint32_t b_count)
+bool tide_bucket_spans_eq(const struct tide_bucket_span *a, uint32_t a_count,
+                          const struct tide_bucket_span *b, uint32_t b_count)
 {
     if (a_count != b_count)
         return false;
@@ -185,16 +180,16 @@ bool tide_histogram_eq(const struct tide_histogram *a, const struct tide_histogr
         return tide_histogram_is_stale(a) == tide_histogram_is_stale(b);
     if (a->reset != b->reset || a->schema != b->schema || !same_bits(a->count, b->count) ||
         !same_bits(a->sum, b->sum) ||
-        !same_spans(a->positive_spans, a->positive_span_count, b->positive_spans,
-                    b->positive_span_count) ||
+        !tide_bucket_spans_eq(a->positive_spans, a->positive_span_count, b->positive_spans,
+                              b->positive_span_count) ||
         !same_values(a->positive, a->positive_count, b->positive, b->positive_count))
         return false;
-    if (is_custom(a))
+    if (tide_histogram_is_custom(a))
         return same_values(a->custom_values, a->custom_count, b->custom_values, b->custom_count);
     return same_bits(a->zero_threshold, b->zero_threshold) &&
            same_bits(a->zero_count, b->zero_count) &&
-           same_spans(a->negative_spans, a->negative_span_count, b->negative_spans,
-                      b->negative_span_count) &&
+           tide_bucket_spans_eq(a->negative_spans, a->negative_span_count, b->negative_spans,
+                                b->negative_span_count) &&
            same_values(a->negative, a->negative_count, b->negative, b->negative_count);
 }
 
@@ -248,7 +243,7 @@ static void put_spans(const struct tide_bucket_span *spans, uint32_t count, stru
 void tide_histogram_encode_layout(const struct tide_histogram *h, struct tide_buf *out)
 {
     tide_buf_varint(out, h->schema);
-    if (is_custom(h)) {
+    if (tide_histogram_is_custom(h)) {
         tide_buf_uvarint(out, h->custom_count);
         for (uint32_t i = 0; i < h->custom_count; i++)
             tide_buf_u64(out, tide_value_bits(h->custom_values[i]));
@@ -256,7 +251,7 @@ void tide_histogram_encode_layout(const struct tide_histogram *h, struct tide_bu
         tide_buf_u64(out, tide_value_bits(h->zero_threshold));
     }
     put_spans(h->positive_spans, h->positive_span_count, out);
-    if (!is_custom(h))
+    if (!tide_histogram_is_custom(h))
         put_spans(h->negative_spans, h->negative_span_count, out);
 }
 
@@ -266,7 +261,7 @@ bool tide_histogram_is_integer(double count)
            same_bits((double)(uint64_t)count, count);
 }
 
-static bool are_integers(const double *values, uint32_t count)
+bool tide_histogram_are_integers(const double *values, uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++)
         if (!tide_histogram_is_integer(values[i]))
@@ -293,17 +288,18 @@ void tide_histogram_encode(const struct tide_histogram *h, struct tide_buf *out)
         return;
     }
     integers = tide_histogram_is_integer(h->count) &&
-               (is_custom(h) || tide_histogram_is_integer(h->zero_count)) &&
-               are_integers(h->positive, h->positive_count) &&
-               (is_custom(h) || are_integers(h->negative, h->negative_count));
+               (tide_histogram_is_custom(h) || tide_histogram_is_integer(h->zero_count)) &&
+               tide_histogram_are_integers(h->positive, h->positive_count) &&
+               (tide_histogram_is_custom(h) ||
+                tide_histogram_are_integers(h->negative, h->negative_count));
     tide_buf_byte(out, (uint8_t)((unsigned)h->reset | (integers ? FLAG_INTEGERS : 0u)));
     tide_histogram_encode_layout(h, out);
     tide_buf_u64(out, tide_value_bits(h->sum));
     put_counts(&h->count, 1, integers, out);
-    if (!is_custom(h))
+    if (!tide_histogram_is_custom(h))
         put_counts(&h->zero_count, 1, integers, out);
     put_counts(h->positive, h->positive_count, integers, out);
-    if (!is_custom(h))
+    if (!tide_histogram_is_custom(h))
         put_counts(h->negative, h->negative_count, integers, out);
 }
 
@@ -402,7 +398,7 @@ enum tide_err tide_histogram_decode_layout(struct tide_reader *r, struct tide_ar
     if (!is_schema(schema))
         return TIDE_ERR_CORRUPT;
     h.schema = (int32_t)schema;
-    if (is_custom(&h)) {
+    if (tide_histogram_is_custom(&h)) {
         err = read_bounds(r, arena, &h);
     } else {
         h.zero_threshold = get_double(r);
@@ -413,7 +409,7 @@ enum tide_err tide_histogram_decode_layout(struct tide_reader *r, struct tide_ar
     if (err == TIDE_OK)
         err =
             read_spans(r, arena, &h, &h.positive_spans, &h.positive_span_count, &h.positive_count);
-    if (err == TIDE_OK && !is_custom(&h))
+    if (err == TIDE_OK && !tide_histogram_is_custom(&h))
         err =
             read_spans(r, arena, &h, &h.negative_spans, &h.negative_span_count, &h.negative_count);
     if (err == TIDE_OK && h.negative_count > TIDE_HISTOGRAM_BUCKETS_MAX - h.positive_count)
@@ -474,10 +470,10 @@ enum tide_err tide_histogram_decode(struct tide_reader *r, struct tide_arena *ar
     if (tide_histogram_is_stale(&h))
         return TIDE_ERR_CORRUPT;
     h.count = get_count(&at, integers);
-    if (!is_custom(&h))
+    if (!tide_histogram_is_custom(&h))
         h.zero_count = get_count(&at, integers);
     err = read_counts(&at, arena, integers, h.positive_count, &h.positive);
-    if (err == TIDE_OK && !is_custom(&h))
+    if (err == TIDE_OK && !tide_histogram_is_custom(&h))
         err = read_counts(&at, arena, integers, h.negative_count, &h.negative);
     if (err != TIDE_OK)
         return err;

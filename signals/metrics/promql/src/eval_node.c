@@ -1,4 +1,5 @@
 /* Evaluates the nodes of a syntax tree as scalars or vectors. */
+#include "functions/numeric_private.h"
 #include "split_by_interval_private.h"
 #include "stats/node_stats_private.h"
 #include "stats/sample_stats_private.h"
@@ -99,24 +100,6 @@ static enum tide_err scalar_of_vector(struct tide__eval *eval, const struct tide
     return TIDE_OK;
 }
 
-/* These equal Go's math.Min and math.Max: NaN wins over everything except the infinity that the
- * function looks for, and -0 is less than 0. */
-static double min_of(double a, double b)
-{
-    if (a == -INFINITY || b == -INFINITY)
-        return -INFINITY;
-    if (isnan(a) || isnan(b))
-        return NAN;
-    if (a == 0 && a == b)
-        return signbit(a) ? a : b;
-    return a < b ? a : b;
-}
-
-static double max_of(double a, double b)
-{
-    return -min_of(-a, -b);
-}
-
 static enum tide_err scalar_pair(struct tide__eval *eval, const struct tide_expr *expr,
                                  double (*function)(double, double), const double **out)
 {
@@ -159,9 +142,9 @@ static enum tide_err scalar_call(struct tide__eval *eval, const struct tide_expr
     case TIDE_FN_SCALAR:
         return scalar_of_vector(eval, expr->u.call.args[0], out);
     case TIDE_FN_MIN_OF:
-        return scalar_pair(eval, expr, min_of, out);
+        return scalar_pair(eval, expr, tide__go_min, out);
     case TIDE_FN_MAX_OF:
-        return scalar_pair(eval, expr, max_of, out);
+        return scalar_pair(eval, expr, tide__go_max, out);
     default:
         (void)tide__eval_fail(eval, TIDE_ERR_UNSUPPORTED, "function %s is not available",
                               tide_fn_signature(expr->u.call.fn).name);

@@ -43,36 +43,31 @@ static bool depends_on_time(enum tide_fn fn)
     }
 }
 
-static void add_u64(struct tide_buf *buf, uint64_t v)
-{
-    tide_buf_u64(buf, v);
-}
-
 static void add_names(struct tide_buf *buf, const struct tide_slice *names, size_t count)
 {
-    add_u64(buf, count);
+    tide_buf_u64(buf, count);
     for (size_t i = 0; i < count; i++)
         tide_buf_bytes(buf, names[i]);
 }
 
 static void add_shift(struct tide_buf *buf, const struct tide_shift *shift)
 {
-    add_u64(buf, shift->at != TIDE_AT_NONE);
-    add_u64(buf, shift->at == TIDE_AT_NONE ? 0 : (uint64_t)shift->at_ms);
-    add_u64(buf, (uint64_t)shift->offset_ms);
+    tide_buf_u64(buf, shift->at != TIDE_AT_NONE);
+    tide_buf_u64(buf, shift->at == TIDE_AT_NONE ? 0 : (uint64_t)shift->at_ms);
+    tide_buf_u64(buf, (uint64_t)shift->offset_ms);
 }
 
 static void add_selector(struct tide_buf *buf, const struct tide_selector *selector)
 {
-    add_u64(buf, selector->matcher_count);
+    tide_buf_u64(buf, selector->matcher_count);
     for (size_t i = 0; i < selector->matcher_count; i++) {
-        add_u64(buf, selector->matchers[i].op);
+        tide_buf_u64(buf, selector->matchers[i].op);
         tide_buf_bytes(buf, selector->matchers[i].name);
         tide_buf_bytes(buf, selector->matchers[i].value);
     }
     add_shift(buf, &selector->shift);
-    add_u64(buf, selector->anchored);
-    add_u64(buf, selector->smoothed);
+    tide_buf_u64(buf, selector->anchored);
+    tide_buf_u64(buf, selector->smoothed);
 }
 
 enum tide_err tide__selector_hash(const struct tide_selector *selector, struct tide_hash128 *out)
@@ -92,28 +87,28 @@ static void add_binary(struct tide_buf *buf, const struct tide_binary *binary)
 {
     const struct tide_matching *matching = &binary->matching;
 
-    add_u64(buf, binary->op);
-    add_u64(buf, binary->return_bool);
-    add_u64(buf, binary->has_matching);
+    tide_buf_u64(buf, binary->op);
+    tide_buf_u64(buf, binary->return_bool);
+    tide_buf_u64(buf, binary->has_matching);
     if (!binary->has_matching)
         return;
-    add_u64(buf, matching->card);
-    add_u64(buf, matching->on);
+    tide_buf_u64(buf, matching->card);
+    tide_buf_u64(buf, matching->on);
     add_names(buf, matching->labels, matching->label_count);
     add_names(buf, matching->include, matching->include_count);
-    add_u64(buf, matching->has_fill_left);
-    add_u64(buf, matching->has_fill_right);
-    add_u64(buf, matching->has_fill_left ? tide_value_bits(matching->fill_left) : 0);
-    add_u64(buf, matching->has_fill_right ? tide_value_bits(matching->fill_right) : 0);
+    tide_buf_u64(buf, matching->has_fill_left);
+    tide_buf_u64(buf, matching->has_fill_right);
+    tide_buf_u64(buf, matching->has_fill_left ? tide_value_bits(matching->fill_left) : 0);
+    tide_buf_u64(buf, matching->has_fill_right ? tide_value_bits(matching->fill_right) : 0);
 }
 
 /* Appends the properties of a node without its children. */
 static void add_node(struct tide_buf *buf, const struct tide_expr *expr)
 {
-    add_u64(buf, expr->kind);
+    tide_buf_u64(buf, expr->kind);
     switch (expr->kind) {
     case TIDE_EXPR_NUMBER:
-        add_u64(buf, tide_value_bits(expr->u.number));
+        tide_buf_u64(buf, tide_value_bits(expr->u.number));
         break;
     case TIDE_EXPR_STRING:
         tide_buf_bytes(buf, expr->u.string);
@@ -122,26 +117,26 @@ static void add_node(struct tide_buf *buf, const struct tide_expr *expr)
         add_selector(buf, &expr->u.selector);
         break;
     case TIDE_EXPR_MATRIX:
-        add_u64(buf, (uint64_t)expr->u.matrix.range_ms);
+        tide_buf_u64(buf, (uint64_t)expr->u.matrix.range_ms);
         break;
     case TIDE_EXPR_SUBQUERY:
-        add_u64(buf, (uint64_t)expr->u.subquery.range_ms);
-        add_u64(buf, (uint64_t)expr->u.subquery.step_ms);
+        tide_buf_u64(buf, (uint64_t)expr->u.subquery.range_ms);
+        tide_buf_u64(buf, (uint64_t)expr->u.subquery.step_ms);
         add_shift(buf, &expr->u.subquery.shift);
         break;
     case TIDE_EXPR_CALL:
-        add_u64(buf, expr->u.call.fn);
+        tide_buf_u64(buf, expr->u.call.fn);
         break;
     case TIDE_EXPR_AGGREGATE:
-        add_u64(buf, expr->u.aggregation.op);
-        add_u64(buf, expr->u.aggregation.without);
+        tide_buf_u64(buf, expr->u.aggregation.op);
+        tide_buf_u64(buf, expr->u.aggregation.without);
         add_names(buf, expr->u.aggregation.labels, expr->u.aggregation.label_count);
         break;
     case TIDE_EXPR_BINARY:
         add_binary(buf, &expr->u.binary);
         break;
     case TIDE_EXPR_UNARY:
-        add_u64(buf, expr->u.unary.negate);
+        tide_buf_u64(buf, expr->u.unary.negate);
         break;
     case TIDE_EXPR_PAREN:
         break;
@@ -221,10 +216,10 @@ static enum tide_err walk(struct info_walk *w, const struct tide_expr *expr, uin
     }
     buf->len = 0;
     add_node(buf, expr);
-    add_u64(buf, expr->kind == TIDE_EXPR_SELECTOR && use == USE_TOTALS);
+    tide_buf_u64(buf, expr->kind == TIDE_EXPR_SELECTOR && use == USE_TOTALS);
     for (size_t i = 0; (child = tide_expr_child(expr, i)) != NULL; i++) {
-        add_u64(buf, w->eval->hashes[child->id].hi);
-        add_u64(buf, w->eval->hashes[child->id].lo);
+        tide_buf_u64(buf, w->eval->hashes[child->id].hi);
+        tide_buf_u64(buf, w->eval->hashes[child->id].lo);
     }
     w->eval->hashes[expr->id] = tide_hash128(tide_buf_view(buf), 0);
     return tide_buf_ok(buf);

@@ -174,7 +174,7 @@ static void expect_sum(const struct tide_histogram *sum, const struct tide_histo
     struct naive x;
     struct naive y;
     struct naive z;
-    double zero = tide__hist_is_custom(sum) ? -1 : sum->zero_threshold; /* -1: there is none. */
+    double zero = tide_histogram_is_custom(sum) ? -1 : sum->zero_threshold; /* -1: there is none. */
     size_t found_x = 0;
     size_t found_y = 0;
 
@@ -224,11 +224,12 @@ static void test_hist_add__puts_each_bucket_where_it_belongs(void **state)
         const struct tide_histogram *sum;
         struct tide__hist_sum compensated;
 
-        if (!tide__hist_is_custom(a) && !tide__hist_is_custom(b) &&
+        if (!tide_histogram_is_custom(a) && !tide_histogram_is_custom(b) &&
             (has_hidden_buckets(a, a->zero_threshold) || has_hidden_buckets(b, b->zero_threshold)))
             continue;
         assert_true(tide__hist_add(a, b, sign, *state, &outcome, &sum));
-        assert_int_equal(outcome.incompatible, tide__hist_is_custom(a) != tide__hist_is_custom(b));
+        assert_int_equal(outcome.incompatible,
+                         tide_histogram_is_custom(a) != tide_histogram_is_custom(b));
         if (outcome.incompatible) {
             assert_null(sum);
             continue;
@@ -422,7 +423,7 @@ static void test_hist_quantile__is_the_inverse_of_the_fraction(void **state)
             assert_true(isnan(v) && isnan(share));
             continue;
         }
-        if (tide__hist_is_custom(h)) /* Its outer buckets have no inside. */
+        if (tide_histogram_is_custom(h)) /* Its outer buckets have no inside. */
             continue;
         if (h->zero_threshold == 0 && v == 0)
             continue;

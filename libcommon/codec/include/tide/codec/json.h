@@ -63,6 +63,12 @@ static inline void tide_json_field_u64(struct tide_json *json, const char *key, 
     tide_json_key_str(json, key);
     tide_json_u64(json, v);
 }
+
+static inline void tide_json_field_number(struct tide_json *json, const char *key, double number)
+{
+    tide_json_key_str(json, key);
+    tide_json_number(json, number);
+}
 static inline void tide_json_field_bool(struct tide_json *json, const char *key, bool v)
 {
     tide_json_key_str(json, key);

@@ -192,14 +192,6 @@ static uint64_t residuals_sum(const uint64_t *x, size_t count, uint64_t *any)
     return sum;
 }
 
-static bool integers_rise(const uint64_t *x, size_t count)
-{
-    for (size_t i = 1; i < count; i++)
-        if ((int64_t)x[i] < (int64_t)x[i - 1])
-            return false;
-    return true;
-}
-
 enum tide_err tide__integers_pick(const struct tide__kernels *kernels, struct tide_reader *r,
                                   unsigned flags, size_t count,
                                   const struct tide_value_picks *picks, int64_t *picked,
@@ -217,7 +209,7 @@ enum tide_err tide__integers_pick(const struct tide__kernels *kernels, struct ti
             picked[i] =
                 (int64_t)(scale.first + scale.multiplier * x[picks->places[i] - picks->first]);
         if (rises != NULL)
-            *rises = integers_rise(x, count);
+            *rises = tide__integers_rise(x, count);
         return TIDE_OK;
     }
     for (size_t i = 0; i < picks->count; i++) { /* Faster than the sums of all. */

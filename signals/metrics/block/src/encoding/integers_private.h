@@ -79,4 +79,13 @@ TIDE_CHECK_RESULT enum tide_err tide__integers_pick(const struct tide__kernels *
                                                     const struct tide_value_picks *picks,
                                                     int64_t *picked, bool *rises);
 
+/* Returns whether the integers, taken as signed, never decrease. */
+static inline bool tide__integers_rise(const uint64_t *x, size_t count)
+{
+    for (size_t i = 1; i < count; i++)
+        if ((int64_t)x[i] < (int64_t)x[i - 1])
+            return false;
+    return true;
+}
+
 #endif

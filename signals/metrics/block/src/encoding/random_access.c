@@ -106,14 +106,6 @@ static void pack(const uint64_t *x, size_t count, unsigned width, struct tide_bu
         tide_buf_u64(out, word);
 }
 
-static bool integers_rise(const uint64_t *x, size_t count)
-{
-    for (size_t i = 1; i < count; i++)
-        if ((int64_t)x[i] < (int64_t)x[i - 1])
-            return false;
-    return true;
-}
-
 /* Appends the values of a short chunk as doubles. */
 static void plain_convert(struct tide__chunk *chunk, struct tide_buf *out)
 {
@@ -147,7 +139,7 @@ static void lines_convert(struct tide__chunk *chunk, struct tide_buf *out)
     if (!tide__values_integers(chunk->bytes, count, x, &exponent))
         return;
     head.divisor = tide__powers_of_ten[exponent];
-    rises = integers_rise(x, count);
+    rises = tide__integers_rise(x, count);
     for (size_t at = 0, i = 0; at < count; at += LINE, i++) {
         const size_t n = count - at < LINE ? count - at : LINE;
 

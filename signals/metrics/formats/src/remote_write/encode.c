@@ -3,29 +3,20 @@
 
 #include "tide/base/binary.h"
 #include "tide/codec/protobuf.h"
+#include "tide/codec/protobuf_writer.h"
 
 /* ---- Fields ---- */
 
-static void put_bytes(struct tide_buf *out, uint32_t field, struct tide_slice bytes)
-{
-    tide_buf_uvarint(out, TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES));
-    tide_buf_bytes(out, bytes);
-}
-
 static void put_uvarint(struct tide_buf *out, uint32_t field, uint64_t v)
 {
-    if (v == 0) /* proto3 omits zeros. */
-        return;
-    tide_buf_uvarint(out, TIDE_WIRE_TAG(field, TIDE_WIRE_VARINT));
-    tide_buf_uvarint(out, v);
+    if (v != 0) /* proto3 omits zeros. */
+        tide_protobuf_uvarint(out, field, v);
 }
 
 static void put_double(struct tide_buf *out, uint32_t field, uint64_t bits)
 {
-    if (bits == 0)
-        return;
-    tide_buf_uvarint(out, TIDE_WIRE_TAG(field, TIDE_WIRE_64));
-    tide_buf_u64(out, bits);
+    if (bits != 0)
+        tide_protobuf_fixed64(out, field, bits);
 }
 
 static size_t bytes_size(struct tide_slice bytes)
@@ -105,7 +96,7 @@ static void put_buckets(struct tide_buf *out, uint32_t delta_field, uint32_t cou
             tide_buf_u64(&packed, tide_value_bits(counts[i]));
         before = integers ? (int64_t)counts[i] : 0;
     }
-    put_bytes(out, integers ? delta_field : count_field, tide_buf_view(&packed));
+    tide_protobuf_bytes(out, integers ? delta_field : count_field, tide_buf_view(&packed));
     out->failed = out->failed || packed.failed;
     tide_buf_deinit(&packed);
 }
@@ -140,7 +131,7 @@ static void put_histogram(struct tide_buf *out, int64_t ts_ms, const struct tide
     for (uint32_t i = 0; i < h->custom_count; i++)
         tide_buf_u64(&custom, tide_value_bits(h->custom_values[i]));
     if (custom.len > 0)
-        put_bytes(out, 16, tide_buf_view(&custom));
+        tide_protobuf_bytes(out, 16, tide_buf_view(&custom));
     out->failed = out->failed || custom.failed;
     tide_buf_deinit(&custom);
 }
@@ -165,8 +156,8 @@ void tide_write_encode_labels(struct tide_buf *out, struct tide_labels labels)
 {
     for (size_t i = 0; i < labels.count; i++) {
         put_record(out, 1, label_content(&labels.pairs[i]));
-        put_bytes(out, 1, labels.pairs[i].name);
-        put_bytes(out, 2, labels.pairs[i].value);
+        tide_protobuf_bytes(out, 1, labels.pairs[i].name);
+        tide_protobuf_bytes(out, 2, labels.pairs[i].value);
     }
 }
 
@@ -217,9 +208,9 @@ void tide_write_encode_histograms(struct tide_buf *body, struct tide_labels labe
         record.len = 0;
         put_histogram(&record, histograms->times_ms[i], &histograms->items[i],
                       histograms->integers);
-        put_bytes(&series, 4, tide_buf_view(&record));
+        tide_protobuf_bytes(&series, 4, tide_buf_view(&record));
     }
-    put_bytes(body, 1, tide_buf_view(&series));
+    tide_protobuf_bytes(body, 1, tide_buf_view(&series));
     body->failed = body->failed || series.failed || record.failed;
     tide_buf_deinit(&series);
     tide_buf_deinit(&record);

@@ -250,30 +250,12 @@ static void put_layout(struct bits *bits, const struct tide_histogram *h)
         put_bound(bits, h->custom_values[i]);
 }
 
-static bool all_integers(const double *counts, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++)
-        if (!tide_histogram_is_integer(counts[i]))
-            return false;
-    return true;
-}
-
 static bool is_integer(const struct tide_histogram *h)
 {
-    return all_integers(&h->count, 1) && all_integers(&h->zero_count, 1) &&
-           all_integers(h->positive, h->positive_count) &&
-           all_integers(h->negative, h->negative_count);
-}
-
-static bool same_spans(const struct tide_bucket_span *a, uint32_t a_count,
-                       const struct tide_bucket_span *b, uint32_t b_count)
-{
-    if (a_count != b_count)
-        return false;
-    for (uint32_t i = 0; i < a_count; i++)
-        if (a[i].offset != b[i].offset || a[i].length != b[i].length)
-            return false;
-    return true;
+    return tide_histogram_are_integers(&h->count, 1) &&
+           tide_histogram_are_integers(&h->zero_count, 1) &&
+           tide_histogram_are_integers(h->positive, h->positive_count) &&
+           tide_histogram_are_integers(h->negative, h->negative_count);
 }
 
 static bool same_layout(const struct tide_histogram *a, const struct tide_histogram *b)
@@ -285,10 +267,10 @@ static bool same_layout(const struct tide_histogram *a, const struct tide_histog
     for (uint32_t i = 0; i < a->custom_count; i++)
         if (tide_value_bits(a->custom_values[i]) != tide_value_bits(b->custom_values[i]))
             return false;
-    return same_spans(a->positive_spans, a->positive_span_count, b->positive_spans,
-                      b->positive_span_count) &&
-           same_spans(a->negative_spans, a->negative_span_count, b->negative_spans,
-                      b->negative_span_count);
+    return tide_bucket_spans_eq(a->positive_spans, a->positive_span_count, b->positive_spans,
+                                b->positive_span_count) &&
+           tide_bucket_spans_eq(a->negative_spans, a->negative_span_count, b->negative_spans,
+                                b->negative_span_count);
 }
 
 static bool any_less(const double *a, const double *b, uint32_t count)

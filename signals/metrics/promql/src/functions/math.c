@@ -1,5 +1,6 @@
 /* Functions of one value. Results are bit for bit those of Go's math package where the C library
  * agrees with it. */
+#include "functions/numeric_private.h"
 #include "math_private.h"
 
 #include <stdlib.h>
@@ -104,40 +105,12 @@ void tide__fn_round(const struct tide__call *call, double *values, uint64_t *pre
 
 /* ---- Clamping ---- */
 
-/* These equal Go's math.Min and math.Max: the infinity that the function looks for wins even over
- * NaN, and -0 is less than 0. */
-static double least(double a, double b)
-{
-    if (isinf(a) && a < 0)
-        return a;
-    if (isinf(b) && b < 0)
-        return b;
-    if (isnan(a) || isnan(b))
-        return NAN;
-    if (a == 0 && b == 0)
-        return signbit(a) ? a : b;
-    return a < b ? a : b;
-}
-
-static double most(double a, double b)
-{
-    if (isinf(a) && a > 0)
-        return a;
-    if (isinf(b) && b > 0)
-        return b;
-    if (isnan(a) || isnan(b))
-        return NAN;
-    if (a == 0 && b == 0)
-        return signbit(a) ? b : a;
-    return a > b ? a : b;
-}
-
 static void clamp_step(double *values, uint64_t *present, size_t s, double min, double max)
 {
     if (max < min)
         tide__bit_clear(present, s); /* No value can be between them. */
     else
-        values[s] = most(min, least(max, values[s]));
+        values[s] = tide__go_max(min, tide__go_min(max, values[s]));
 }
 
 void tide__fn_clamp(const struct tide__call *call, double *values, uint64_t *present)

@@ -98,4 +98,30 @@ bool tide__windows_reduce_avx2(enum tide__reduction reduction, const struct tide
 double tide__window_variance(const double *values, size_t count);
 bool tide__windows_variance_avx2(const struct tide__windows *w, const double *values, double *out);
 
+/* These equal Go's math.Min and math.Max: NaN wins over everything except the infinity that the
+ * function looks for, and -0 is less than 0. */
+static inline double tide__go_min(double a, double b)
+{
+    if (a == -INFINITY || b == -INFINITY)
+        return -INFINITY;
+    if (isnan(a) || isnan(b))
+        return NAN;
+    if (a == 0 && a == b)
+        return signbit(a) ? a : b;
+    return a < b ? a : b;
+}
+
+static inline double tide__go_max(double a, double b)
+{
+    if (isinf(a) && a > 0)
+        return a;
+    if (isinf(b) && b > 0)
+        return b;
+    if (isnan(a) || isnan(b))
+        return NAN;
+    if (a == 0 && b == 0)
+        return signbit(a) ? b : a;
+    return a > b ? a : b;
+}
+
 #endif

@@ -74,7 +74,7 @@ static bool difference_add(struct difference *d, const struct tide_histogram *h,
 static bool check_window(const struct tide__range_args *args, uint32_t first, uint32_t last,
                          bool is_counter, bool skip_first)
 {
-    bool custom = tide__hist_is_custom(args->histograms[last]);
+    bool custom = tide_histogram_is_custom(args->histograms[last]);
     bool bad_kind = false;
 
     for (uint32_t i = first; i <= last; i++) {
@@ -84,7 +84,7 @@ static bool check_window(const struct tide__range_args *args, uint32_t first, ui
             bad_kind = bad_kind || is_gauge(args->histograms[i]);
         else if (!inner)
             bad_kind = bad_kind || !is_gauge(args->histograms[i]);
-        if (tide__hist_is_custom(args->histograms[i]) == custom)
+        if (tide_histogram_is_custom(args->histograms[i]) == custom)
             continue;
         if (i == first ? !skip_first : is_counter) {
             tide__warn_schemas(args);
@@ -235,7 +235,7 @@ static bool extended_difference(struct difference *d, size_t s, struct tide__rea
     bool cuts_right = smoothed && w->times_ms[reach.last] > w->end_ms[s];
 
     for (uint32_t i = reach.first; i < reach.last; i++) {
-        if (tide__hist_is_custom(args->histograms[i]) != tide__hist_is_custom(right)) {
+        if (tide_histogram_is_custom(args->histograms[i]) != tide_histogram_is_custom(right)) {
             tide__warn_schemas(args);
             d->incompatible = true;
             return false;

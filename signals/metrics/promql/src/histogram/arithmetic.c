@@ -2,40 +2,12 @@
  * resets. */
 #include "hist_private.h"
 
-static bool copy_array(const void *from, size_t count, size_t bytes_each, struct tide_arena *arena,
-                       void **out)
-{
-    *out = NULL;
-    if (count == 0)
-        return true;
-    *out = tide_arena_alloc(arena, count * bytes_each);
-    if (*out != NULL)
-        memcpy(*out, from, count * bytes_each);
-    return *out != NULL;
-}
-
 /* Makes a copy that shares nothing, so that the caller may change the bucket counts. */
 static struct tide_histogram *copy_whole(const struct tide_histogram *h, struct tide_arena *arena)
 {
     struct tide_histogram *copy = tide_arena_alloc(arena, sizeof(*copy));
-    void *arrays[5];
 
-    if (copy == NULL ||
-        !copy_array(h->positive_spans, h->positive_span_count, sizeof(struct tide_bucket_span),
-                    arena, &arrays[0]) ||
-        !copy_array(h->negative_spans, h->negative_span_count, sizeof(struct tide_bucket_span),
-                    arena, &arrays[1]) ||
-        !copy_array(h->positive, h->positive_count, sizeof(double), arena, &arrays[2]) ||
-        !copy_array(h->negative, h->negative_count, sizeof(double), arena, &arrays[3]) ||
-        !copy_array(h->custom_values, h->custom_count, sizeof(double), arena, &arrays[4]))
-        return NULL;
-    *copy = *h;
-    copy->positive_spans = arrays[0];
-    copy->negative_spans = arrays[1];
-    copy->positive = arrays[2];
-    copy->negative = arrays[3];
-    copy->custom_values = arrays[4];
-    return copy;
+    return copy != NULL && tide_histogram_copy(arena, h, copy) == TIDE_OK ? copy : NULL;
 }
 
 const struct tide_histogram *tide__hist_copy(const struct tide_histogram *h,
@@ -183,7 +155,7 @@ static bool fell_aligned(const struct tide_histogram *h, const struct tide_histo
     if (!tide__hist_sum_init(&now, scratch, false, h) ||
         !tide__hist_sum_init(&then, scratch, false, before))
         return true;
-    if (!tide__hist_is_custom(h) && threshold != before->zero_threshold) {
+    if (!tide_histogram_is_custom(h) && threshold != before->zero_threshold) {
         double zero_count = tide__hist_zero_count(&then, &threshold);
 
         /* The new threshold lies within a bucket that has observations. */
@@ -204,7 +176,7 @@ bool tide__hist_is_reset(const struct tide_histogram *h, const struct tide_histo
         return true;
     if (h->reset == TIDE_RESET_NO)
         return false;
-    if (h->count < before->count || tide__hist_is_custom(h) != tide__hist_is_custom(before))
+    if (h->count < before->count || tide_histogram_is_custom(h) != tide_histogram_is_custom(before))
         return true;
     /* Only a restart makes a histogram finer. */
     if (h->schema > before->schema || h->zero_threshold < before->zero_threshold)

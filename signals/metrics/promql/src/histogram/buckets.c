@@ -86,8 +86,8 @@ struct tide__hist_bucket tide__hist_bucket_at(const struct tide_histogram *h, bo
 
     b.lower = positive ? inner : -outer;
     b.upper = positive ? outer : -inner;
-    b.lower_inclusive = tide__hist_is_custom(h) ? index == 0 : b.lower < 0;
-    b.upper_inclusive = tide__hist_is_custom(h) || b.upper > 0;
+    b.lower_inclusive = tide_histogram_is_custom(h) ? index == 0 : b.lower < 0;
+    b.upper_inclusive = tide_histogram_is_custom(h) || b.upper > 0;
     return b;
 }
 

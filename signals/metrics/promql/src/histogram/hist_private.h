@@ -12,10 +12,6 @@ static inline bool tide__hist_is_stale(const struct tide_histogram *h)
 {
     return tide_value_is_stale(h->sum);
 }
-static inline bool tide__hist_is_custom(const struct tide_histogram *h)
-{
-    return h->schema == TIDE_HISTOGRAM_SCHEMA_CUSTOM;
-}
 
 /* ---- Buckets (buckets.c) ---- */
 

@@ -10,7 +10,7 @@
  * positive bound starts at 0. */
 static void narrow(const struct tide_histogram *h, struct tide__hist_bucket *b)
 {
-    if (tide__hist_is_custom(h)) {
+    if (tide_histogram_is_custom(h)) {
         if (isinf(b->lower) && b->lower < 0 && b->upper > 0)
             b->lower = 0;
         return;
@@ -29,7 +29,7 @@ static double share_under(const struct tide_histogram *h, const struct tide__his
 {
     double log_lower, log_upper, log_v;
 
-    if (b->is_zero || tide__hist_is_custom(h))
+    if (b->is_zero || tide_histogram_is_custom(h))
         return (v - b->lower) / (b->upper - b->lower);
     log_lower = log2(fabs(b->lower));
     log_upper = log2(fabs(b->upper));
@@ -47,7 +47,7 @@ static double value_at(const struct tide_histogram *h, const struct tide__hist_b
 {
     double log_lower, log_upper;
 
-    if (tide__hist_is_custom(h) || (b->lower <= 0 && b->upper >= 0))
+    if (tide_histogram_is_custom(h) || (b->lower <= 0 && b->upper >= 0))
         return b->lower + (b->upper - b->lower) * share;
     log_lower = log2(fabs(b->lower));
     log_upper = log2(fabs(b->upper));
@@ -82,7 +82,7 @@ double tide__hist_quantile(const struct tide_histogram *h, double q)
         if (count >= rank)
             break;
     }
-    if (tide__hist_is_custom(h)) {
+    if (tide_histogram_is_custom(h)) {
         if (isinf(b.lower) && b.lower < 0) {
             if (b.upper <= 0)
                 return b.upper;
@@ -155,7 +155,7 @@ double tide__hist_variance(const struct tide_histogram *h)
 
         if (b.count == 0)
             continue;
-        if (tide__hist_is_custom(h))
+        if (tide_histogram_is_custom(h))
             v = (b.upper + b.lower) / 2;
         else if (b.lower <= 0 && b.upper >= 0)
             v = 0;
@@ -184,7 +184,7 @@ static double middle_of(const struct tide_histogram *h, double lower, double upp
     }
     if (isinf(upper))
         return lower;
-    if (tide__hist_is_custom(h))
+    if (tide_histogram_is_custom(h))
         return (lower + upper) / 2;
     return upper > 0 ? sqrt(lower * upper) : -sqrt(lower * upper);
 }

@@ -248,7 +248,7 @@ static bool is_compatible(const struct tide__hist_sum *sum, int32_t schema,
  * such buckets. */
 static bool skips_bucket(const struct tide_histogram *h, int64_t index)
 {
-    return !tide__hist_is_custom(h) && tide_histogram_bound(h, index) <= h->zero_threshold;
+    return !tide_histogram_is_custom(h) && tide_histogram_bound(h, index) <= h->zero_threshold;
 }
 
 /* Returns true if the list has all buckets of h, which is the usual case and needs no copy. */

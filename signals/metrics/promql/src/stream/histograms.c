@@ -125,7 +125,7 @@ static bool smooth_histogram(struct tide__eval *eval, struct tide_promql_range p
     bool reconciled;
 
     *out = NULL;
-    if (tide__hist_is_custom(h[0]) != tide__hist_is_custom(h[1])) {
+    if (tide_histogram_is_custom(h[0]) != tide_histogram_is_custom(h[1])) {
         tide__annotate(eval, false, pos,
                        "vector contains a mix of histograms with exponential and custom buckets "
                        "schemas for metric name \"%.*s\"",

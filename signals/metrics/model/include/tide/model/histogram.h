@@ -65,6 +65,9 @@ TIDE_CHECK_RESULT enum tide_err tide_histogram_check(const struct tide_histogram
 const struct tide_histogram *tide_histogram_parse(struct tide_slice text, struct tide_arena *arena);
 /* Returns whether all meaningful fields have the same bits. */
 bool tide_histogram_eq(const struct tide_histogram *a, const struct tide_histogram *b);
+/* Returns whether two lists of spans have the same offsets and lengths. */
+bool tide_bucket_spans_eq(const struct tide_bucket_span *a, uint32_t a_count,
+                          const struct tide_bucket_span *b, uint32_t b_count);
 bool tide_histogram_is_stale(const struct tide_histogram *h);
 /* Decides which of two samples of a series with the same timestamp is kept; returns true if it is
  * the first. A sample is a histogram, or a float if its histogram is NULL. Swapping the arguments
@@ -74,6 +77,8 @@ bool tide_sample_wins(double a, const struct tide_histogram *a_histogram, double
                       const struct tide_histogram *b_histogram);
 /* Returns whether count is an integer from 0 to TIDE_HISTOGRAM_INTEGER_MAX. -0 is not. */
 bool tide_histogram_is_integer(double count);
+/* Returns whether that is true of all values. */
+bool tide_histogram_are_integers(const double *values, uint32_t count);
 /* Returns the upper bound of the positive bucket with this index; its lower bound is the upper
  * bound of index - 1. Negative buckets have the same bounds with the sign reversed. With schema
  * CUSTOM, index is from -1 to custom_count. The bucket with the largest finite numbers ends at the
@@ -116,5 +121,11 @@ bool tide_histogram_add(const struct tide_histogram *a, const struct tide_histog
 TIDE_CHECK_RESULT enum tide_err tide_histogram_copy(struct tide_arena *arena,
                                                     const struct tide_histogram *h,
                                                     struct tide_histogram *out);
+
+/* Returns whether the buckets have custom bounds. */
+static inline bool tide_histogram_is_custom(const struct tide_histogram *h)
+{
+    return h->schema == TIDE_HISTOGRAM_SCHEMA_CUSTOM;
+}
 
 #endif
