@@ -32,9 +32,6 @@ bool tide__seal_is_abandoned(struct tide_shard *shard);
 /* Returns whether the Raft log of the shard is long enough for a checkpoint. */
 bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min);
 
-/* Returns whether the shard has so many old samples that they go into blocks within minutes. May be
- * called for any replica, without a lock. */
-bool tide__flush_is_near(struct tide_shard *shard);
 /* Returns the end of the last whole block range of a backfill, if series of a tenant that take at
  * least bytes_min, which is above 0, have ended before it. Otherwise returns INT64_MIN. */
 int64_t tide__flush_backfill_cut(struct shard_state *state, const struct tide_signal *signal,

@@ -235,7 +235,9 @@ bool tide__seal_is_abandoned(struct tide_shard *shard)
     return sealed && now_ms - shard->sealed_ms >= LEFT_MS;
 }
 
-bool tide__flush_is_near(struct tide_shard *shard)
+/* Returns whether the shard has so many old samples that they go into blocks within minutes. May be
+ * called for any replica, without a lock. */
+static bool flush_is_near(struct tide_shard *shard)
 {
     struct shard_state *state = tide__shard_state(shard);
     const int64_t now_ms = atomic_load_explicit(&state->now_ms, memory_order_relaxed);
@@ -283,5 +285,5 @@ bool tide__checkpoint_is_due(struct tide_shard *shard, uint64_t log_bytes_min)
         due = 0;
     pthread_mutex_unlock(&shard->files_lock);
     tide_raft_group_stats(shard->group, &stats);
-    return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !tide__flush_is_near(shard));
+    return stats.log_bytes >= due && (stats.log_bytes / 2 >= due || !flush_is_near(shard));
 }

@@ -374,7 +374,9 @@ bool tide_index_contains(const struct tide_index *index, uint32_t ref)
 
 /* ---- Labels ---- */
 
-bool tide__series_known(const struct tide_index *index, uint32_t ref)
+/* Returns whether a series with this reference was ever added. Needs no lock if the caller got the
+ * reference as described in index.h. */
+static bool series_known(const struct tide_index *index, uint32_t ref)
 {
     /* Reads the record instead of comparing with ref_count, which the writer may be changing. */
     return ref < TIDE_INDEX_REF_MAX &&
@@ -388,7 +390,7 @@ enum tide_err tide_index_labels(const struct tide_index *index, uint32_t ref,
     struct tide__label_list list;
     struct tide_label *pairs;
 
-    if (!tide__series_known(index, ref))
+    if (!series_known(index, ref))
         return TIDE_ERR_NOT_FOUND;
     list = tide__label_list(index, ref);
     /* One more than needed, so that an empty set does not look like a failure. */
@@ -410,7 +412,7 @@ struct tide_slice tide_index_label(const struct tide_index *index, uint32_t ref,
 {
     struct tide__label_list list;
 
-    if (!tide__series_known(index, ref))
+    if (!series_known(index, ref))
         return (struct tide_slice){NULL, 0};
     list = tide__label_list(index, ref);
     for (uint32_t i = 0; i < list.count; i++) {
@@ -449,7 +451,7 @@ void tide_index_label_values(const struct tide_index *index, const uint32_t *ref
         uint32_t shape_id, id;
 
         out[i] = (struct tide_slice){NULL, 0};
-        if (!tide__series_known(index, refs[i]))
+        if (!series_known(index, refs[i]))
             continue;
         values = tide__vec_at(&index->labels, tide__series_at(index, refs[i])->labels,
                               TIDE__LABELS_SHIFT, 1);
@@ -484,7 +486,7 @@ void tide_index_prefetch(const struct tide_index *index, const uint32_t *refs, s
         __builtin_prefetch(tide__series_at(index, refs[i]));
     }
     for (size_t i = 0; i < count; i++)
-        if (tide__series_known(index, refs[i]))
+        if (series_known(index, refs[i]))
             __builtin_prefetch(tide__vec_at(&index->labels, tide__series_at(index, refs[i])->labels,
                                             TIDE__LABELS_SHIFT, 1));
 }
@@ -540,7 +542,7 @@ uint32_t tide_index_value_id(const struct tide_index *index, uint32_t ref, uint3
 {
     struct tide__label_list list;
 
-    if (!tide__series_known(index, ref))
+    if (!series_known(index, ref))
         return TIDE_INDEX_NONE;
     list = tide__label_list(index, ref);
     for (uint32_t i = 0; i < list.count; i++) {

@@ -73,10 +73,6 @@ static inline struct tide__label_list tide__label_list(const struct tide_index *
     return list;
 }
 
-/* Returns whether a series with this reference was ever added. Needs no lock if the caller got the
- * reference as described in index.h. */
-bool tide__series_known(const struct tide_index *index, uint32_t ref);
-
 /* Adds a new series with a reference of at least ref_count, and one value id for each name of the
  * shape. Errors: TIDE_ERR_LIMIT, TIDE_ERR_NO_MEMORY, and nothing is added. */
 TIDE_CHECK_RESULT enum tide_err tide__series_append(struct tide_index *index, uint32_t ref,

@@ -12,7 +12,6 @@
 
 struct slot {
     struct tide__calls *calls;
-    bool under_way;
     bool ended; /* The response waits to be taken. */
     struct tide__response response;
 };
@@ -68,7 +67,6 @@ static void answered(void *context, enum tide_err err, const char *detail, struc
     struct tide__calls *calls = slot->calls;
 
     pthread_mutex_lock(&calls->lock);
-    slot->under_way = false;
     slot->ended = true;
     slot->response.err = err;
     snprintf(slot->response.why, sizeof(slot->response.why), "%s", detail);
@@ -85,7 +83,6 @@ void tide__calls_begin(struct tide__calls *calls, uint32_t slot, struct tide_rpc
                        const char *method, struct tide_buf *request, int64_t timeout_ms)
 {
     pthread_mutex_lock(&calls->lock);
-    calls->slots[slot].under_way = true;
     calls->users++;
     pthread_mutex_unlock(&calls->lock);
     if (channel != NULL && tide_buf_ok(request) == TIDE_OK) {

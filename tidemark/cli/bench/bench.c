@@ -93,7 +93,6 @@ struct arguments {
     const char *like;
     const char *save;
     const char *report;
-    bool has_memory;
 };
 
 /* ---- Options ---- */

@@ -42,7 +42,8 @@ struct processes {
 
 /* ---- Figures of one process ---- */
 
-double metric_value(const char *page, const char *name)
+/* Finds the value of a metric without labels in a page of metrics. NAN if it is not there. */
+static double metric_value(const char *page, const char *name)
 {
     size_t len = strlen(name);
 

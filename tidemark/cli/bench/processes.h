@@ -35,7 +35,4 @@ struct processes_sum processes_sum(struct processes *processes);
  * data. NULL: no memory. */
 json_t *processes_json(struct processes *processes);
 
-/* Finds the value of a metric without labels in a page of metrics. NAN if it is not there. */
-double metric_value(const char *page, const char *name);
-
 #endif

@@ -43,7 +43,6 @@ struct query_load {
     bool stop;
     uint64_t turn;
     int64_t next_ms;
-    char failure[256];
     uint64_t queries, failures;
     double samples_read;
 
@@ -228,11 +227,8 @@ static void ask(struct query_load *p, struct api *api, const struct question *qu
     pthread_mutex_lock(&p->lock);
     p->queries++;
     p->samples_read += question->samples;
-    if (err != TIDE_OK) {
+    if (err != TIDE_OK)
         p->failures++;
-        if (p->failure[0] == '\0')
-            (void)snprintf(p->failure, sizeof(p->failure), "%.250s", diag.text);
-    }
     pthread_mutex_unlock(&p->lock);
 }
 
@@ -326,11 +322,4 @@ void query_load_stats_since(struct query_load_stats *stats, const struct query_l
     stats->failures -= earlier->failures;
     stats->samples_read -= earlier->samples_read;
     latencies_remove(&stats->latencies, &earlier->latencies);
-}
-
-void query_load_failure(struct query_load *p, char text[256])
-{
-    pthread_mutex_lock(&p->lock);
-    memcpy(text, p->failure, sizeof(p->failure));
-    pthread_mutex_unlock(&p->lock);
 }

@@ -27,7 +27,5 @@ TIDE_CHECK_RESULT enum tide_err query_load_new(const struct store *store,
 void query_load_free(struct query_load *query_load); /* NULL is allowed. */
 void query_load_set_fleet(struct query_load *query_load, const struct tide_fleet *fleet);
 void query_load_stats(struct query_load *query_load, struct query_load_stats *out);
-/* Copies why the first query failed; "" if none has. */
-void query_load_failure(struct query_load *query_load, char text[256]);
 
 #endif

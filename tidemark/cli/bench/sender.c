@@ -31,7 +31,6 @@ struct worker {
     pthread_t thread;
     struct http_client *client;
     struct tide_fleet_target *targets; /* In the order of their scrapes within the interval. */
-    uint32_t target_count;
     uint64_t series_count;
     struct batch *batches;
     size_t batch_count;
@@ -376,7 +375,6 @@ static enum tide_err add_targets(struct worker *w, uint32_t index)
         tide_mem_free(moments);
         return TIDE_ERR_NO_MEMORY;
     }
-    w->target_count = count;
     for (uint32_t i = 0; i < count; i++)
         moments[i] = (struct moment){tide_fleet_time_ms(&o->fleet, index + i * o->connections, 0),
                                      index + i * o->connections};

@@ -242,8 +242,6 @@ TIDE_CHECK_RESULT enum tide_err tide__join_register(struct tide_control *control
 /* Loads the identity of this node, or else the first map that it has kept as a seed. */
 TIDE_CHECK_RESULT enum tide_err tide__join_load(struct tide_control *control,
                                                 struct tide_diag *diag);
-/* Refuses the seed that waits for a response, if there is one. */
-void tide__join_end(struct tide_control *control);
 
 /* ---- rpc_handlers.c ---- */
 

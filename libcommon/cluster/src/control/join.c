@@ -245,7 +245,8 @@ enum tide_err tide__join_register(struct tide_control *control, struct tide_rpc_
     return err;
 }
 
-void tide__join_end(struct tide_control *control)
+/* Refuses the seed that waits for a response, if there is one. */
+static void join_end(struct tide_control *control)
 {
     struct tide_rpc_call *call;
 
@@ -634,7 +635,7 @@ enum tide_err tide_control_join(struct tide_control *control, const _Atomic bool
     }
     if (err == TIDE_OK)
         err = find_map(&joiner, out, diag);
-    tide__join_end(control);
+    join_end(control);
     joiner_deinit(&joiner);
     return err;
 }

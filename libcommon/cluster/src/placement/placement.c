@@ -93,7 +93,7 @@ void tide__placement_count(struct tide__placement *p)
     for (uint32_t i = 0; i < p->map->node_count; i++) {
         struct tide__placement_node *node = &p->nodes[i];
 
-        node->load = node->joins = node->leads = node->controls = node->leaves = 0;
+        node->load = node->joins = node->leads = node->leaves = 0;
         node->room_bytes = node->spare_bytes;
     }
     p->moving = 0;
@@ -120,8 +120,6 @@ void tide__placement_count(struct tide__placement *p)
             }
             if (!replica->replaced && s < p->map->shard_count)
                 p->nodes[node].load++;
-            if (!replica->replaced && s == p->map->shard_count)
-                p->nodes[node].controls++;
         }
         if (joining != UINT32_MAX && s < p->map->shard_count)
             p->moving++;

@@ -13,17 +13,16 @@
 
 struct tide__placement_node {
     bool alive;
-    bool gone;         /* It is dead or removed: others get its replicas. */
-    bool usable;       /* It is active and not gone: it gets its share of replicas. */
-    bool full;         /* It is alive, and its disk takes no writes. */
-    bool target;       /* It is usable and alive and not full: it may get replicas and leads. */
-    bool needed;       /* Other nodes may need blocks on its disk, or it has not reported yet. */
-    uint32_t zone;     /* Nodes of one zone have the same number. */
-    uint32_t load;     /* Replicas of shards it will have when all moves have ended. */
-    uint32_t joins;    /* Replicas that are joining here. */
-    uint32_t leads;    /* Shards that this node should lead. */
-    uint32_t controls; /* Replicas of group 0 it will have when all moves have ended: 0 or 1. */
-    uint32_t leaves;   /* Replicas that are leaving or being replaced here. */
+    bool gone;       /* It is dead or removed: others get its replicas. */
+    bool usable;     /* It is active and not gone: it gets its share of replicas. */
+    bool full;       /* It is alive, and its disk takes no writes. */
+    bool target;     /* It is usable and alive and not full: it may get replicas and leads. */
+    bool needed;     /* Other nodes may need blocks on its disk, or it has not reported yet. */
+    uint32_t zone;   /* Nodes of one zone have the same number. */
+    uint32_t load;   /* Replicas of shards it will have when all moves have ended. */
+    uint32_t joins;  /* Replicas that are joining here. */
+    uint32_t leads;  /* Shards that this node should lead. */
+    uint32_t leaves; /* Replicas that are leaving or being replaced here. */
 
     double disk_bytes;  /* Part of its disk that it may use; 0: unknown, and it counts as empty. */
     double spare_bytes; /* Free bytes of these if the node had no replicas. */

@@ -29,7 +29,7 @@ static void correct_sections(const struct tide__logs_input *input,
 {
     for (size_t i = 0; i < count; i++)
         sections[i].crc = tide_crc32c(
-            0, (struct tide_slice){input->window.ptr + input->sections_offset + sections[i].offset,
+            0, (struct tide_slice){input->chunk.ptr + input->sections_offset + sections[i].offset,
                                    sections[i].len});
 }
 
@@ -92,8 +92,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
         TIDE_ASSERT(push.count >= push.stream_count);
     tide_buf_slice(&copy, push.chunk);
     correct_directory(copy.ptr, copy.len);
-    input.window = tide_buf_view(&copy);
-    input.file.bytes = copy.len;
+    input.chunk = tide_buf_view(&copy);
     read_chunk(&input);
     TIDE_ASSERT(input.reader.err != TIDE_ERR_NO_MEMORY);
     tide_frame_reader_deinit(&input.reader);

@@ -244,7 +244,6 @@ bool tide__logs_column_read(struct tide__logs_input *input, struct tide__logs_de
         return true;
     if (column->has_templates && !tide__logs_times_read(input))
         return false;
-    tide__logs_prefetch(input, &column->sections[TIDE__LOGS_ROWS], variables);
     if (!tide__logs_column_read_templates(input, decoded))
         return false;
     if (!column->has_templates) {

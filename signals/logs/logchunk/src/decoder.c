@@ -60,7 +60,7 @@ static enum tide_err result(const struct tide_logs_decoder *decoder, const char 
 
     if (input->reader.err == TIDE_ERR_CORRUPT)
         tide_diag_set(input->diag, "a log chunk of %zu bytes is damaged in its %s",
-                      input->file.bytes, part);
+                      input->chunk.len, part);
     return input->reader.err;
 }
 
@@ -87,17 +87,15 @@ static bool read_directory(struct tide_logs_decoder *decoder)
     return true;
 }
 
-static enum tide_err open_chunk(struct tide_logs_decoder *decoder,
-                                const struct tide_logs_chunk_file *file, struct tide_slice window,
-                                const struct tide_logs_hints *hints, struct tide_diag *diag)
+enum tide_err tide_logs_decoder_open(struct tide_logs_decoder *decoder, struct tide_slice chunk,
+                                     const struct tide_logs_hints *hints, struct tide_diag *diag)
 {
     const struct tide_frame_reader reader = {.arena = decoder->input.reader.arena,
                                              .zstd = decoder->input.reader.zstd};
 
     tide_arena_reset(reader.arena);
-    *decoder = (struct tide_logs_decoder){
-        .input = {.reader = reader, .file = *file, .window = window, .diag = diag},
-        .hints = hints == NULL ? TIDE_LOGS_HINTS_NONE : *hints};
+    *decoder = (struct tide_logs_decoder){.input = {.reader = reader, .chunk = chunk, .diag = diag},
+                                          .hints = hints == NULL ? TIDE_LOGS_HINTS_NONE : *hints};
     if (decoder->hints.pair_count > PAIRS_MAX)
         decoder->hints.pair_count = PAIRS_MAX;
     if (decoder->hints.substring_count > SUBSTRINGS_MAX)
@@ -107,36 +105,11 @@ static enum tide_err open_chunk(struct tide_logs_decoder *decoder,
     return result(decoder, "directory");
 }
 
-enum tide_err tide_logs_decoder_open(struct tide_logs_decoder *decoder, struct tide_slice chunk,
-                                     const struct tide_logs_hints *hints, struct tide_diag *diag)
-{
-    const struct tide_logs_chunk_file file = {.bytes = chunk.len};
-
-    return open_chunk(decoder, &file, chunk, hints, diag);
-}
-
-enum tide_err tide_logs_decoder_open_file(struct tide_logs_decoder *decoder,
-                                          const struct tide_logs_chunk_file *file,
-                                          const struct tide_logs_hints *hints,
-                                          struct tide_diag *diag)
-{
-    return open_chunk(decoder, file, (struct tide_slice){NULL, 0}, hints, diag);
-}
-
 const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decoder *decoder,
                                                    size_t *count)
 {
     *count = decoder->input.directory.run_count;
     return decoder->input.directory.runs;
-}
-
-size_t tide_logs_decoder_find(const struct tide_logs_decoder *decoder, uint32_t stream)
-{
-    const struct tide__logs_directory *directory = &decoder->input.directory;
-    size_t low = 0, high = directory->run_count;
-
-    TIDE_SEARCH(low, high, mid, directory->runs[mid].stream < stream);
-    return low < directory->run_count && directory->runs[low].stream == stream ? low : SIZE_MAX;
 }
 
 /* ---- Batches ---- */
@@ -168,9 +141,6 @@ static void narrow_by_pairs(struct tide_logs_decoder *decoder, struct tide_label
 static bool may_have_substrings(struct tide_logs_decoder *decoder)
 {
     const struct tide_logs_hints *hints = &decoder->hints;
-    const struct tide__logs_directory *directory = &decoder->input.directory;
-    const enum tide__logs_part last =
-        hints->needs_lines ? TIDE__LOGS_VARIABLES : TIDE__LOGS_LENGTHS;
 
     if (decoder->substrings != SUBSTRINGS_UNTESTED)
         return decoder->substrings == SUBSTRINGS_POSSIBLE;
@@ -178,8 +148,6 @@ static bool may_have_substrings(struct tide_logs_decoder *decoder)
     for (size_t i = 0; i < hints->substring_count; i++)
         if (!tide__logs_ids_may_contain(&decoder->input, &decoder->lines, hints->substrings[i]))
             return false;
-    /* All further steps need the timestamps and the lines, which are neighbours. */
-    tide__logs_prefetch(&decoder->input, &directory->times, &directory->lines.sections[last]);
     for (size_t i = 0; i < hints->substring_count; i++)
         if (!tide__logs_templates_may_contain(&decoder->input, &decoder->lines,
                                               hints->substrings[i]))
@@ -210,8 +178,6 @@ static bool read_metadata(struct tide_logs_decoder *decoder)
             columns[count++] = &decoder->metadata[i];
     if (count == 0)
         return true;
-    tide__logs_prefetch(input, &columns[0]->column->sections[TIDE__LOGS_ROWS],
-                        &columns[count - 1]->column->sections[TIDE__LOGS_VARIABLES]);
     for (size_t i = 0; i < count; i++)
         if (!tide__logs_column_read(input, columns[i]))
             return false;

@@ -4,8 +4,6 @@
 
 #define VERSION 1u
 #define ENTRIES_MAX (TIDE_LOGS_CHUNK_BYTES_MAX / TIDE_LOGS_ENTRY_OVERHEAD_BYTES)
-/* Has the directory of a chunk with up to about a thousand runs. */
-#define FIRST_FETCH_BYTES ((size_t)4096)
 
 /* ---- Writing ---- */
 
@@ -74,26 +72,12 @@ enum tide_err tide__logs_chunk_write(const struct tide__logs_directory *director
 /* Returns bytes of the chunk, or an empty slice if the reader has failed. */
 static struct tide_slice fetch(struct tide__logs_input *input, size_t offset, size_t len)
 {
-    struct tide_frame_reader *reader = &input->reader;
-    const struct tide_logs_chunk_file *file = &input->file;
+    const struct tide_slice chunk = input->chunk;
 
-    if (!tide_frame_expect(reader, offset <= file->bytes && len <= file->bytes - offset) ||
+    if (!tide_frame_expect(&input->reader, offset <= chunk.len && len <= chunk.len - offset) ||
         len == 0)
         return (struct tide_slice){NULL, 0};
-    if (offset < input->window_offset || offset + len > input->window_offset + input->window.len) {
-        reader->err = file->read(file->context, offset, len, &input->window, input->diag);
-        input->window_offset = offset;
-        if (!tide_frame_expect(reader, input->window.len == len))
-            return (struct tide_slice){NULL, 0};
-    }
-    return (struct tide_slice){input->window.ptr + (offset - input->window_offset), len};
-}
-
-void tide__logs_prefetch(struct tide__logs_input *input, const struct tide__logs_section *first,
-                         const struct tide__logs_section *last)
-{
-    (void)fetch(input, input->sections_offset + first->offset,
-                last->offset + last->len - first->offset);
+    return (struct tide_slice){chunk.ptr + offset, len};
 }
 
 bool tide__logs_section_open(struct tide__logs_input *input,
@@ -119,13 +103,10 @@ bool tide__logs_section_open(struct tide__logs_input *input,
 static bool open_directory(struct tide__logs_input *input)
 {
     struct tide_frame_reader *reader = &input->reader;
-    const size_t bytes = input->file.bytes;
-    const struct tide_slice first =
-        fetch(input, 0, bytes < FIRST_FETCH_BYTES ? bytes : FIRST_FETCH_BYTES);
-    struct tide_reader from = tide_reader(first);
+    struct tide_reader from = tide_reader(input->chunk);
     const uint8_t version = tide_get_byte(&from);
-    const size_t len = (size_t)tide_get_uvarint_max(&from, bytes);
-    const size_t prefix_len = first.len - from.rest.len;
+    const size_t len = (size_t)tide_get_uvarint_max(&from, input->chunk.len);
+    const size_t prefix_len = input->chunk.len - from.rest.len;
     struct tide_slice covered;
 
     if (!tide_frame_expect(reader, !from.failed))
@@ -212,5 +193,5 @@ bool tide__logs_directory_read(struct tide__logs_input *input)
         size += column->bytes + column->count * (column->name.len > 0 ? column->name.len + 2 : 0);
     }
     return tide_frame_expect(reader, size <= TIDE_LOGS_CHUNK_BYTES_MAX && from->rest.len == 0 &&
-                                         input->sections_offset + offset == input->file.bytes);
+                                         input->sections_offset + offset == input->chunk.len);
 }

@@ -53,9 +53,7 @@ TIDE_CHECK_RESULT enum tide_err tide__logs_chunk_write(const struct tide__logs_d
 /* A chunk that is being read. */
 struct tide__logs_input {
     struct tide_frame_reader reader;
-    struct tide_logs_chunk_file file; /* Without `read`, the window has the whole chunk. */
-    struct tide_slice window;         /* The bytes that were fetched last. */
-    size_t window_offset;
+    struct tide_slice chunk;
     size_t sections_offset;
     struct tide_diag *diag; /* Of the current call. */
     struct tide__logs_directory directory;
@@ -64,11 +62,7 @@ struct tide__logs_input {
 
 /* Reads and checks the directory. Returns false if the reader has failed. */
 bool tide__logs_directory_read(struct tide__logs_input *input);
-/* Fetches all sections from `first` to `last` at once, unless the window has them. */
-void tide__logs_prefetch(struct tide__logs_input *input, const struct tide__logs_section *first,
-                         const struct tide__logs_section *last);
-/* Fetches and checks a section, and points the reader at it. Returns false if the reader has
- * failed. */
+/* Checks a section, and points the reader at it. Returns false if the reader has failed. */
 bool tide__logs_section_open(struct tide__logs_input *input,
                              const struct tide__logs_section *section);
 /* Checks that all of the section was read. Returns false if the reader has failed. */

@@ -1,6 +1,7 @@
 #include "tide/logchunk/push.h"
 
 #include "column_private.h"
+#include "directory_private.h"
 #include "support_logchunk.h"
 #include "support_random.h"
 #include "times_private.h"
@@ -58,6 +59,18 @@ static enum tide_err decode(const struct model *model, struct tide_slice chunk)
     return err == TIDE_OK ? model_compare(model, decoder) : err;
 }
 
+/* Returns the index of the run of a stream in the open chunk, or SIZE_MAX. */
+static size_t find_run(uint32_t stream)
+{
+    size_t count;
+    const struct tide_logs_run *runs = tide_logs_decoder_runs(decoder, &count);
+
+    for (size_t i = 0; i < count; i++)
+        if (runs[i].stream == stream)
+            return i;
+    return SIZE_MAX;
+}
+
 static void assert_runs(const struct model *model)
 {
     size_t count, at = 0;
@@ -66,7 +79,7 @@ static void assert_runs(const struct model *model)
     for (size_t i = 0; i < count; i++) {
         size_t bytes = 0;
 
-        assert_int_equal(tide_logs_decoder_find(decoder, runs[i].stream), i);
+        assert_int_equal(find_run(runs[i].stream), i);
         assert_int_equal(runs[i].min_ns, model->sorted[at].entry.time_ns);
         for (; at < model->sorted_count && model->sorted[at].stream == runs[i].stream; at++)
             bytes += model->sorted[at].entry.line.len + model->sorted[at].entry.metadata.len;
@@ -74,7 +87,7 @@ static void assert_runs(const struct model *model)
         assert_int_equal(runs[i].bytes, bytes);
     }
     assert_int_equal(at, model->sorted_count);
-    assert_int_equal(tide_logs_decoder_find(decoder, 8), SIZE_MAX);
+    assert_int_equal(find_run(8), SIZE_MAX);
 }
 
 static void test_chunk__returns_hostile_entries_sorted_and_once(void **state)
@@ -221,7 +234,7 @@ static void test_builder__rejects_invalid_and_oversized_entries(void **state)
     assert_int_equal(tide_logs_builder_add(builder, 0, &entry), TIDE_ERR_TOO_LARGE);
     assert_int_equal(tide_logs_decoder_open(decoder, finish(TIDE_FRAME_DENSE), NULL, NULL),
                      TIDE_OK);
-    assert_int_equal(tide_logs_decoder_find(decoder, UINT32_MAX), 0);
+    assert_int_equal(find_run(UINT32_MAX), 0);
     assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 1, 2, &batch, NULL), TIDE_OK);
     assert_int_equal(batch.count, 2);
     assert_int_equal(batch.times_ns[0], 1);
@@ -229,37 +242,6 @@ static void test_builder__rejects_invalid_and_oversized_entries(void **state)
 }
 
 /* ---- Hints ---- */
-
-/* A chunk in a file whose bytes are valid only until the next read. */
-struct file {
-    struct tide_slice chunk;
-    uint8_t *window;
-    size_t reads, bytes;
-    enum tide_err err;
-};
-
-static enum tide_err read_file(void *context, size_t offset, size_t len, struct tide_slice *out,
-                               struct tide_diag *diag)
-{
-    struct file *file = context;
-
-    (void)diag;
-    assert_true(offset + len <= file->chunk.len);
-    memset(file->window, 0xaa, file->chunk.len);
-    memcpy(file->window, file->chunk.ptr + offset, len);
-    *out = (struct tide_slice){file->window, len};
-    file->reads++;
-    file->bytes += len;
-    return file->err;
-}
-
-static void open_file(struct file *file, const struct tide_logs_hints *hints)
-{
-    const struct tide_logs_chunk_file source = {file, file->chunk.len, read_file};
-
-    file->reads = file->bytes = 0;
-    assert_int_equal(tide_logs_decoder_open_file(decoder, &source, hints, NULL), TIDE_OK);
-}
 
 /* Returns the value of a name, with a NULL pointer if there is none. */
 static struct tide_slice value_of(struct tide_slice packed, struct tide_slice name)
@@ -322,7 +304,7 @@ static bool satisfies(const struct query *query, uint32_t stream,
 static void check_run(const struct model *model, const struct query *query, uint32_t stream)
 {
     const struct tide_labels labels = {&query->pair, stream == 1};
-    const size_t run = tide_logs_decoder_find(decoder, stream);
+    const size_t run = find_run(stream);
     struct tide_logs_batch batch = {.count = 0};
     size_t at = 0;
 
@@ -362,20 +344,18 @@ static void test_hints__never_lose_an_entry(void **state)
     (void)state;
     for (uint64_t seed = 0; seed < 120; seed++) {
         struct model *model = model_new(seed, seed % 8 == 0 ? 150 : 16);
-        struct file file = {.chunk =
-                                encode(model, seed % 5 > 0 ? TIDE_FRAME_DENSE : TIDE_FRAME_FAST)};
+        const struct tide_slice chunk =
+            encode(model, seed % 5 > 0 ? TIDE_FRAME_DENSE : TIDE_FRAME_FAST);
         uint64_t random = seed;
 
-        file.window = malloc(file.chunk.len);
         for (size_t i = 0; i < 40; i++) {
             struct query query;
 
             make_query(model, &random, &query);
-            open_file(&file, &query.hints);
+            assert_int_equal(tide_logs_decoder_open(decoder, chunk, &query.hints, NULL), TIDE_OK);
             for (uint32_t stream = 8; stream-- > 0;)
                 check_run(model, &query, stream);
         }
-        free(file.window);
         model_free(model);
     }
 }
@@ -426,11 +406,22 @@ static void test_chunk__stores_little_more_than_the_random_bits(void **state)
     assert_in_range(finish(TIDE_FRAME_DENSE).len, 9 * TYPICAL_COUNT, 10 * TYPICAL_COUNT);
 }
 
-static size_t count_in_file(struct file *file, struct tide_logs_hints hints)
+static void damage_variables(struct tide_slice chunk)
+{
+    struct tide__logs_input input = {.reader = {.arena = tide_arena_new(0)}, .chunk = chunk};
+
+    assert_true(tide__logs_directory_read(&input));
+    encoded
+        .ptr[input.sections_offset + input.directory.lines.sections[TIDE__LOGS_VARIABLES].offset] ^=
+        1;
+    tide_frame_reader_deinit(&input.reader);
+}
+
+static size_t count_entries(struct tide_slice chunk, struct tide_logs_hints hints)
 {
     struct tide_logs_batch batch;
 
-    open_file(file, &hints);
+    assert_int_equal(tide_logs_decoder_open(decoder, chunk, &hints, NULL), TIDE_OK);
     assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 0, INT64_MAX, &batch, NULL),
                      TIDE_OK);
     return batch.count;
@@ -442,37 +433,32 @@ static void test_hints__skip_columns_and_chunks(void **state)
     struct tide_slice text = pair.value;
     const struct tide_logs_hints by_text = {true, true, .substrings = &text, .substring_count = 1};
     const struct tide_logs_hints by_pair = {true, true, .pairs = &pair, .pair_count = 1};
-    struct file file = {.err = TIDE_OK};
     struct tide_buf present = {0};
     struct tide_logs_batch batch;
+    struct tide_slice chunk;
 
     (void)state;
     add_typical(TYPICAL_COUNT);
-    file.chunk = finish(TIDE_FRAME_DENSE);
-    file.window = malloc(file.chunk.len);
-    assert_int_equal(count_in_file(&file, TIDE_LOGS_HINTS_NONE), TYPICAL_COUNT);
-    assert_int_equal(file.reads, 3);
-    assert_int_equal(count_in_file(&file, (struct tide_logs_hints){.needs_lines = false}),
-                     TYPICAL_COUNT);
-    assert_true(file.reads == 2 && file.bytes < file.chunk.len * 6 / 10);
-    assert_int_equal(count_in_file(&file, by_text), 0);
-    assert_true(file.reads == 2 && file.bytes < file.chunk.len / 2);
-    assert_int_equal(count_in_file(&file, by_pair), 0);
-    assert_true(file.reads == 2 && file.bytes < file.chunk.len / 2);
-    text = TIDE_SLICE("msg=dead");
-    assert_int_equal(count_in_file(&file, by_text), 0);
+    chunk = finish(TIDE_FRAME_DENSE);
+    assert_int_equal(count_entries(chunk, TIDE_LOGS_HINTS_NONE), TYPICAL_COUNT);
     pair.value = value_of(typical_entry(77, &present).metadata, pair.name);
-    assert_int_equal(count_in_file(&file, by_pair), 8);
-    pair.name = TIDE_SLICE("absent");
-    assert_int_equal(count_in_file(&file, by_pair), 0);
-    assert_int_equal(file.reads, 1);
+    assert_int_equal(count_entries(chunk, by_pair), 8);
 
-    open_file(&file, NULL);
-    file.err = TIDE_ERR_IO;
+    /* From here on, whoever reads the variables of the lines gets an error. */
+    damage_variables(chunk);
+    assert_int_equal(count_entries(chunk, (struct tide_logs_hints){.needs_lines = false}),
+                     TYPICAL_COUNT);
+    assert_int_equal(count_entries(chunk, by_text), 0);
+    pair.value = text;
+    assert_int_equal(count_entries(chunk, by_pair), 0);
+    text = TIDE_SLICE("msg=dead");
+    assert_int_equal(count_entries(chunk, by_text), 0);
+    pair.name = TIDE_SLICE("absent");
+    assert_int_equal(count_entries(chunk, by_pair), 0);
+    assert_int_equal(tide_logs_decoder_open(decoder, chunk, NULL, NULL), TIDE_OK);
     assert_int_equal(tide_logs_decoder_batch(decoder, 0, NO_LABELS, 0, INT64_MAX, &batch, NULL),
-                     TIDE_ERR_IO);
+                     TIDE_ERR_CORRUPT);
     tide_buf_deinit(&present);
-    free(file.window);
 }
 
 /* Reads a golden file into `encoded`. If TIDE_GOLDEN_MAKE is set, it first writes `encoded` to the

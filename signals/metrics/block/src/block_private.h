@@ -17,9 +17,6 @@ struct tide__roots {
 };
 void tide__header_write(const struct tide_block_info *info, const struct tide__roots *roots,
                         struct tide_buf *out);
-/* The roots point into `in`. Errors: TIDE_ERR_CORRUPT. */
-TIDE_CHECK_RESULT enum tide_err
-tide__header_read(struct tide_slice in, struct tide_block_info *info, struct tide__roots *roots);
 
 struct tide_block {
     struct tide_blockfile file;

@@ -27,8 +27,9 @@ void tide__header_write(const struct tide_block_info *info, const struct tide__r
         tide_buf_bytes(out, roots->exemplars);
 }
 
-enum tide_err tide__header_read(struct tide_slice in, struct tide_block_info *info,
-                                struct tide__roots *roots)
+/* The roots point into `in`. Errors: TIDE_ERR_CORRUPT. */
+static enum tide_err header_read(struct tide_slice in, struct tide_block_info *info,
+                                 struct tide__roots *roots)
 {
     uint64_t *counts[] = {&info->series,       &info->samples,     &info->histograms,
                           &info->chunks,       &info->pages,       &info->index_bytes,
@@ -64,7 +65,7 @@ static enum tide_err header_open(struct tide_blockfile *file, struct tide_slice 
 {
     struct tide_block *block = (struct tide_block *)file;
     struct tide__roots roots;
-    enum tide_err err = tide__header_read(raw, &block->info, &roots);
+    enum tide_err err = header_read(raw, &block->info, &roots);
 
     if (err == TIDE_OK)
         err = tide__table_parse(roots.samples, &block->samples);

@@ -159,7 +159,8 @@ enum tide_err tide__aggregation_send(struct tide__aggregation *aggregation,
     return err == TIDE_OK ? tide__range_table_drain(merge.table, sink) : err;
 }
 
-void tide__aggregation_clear(struct tide__aggregation *aggregation)
+/* Empties the tables. */
+static void aggregation_clear(struct tide__aggregation *aggregation)
 {
     for (unsigned slot = 0; slot < aggregation->job->threads; slot++)
         tide__range_table_deinit(&aggregation->tables[slot]);
@@ -191,6 +192,6 @@ enum tide_err tide__job_aggregate(struct tide__job *job)
     const enum tide_err err =
         tide__leaf_of(job->query.root, &aggregation.leaf) ? run(&aggregation) : TIDE_ERR_INTERNAL;
 
-    tide__aggregation_clear(&aggregation);
+    aggregation_clear(&aggregation);
     return err;
 }

@@ -23,8 +23,6 @@ struct tide__range_table *tide__aggregation_table(struct tide__aggregation *aggr
 /* Merges the tables, and passes their records to a sink. */
 TIDE_CHECK_RESULT enum tide_err tide__aggregation_send(struct tide__aggregation *aggregation,
                                                        struct tide_record_sink sink);
-/* Empties the tables. */
-void tide__aggregation_clear(struct tide__aggregation *aggregation);
 
 /* ---- cache.c ---- */
 

@@ -38,9 +38,6 @@ static inline double tide__seconds(int64_t ms)
     return (double)whole + (double)nanoseconds / 1e9;
 }
 
-/* Returns the quantile q in [0, 1] of at least one value. The values are sorted with NaN first.
- * Interpolates linearly between the two nearest ranks. */
-double tide__quantile_sorted(double q, const double *sorted, size_t count);
 /* Returns the quantile of unsorted values, and sorts them. Returns NaN if q is NaN, -Inf if q is
  * below 0, and +Inf if q is above 1. */
 double tide__quantile(double q, double *values, size_t count);

@@ -64,7 +64,9 @@ static void sort_zeros(double *sorted, size_t count)
         sorted[i] = i - first < negative ? -0.0 : 0.0;
 }
 
-double tide__quantile_sorted(double q, const double *sorted, size_t count)
+/* Returns the quantile q in [0, 1] of at least one value. The values are sorted with NaN first.
+ * Interpolates linearly between the two nearest ranks. */
+static double quantile_sorted(double q, const double *sorted, size_t count)
 {
     const struct tide__rank rank = tide__rank_of(q, count);
     const size_t high = rank.low + 1 < count ? rank.low + 1 : count - 1;
@@ -305,7 +307,7 @@ void tide__fn_quantile_over_time(const struct tide__range_args *args)
             continue;
         }
         slide(&window, args->values, w->lo[s], w->hi[s]);
-        args->out[s] = tide__quantile_sorted(q[s], window.sorted, w->hi[s] - w->lo[s]);
+        args->out[s] = quantile_sorted(q[s], window.sorted, w->hi[s] - w->lo[s]);
     }
     memcpy(args->out_present, w->present1, w->word_count * sizeof(*w->present1));
 }
@@ -329,7 +331,7 @@ void tide__fn_mad_over_time(const struct tide__range_args *args)
             args->out[s] = NAN;
             continue;
         }
-        median = tide__quantile_sorted(0.5, window.sorted, count);
+        median = quantile_sorted(0.5, window.sorted, count);
         for (size_t i = 0; i < count; i++)
             distances[i] = fabs(args->values[w->lo[s] + i] - median);
         args->out[s] = tide__quantile(0.5, distances, count);

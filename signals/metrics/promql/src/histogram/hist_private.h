@@ -130,9 +130,6 @@ bool tide__hist_sum_copy(struct tide__hist_sum *to, const struct tide__hist_sum 
 bool tide__hist_list_make(struct tide__hist_list *list, struct tide_arena *arena, uint32_t room,
                           bool compensated);
 void tide__hist_list_add(struct tide__hist_list *list, uint32_t at, double v, double lost);
-/* Adds `sign` times another list. Returns false if there is no memory. */
-bool tide__hist_list_merge(struct tide__hist_list *list, struct tide_arena *arena, bool compensated,
-                           const struct tide__hist_list *other, double sign);
 /* Changes both to the finest schema, zero threshold and custom bounds that they can have in
  * common. */
 bool tide__hist_align(struct tide__hist_sum *a, struct tide__hist_sum *b, bool *reconciled);

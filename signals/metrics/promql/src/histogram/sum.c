@@ -115,8 +115,9 @@ static bool list_unite(struct tide__hist_list *list, struct tide_arena *arena, b
     return true;
 }
 
-bool tide__hist_list_merge(struct tide__hist_list *list, struct tide_arena *arena, bool compensated,
-                           const struct tide__hist_list *other, double sign)
+/* Adds `sign` times another list. Returns false if there is no memory. */
+static bool hist_list_merge(struct tide__hist_list *list, struct tide_arena *arena,
+                            bool compensated, const struct tide__hist_list *other, double sign)
 {
     uint32_t at = 0;
 
@@ -230,10 +231,8 @@ static bool add_aligned(struct tide__hist_sum *sum, const struct tide__hist_sum 
               sign * other->zero_lost);
     add_field(sum, &sum->count, &sum->count_lost, sign * other->count, sign * other->count_lost);
     add_field(sum, &sum->sum, &sum->sum_lost, sign * other->sum, sign * other->sum_lost);
-    return tide__hist_list_merge(&sum->positive, sum->arena, sum->compensated, &other->positive,
-                                 sign) &&
-           tide__hist_list_merge(&sum->negative, sum->arena, sum->compensated, &other->negative,
-                                 sign);
+    return hist_list_merge(&sum->positive, sum->arena, sum->compensated, &other->positive, sign) &&
+           hist_list_merge(&sum->negative, sum->arena, sum->compensated, &other->negative, sign);
 }
 
 static bool is_compatible(const struct tide__hist_sum *sum, int32_t schema,

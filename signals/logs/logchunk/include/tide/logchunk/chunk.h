@@ -60,17 +60,6 @@ const struct tide_logs_run_stats *tide_logs_builder_runs(const struct tide_logs_
 
 /* ---- Reading ---- */
 
-/* An encoded chunk that is not in memory. */
-struct tide_logs_chunk_file {
-    void *context;
-    size_t bytes;
-    /* Gets `len` bytes from `offset` on, which lie within the chunk. They are borrowed until the
-     * next call. A chunk takes one call for its start, and about one each for the timestamps and
-     * lengths, for the metadata and for the lines, if these are needed. */
-    enum tide_err (*read)(void *context, size_t offset, size_t len, struct tide_slice *out,
-                          struct tide_diag *diag);
-};
-
 struct tide_logs_run {
     uint32_t stream;
     uint32_t count; /* Above 0. */
@@ -83,23 +72,17 @@ void tide_logs_decoder_free(struct tide_logs_decoder *decoder); /* NULL is allow
 /* Returns the heap memory of the decoder. */
 size_t tide_logs_decoder_bytes(const struct tide_logs_decoder *decoder);
 
-/* Both begin to read a chunk, and decode only its directory. The chunk, the context of the file and
- * what the hints point to are borrowed until the next chunk is opened. NULL hints: read everything.
- * Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER, those of `read`. TIDE_ERR_NO_MEMORY. */
+/* Begins to read a chunk, and decodes only its directory. The chunk and what the hints point to are
+ * borrowed until the next chunk is opened. NULL hints: read everything.
+ * Errors with diag: TIDE_ERR_CORRUPT, TIDE_ERR_NEWER. TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_open(struct tide_logs_decoder *decoder,
                                                        struct tide_slice chunk,
                                                        const struct tide_logs_hints *hints,
                                                        struct tide_diag *diag);
-TIDE_CHECK_RESULT enum tide_err tide_logs_decoder_open_file(struct tide_logs_decoder *decoder,
-                                                            const struct tide_logs_chunk_file *file,
-                                                            const struct tide_logs_hints *hints,
-                                                            struct tide_diag *diag);
 
 /* Returns the runs of the open chunk, borrowed until the next one is opened. */
 const struct tide_logs_run *tide_logs_decoder_runs(const struct tide_logs_decoder *decoder,
                                                    size_t *count);
-/* Returns the index of the run of a stream, or SIZE_MAX if the chunk has none. */
-size_t tide_logs_decoder_find(const struct tide_logs_decoder *decoder, uint32_t stream);
 
 /* Gets the entries of a run from min_ns to max_ns, both inclusive. A column is read when the first
  * batch needs it. Runs may be requested in any order, and again.
