@@ -1,6 +1,7 @@
 /* The side of the process that has the data. */
 #include "tide/scatter/scatter.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
@@ -95,6 +96,8 @@ static enum tide_err run_until_complete(struct tide_job job, struct tide_job_run
         lost.is_stale = false;
         why.text[0] = '\0';
         err = job.shard_count == 0 ? TIDE_OK : runner.run(runner.context, &job);
+        /* Each repetition has fewer shards, so the loop ends. */
+        TIDE_ASSERT(is_stale(&lost) == (lost.left_count < job.shard_count));
     } while (is_stale(&lost));
     pthread_mutex_destroy(&lost.lock);
     job.limits->missing = lost.missing;

@@ -1,5 +1,7 @@
 #include "tide/scatter/scan.h"
 
+#include "tide/base/assert.h"
+
 unsigned tide_scan_threads(unsigned available, unsigned wanted)
 {
     if (wanted == 0 || wanted > TIDE_SCAN_THREADS_MAX)
@@ -47,6 +49,9 @@ void tide_scan_work(struct tide_scan *scan, void *reader, enum tide_err err,
 
 enum tide_err tide_scan_finish(struct tide_scan *scan)
 {
+    TIDE_ASSERT(scan->has_ended); /* Else no thread has run, and the result would be empty. */
+    /* Threads that stop early leave a partial result, which must not pass as complete. */
+    TIDE_ASSERT(tide_scan_has_failed(scan) == (scan->err != TIDE_OK));
     pthread_mutex_destroy(&scan->lock);
     return scan->err;
 }

@@ -1,6 +1,7 @@
 /* A head in a checkpoint (docs/format/checkpoint.md), and its digest. */
 #include "pushhead_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 #define VERSION 1u
@@ -43,6 +44,8 @@ enum tide_err tide_push_head_checkpoint_write(const void *frozen, struct tide_fi
     struct tide_buf header = {0};
     enum tide_err err;
 
+    /* The checkpoint replaces the Raft log, so it must pass the checks of its reader. */
+    TIDE_ASSERT(snapshot->deferred_sequence <= snapshot->last_sequence);
     tide_buf_byte(&header, VERSION);
     tide_buf_uvarint(&header, snapshot->last_sequence);
     tide_buf_uvarint(&header, snapshot->deferred_sequence);
@@ -51,6 +54,9 @@ enum tide_err tide_push_head_checkpoint_write(const void *frozen, struct tide_fi
     for (size_t i = 0; err == TIDE_OK && i < snapshot->count; i++) {
         const struct tide_push_record *record = snapshot->records[i];
 
+        TIDE_ASSERT(i > 0 || record->kind == TIDE_RECORD_PUSH);
+        TIDE_ASSERT(i == 0 || snapshot->records[i - 1]->sequence < record->sequence);
+        TIDE_ASSERT(record->sequence <= snapshot->last_sequence);
         tide_buf_byte(&header, (uint8_t)record->kind);
         tide_buf_uvarint(&header, record->sequence);
         tide_buf_uvarint(&header, record->len);
@@ -91,6 +97,7 @@ enum tide_err tide_push_head_restore(struct tide_push_head *head, struct tide_re
     const size_t count = tide_get_count(r, 3);
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(head->last_sequence == 0); /* A checkpoint is never merged into a used head. */
     if (r->failed || version != VERSION)
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "tenant %.*s has an invalid head of %s",
                              TIDE_SLICE_ARGS(head->tenant),

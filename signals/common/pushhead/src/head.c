@@ -11,6 +11,8 @@ static void count_locked(struct tide_push_head *head, const struct tide_push_rec
     const uint64_t factor = (uint64_t)(int64_t)sign;
     const uint64_t bytes = factor * record->weight;
 
+    TIDE_ASSERT(sign > 0 || head->bytes >= record->weight); /* Only counted records leave. */
+    TIDE_ASSERT(sign > 0 || head->items >= record->items);
     head->bytes += bytes;
     head->items += factor * record->items;
     head->tombstone_count += record->kind == TIDE_RECORD_TOMBSTONE ? (size_t)factor : 0;
@@ -31,6 +33,8 @@ void tide_push_head_deinit(struct tide_push_head *head)
         count_locked(head, head->records[i], -1);
         tide_push_record_unref(head->records[i]);
     }
+    TIDE_ASSERT(head->bytes == 0); /* A rest would count towards the memory limit forever. */
+    TIDE_ASSERT(head->items == 0);
     tide_mem_free(head->records);
     tide_changes_deinit(&head->changes);
     pthread_mutex_destroy(&head->lock);
@@ -43,6 +47,8 @@ enum tide_err tide__push_head_append(struct tide_push_head *head, struct tide_pu
 
     TIDE_ASSERT(record->sequence > head->last_sequence);
     TIDE_ASSERT(record->kind == TIDE_RECORD_PUSH || head->count > 0);
+    /* Empty pushes are not kept: a checkpoint with one could not be read. */
+    TIDE_ASSERT((record->items > 0) == (record->kind == TIDE_RECORD_PUSH));
     pthread_mutex_lock(&head->lock);
     err = tide_mem_grow((void **)&head->records, &head->capacity, head->count + 1,
                         sizeof(struct tide_push_record *));
@@ -79,6 +85,8 @@ void tide__push_head_drop(struct tide_push_head *head,
         count_locked(head, record, -1);
         tide_push_record_unref(record);
     }
+    TIDE_ASSERT(head->tombstone_count <= kept);
+    TIDE_ASSERT((head->bytes == 0) == (kept == 0)); /* Flushes are triggered by the bytes. */
     head->generation += kept < head->count;
     head->count = kept;
     if (kept == 0) { /* An idle tenant keeps its head for as long as it has blocks. */

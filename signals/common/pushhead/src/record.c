@@ -1,6 +1,7 @@
 /* The records of a head: pushes and tombstones, as bytes with a summary. */
 #include "pushhead_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
@@ -43,8 +44,14 @@ static struct tide_push_record *record_new(enum tide_push_record_kind kind, stru
 
 void tide_push_record_unref(struct tide_push_record *record)
 {
+    uint_fast32_t before;
+
+    if (record == NULL)
+        return;
     /* acq_rel: the thread that drops the last reference comes after all readers. */
-    if (record != NULL && atomic_fetch_sub_explicit(&record->refs, 1, memory_order_acq_rel) == 1)
+    before = atomic_fetch_sub_explicit(&record->refs, 1, memory_order_acq_rel);
+    TIDE_ASSERT(before > 0); /* Else a reference was dropped twice. */
+    if (before == 1)
         tide_mem_free(record);
 }
 

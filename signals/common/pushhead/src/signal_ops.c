@@ -66,6 +66,9 @@ enum tide_err tide_push_head_apply(void *context, void *to, struct tide_apply *a
     struct tide_push_head *head = to;
     struct tide_push_record *record;
 
+    /* The push reaches a head of its own signal and tenant. */
+    TIDE_ASSERT(head->heads->format == applier->format);
+    TIDE_ASSERT_SLOW(tide_slice_eq(head->tenant, push->tenant));
     if (push->items == 0)
         return TIDE_OK;
     record = tide__record_of_push(apply->push, push);
@@ -186,6 +189,8 @@ enum tide_err tide_push_head_flush(struct tide_push_head *head, const struct tid
     TIDE_ASSERT(flush->cut_ms == INT64_MAX); /* The heads of a bulk signal are flushed whole. */
     sealed = all;
     sealed.count = sealed_count(all.records, all.count, all.deferred_sequence);
+    /* `write` relies on this. */
+    TIDE_ASSERT(sealed.count == 0 || sealed.records[0]->kind == TIDE_RECORD_PUSH);
     for (size_t i = 0; i < sealed.count; i++)
         bytes += sealed.records[i]->weight;
     if (bytes >= LARGE_FLUSH_BYTES)

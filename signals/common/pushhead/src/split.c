@@ -1,6 +1,8 @@
 /* Splits a head at a key. Only pushes with keys on both sides of it are encoded again. */
 #include "pushhead_private.h"
 
+#include "tide/base/assert.h"
+
 struct split {
     const struct tide_record_format *format;
     uint32_t key;
@@ -68,6 +70,7 @@ enum tide_err tide_push_head_split(struct tide_push_head *head, uint32_t key, bo
         if (part != NULL)
             err = tide__push_head_append(head, part, false);
     }
+    TIDE_ASSERT(head->last_sequence <= before.last_sequence); /* Parts keep their sequences. */
     head->last_sequence = before.last_sequence;
     tide_push_snapshot_deinit(&before);
     return err;

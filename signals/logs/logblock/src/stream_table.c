@@ -1,5 +1,6 @@
 #include "stream_table_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -171,6 +172,7 @@ enum tide_err tide__logs_stream_table_merge(struct tide__logs_stream_table *tabl
     size_t *first = tide_mem_array(table->ended_count, sizeof(*first)), found;
     enum tide_err err = inputs == NULL || first == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
+    TIDE_ASSERT(table->current.count == 0); /* Only spilled streams get a number. */
     for (size_t i = 0; err == TIDE_OK && i < table->ended_count; i++) {
         struct tide__logs_generation *generation = &table->ended[i];
 

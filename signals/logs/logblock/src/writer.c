@@ -213,6 +213,7 @@ static enum tide_err builder_write(struct tide_logs_writer *w, struct tide_diag 
         return err;
     runs = tide_logs_builder_runs(w->builder, &count);
     TIDE_ASSERT(count == w->slot_count);
+    TIDE_ASSERT(count <= TIDE__CHUNK_RUNS_MAX); /* builder_is_full() keeps the limit of readers. */
     err = chunk_begin(w, tide_buf_view(&w->encoded), count, diag);
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = run_add(w, w->slots[i].stream,
@@ -252,6 +253,7 @@ static enum tide_err piece_build(struct tide_logs_writer *w, struct tide__logs_s
             err = tide__logs_pairs_add(&w->pairs, (uint32_t)w->chunk_count, entry.metadata);
         last = entry.metadata;
     }
+    TIDE_ASSERT(err != TIDE_OK || at == end); /* A piece consists of whole entries. */
     return err;
 }
 
@@ -290,6 +292,8 @@ static enum tide_err segment_write(struct tide_logs_writer *w, struct tide_diag 
         }
         stream->first_piece = stream->last_piece = 0;
     }
+    /* Every piece has gone into exactly one chunk. */
+    TIDE_ASSERT(err != TIDE_OK || left == tide_logs_builder_bytes(w->builder));
     w->entries.len = w->piece_count = w->used_count = 0;
     return err == TIDE_OK ? builder_write(w, diag) : err;
 }
@@ -303,6 +307,7 @@ static enum tide_err memory_bound(struct tide_logs_writer *w, struct tide_diag *
 
     if (spills || w->entries.len + w->piece_count * sizeof(*w->pieces) >= bytes_max / SEGMENT_PART)
         err = segment_write(w, diag);
+    TIDE_ASSERT(!spills || w->used_count == 0); /* A spill frees the streams that pieces use. */
     return err == TIDE_OK && spills ? tide__logs_stream_table_spill(&w->streams, diag) : err;
 }
 
@@ -461,6 +466,8 @@ static enum tide_err tables_write(struct tide_logs_writer *w, struct tide_diag *
     uint64_t index_bytes;
     enum tide_err err = filter_write(w, diag);
 
+    TIDE_ASSERT(w->piece_count == 0); /* No entry is left in the segment or the builder. */
+    TIDE_ASSERT(w->slot_count == 0);
     if (err == TIDE_OK)
         err = tide_spill_close(w->streams.spill, &w->runs, diag);
     if (err == TIDE_OK)

@@ -3,6 +3,7 @@
 #include "metadata_private.h"
 #include "times_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -169,6 +170,8 @@ static void find_runs(struct tide_logs_builder *builder)
     for (size_t i = 0; i < builder->row_count; i++) {
         const struct row *row = &builder->rows[i];
 
+        /* Streams and times are encoded as differences without a sign. */
+        TIDE_ASSERT_SLOW(i == 0 || compare_rows(row - 1, row) < 0);
         if (run == NULL || run->stream != row->stream) {
             if (tide_mem_grow((void **)&builder->runs, &builder->run_capacity,
                               builder->run_count + 1, sizeof(*run)) != TIDE_OK) {
@@ -238,6 +241,8 @@ enum tide_err tide__logs_builder_write(struct tide_logs_builder *builder,
     struct tide__logs_directory directory = {.run_count = builder->run_count};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
+    /* Readers refuse a larger chunk. */
+    TIDE_ASSERT(tide_logs_builder_bytes(builder) <= TIDE_LOGS_CHUNK_BYTES_MAX);
     builder->writer.compression = compression;
     directory.runs =
         tide_frame_writer_array(&builder->writer, directory.run_count, sizeof(*directory.runs));

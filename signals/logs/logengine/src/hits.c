@@ -2,6 +2,7 @@
 
 #include "job_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/heap.h"
 #include "tide/base/mem.h"
 
@@ -71,6 +72,7 @@ static enum tide_err offer(struct tide__hits *hits, struct tide_slice record)
     struct tide__hit offered, *hit;
     enum tide_err err = hit_read(record, &offered);
 
+    TIDE_ASSERT(hits->count <= hits->limit); /* A full heap only replaces its root. */
     if (err == TIDE_OK && is_full && !precedes(hits, &offered, hits->items[0]))
         return TIDE_END;
     if (err == TIDE_OK && !is_full)

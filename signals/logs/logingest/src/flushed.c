@@ -2,6 +2,7 @@
  * know when an entry arrived. This is local to a node, and in no digest or checkpoint. */
 #include "logingest_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
@@ -45,6 +46,8 @@ static void prune_locked(struct flushed *flushed, const struct tide_push_head *h
         flushed->bytes -= cost(item.record);
         tide_push_record_unref(item.record);
     }
+    TIDE_ASSERT((flushed->bytes == 0) == (kept == 0)); /* Each record has a cost. */
+    TIDE_ASSERT(flushed->bytes <= BYTES_MAX);
     flushed->count = kept;
 }
 
@@ -54,6 +57,7 @@ void tide__flushed_keep(const struct tide_push_head *head, size_t sealed)
     const int64_t oldest_ms = tide_clock_wall_ms() - KEEP_MS;
     size_t first = sealed;
 
+    TIDE_ASSERT(sealed <= head->count); /* The head has not dropped the flushed records yet. */
     for (size_t bytes = 0; first > 0 && bytes < FLUSH_BYTES_MAX; first--) {
         const struct tide_push_record *record = head->records[first - 1];
 

@@ -1,6 +1,7 @@
 /* The table of the logs signal, and its operations on pushes, deletions and flushes. */
 #include "logingest_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/logsource/block_ops.h"
@@ -34,7 +35,8 @@ static void logs_close(void *context)
     tide_open_blocks_free(logs->blocks);
     tide_logs_decoder_free(logs->decoder);
     pthread_mutex_destroy(&logs->decoder_lock);
-    tide_mem_free(logs->flushed.records); /* They have gone with their heads. */
+    TIDE_ASSERT_SLOW(logs->flushed.count == 0); /* The records have gone with their heads. */
+    tide_mem_free(logs->flushed.records);
     pthread_mutex_destroy(&logs->flushed.lock);
     tide_mem_free(logs);
 }

@@ -1,6 +1,7 @@
 /* Opens the blocks of a read, and loads the selected runs of their chunks and of pushes. */
 #include "view_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 #include "tide/logchunk/push.h"
@@ -71,7 +72,10 @@ static void block_close(struct tide__read_block *block)
 void tide__read_block_unref(struct tide__read_block *block)
 {
     /* acq_rel: the thread that drops the last reference sees what all others wrote. */
-    if (atomic_fetch_sub_explicit(&block->refs, 1, memory_order_acq_rel) == 1)
+    const uint_fast32_t before = atomic_fetch_sub_explicit(&block->refs, 1, memory_order_acq_rel);
+
+    TIDE_ASSERT(before > 0); /* Else a reference was dropped twice. */
+    if (before == 1)
         block_close(block);
 }
 
@@ -252,7 +256,13 @@ enum tide_err tide__stream_reader_get(struct tide__stream_reader *reader,
 
 void tide__chunk_unref(struct tide__chunk *chunk)
 {
-    if (chunk == NULL || atomic_fetch_sub_explicit(&chunk->refs, 1, memory_order_acq_rel) != 1)
+    uint_fast32_t before;
+
+    if (chunk == NULL)
+        return;
+    before = atomic_fetch_sub_explicit(&chunk->refs, 1, memory_order_acq_rel);
+    TIDE_ASSERT(before > 0); /* Else a reference was dropped twice. */
+    if (before != 1)
         return;
     if (chunk->block != NULL)
         tide__read_block_unref(chunk->block);
@@ -325,6 +335,8 @@ enum tide_err tide__chunk_of_block(struct tide__read *read, struct tide__read_bl
     size_t count = 0;
     enum tide_err err;
 
+    TIDE_ASSERT(block->file != NULL); /* A pending chunk has a reference that keeps it open. */
+    TIDE_ASSERT(i < block->selection.chunk_count);
     *out = NULL;
     why.text[0] = '\0';
     tide__stream_reader_init(&streams, read, block, NULL, &why);

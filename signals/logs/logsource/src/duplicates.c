@@ -3,6 +3,7 @@
  * tables hold only what the part's own runs have; other runs are looked up in them. */
 #include "scan_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 struct tide__time_slot {
@@ -73,6 +74,8 @@ void tide__duplicates_add_times(struct tide__duplicates *d, struct tide__part *p
 {
     const uint32_t key = overlap->run->key, number = (uint32_t)(overlap - part->overlaps) + 1;
 
+    TIDE_ASSERT(number <= part->overlap_count); /* Slots refer to overlaps by this number. */
+    TIDE_ASSERT(d->entry_slots == NULL); /* That table is sized when all collisions are known. */
     for (size_t i = 0; i < batch->count; i++) {
         struct tide__time_slot *slot = slot_of(d, key, batch->times_ns[i]);
 

@@ -2,6 +2,7 @@
  * alone. Two streams with the same key only cost a comparison of their timestamps. */
 #include "scan_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -88,6 +89,7 @@ static void group_keep(struct tide__part *part, size_t first, size_t end)
     size_t kept = start;
     bool has_several_origins = false;
 
+    TIDE_ASSERT(start <= first); /* Kept runs overwrite only those that have been examined. */
     for (size_t i = first; i < end; i++)
         if (part->overlaps[i].is_own &&
             (!last.is_own || tide__overlap_is_earlier(&last, &part->overlaps[i])))
@@ -110,6 +112,7 @@ enum tide_err tide__overlaps_find(struct tide__part *part, struct tide__chunk *c
     size_t count = 0;
     enum tide_err err;
 
+    TIDE_ASSERT(part->overlap_count == 0); /* Else their references would be overwritten. */
     for (size_t i = 0; i < part->chunk_count; i++)
         part->chunks[i]->is_own = true;
     err = candidates_gather(part, loaded, loaded_count, &count);

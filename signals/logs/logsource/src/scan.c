@@ -3,6 +3,7 @@
  * backward scan, so that they always rise. */
 #include "scan_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/heap.h"
 #include "tide/base/mem.h"
 
@@ -117,6 +118,7 @@ static enum tide_err block_expand(struct tide__scan *scan, struct tide__read_blo
 /* Takes over a chunk, also on failure. */
 static enum tide_err chunk_add(struct tide__scan *scan, struct tide__chunk *chunk)
 {
+    TIDE_ASSERT(chunk->run_count > 0); /* A chunk without selected runs is not loaded. */
     if (tide_mem_grow((void **)&scan->loaded, &scan->loaded_capacity, scan->loaded_count + 1,
                       sizeof(void *)) != TIDE_OK) {
         tide__chunk_unref(chunk);
@@ -207,6 +209,10 @@ static enum tide_err part_fill(struct tide__scan *scan, struct tide__part *part,
     while (err == TIDE_OK) {
         struct tide__chunk *chunk;
 
+        /* ready_fill() has put the first of all remaining chunks on top. */
+        TIDE_ASSERT(scan->ready.count > 0);
+        TIDE_ASSERT(scan->pending.count == 0 ||
+                    scan->ready.items[0].position < scan->pending.items[0].position);
         err = tide_mem_grow((void **)&part->chunks, &part->chunk_capacity, part->chunk_count + 1,
                             sizeof(void *));
         if (err != TIDE_OK)
@@ -368,6 +374,7 @@ static enum tide_err query_read(void *state, struct tide_logs_part *part, void *
     struct query_sink to = {sink, context};
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(part->state != NULL); /* A part is read or skipped once. */
     if (sink != NULL) {
         struct tide__part_reader *reader = *scratch;
 

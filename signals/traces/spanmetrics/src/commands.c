@@ -91,6 +91,7 @@ static enum tide_err seal_locked(struct tide_span_metrics *state, int64_t clock_
         return TIDE_OK;
     tide__counts_write(&state->pending, &state->batch);
     tide__counts_clear(&state->pending);
+    TIDE_ASSERT(state->batch.len > 0 || state->batch.failed); /* Else the counts are lost. */
     state->sequence = clock_ms > state->sequence ? clock_ms : state->sequence + 1;
     return tide_buf_ok(&state->batch);
 }

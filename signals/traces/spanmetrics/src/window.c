@@ -2,6 +2,7 @@
 
 #include "counts_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 #define GENERATION_MS (60 * TIDE__MINUTE_MS)
@@ -59,6 +60,8 @@ static size_t probe(const struct generation *generation, uint64_t key)
     const size_t mask = generation->capacity - 1;
     size_t slot = (size_t)key & mask;
 
+    TIDE_ASSERT_SLOW(key != 0);                                 /* That marks a free slot. */
+    TIDE_ASSERT_SLOW(generation->count < generation->capacity); /* A free slot ends the loop. */
     while (generation->keys[slot] != 0 && generation->keys[slot] != key)
         slot = (slot + 1) & mask;
     return slot;
@@ -161,6 +164,8 @@ static void generation_write(const struct generation *generation, struct tide_bu
     tide_buf_uvarint(out, generation->count);
     if (generation->count == 0)
         return;
+    /* The reader derives the capacity, and with it the meaning of slots, from the count. */
+    TIDE_ASSERT(generation->capacity == capacity_for(generation->count));
     tide_buf_uvarint(out, (uint64_t)generation->begun_ms);
     tide_buf_uvarint(out, generation->services.count);
     for (size_t i = 0; i < generation->services.count; i++)
@@ -221,6 +226,7 @@ static enum tide_err generation_read(struct generation *generation, bool has_end
     const size_t count = tide_get_count(r, 9);
     enum tide_err err;
 
+    TIDE_ASSERT(generation->count == 0); /* A checkpoint is read into an empty window. */
     if (count == 0)
         return tide_get_ok(r);
     generation->begun_ms = (int64_t)tide_get_uvarint_max(r, TIDE__TIME_MS_MAX);

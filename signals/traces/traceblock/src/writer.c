@@ -1,5 +1,6 @@
 #include "writer_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/blockfile/entry_header.h"
 
@@ -124,6 +125,7 @@ static struct tide_trace piece_take(struct tide__trace_queue *queue)
     struct tide_trace piece = {.id = trace->id, .spans = trace->spans + queue->spans_written};
     struct chunk_size size = {.bytes = 0};
 
+    TIDE_ASSERT(queue->spans_written < trace->span_count); /* A finished trace leaves the queue. */
     piece.span_count = spans_count(&size, piece.spans, trace->span_count - queue->spans_written);
     piece.span_count += piece.span_count == 0;
     queue->spans_written += piece.span_count;
@@ -213,6 +215,7 @@ enum tide_err tide__traces_writer_add(struct tide__traces_writer *w,
     const size_t count = queue->spans_written > 0 || queue->is_piece ? 0 : traces_that_fit(queue);
     const struct tide_trace *traces = queue->traces;
 
+    TIDE_ASSERT(queue->count > 0); /* A chunk is never empty. */
     if (count == 0) {
         const struct tide_trace piece = piece_take(queue);
 

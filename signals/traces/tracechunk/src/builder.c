@@ -2,6 +2,7 @@
 
 #include "chunk_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/base/text.h"
@@ -180,6 +181,7 @@ enum tide_err tide_traces_builder_add(struct tide_traces_builder *b, struct tide
     struct tide_span *span;
     struct group *group;
 
+    TIDE_ASSERT_SLOW(b->traces == NULL); /* A finished builder would lose the span. */
     if (texts == NULL ||
         tide_mem_grow((void **)&b->spans, &b->span_capacity, count, sizeof(*span)) != TIDE_OK ||
         tide_mem_grow((void **)&b->places, &b->place_capacity, count, sizeof(*b->places)) !=
@@ -225,6 +227,7 @@ static size_t places_sort(struct place *places, size_t count)
 {
     size_t kept = 1;
 
+    TIDE_ASSERT_SLOW(count > 0); /* A group is created with its first span. */
     while (kept < count && places_compare(&places[kept - 1], &places[kept]) < 0)
         kept++;
     if (kept == count)
@@ -275,6 +278,8 @@ static enum tide_err traces_make(struct tide_traces_builder *b)
         group->next = end;
         end += group->span_count;
     }
+    /* Each span is in one group, so places are a permutation. */
+    TIDE_ASSERT(end == b->span_count);
     for (size_t i = 0; i < b->span_count; i++)
         b->places[b->places[i].group->next++].span = &b->spans[i];
     TIDE_MAP_EACH (struct group, group, &b->groups) {

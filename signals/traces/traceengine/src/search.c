@@ -2,6 +2,7 @@
  * later part of its scan can have a better one. The querier merges them in the same way. */
 #include "engine_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/tracechunk/builder.h"
 
@@ -222,6 +223,8 @@ static enum tide_err read_hits(struct tide__traces_result *result, struct hits *
     struct tide_traces_summary *summaries =
         tide_query_memory_array(&result->memory, hits->count, sizeof(*summaries), &err);
 
+    TIDE_ASSERT(hits->is_sorted); /* The result takes the hits as they stand. */
+    TIDE_ASSERT(hits->count <= hits->limit);
     result->base.summaries = summaries;
     result->base.summary_count = hits->count;
     /* Each record moves into the result, so that it is not held twice. */

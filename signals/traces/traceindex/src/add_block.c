@@ -1,6 +1,7 @@
 /* Adds a block to the index. It reads only the tables of the chunks. */
 #include "index_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
@@ -216,6 +217,7 @@ enum tide_err tide__index_add_block(struct tide_traces_index *index, struct bloc
     enum tide_err err;
 
     pthread_mutex_lock(&index->lock);
+    TIDE_ASSERT(set->is_busy); /* So `named` stays valid without the lock. */
     named = tide__named_locked(set, entry->name);
     pthread_mutex_unlock(&index->lock);
     err = named == NULL ? TIDE_ERR_NO_MEMORY : add(&adding, entry, &cause);
@@ -226,6 +228,7 @@ enum tide_err tide__index_add_block(struct tide_traces_index *index, struct bloc
 
     pthread_mutex_lock(&index->lock);
     if (err == TIDE_OK) {
+        TIDE_ASSERT(named->number == 0); /* Else the digest would count the block twice. */
         named->number = adding.number;
         named->failure = TIDE_OK;
         set->digest += tide__name_hash(entry->name);

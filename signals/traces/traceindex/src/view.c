@@ -2,6 +2,7 @@
  * thread update in the same way, so a query never depends on that thread. */
 #include "index_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
@@ -103,6 +104,7 @@ static enum tide_err set_take(struct tide_traces_index_view *view, uint32_t shar
 
 static void set_release_locked(struct tide_traces_index *index, struct block_set *set)
 {
+    TIDE_ASSERT(set->is_busy); /* Only the thread that took the set may free it. */
     set->is_busy = false;
     if (set->blocks.count == 0) {
         tide_map_clear(&set->blocks, NULL);
@@ -120,6 +122,7 @@ static enum tide_err retire_unlisted(struct tide_traces_index_view *view, struct
     bool has_deleted = false;
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(set->is_busy); /* So its blocks can be read without the lock. */
     TIDE_MAP_EACH (struct named_block, named, &set->blocks)
         named->is_listed = false;
     for (size_t i = 0; i < view->block_count; i++) {

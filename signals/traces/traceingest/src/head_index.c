@@ -2,6 +2,7 @@
  * their positions, which stay the same within a generation. */
 #include "traceingest_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/map.h"
 #include "tide/base/mem.h"
 
@@ -41,8 +42,14 @@ struct head_index {
 
 void tide__head_index_unref(struct head_index *index)
 {
+    unsigned before;
+
+    if (index == NULL)
+        return;
     /* acq_rel: the thread that drops the last reference comes after all others. */
-    if (index == NULL || atomic_fetch_sub_explicit(&index->refs, 1, memory_order_acq_rel) > 1)
+    before = atomic_fetch_sub_explicit(&index->refs, 1, memory_order_acq_rel);
+    TIDE_ASSERT(before > 0); /* Else a reference was dropped twice. */
+    if (before > 1)
         return;
     for (size_t i = 0; i < index->id_records; i++)
         tide_mem_free(index->filters[i]);
@@ -68,6 +75,7 @@ struct head_index *tide__head_index_get(struct trace_head *head,
     struct head_index *index, *old = NULL;
 
     pthread_mutex_lock(&head->pushes.lock);
+    TIDE_ASSERT(snapshot->generation <= head->pushes.generation); /* It is of this head. */
     if (head->index != NULL && head->index->generation == snapshot->generation) {
         index = index_ref(head->index);
     } else if ((index = tide_mem_new(sizeof(*index))) != NULL) {
@@ -152,6 +160,7 @@ static enum tide_err add_ids(struct head_index *index, const struct tide_push_re
         index->id_count += *slot == 0;
         *slot = (uint32_t)index->count;
     }
+    TIDE_ASSERT(2 * index->id_count <= index->slot_count); /* Probing needs free slots to end. */
     return err;
 }
 
@@ -160,6 +169,7 @@ enum tide_err tide__head_index_add_ids(struct head_index *index,
 {
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(snapshot->generation == index->generation); /* Else positions have moved. */
     pthread_rwlock_wrlock(&index->ids_lock);
     while (err == TIDE_OK && index->id_records < snapshot->count) {
         err = tide_mem_grow((void **)&index->filters, &index->filter_capacity, snapshot->count,
@@ -183,6 +193,7 @@ enum tide_err tide__head_index_find(struct head_index *index,
     if (snapshot->count == 0)
         return TIDE_OK;
     pthread_rwlock_rdlock(&index->ids_lock);
+    TIDE_ASSERT(index->id_records >= snapshot->count); /* Else fragments would be missed. */
     for (uint32_t n = *slot_of(index, id); err == TIDE_OK && n != 0;
          n = index->entries[n - 1].previous)
         if (index->entries[n - 1].record < snapshot->count) /* Later queries have added more. */
@@ -231,6 +242,7 @@ const struct tide_traces_filter *tide__head_index_filter(struct head_index *inde
     const struct tide_traces_filter *filter;
 
     pthread_rwlock_rdlock(&index->ids_lock);
+    TIDE_ASSERT(record < index->id_records); /* The view has added its snapshot. */
     filter = index->filters[record];
     pthread_rwlock_unlock(&index->ids_lock);
     return filter;
@@ -240,6 +252,7 @@ void tide__head_index_set_filter(struct head_index *index, uint32_t record,
                                  struct tide_traces_filter *filter)
 {
     pthread_rwlock_wrlock(&index->ids_lock);
+    TIDE_ASSERT(record < index->id_records);
     if (index->filters[record] == NULL)
         index->filters[record] = filter;
     else
@@ -278,6 +291,8 @@ static enum tide_err add_operations_locked(struct head_index *index,
 {
     enum tide_err err = TIDE_OK;
 
+    /* Else positions have moved. */
+    TIDE_ASSERT(snapshot->count == 0 || snapshot->generation == index->generation);
     while (err == TIDE_OK && index->operation_records < snapshot->count) {
         const struct tide_push_record *record = snapshot->records[index->operation_records];
 

@@ -4,6 +4,8 @@
 
 #include <stdlib.h>
 
+#include "tide/base/assert.h"
+
 #define BATCH_BYTES ((uint64_t)8 << 20)
 
 static int by_batch_and_place(const void *a, const void *b)
@@ -97,6 +99,7 @@ static enum tide_err build(struct reader *reader, const struct reference *refere
         err = tide_traces_builder_finish(reader->builder, traces, trace_count);
     for (size_t i = 0; i < *trace_count; i++)
         distinct += (*traces)[i].span_count;
+    TIDE_ASSERT(distinct <= added); /* The builder has no spans of an earlier batch. */
     *has_duplicates = distinct < added;
     return err;
 }
@@ -193,6 +196,7 @@ static enum tide_err join_large(struct reader *reader, const struct reference *r
     size_t trace_count;
     enum tide_err err = TIDE_OK;
 
+    TIDE_ASSERT(references[0].trace == references[count - 1].trace); /* It has its own batch. */
     for (size_t i = 0; err == TIDE_OK && i < count; i++)
         err = add_large_fragment(reader, &references[i], &large);
     if (err == TIDE_OK && large.is_selected &&

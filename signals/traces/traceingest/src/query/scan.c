@@ -2,6 +2,7 @@
  * opened when no known part is newer than it. */
 #include "reader_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 #include <stdlib.h>
@@ -184,6 +185,11 @@ static enum tide_err next(void *state, struct tide_traces_part *out, struct tide
     if (part == NULL)
         return TIDE_ERR_NO_MEMORY;
     *part = scan->ready.list[--scan->ready.count];
+    /* A search stops at this bound, so nothing that is left may have a later one. */
+    TIDE_ASSERT(scan->ready.count == 0 ||
+                scan->ready.list[scan->ready.count - 1].bound_ns <= part->bound_ns);
+    TIDE_ASSERT(scan->blocks.count == 0 ||
+                scan->blocks.list[scan->blocks.count - 1].bound_ns <= part->bound_ns);
     *out = (struct tide_traces_part){part->bound_ns, part};
     return TIDE_OK;
 }
@@ -194,6 +200,8 @@ static enum tide_err plan(struct reader *reader, const struct part *part)
 
     if (part->place.block != IN_HEAD)
         return tide__plan_chunk(reader, part->place);
+    /* The snapshot is the one that was divided into parts. */
+    TIDE_ASSERT(part->place.number + part->count <= part->shard->head.count);
     for (uint32_t i = 0; err == TIDE_OK && i < part->count; i++)
         if (tide__view_scans_record(part->shard, part->place.number + i))
             err = tide__plan_push(reader, part->place.number + i);
