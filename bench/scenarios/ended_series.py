@@ -1,6 +1,6 @@
-"""The memory that series still take an hour and a half after their last sample.
+"""The memory that series still take six hours after their last sample.
 
-The clocks of the process are moved, so this takes a minute. It needs `scripts/build.sh passed_time`."""
+The clocks of the process are moved, so this takes two minutes. It needs `scripts/build.sh passed_time`."""
 import contextlib
 import time
 
@@ -12,8 +12,8 @@ from tidemark import snappy, v1_series
 
 STORES, SUPPORTS = "tidemark", Tidemark
 ALLOCATED = 'tide_allocator_bytes{state="allocated"}'
-# The process that receives writes looks for series that have ended this often.
-FORGET_S = 30 * 60
+# Idle series expire after up to four hours. Longer steps of the clock would count as a halt of the process.
+STEP_S, STEPS = 15 * 60, Size(24, 2)
 PER_REQUEST = 5000
 
 
@@ -24,9 +24,9 @@ def measure(bench, store, series, clock):
     store.writer.write(snappy(b"".join(encoded[at : at + PER_REQUEST])) for at in range(0, series, PER_REQUEST))
     store.compact()
     bench.record(store, "after the flush, MB", (store.metrics()[ALLOCATED] - before) / 1e6)
-    for passed in range(1, 4):
-        clock.move(passed * (FORGET_S + 60))
-        bench.settle(store)
+    for passed in range(STEPS.times(bench.scale)):
+        clock.move((passed + 1) * STEP_S)
+        bench.settle(store, 5)
     bench.record(store, "later, MB", (store.metrics()[ALLOCATED] - before) / 1e6)
     store.reader.close()  # For the store, this connection has timed out.
     bench.expect(store, "stored series", store.reader.number("count(gone)", now_s), series)
