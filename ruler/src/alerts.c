@@ -115,61 +115,21 @@ enum tide_err tide__alerts_found(struct tide__alerts *found, struct tide_labels 
     return TIDE_OK;
 }
 
-enum tide_err tide__alerts_copy(const struct tide__alerts *from, struct tide__alerts *to)
+struct tide__alert *tide__alerts_get(const struct tide__alerts *alerts, struct tide_labels labels)
 {
-    enum tide_err err = make_room(to, from->count + 1);
+    const size_t at = find(alerts, labels);
 
-    for (size_t i = 0; i < from->count && err == TIDE_OK; i++) {
-        struct tide__alert *alert = &to->list[to->count++];
-
-        *alert = from->list[i];
-        alert->labels = alert->annotations = (struct tide_labels){0};
-        if (!tide__pairs_copy(from->list[i].labels, &alert->labels) ||
-            !tide__pairs_copy(from->list[i].annotations, &alert->annotations))
-            err = TIDE_ERR_NO_MEMORY;
-    }
-    return err;
+    return at < alerts->count && tide_labels_eq(alerts->list[at].labels, labels) ? &alerts->list[at]
+                                                                                 : NULL;
 }
 
 /* ---- One evaluation ---- */
 
-bool tide__alerts_differ(const struct tide__alerts *alerts, const struct tide__alerts *found)
-{
-    size_t at = 0;
-
-    for (size_t i = 0; i < alerts->count; i++) {
-        if (!alerts->list[i].found)
-            continue;
-        if (at == found->count || !tide_labels_eq(found->list[at].labels, alerts->list[i].labels))
-            return true;
-        at++;
-    }
-    return at < found->count;
-}
-
-static bool is_due_to_fire(const struct tide__alert *alert, const struct tide__rule *rule,
-                           int64_t eval_time_ns)
+bool tide__alert_is_due(const struct tide__alert *alert, const struct tide__rule *rule,
+                        int64_t eval_time_ns)
 {
     return alert->state == TIDE__ALERT_PENDING &&
            eval_time_ns - alert->active_ns >= rule->for_ms * 1000000;
-}
-
-bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct tide__alerts *found,
-                               const struct tide__rule *rule, int64_t eval_time_ns)
-{
-    size_t at = 0;
-
-    for (size_t i = 0; i < alerts->count; i++) {
-        const struct tide__alert *alert = &alerts->list[i];
-
-        if (alert->state == TIDE__ALERT_INACTIVE)
-            continue;
-        if (at == found->count || !tide_labels_eq(found->list[at].labels, alert->labels) ||
-            is_due_to_fire(alert, rule, eval_time_ns))
-            return true;
-        at++;
-    }
-    return at < found->count;
 }
 
 /* Puts a found alert into the list. One that was resolved begins again. */
@@ -177,27 +137,27 @@ static void take(struct tide__alerts *alerts, struct tide__alert *found, int64_t
 {
     const size_t at = find(alerts, found->labels);
     struct tide__alert *old = &alerts->list[at];
+    const bool is_listed = at < alerts->count && tide_labels_eq(old->labels, found->labels);
 
     TIDE_ASSERT(found->found && found->state == TIDE__ALERT_INACTIVE);
     TIDE_ASSERT(alerts->count < alerts->capacity);
-    if (at == alerts->count || !tide_labels_eq(old->labels, found->labels)) {
-        memmove(old + 1, old, (alerts->count - at) * sizeof(*old));
-        alerts->count++;
+    if (is_listed && old->state != TIDE__ALERT_INACTIVE) {
+        found->state = old->state;
+        found->active_ns = old->active_ns;
+        found->fired_ns = old->fired_ns;
+        found->sent_ns = old->sent_ns;
+        found->valid_ns = old->valid_ns;
+    } else if (found->is_held) {
+        alert_deinit(found);
+        return;
+    } else {
         found->state = TIDE__ALERT_PENDING;
         found->active_ns = eval_time_ns;
-    } else {
-        if (old->state == TIDE__ALERT_INACTIVE) {
-            found->state = TIDE__ALERT_PENDING;
-            found->active_ns = eval_time_ns;
-        } else {
-            found->state = old->state;
-            found->active_ns = old->active_ns;
-            found->fired_ns = old->fired_ns;
-            found->sent_ns = old->sent_ns;
-            found->valid_ns = old->valid_ns;
-        }
-        alert_deinit(old);
     }
+    if (is_listed)
+        alert_deinit(old);
+    else
+        memmove(old + 1, old, (alerts->count++ - at) * sizeof(*old));
     *old = *found;
 }
 
@@ -237,14 +197,15 @@ enum tide_err tide__alerts_step(struct tide__alerts *alerts, struct tide__alerts
     for (size_t i = 0; i < alerts->count; i++) {
         struct tide__alert *alert = &alerts->list[i];
 
-        if (!alert->found && !miss(alert, rule, eval_time_ns)) {
+        if (!alert->found && !alert->is_held && !miss(alert, rule, eval_time_ns)) {
             alert_deinit(alert);
             continue;
         }
-        if (is_due_to_fire(alert, rule, eval_time_ns)) {
+        if (!alert->is_held && tide__alert_is_due(alert, rule, eval_time_ns)) {
             alert->state = TIDE__ALERT_FIRING;
             alert->fired_ns = eval_time_ns;
         }
+        alert->is_held = false;
         TIDE_ASSERT(!alert->found || alert->state != TIDE__ALERT_INACTIVE);
         TIDE_ASSERT_SLOW(kept == 0 ||
                          tide_labels_cmp(alerts->list[kept - 1].labels, alert->labels) < 0);

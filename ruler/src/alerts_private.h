@@ -21,7 +21,8 @@ struct tide__alert {
     int64_t sent_ns;       /* The evaluation time of the last notification. */
     /* Without another notification, Alertmanagers consider the alert resolved at this time. */
     int64_t valid_ns;
-    bool found; /* The current evaluation has produced this alert. */
+    bool found;   /* The current evaluation has produced this alert. */
+    bool is_held; /* The next tide__alerts_step() does not let it begin, fire or end. */
 };
 
 struct tide__alerts {
@@ -40,14 +41,11 @@ bool tide__pairs_copy(struct tide_labels from, struct tide_labels *out);
 TIDE_CHECK_RESULT enum tide_err tide__alerts_found(struct tide__alerts *found,
                                                    struct tide_labels labels,
                                                    struct tide_labels annotations, double value);
-/* Returns whether these alerts differ from those that the last evaluation found. */
-bool tide__alerts_differ(const struct tide__alerts *alerts, const struct tide__alerts *found);
-/* Returns whether an alert would begin, fire or end if these were found at `eval_time_ns`. */
-bool tide__alerts_would_change(const struct tide__alerts *alerts, const struct tide__alerts *found,
-                               const struct tide__rule *rule, int64_t eval_time_ns);
-/* Copies a list to an empty one. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__alerts_copy(const struct tide__alerts *from,
-                                                  struct tide__alerts *to);
+/* Returns the alert with these labels, or NULL. */
+struct tide__alert *tide__alerts_get(const struct tide__alerts *alerts, struct tide_labels labels);
+/* Returns whether an alert is pending, and fires if it is found at `eval_time_ns`. */
+bool tide__alert_is_due(const struct tide__alert *alert, const struct tide__rule *rule,
+                        int64_t eval_time_ns);
 /* Takes over the alerts that an evaluation at `eval_time_ns` has found, and advances the state of
  * all others. Fails and changes nothing with TIDE_ERR_NO_MEMORY.
  *

@@ -1,6 +1,5 @@
 #include "config_snapshot_private.h"
 
-#include "backfill/arrival_tracker_private.h"
 #include "slo/slo_private.h"
 
 #include "tide/base/file.h"
@@ -15,7 +14,6 @@
 #define RESEND_MS_DEFAULT 60000
 #define WAIT_MS_DEFAULT 10000
 #define BACKFILL_WINDOW_MS_DEFAULT 86400000
-#define LOGS_DELAY_MS_DEFAULT 300000
 #define GRACE_MS_DEFAULT 300000
 #define CONFIG_FILE_BYTES_MAX (1u << 20)
 #define RULE_FILE_BYTES_MAX ((size_t)64 << 20)
@@ -27,7 +25,7 @@ struct section {
     struct tide_yaml_strings rule_files, logql_files, slo_files;
     const struct yaml_node_s *alertmanagers, *relabel;
     int64_t interval_ms, offset_ms, resend_ms, wait_ms, backfill_window_ms, grace_ms;
-    int64_t logs_delay_ms;
+    int64_t ignored_ms; /* For a key of 0.1.0 that has no effect any more. */
     struct tide_labels external_labels;
 };
 
@@ -62,7 +60,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
         {"resend_delay", tide_yaml_duration, offsetof(struct section, resend_ms)},
         {"max_ingestion_wait", tide_yaml_duration, offsetof(struct section, wait_ms)},
         {"backfill_window", tide_yaml_duration, offsetof(struct section, backfill_window_ms)},
-        {"logs_recompute_delay", tide_yaml_duration, offsetof(struct section, logs_delay_ms)},
+        {"logs_recompute_delay", tide_yaml_duration, offsetof(struct section, ignored_ms)},
         {"outage_grace_period", tide_yaml_duration, offsetof(struct section, grace_ms)},
         {"external_url", tide_yaml_string, offsetof(struct section, external_url)},
         {"external_labels", tide__yaml_labels, offsetof(struct section, external_labels)},
@@ -71,7 +69,6 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
                            .resend_ms = RESEND_MS_DEFAULT,
                            .wait_ms = WAIT_MS_DEFAULT,
                            .grace_ms = GRACE_MS_DEFAULT,
-                           .logs_delay_ms = LOGS_DELAY_MS_DEFAULT,
                            .backfill_window_ms = BACKFILL_WINDOW_MS_DEFAULT};
     const size_t key_count = sizeof(keys) / sizeof(keys[0]);
     struct layer *last = flags->node != NULL ? flags : file; /* Errors of values point there. */
@@ -86,7 +83,7 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
         err = tide_yaml_keys(&flags->yaml, flags->node, keys, key_count, &from);
     if (err == TIDE_OK && from.interval_ms <= 0)
         return tide_yaml_fail(yaml, node, "evaluation_interval must be above 0");
-    if (err == TIDE_OK && from.wait_ms > TIDE__ARRIVALS_WAIT_MS_MAX)
+    if (err == TIDE_OK && from.wait_ms > TIDE__INGESTION_WAIT_MS_MAX)
         return tide_yaml_fail(yaml, node, "max_ingestion_wait must be at most 30s");
     out->rule_files = from.rule_files.list;
     out->rule_file_count = from.rule_files.count;
@@ -110,7 +107,6 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
     out->resend_ms = from.resend_ms;
     out->wait_ms = from.wait_ms;
     out->backfill_window_ms = from.backfill_window_ms;
-    out->logs_delay_ms = from.logs_delay_ms;
     out->grace_ms = from.grace_ms;
     out->external_url = without_slash(from.external_url);
     return err;

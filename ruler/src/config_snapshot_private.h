@@ -9,6 +9,9 @@
 
 #include <stdatomic.h>
 
+/* The longest delay that shards can measure. */
+#define TIDE__INGESTION_WAIT_MS_MAX ((int64_t)63 * TIDE_DELAY_MS)
+
 struct tide_ruler_settings {
     atomic_uint uses;
     struct tide_arena *arena; /* Owns all texts. */
@@ -24,9 +27,8 @@ struct tide_ruler_settings {
     int64_t interval_ms;
     int64_t offset_ms;
     int64_t resend_ms;
-    int64_t wait_ms; /* Longest time to wait for samples; up to TIDE__ARRIVALS_WAIT_MS_MAX. */
-    int64_t backfill_window_ms; /* How far back results are recomputed; 0: never. */
-    int64_t logs_delay_ms;      /* Results of rules on logs are recomputed after it; 0: never. */
+    int64_t wait_ms; /* Longest time to wait for samples; up to TIDE__INGESTION_WAIT_MS_MAX. */
+    int64_t backfill_window_ms; /* How far back a new objective is backfilled. */
     int64_t grace_ms;           /* Longest time that alerts wait for senders after an outage. */
     struct tide_labels external_labels;
     struct tide_slice external_url; /* Without a slash at its end. */

@@ -10,20 +10,17 @@
 
 #include <stdio.h>
 
-/* A group is evaluated so often at most, while samples that it reads keep coming. */
+/* The query of an alerting rule runs so often at most, while its result keeps changing. */
 #define TRIES_MAX 3
-/* Older results need no announcement, since shards count them as late anyway
- * (ingester/src/shard/shard.c). So a missed evaluation that is caught up replaces nothing that was
- * restored or imported meanwhile. */
-#define ANNOUNCED_MS 20000
-/* More results than this are not kept until the end of the group. */
+/* Results of more rules or series than this are not kept until the end of the group. */
+#define WAITING_RULES_MAX 256u
 #define WAITING_SERIES_MAX 50000u
 
 TIDE_COUNTER(evaluations, "tide_ruler_rule_evaluations_total", "", "Rule evaluations.");
 TIDE_COUNTER(evaluation_failures, "tide_ruler_rule_evaluation_failures_total", "",
              "Rule evaluations that failed.");
 TIDE_COUNTER(refused_samples, "tide_ruler_refused_samples_total", "",
-             "Samples of rule results rejected with a non-retryable error.");
+             "Samples of rule results that the ingesters rejected.");
 
 /* Longest annotations of all alerts of a rule together, so that the state of its group can be
  * stored with them. A list of all that is down, in each of as many alerts, would otherwise take the
@@ -42,15 +39,14 @@ TIDE_COUNTER(refused_samples, "tide_ruler_refused_samples_total", "",
 struct evaluation {
     const struct tide__eval_context *env;
     const struct tide__group *group;
+    struct tide__group_state *group_state;
     const struct tide__rule *rule;
     struct tide__rule_state *state;
     int64_t eval_time_ns;
     int64_t data_ms; /* The time whose data is read, and that results get. */
-    const struct tide__group_deps *reads;
-    bool repeats;                      /* Results of the first try may be stored already. */
-    struct tide__masked_source masked; /* If the rule reads back. */
     /* Results that are not stored yet: those of rules that no later rule has read. */
-    struct tide__rule_state **waiting;
+    struct tide__rule_state *waiting[WAITING_RULES_MAX];
+    uint64_t waiting_metrics[WAITING_RULES_MAX];
     size_t waiting_count;
     size_t waiting_series;
     struct tide__template_queries queries; /* To queries of the rule's templates. */
@@ -76,25 +72,12 @@ void tide__rule_group_state_deinit(struct tide__group_state *state)
 {
     for (size_t i = 0; state->rules != NULL && i < state->group->rule_count; i++) {
         tide__alerts_deinit(&state->rules[i].alerts);
+        tide_map_clear(&state->rules[i].held, tide_mem_free);
         tide__outputs_deinit(&state->rules[i].outputs);
         tide__charge_lower(&state->rules[i].charge, 0);
     }
-    tide__group_deps_free(state->reads);
     tide_mem_free(state->rules);
-    state->reads = NULL;
     state->rules = NULL;
-}
-
-enum tide_err tide__rule_group_find_deps(struct tide__group_state *state,
-                                         const struct tide__eval_context *env)
-{
-    const int64_t lookback_ms = tide_engine_lookback_ms(env->engine);
-
-    if (state->reads != NULL && state->reads->lookback_ms == lookback_ms)
-        return TIDE_OK;
-    tide__group_deps_free(state->reads);
-    state->reads = NULL;
-    return tide__group_deps_new(state->group, lookback_ms, &state->reads);
 }
 
 /* ---- Limits ---- */
@@ -194,14 +177,14 @@ enum tide_err tide__rule_query_begin(const struct tide__eval_context *env,
 
 enum tide_err tide__rule_query(const struct tide__eval_context *env,
                                const struct tide_engine_params *params,
-                               const struct tide_source *source, struct tide_query_limits *limits,
-                               struct tide_engine_result **out, struct tide_diag *diag)
+                               struct tide_query_limits *limits, struct tide_engine_result **out,
+                               struct tide_diag *diag)
 {
     enum tide_err err = tide__rule_query_begin(env, limits, diag);
 
     if (err != TIDE_OK)
         return err;
-    err = tide_engine_query(env->engine, params, source, limits, out, diag);
+    err = tide_engine_query(env->engine, params, env->source, limits, out, diag);
     if (err == TIDE_OK)
         return TIDE_OK;
     if (err == TIDE_ERR_NO_MEMORY && limits->refused_bytes > 0)
@@ -373,7 +356,7 @@ static enum tide_err find_alert(struct evaluation *e, const struct tide_result_s
         err = expand_labels(e, &data, &edit);
     for (size_t i = 0; i < rule->annotation_count && err == TIDE_OK; i++)
         err = expand_annotation(e, &rule->annotations[i], &data, &notes[i]);
-    if (e->state->is_incomplete)
+    if (e->env->is_incomplete)
         notes[note_count++] =
             (struct tide_label){TIDE_SLICE("incomplete_data"),
                                 TIDE_SLICE("Some samples arrive later than rules wait for them.")};
@@ -416,30 +399,10 @@ static enum tide_err show_alerts(const struct evaluation *e)
     return err;
 }
 
-/* Keeps the alerts as they are, in case the group is evaluated again for this evaluation time. */
-static enum tide_err keep_alerts(struct tide__rule_state *state)
-{
-    state->alerts_changed = true;
-    return tide__alerts_copy(&state->alerts, &state->alerts_before);
-}
-
-/* Gets whether the alerts would change, but have to wait for senders. */
-static enum tide_err check_held(const struct evaluation *e, const struct tide__alerts *found,
-                                bool *held)
-{
-    *held = false;
-    if (e->env->holds_alerts == NULL ||
-        !tide__alerts_would_change(&e->state->alerts, found, e->rule, e->eval_time_ns))
-        return TIDE_OK;
-    return e->env->holds_alerts(e->env->holds_context, e->env, (size_t)(e->rule - e->group->rules),
-                                e->data_ms, held);
-}
-
 static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_result *result)
 {
     struct tide__eval_context of_templates = *e->env;
     double scalar = result->scalar;
-    bool held = false;
     struct tide__alerts found = {0};
     enum tide_err err = TIDE_OK;
 
@@ -463,15 +426,8 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
     tide__template_logs_deinit(&e->queries.logs);
     e->queries = (struct tide__template_queries){.env = NULL};
     if (err == TIDE_OK)
-        err = check_held(e, &found, &held);
-    if (err == TIDE_OK && held) {
-        tide__alerts_deinit(&found);
-        err = limit_alerts(e);
-        return err == TIDE_OK ? show_alerts(e) : err;
-    }
-    if (err == TIDE_OK && e->env->has_new_samples != NULL &&
-        tide__alerts_differ(&e->state->alerts, &found))
-        err = keep_alerts(e->state);
+        err = tide__outage_hold_alerts(e->group_state, (size_t)(e->rule - e->group->rules), e->env,
+                                       e->eval_time_ns, &found);
     if (err == TIDE_OK)
         err =
             tide__alerts_step(&e->state->alerts, &found, e->rule, e->eval_time_ns, e->group->limit);
@@ -486,29 +442,58 @@ static enum tide_err alert_all(struct evaluation *e, const struct tide_engine_re
 
 /* ---- Groups ---- */
 
-/* Evaluates the expression of a rule and adds its results to the outputs. */
-static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **result,
-                              struct tide_query_limits *limits)
+/* Returns whether what has been done since start_ns can be done again before the deadline. */
+static bool has_time(const struct tide__eval_context *env, int64_t start_ns)
+{
+    return env->deadline_mono_ms == 0 ||
+           2 * tide_clock_mono_ms() - start_ns / 1000000 < env->deadline_mono_ms;
+}
+
+/* Returns whether a result has other series than the previous one of the rule. */
+static bool note_result(struct tide__rule_state *state, const struct tide_engine_result *result)
+{
+    const uint64_t previous = state->result_hash;
+
+    state->result_hash = 0;
+    for (size_t i = 0; i < result->series_count; i++)
+        state->result_hash += tide_labels_identity(TIDE_SLICE(""), result->series[i].labels, 0).lo;
+    return state->result_hash != previous;
+}
+
+/* Runs the query of a rule. A query may see only a part of a write. So before alerts on samples
+ * begin or end, it is repeated until it returns the same series twice. */
+static enum tide_err query(const struct evaluation *e, struct tide_engine_result **result,
+                           struct tide_query_limits *limits)
 {
     const struct tide_engine_params params = {.expr = e->rule->query,
                                               .tenant = e->group->tenant,
                                               .instant = true,
                                               .start_ms = e->data_ms};
-    const size_t rule = (size_t)(e->rule - e->group->rules);
-    enum tide_err err;
+    const int64_t start_ns = tide_clock_mono_ns();
 
-    tide__masked_source_init(&e->masked, e->env->source, e->group, rule, e->data_ms);
-    err = tide__rule_query(e->env, &params,
-                           e->reads->rules[rule].reads_back ? &e->masked.source : e->env->source,
-                           limits, result, e->diag);
+    for (int tries = 1;; tries++) {
+        const enum tide_err err = tide__rule_query(e->env, &params, limits, result, e->diag);
+
+        if (err != TIDE_OK || !e->rule->alerts || e->rule->logql.len > 0 ||
+            !note_result(e->state, *result) || tries == TRIES_MAX || !has_time(e->env, start_ns))
+            return err;
+        tide__rule_query_end(limits, *result);
+        *result = NULL;
+        *limits = (struct tide_query_limits){0};
+    }
+}
+
+/* Evaluates the expression of a rule and adds its results to the outputs. */
+static enum tide_err evaluate(struct evaluation *e, struct tide_engine_result **result,
+                              struct tide_query_limits *limits)
+{
+    const enum tide_err err = query(e, result, limits);
+
     if (err != TIDE_OK)
         return err;
     if ((*result)->kind != TIDE_RESULT_VECTOR && (*result)->kind != TIDE_RESULT_SCALAR)
         return tide_diag_err(e->diag, TIDE_ERR_EXECUTION, "rule result is not a vector or scalar");
     tide__outputs_begin(&e->state->outputs);
-    e->state->outputs.are_announced =
-        e->repeats || (e->data_ms > tide_clock_wall_ms() - ANNOUNCED_MS &&
-                       tide__has_dependents(e->env->readers, tide__rule_metric(e->rule), e->group));
     return e->rule->alerts ? alert_all(e, *result) : record_all(e, *result);
 }
 
@@ -522,28 +507,29 @@ bool tide__rule_error_is_transient(enum tide_err err)
 /* Stores the results that wait for it. Errors: those of pushes, with diag. */
 static enum tide_err store(struct evaluation *e, struct tide_diag *diag)
 {
-    struct tide__outputs **list =
-        tide_mem_array(e->waiting_count + 1, sizeof(struct tide__outputs *));
+    struct tide__outputs *list[WAITING_RULES_MAX] = {NULL};
     uint64_t refused = 0;
-    enum tide_err err = list == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    enum tide_err err;
 
-    for (size_t i = 0; i < e->waiting_count && list != NULL; i++)
+    for (size_t i = 0; i < e->waiting_count; i++)
         list[i] = &e->waiting[i]->outputs;
-    if (err == TIDE_OK)
-        err = tide__outputs_write(list, e->waiting_count, &e->env->store, e->group->tenant,
-                                  e->data_ms, true, &refused, diag);
-    for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++) {
-        struct tide__rule_state *rule = e->waiting[i];
-
-        rule->stored_ns = e->eval_time_ns;
-        /* The store may have rejected them for the results of the previous expression. */
-        if (refused > 0 && e->data_ms <= rule->edited_ms)
-            tide__time_ranges_add(&rule->foreign, e->data_ms, e->data_ms + 1);
-    }
+    err = tide__outputs_write(list, e->waiting_count, &e->env->store, e->group->tenant, e->data_ms,
+                              true, &refused, diag);
+    for (size_t i = 0; i < e->waiting_count && err == TIDE_OK; i++)
+        e->waiting[i]->stored_ns = e->eval_time_ns;
     e->waiting_count = e->waiting_series = 0;
-    tide_mem_free(list);
     tide_metric_add(&refused_samples, (int64_t)refused);
     return err;
+}
+
+/* Returns whether the waiting results must be stored before the rule is evaluated. */
+static bool must_store(const struct evaluation *e)
+{
+    for (size_t i = 0; i < e->waiting_count; i++)
+        if (tide__rule_reads(e->rule, e->waiting_metrics[i]))
+            return true;
+    return e->waiting_count == WAITING_RULES_MAX || e->waiting_series > WAITING_SERIES_MAX ||
+           tide__rule_has_template_queries(e->rule);
 }
 
 static bool has_histograms(const struct tide_engine_result *result)
@@ -565,8 +551,7 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
     enum tide_err stored = TIDE_OK;
     enum tide_err err;
 
-    if (e->reads->rules[e->rule - e->group->rules].reads_before ||
-        e->waiting_series > WAITING_SERIES_MAX)
+    if (must_store(e))
         stored = store(e, diag);
     e->diag = &why;
     e->bytes = 0;
@@ -578,7 +563,8 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
         stored =
             tide_diag_err(diag, err, "%s", why.text[0] != '\0' ? why.text : tide_err_text(err));
     if (err == TIDE_OK) {
-        TIDE_ASSERT(e->waiting_count < e->group->rule_count);
+        TIDE_ASSERT(e->waiting_count < WAITING_RULES_MAX);
+        e->waiting_metrics[e->waiting_count] = tide__rule_metric(e->rule);
         e->waiting[e->waiting_count++] = e->state;
         e->waiting_series += e->state->outputs.series.count;
         if (has_histograms(result)) { /* They go with the result. */
@@ -602,67 +588,29 @@ static enum tide_err evaluate_rule(struct evaluation *e, struct tide_diag *diag)
     return stored;
 }
 
-/* Returns whether an edited rule catches up on a time for which the previous expression has stored
- * results. A shard would not reject new ones if the old ones are in a block. So the time is left to
- * a recomputation, which only fills gaps. */
-static bool defer_if_written(struct evaluation *e)
+static enum tide_err stop_at_result(void *context, struct tide_labels labels,
+                                    const struct tide_series_samples *samples)
 {
-    if (e->rule->alerts || e->state->edited_ms == 0 || e->data_ms > e->state->edited_ms ||
-        !tide__may_have_written(e->group, e->rule, e->env, e->data_ms))
-        return false;
-    tide__time_ranges_add(&e->state->foreign, e->data_ms, e->data_ms + 1);
-    tide__time_ranges_add(&e->state->outdated, e->data_ms, e->data_ms + 1);
-    return true;
+    const struct tide__rule_state *state = context;
+
+    (void)samples;
+    return !state->is_known || tide__names_cover(&state->outputs.names, labels) ? TIDE_END
+                                                                                : TIDE_OK;
 }
 
-/* Evaluates all rules. If one has to wait, the others are evaluated all the same: some of them may
- * be alerts about the reason. */
-static enum tide_err evaluate_rules(struct evaluation *e, struct tide__group_state *state,
-                                    struct tide_diag *diag)
+/* Evaluates a rule, unless it was edited and catches up on a time for which the previous expression
+ * has stored results. A shard would not reject new ones if the old ones are in a block. */
+static enum tide_err evaluate_unless_stored(struct evaluation *e, struct tide_diag *diag)
 {
+    const struct tide__time_range times = {e->data_ms, e->data_ms + 1};
     enum tide_err err = TIDE_OK;
 
-    for (size_t i = 0; i < e->group->rule_count && err != TIDE_ERR_CANCELED; i++) {
-        enum tide_err failure;
-
-        e->rule = &e->group->rules[i];
-        e->state = &state->rules[i];
-        failure = defer_if_written(e) ? TIDE_OK : evaluate_rule(e, diag);
-        if (err == TIDE_OK || failure == TIDE_ERR_CANCELED)
-            err = failure;
-    }
-    return err;
-}
-
-static bool have_alerts_changed(const struct tide__group_state *state)
-{
-    for (size_t i = 0; i < state->group->rule_count; i++)
-        if (state->rules[i].alerts_changed)
-            return true;
-    return false;
-}
-
-/* Forgets the alerts from before the evaluation, or takes them back. */
-static void end_try(struct tide__group_state *state, bool takes_back)
-{
-    for (size_t i = 0; i < state->group->rule_count; i++) {
-        struct tide__rule_state *rule = &state->rules[i];
-
-        if (!rule->alerts_changed)
-            continue;
-        tide__alerts_deinit(takes_back ? &rule->alerts : &rule->alerts_before);
-        if (takes_back)
-            rule->alerts = rule->alerts_before;
-        rule->alerts_before = (struct tide__alerts){0};
-        rule->alerts_changed = false;
-    }
-}
-
-/* Returns whether what has been done since start_ns can be done again before the deadline. */
-static bool has_time(const struct tide__eval_context *env, int64_t start_ns)
-{
-    return env->deadline_mono_ms == 0 ||
-           2 * tide_clock_mono_ms() - start_ns / 1000000 < env->deadline_mono_ms;
+    if (!e->rule->alerts && !e->state->is_unedited &&
+        e->eval_time_ns / 1000000 < e->group_state->loaded_ms)
+        err = tide__results_read(e->group, e->rule, e->env, times, stop_at_result, e->state, diag);
+    if (err == TIDE_END)
+        return TIDE_OK;
+    return tide__rule_error_is_transient(err) ? err : evaluate_rule(e, diag);
 }
 
 enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
@@ -671,48 +619,35 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
 {
     const struct tide__group *group = state->group;
     const int64_t start_ns = tide_clock_mono_ns();
-    struct evaluation e = {
-        .env = env,
-        .group = group,
-        .eval_time_ns = eval_time_ns,
-        .data_ms = (eval_time_ns - group->offset_ms * 1000000) / 1000000,
-        .waiting = tide_mem_array(group->rule_count + 1, sizeof(struct tide__rule_state *)),
-        .arena = tide_arena_new(0)};
-    enum tide_err err = e.arena == NULL || e.waiting == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+    struct evaluation e = {.env = env,
+                           .group = group,
+                           .eval_time_ns = eval_time_ns,
+                           .group_state = state,
+                           .data_ms = tide__data_ms(group, eval_time_ns),
+                           .arena = tide_arena_new(0)};
+    enum tide_err err = TIDE_OK;
 
-    if (err == TIDE_OK)
-        err = tide__rule_group_find_deps(state, env);
-    if (err != TIDE_OK) {
-        tide_mem_free(e.waiting);
-        tide_arena_free(e.arena);
-        return err;
+    if (e.arena == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    /* If a rule has to wait, the others are evaluated all the same: some of them may be alerts
+     * about the reason. */
+    for (size_t i = 0; i < group->rule_count && err != TIDE_ERR_CANCELED; i++) {
+        enum tide_err failure;
+
+        e.rule = &group->rules[i];
+        e.state = &state->rules[i];
+        failure = evaluate_unless_stored(&e, diag);
+        if (err == TIDE_OK || failure == TIDE_ERR_CANCELED)
+            err = failure;
     }
-    /* The previous evaluation has committed or rolled back its alerts. */
-    TIDE_ASSERT(!have_alerts_changed(state));
-    e.reads = state->reads;
-    err = evaluate_rules(&e, state, diag);
-    for (int tries = 1; tries < TRIES_MAX && err == TIDE_OK && have_alerts_changed(state) &&
-                        has_time(env, start_ns) &&
-                        env->has_new_samples(env->has_new_samples_context, env, e.data_ms);
-         tries++) {
-        end_try(state, true);
-        e.repeats = true;
-        e.waiting_count = e.waiting_series = 0;
-        err = evaluate_rules(&e, state, diag);
-    }
-    end_try(state, false);
     if (err != TIDE_ERR_CANCELED) {
         const enum tide_err failure = store(&e, diag);
 
         err = err == TIDE_OK ? failure : err;
     }
-    tide_mem_free(e.waiting);
     tide_arena_free(e.arena);
     if (err != TIDE_OK)
         return err;
-    for (size_t i = 0; i < group->rule_count; i++)
-        if (!group->rules[i].alerts && state->rules[i].outputs.is_partial)
-            tide__time_ranges_add(&state->rules[i].outdated, e.data_ms, e.data_ms + 1);
     state->eval_time_ns = eval_time_ns;
     state->evaluated_ns = tide_clock_wall_ms() * 1000000;
     state->took_ns = (uint64_t)(tide_clock_mono_ns() - start_ns);

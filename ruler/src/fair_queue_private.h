@@ -49,13 +49,12 @@ static inline void tide__rule_queue_end(struct tide__rule_queue *fair_queue, uin
 struct tide__queue_item {
     int64_t due_ns;
     uint8_t bucket;
-    bool recomputes; /* It only recomputes old results. */
+    bool backfills; /* It only backfills. */
 };
 
 /* Returns whether a group goes before another one: by the time when they are due, but among groups
- * that are due already, tenants take turns, and each of them has its rules evaluated before old
- * results are recomputed. Otherwise recomputations of many groups would delay all evaluations,
- * whose results would then come late and need more recomputations. */
+ * that are due already, tenants take turns, and each of them has its rules evaluated before it
+ * backfills. Otherwise many new objectives would delay all its alerts. */
 static inline bool tide__rule_queue_before(const struct tide__rule_queue *fair_queue,
                                            struct tide__queue_item a, struct tide__queue_item b,
                                            int64_t now_ns)
@@ -66,8 +65,8 @@ static inline bool tide__rule_queue_before(const struct tide__rule_queue *fair_q
     if (a.due_ns <= now_ns && b.due_ns <= now_ns) {
         if (a_start != b_start)
             return a_start < b_start;
-        if (a.recomputes != b.recomputes)
-            return b.recomputes;
+        if (a.backfills != b.backfills)
+            return b.backfills;
     }
     return a.due_ns < b.due_ns;
 }

@@ -3,7 +3,6 @@
 #define TIDE_RULER_GROUP_PRIVATE_H
 
 #include "alerts_private.h"
-#include "backfill/time_ranges_private.h"
 #include "dependencies_private.h"
 #include "output_series_private.h"
 #include "tenant_memory_quota_private.h"
@@ -13,6 +12,14 @@
 #include <stdatomic.h>
 
 struct tide_logs_engine;
+struct tide_ruler;
+
+/* A group remembers this many outages. So a crash loop cannot hold an alert back for ever. */
+#define TIDE__OUTAGES_MAX 8u
+
+struct tide__time_range {
+    int64_t from_ms, to_ms; /* The end is not part of it. */
+};
 
 /* Everything that evaluations need. Borrowed; the texts never change. */
 struct tide__eval_context {
@@ -31,29 +38,16 @@ struct tide__eval_context {
      * they are retried. */
     bool waits_for_memory;
     int64_t resend_ms;
-    int64_t backfill_window_ms;            /* How far back results are recomputed; 0: never. */
     const struct tide_query_limits *whole; /* Canceling these ends evaluations. */
     _Atomic uint32_t *queries_begun;       /* Counts them. May be NULL. */
-    const struct tide__dependents *readers;
-    /* Returns whether samples that the group reads came since its evaluation began, or since the
-     * last call. NULL: this is not known. */
-    bool (*has_new_samples)(void *context, const struct tide__eval_context *env, int64_t data_ms);
-    void *has_new_samples_context;
-    /* Gets whether the alerts of the group's rule i must stay as they are for this time, because
-     * senders have not caught up after an outage. NULL: they never must. Errors: those of
-     * tide__rule_error_is_transient(), after which the evaluation is retried. */
-    enum tide_err (*holds_alerts)(void *context, const struct tide__eval_context *env, size_t i,
-                                  int64_t data_ms, bool *holds);
-    void *holds_context;
+    bool is_incomplete;       /* Samples usually arrive later than this evaluation has waited. */
+    struct tide_ruler *ruler; /* Only needed for groups that have had an outage. */
 };
 
 struct tide__rule_state {
     struct tide__alerts alerts;
-    struct tide__alerts alerts_before; /* During an evaluation that changes them. */
-    bool alerts_changed;
-    /* The last evaluation time at which samples were missing, for alerts; 0: none. */
-    int64_t late_ns;
-    bool is_incomplete; /* Samples are probably missing at the current evaluation time, too. */
+    struct tide_map held; /* The alerts that wait for senders: see outage/held_alerts.c. */
+    uint64_t result_hash; /* Of the series that the last query of an alerting rule has returned. */
     struct tide__outputs outputs;
     struct tide__charge charge;           /* For the alerts and the outputs. */
     char error[sizeof(struct tide_diag)]; /* Why the last evaluation failed; "": it did not. */
@@ -61,28 +55,14 @@ struct tide__rule_state {
     uint64_t took_ns;
     int64_t stored_ns; /* The last evaluation time whose results were stored; 0: none. */
     bool is_known;     /* The KV entry has the rule. */
-    /* For recording rules: times of data whose results have to be recomputed. */
-    struct tide__time_ranges outdated;
-    /* Times for which others have stored results, or may have. There, results are only added. */
-    struct tide__time_ranges foreign;
-    int64_t since_ms; /* Results before this time are not those of this expression; 0: not set. */
-    /* This expression came into effect when data of this time was due; 0: not in this run. It may
-     * catch up on earlier evaluations, for which the previous expression has stored results that
-     * are not recorded in its state. */
-    int64_t edited_ms;
-    /* For alerting rules: since this time of data, senders have caught up; 0: not known. */
-    int64_t caught_up_ms;
+    bool is_unedited;  /* It has the same expression there. */
 };
 
-/* A time in which senders may not have reached the store. All are 0 if there was none. */
-struct tide__outage {
-    int64_t start_ms; /* The time of the last evaluation before the outage. */
-    int64_t end_ms;
-    int64_t extends_ms; /* An outage that starts before this time is part of this one. */
-};
-
-/* What recomputations have done. */
-struct tide__recompute_counts {
+/* A backfill of recording rules. Set the first three members. */
+struct tide__backfill {
+    struct tide__time_range times; /* The times of data that are left. */
+    struct tide_slice rule;        /* Only rules with this name. Empty: all. */
+    size_t steps;     /* Evaluation times of the next batch. It adapts to their cost. 0 means 1. */
     uint64_t written; /* Results that were sent to the store, */
     uint64_t refused; /* and samples that it has rejected permanently. */
     uint64_t failed;  /* Evaluations of a rule at one evaluation time that failed. */
@@ -96,15 +76,13 @@ struct tide__group_state {
     uint64_t took_ns;
     uint64_t version;     /* The version of its KV entry. */
     bool series_restored; /* The outputs of the rules are those of the last evaluation time. */
-    struct tide__group_deps *reads; /* NULL: not known yet. */
-    uint8_t recompute_halvings;     /* How often fewer evaluation times were recomputed at once, for
-                                    lack of     time. */
-    struct tide__recompute_counts recomputed;
-    uint64_t owner; /* The ruler that wrote the KV entry from which the state was read. */
-    uint64_t
-        late_seen; /* Late samples of that ruler's arrival tracker that the group has processed. */
-    bool is_retired; /* The group was removed after its last evaluation time. */
-    struct tide__outage outage;
+    int64_t loaded_ms;    /* Wall clock: when it was read from the KV store; 0: it was not. */
+    uint64_t owner;       /* The ruler that has evaluated the group last. */
+    bool is_retired;      /* The group was removed after its last evaluation time. */
+    /* Times in which senders may not have reached the store, the newest first. */
+    struct tide__time_range outages[TIDE__OUTAGES_MAX];
+    size_t outage_count;
+    struct tide__backfill backfill; /* Of a new objective. */
 };
 
 /* Receives alerts of a rule that Alertmanagers must be notified of. */
@@ -115,10 +93,6 @@ typedef void (*tide__notify_func)(void *context, const struct tide__rule *rule,
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_state_init(struct tide__group_state *state,
                                                             const struct tide__group *group);
 void tide__rule_group_state_deinit(struct tide__group_state *state);
-/* Updates the dependencies of the group for the lookback delta of the engine. Errors:
- * TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__rule_group_find_deps(struct tide__group_state *state,
-                                                           const struct tide__eval_context *env);
 
 /* Evaluates all rules of the group at an evaluation time, and stores their results. A rule that
  * fails keeps its error, and the others continue. Errors, after which the evaluation is retried:
@@ -142,10 +116,11 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_query_begin(const struct tide__eval_c
                                                        struct tide_diag *diag);
 /* Evaluates an expression for rules. Parameters and errors are those of tide_engine_query(); on
  * TIDE_OK the caller ends the query. TIDE_ERR_CANCELED: the ruler stops. */
-TIDE_CHECK_RESULT enum tide_err
-tide__rule_query(const struct tide__eval_context *env, const struct tide_engine_params *params,
-                 const struct tide_source *source, struct tide_query_limits *limits,
-                 struct tide_engine_result **out, struct tide_diag *diag);
+TIDE_CHECK_RESULT enum tide_err tide__rule_query(const struct tide__eval_context *env,
+                                                 const struct tide_engine_params *params,
+                                                 struct tide_query_limits *limits,
+                                                 struct tide_engine_result **out,
+                                                 struct tide_diag *diag);
 /* Frees the result, which may be NULL, and gives back the memory that is still charged. All rules
  * share the budget. */
 void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_result *result);
@@ -153,38 +128,40 @@ void tide__rule_query_end(struct tide_query_limits *limits, struct tide_engine_r
  * cluster is unavailable. */
 bool tide__rule_error_is_transient(enum tide_err err);
 
-/* ---- recompute.c ---- */
+/* ---- backfill.c ---- */
 
-/* Records which results are wrong because samples came late, and which alerts were evaluated
- * without them. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__rule_group_late(struct tide__group_state *state,
-                                                      const struct tide__eval_context *env,
-                                                      const struct tide_late_samples *late,
-                                                      size_t count);
-/* Returns whether results have to be recomputed. */
-bool tide__rule_group_is_outdated(const struct tide__group_state *state);
-/* Computes some of them, the newest first, and adds or replaces those that were wrong. Never
- * removes a result. Never touches alerts, because their notifications have been sent.
- *
- * until_ms  A time of tide_clock_mono_ms(). The call ends then, except that it computes at least
- *           one evaluation time of a rule.
- * Errors, after which to try again later: those of the source and of pushes. */
-TIDE_CHECK_RESULT enum tide_err tide__rule_group_recompute(struct tide__group_state *state,
-                                                           const struct tide__eval_context *env,
-                                                           int64_t until_ms,
-                                                           struct tide_diag *diag);
+/* The most evaluation times in one batch. */
+#define TIDE__BACKFILL_STEPS_MAX 128u
 
-/* ---- restore_series.c ---- */
+static inline bool tide__backfill_is_pending(const struct tide__backfill *backfill)
+{
+    return backfill->times.from_ms < backfill->times.to_ms;
+}
+/* Adds the missing results for a first part of the times, and removes that part. If it times out,
+ * only makes the next batch smaller. Never changes a stored result or an alert. Errors with diag,
+ * after which to try again later: those of the source and of pushes. */
+TIDE_CHECK_RESULT enum tide_err tide__backfill_batch(struct tide__backfill *backfill,
+                                                     struct tide__group_state *state,
+                                                     const struct tide__eval_context *env,
+                                                     struct tide_diag *diag);
+
+/* ---- outage/held_alerts.c ---- */
+
+/* Sets is_held in the alerts of rule i, and in those that an evaluation has found, whose change
+ * could be due to data that is missing after an outage. Errors: those of
+ * tide__rule_error_is_transient(), and nothing is set. */
+TIDE_CHECK_RESULT enum tide_err tide__outage_hold_alerts(struct tide__group_state *state, size_t i,
+                                                         const struct tide__eval_context *env,
+                                                         int64_t eval_time_ns,
+                                                         struct tide__alerts *found);
+
+/* ---- stored_series.c ---- */
 
 /* Finds the series that the rules wrote at the last evaluation time, when another ruler or an
  * earlier process evaluated the group. Errors: those of the source. */
 TIDE_CHECK_RESULT enum tide_err
 tide__rule_group_restore_series(struct tide__group_state *state,
                                 const struct tide__eval_context *env, struct tide_diag *diag);
-/* Returns whether it is known that a series with the name and the labels of this rule was written
- * by it. Otherwise no series are restored, since a staleness marker of one rule could come before a
- * value of the other. */
-bool tide__rule_is_sole_writer(const struct tide__group *group, size_t i);
 
 /* Returns whether sample i of a series is a staleness marker. */
 static inline bool tide__sample_is_marker(const struct tide_series_samples *s, size_t i)
@@ -194,23 +171,20 @@ static inline bool tide__sample_is_marker(const struct tide_series_samples *s, s
                : tide_histogram_is_stale(s->histograms[i]);
 }
 
-/* The series that a rule has written, and what they depend on. */
-struct tide__written {
-    struct tide_series_set *set; /* Its samples can be read. */
-    struct tide_query_limits limits;
-    struct tide_arena *arena;
-    struct tide_matcher *matchers;
-    size_t matcher_count;
-};
-/* Selects them. The caller closes *written, also after an error. Errors: those of the source. */
+/* Receives a series with at least one sample. Both are borrowed. An error ends the reading. */
+typedef enum tide_err (*tide__series_func)(void *context, struct tide_labels labels,
+                                           const struct tide_series_samples *samples);
+/* Reads the selected series. Errors with diag: those of the source and of `take`. */
+TIDE_CHECK_RESULT enum tide_err tide__series_read(const struct tide_source *source,
+                                                  const struct tide_select *select,
+                                                  struct tide_query_limits *limits,
+                                                  tide__series_func take, void *context,
+                                                  struct tide_diag *diag);
+/* Does the same for the series that have the name and the labels of a rule's results. */
 TIDE_CHECK_RESULT enum tide_err
-tide__written_open(struct tide__written *written, const struct tide__group *group,
-                   const struct tide__rule *rule, const struct tide__eval_context *env,
-                   int64_t mint_ms, int64_t maxt_ms, struct tide_diag *diag);
-void tide__written_close(struct tide__written *written);
-/* Returns whether these series have a sample at this time, or whether that cannot be found out. */
-bool tide__may_have_written(const struct tide__group *group, const struct tide__rule *rule,
-                            const struct tide__eval_context *env, int64_t time_ms);
+tide__results_read(const struct tide__group *group, const struct tide__rule *rule,
+                   const struct tide__eval_context *env, struct tide__time_range times,
+                   tide__series_func take, void *context, struct tide_diag *diag);
 
 /* Returns the labels of the series ALERTS or ALERTS_FOR_STATE of an alert, in `arena`. Returns
  * false if there is no memory. */
@@ -225,8 +199,7 @@ bool tide__rule_same(const struct tide__rule *a, const struct tide__rule *b);
 
 /* Appends the state as a message Group of ruler.proto, if need be without annotations. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_write(const struct tide__group_state *state,
-                                                       uint64_t owner, bool annotations,
-                                                       struct tide_buf *out);
+                                                       bool annotations, struct tide_buf *out);
 /* Returns whether the message of a rule has the kind, name and labels of this one. */
 bool tide__rule_has_key(const struct tide__rule *rule, const Ruler__Rule *message);
 /* Returns whether it has the same expression. */
@@ -236,7 +209,6 @@ struct tide_slice tide__rule_message_name(const Ruler__Rule *message);
 /* Replaces the state of rule i with that of a rule of a stored group, which may be another one.
  * Errors: TIDE_ERR_CORRUPT, TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
-                                                      const Ruler__Group *group,
                                                       const Ruler__Rule *message);
 /* Continues after the last evaluation time of a stored group, which may be another one. */
 void tide__rule_group_resume(struct tide__group_state *state, const Ruler__Group *message);

@@ -54,30 +54,6 @@ struct tide_slice tide__rule_message_name(const Ruler__Rule *message)
     return tide_get_bytes(&key);
 }
 
-static bool write_ranges(const struct tide__time_ranges *spans, struct tide_arena *arena,
-                         Ruler__TimeRange ***out, size_t *count)
-{
-    Ruler__TimeRange *list = tide_arena_new_array(arena, TIDE__TIME_RANGES_MAX, sizeof(*list));
-
-    *out = tide_arena_new_array(arena, TIDE__TIME_RANGES_MAX, sizeof(Ruler__TimeRange *));
-    if (list == NULL || *out == NULL)
-        return false;
-    *count = spans->count;
-    for (size_t i = 0; i < spans->count; i++) {
-        ruler__time_range__init(&list[i]);
-        list[i].from_ms = spans->list[i].from_ms;
-        list[i].to_ms = spans->list[i].to_ms;
-        (*out)[i] = &list[i];
-    }
-    return true;
-}
-
-static void read_ranges(Ruler__TimeRange *const *from, size_t count, struct tide__time_ranges *out)
-{
-    for (size_t i = 0; i < count; i++)
-        tide__time_ranges_add(out, from[i]->from_ms, from[i]->to_ms);
-}
-
 static enum tide_err write_rule(const struct tide__rule *rule, const struct tide__rule_state *state,
                                 bool annotations, struct tide_arena *arena, Ruler__Rule *out)
 {
@@ -96,16 +72,12 @@ static enum tide_err write_rule(const struct tide__rule *rule, const struct tide
     out->took_ns = state->took_ns;
     out->stored_ns = state->stored_ns;
     out->expr_hash = tide_hash64(rule->expr, 0);
-    out->since_ms = state->since_ms;
     out->names = tide_proto_bytes(tide_buf_view(&state->outputs.names));
-    if (!write_ranges(&state->outdated, arena, &out->outdated, &out->n_outdated) ||
-        !write_ranges(&state->foreign, arena, &out->foreign, &out->n_foreign))
-        return TIDE_ERR_NO_MEMORY;
     return tide__alerts_write(&state->alerts, annotations, arena, &out->alerts, &out->n_alerts);
 }
 
-enum tide_err tide__rule_group_write(const struct tide__group_state *state, uint64_t owner,
-                                     bool annotations, struct tide_buf *out)
+enum tide_err tide__rule_group_write(const struct tide__group_state *state, bool annotations,
+                                     struct tide_buf *out)
 {
     const struct tide__group *group = state->group;
     struct tide_arena *arena = tide_arena_new(0);
@@ -114,6 +86,7 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, uint
     Ruler__Rule **list =
         rules == NULL ? NULL
                       : tide_arena_new_array(arena, group->rule_count + 1, sizeof(Ruler__Rule *));
+    Ruler__TimeRange outages[TIDE__OUTAGES_MAX], *earlier[TIDE__OUTAGES_MAX];
     Ruler__Group message;
     enum tide_err err = list == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
@@ -124,16 +97,23 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, uint
     message.eval_time_ns = state->eval_time_ns;
     message.evaluated_ns = state->evaluated_ns;
     message.took_ns = state->took_ns;
-    message.owner = owner;
-    message.late_seen = state->late_seen;
+    message.owner = state->owner;
     message.interval_ms = group->interval_ms;
     message.offset_ms = group->offset_ms;
     message.is_managed = group->is_managed;
     message.is_logql = group->is_logql;
     message.is_retired = state->is_retired;
-    message.outage_start_ms = state->outage.start_ms;
-    message.outage_end_ms = state->outage.end_ms;
-    message.outage_extends_ms = state->outage.extends_ms;
+    message.backfill_from_ms = state->backfill.times.from_ms;
+    message.backfill_to_ms = state->backfill.times.to_ms;
+    message.outage_start_ms = state->outage_count > 0 ? state->outages[0].from_ms : 0;
+    message.outage_end_ms = state->outage_count > 0 ? state->outages[0].to_ms : 0;
+    message.earlier_outages = earlier;
+    for (size_t i = 1; i < state->outage_count; i++) {
+        ruler__time_range__init(&outages[i]);
+        outages[i].from_ms = state->outages[i].from_ms;
+        outages[i].to_ms = state->outages[i].to_ms;
+        earlier[message.n_earlier_outages++] = &outages[i];
+    }
     for (size_t i = 0; i < group->rule_count && err == TIDE_OK; i++) {
         err = write_rule(&group->rules[i], &state->rules[i], annotations, arena, &rules[i]);
         list[i] = &rules[i];
@@ -148,37 +128,22 @@ enum tide_err tide__rule_group_write(const struct tide__group_state *state, uint
     return err;
 }
 
-/* Returns whether the group continues at the same evaluation times as the stored one, without a
- * break. */
-static bool continues(const struct tide__group *group, const Ruler__Group *stored)
-{
-    return !stored->is_retired && stored->interval_ms == group->interval_ms &&
-           stored->offset_ms == group->offset_ms &&
-           tide_slice_eq(tide_proto_slice(stored->file), group->file) &&
-           tide_slice_eq(tide_proto_slice(stored->name), group->name);
-}
-
 enum tide_err tide__rule_state_read(struct tide__group_state *state, size_t i,
-                                    const Ruler__Group *group, const Ruler__Rule *message)
+                                    const Ruler__Rule *message)
 {
     struct tide__rule_state *rule = &state->rules[i];
 
-    TIDE_ASSERT(i < state->group->rule_count && !rule->alerts_changed);
+    TIDE_ASSERT(i < state->group->rule_count);
     tide__alerts_deinit(&rule->alerts);
     tide__outputs_deinit(&rule->outputs);
     *rule = (struct tide__rule_state){.evaluated_ns = message->evaluated_ns,
                                       .took_ns = message->took_ns,
                                       .stored_ns = message->stored_ns,
                                       .is_known = true};
+    rule->is_unedited = tide__rule_has_expr(&state->group->rules[i], message);
     (void)snprintf(rule->error, sizeof(rule->error), "%.*s",
                    TIDE_SLICE_ARGS(tide_proto_slice(message->error)));
     tide_buf_slice(&rule->outputs.names, tide_proto_slice(message->names));
-    /* Otherwise the stored results are history, which is never recomputed. */
-    if (continues(state->group, group) && tide__rule_has_expr(&state->group->rules[i], message)) {
-        rule->since_ms = message->since_ms;
-        read_ranges(message->outdated, message->n_outdated, &rule->outdated);
-        read_ranges(message->foreign, message->n_foreign, &rule->foreign);
-    }
     return tide__alerts_read(&rule->alerts, message->alerts, message->n_alerts);
 }
 
@@ -188,10 +153,14 @@ void tide__rule_group_resume(struct tide__group_state *state, const Ruler__Group
     state->evaluated_ns = message->evaluated_ns;
     state->took_ns = message->took_ns;
     state->owner = message->owner;
-    state->late_seen = message->late_seen;
     state->is_retired = message->is_retired;
-    state->outage = (struct tide__outage){message->outage_start_ms, message->outage_end_ms,
-                                          message->outage_extends_ms};
+    state->backfill.times =
+        (struct tide__time_range){message->backfill_from_ms, message->backfill_to_ms};
+    state->outages[0] = (struct tide__time_range){message->outage_start_ms, message->outage_end_ms};
+    state->outage_count = message->outage_end_ms != 0;
+    for (size_t i = 0; i < message->n_earlier_outages && i + 1 < TIDE__OUTAGES_MAX; i++)
+        state->outages[state->outage_count++] = (struct tide__time_range){
+            message->earlier_outages[i]->from_ms, message->earlier_outages[i]->to_ms};
 }
 
 /* Gives each rule that has no state yet the first one with its key that is not taken.
@@ -209,7 +178,7 @@ static enum tide_err read_rules(struct tide__group_state *state, const Ruler__Gr
                 (needs_expr && !tide__rule_has_expr(rule, message->rules[k])))
                 continue;
             taken[k] = true; /* Two equal rules get a state each. */
-            err = tide__rule_state_read(state, i, message, message->rules[k]);
+            err = tide__rule_state_read(state, i, message->rules[k]);
         }
     }
     return err;

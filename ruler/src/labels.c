@@ -49,7 +49,16 @@ bool tide__rule_labels(const struct tide__rule *rule, struct tide_labels from,
     return true;
 }
 
-bool tide__names_complete(const struct tide_buf *names)
+struct tide_slice tide__rule_label(const struct tide__rule *rule, struct tide_slice name)
+{
+    for (size_t i = 0; i < rule->label_count; i++)
+        if (tide_slice_eq(rule->labels[i].name, name))
+            return rule->labels[i].text;
+    return (struct tide_slice){0};
+}
+
+/* Returns whether no name is missing. */
+static bool is_complete(const struct tide_buf *names)
 {
     return !names->failed && names->len <= NAMES_BYTES_MAX;
 }
@@ -66,16 +75,15 @@ static bool has_name(const struct tide_buf *names, struct tide_slice name)
 
 void tide__names_add(struct tide_buf *names, struct tide_labels labels)
 {
-    for (size_t i = 0; i < labels.count && tide__names_complete(names); i++)
+    for (size_t i = 0; i < labels.count && is_complete(names); i++)
         if (!has_name(names, labels.pairs[i].name))
             tide_buf_bytes(names, labels.pairs[i].name);
 }
 
-const struct tide_label *tide__names_find_unknown(const struct tide_buf *names,
-                                                  struct tide_labels stored)
+bool tide__names_cover(const struct tide_buf *names, struct tide_labels stored)
 {
-    for (size_t i = 0; i < stored.count && tide__names_complete(names); i++)
+    for (size_t i = 0; i < stored.count && is_complete(names); i++)
         if (!has_name(names, stored.pairs[i].name))
-            return &stored.pairs[i];
-    return NULL;
+            return false;
+    return true;
 }

@@ -23,6 +23,8 @@ void tide__label_set(struct tide__label_edit *edit, struct tide_slice name,
 struct tide__rule;
 bool tide__rule_labels(const struct tide__rule *rule, struct tide_labels from,
                        struct tide_arena *arena, struct tide_labels *out);
+/* Returns the text of a label that a rule sets, or an empty one. */
+struct tide_slice tide__rule_label(const struct tide__rule *rule, struct tide_slice name);
 
 /* Prometheus may have the same rules, which it evaluates at the same evaluation times. It sends the
  * results with its external labels. So they have a label that no result has here, which
@@ -31,11 +33,8 @@ bool tide__rule_labels(const struct tide__rule *rule, struct tide_labels from,
  * The names of all labels that the results of a rule have had: each with its length before it. If
  * memory was short, or there are very many, all series count as the rule's own. */
 
-/* Returns whether no name is missing. */
-bool tide__names_complete(const struct tide_buf *names);
 void tide__names_add(struct tide_buf *names, struct tide_labels labels);
-/* Returns a label of a stored series that no result has had, or NULL if there is none. */
-const struct tide_label *tide__names_find_unknown(const struct tide_buf *names,
-                                                  struct tide_labels stored);
+/* Returns whether results have had each label of a stored series. */
+bool tide__names_cover(const struct tide_buf *names, struct tide_labels stored);
 
 #endif

@@ -17,33 +17,6 @@
 #define REMOVED_BYTES_MAX ((size_t)2 << 20)
 /* Clients remove several groups at the same time, through several processes. */
 #define ATTEMPTS_MAX 8
-/* The states of this many other groups are read for one group. */
-#define SOURCES_MAX 16u
-
-struct copy {
-    struct tide_buf value;
-    uint64_t version; /* 0: there is no such entry. */
-};
-
-static void take_copy(void *context, const struct tide_kv_entry *kv_entry)
-{
-    struct copy *copy = context;
-
-    tide_buf_slice(&copy->value, kv_entry->value);
-    copy->version = kv_entry->version;
-}
-
-/* Reads a KV entry. The caller frees out->value, also after an error. */
-static enum tide_err read_entry(const struct tide_ruler *ruler, const char *key, struct copy *out,
-                                struct tide_diag *diag)
-{
-    const struct tide_kv *kv = ruler->options.kv;
-    enum tide_err err;
-
-    *out = (struct copy){.version = 0};
-    err = kv->get(kv->context, tide_slice_str(key), take_copy, out, diag);
-    return err == TIDE_OK ? tide_buf_ok(&out->value) : err;
-}
 
 static void removed_key(struct tide_slice tenant, char key[TIDE_KV_KEY_BYTES_MAX])
 {
@@ -111,8 +84,8 @@ static enum tide_err add_removed(const struct tide_ruler *ruler, const char *key
 {
     const struct tide_kv *kv = ruler->options.kv;
     struct tide_buf value = {0};
-    struct copy old;
-    enum tide_err err = read_entry(ruler, key, &old, NULL);
+    struct tide__kv_copy old;
+    enum tide_err err = tide__kv_read(ruler, key, &old, NULL);
 
     tide_buf_bytes(&value, message);
     for (struct tide_reader r = tide_reader(tide_buf_view(&old.value)); r.rest.len > 0;) {
@@ -140,10 +113,10 @@ void tide__moved_alerts_keep(const struct tide_ruler *ruler, const Ruler__Manage
                                       .is_logql = group->is_logql};
     char key[TIDE_KV_KEY_BYTES_MAX];
     struct tide_buf lost = {0};
-    struct copy state;
+    struct tide__kv_copy state;
 
     tide__state_key(&names, key);
-    if (read_entry(ruler, key, &state, NULL) == TIDE_OK)
+    if (tide__kv_read(ruler, key, &state, NULL) == TIDE_OK)
         write_lost(tide_buf_view(&state.value), replacement, &lost);
     tide_buf_deinit(&state.value);
     removed_key(names.tenant, key);
@@ -207,7 +180,7 @@ static enum tide_err adopt_from(struct tide__run *run, struct tide_slice bytes, 
                 !tide__rule_has_key(&state->group->rules[i], source->rules[k]) ||
                 !tide__rule_has_expr(&state->group->rules[i], source->rules[k]))
                 continue;
-            err = tide__rule_state_read(state, i, source, source->rules[k]);
+            err = tide__rule_state_read(state, i, source->rules[k]);
             charge_alerts(&state->rules[i], run->quota);
             *adopted = true;
         }
@@ -215,30 +188,20 @@ static enum tide_err adopt_from(struct tide__run *run, struct tide_slice bytes, 
     return err;
 }
 
-/* The other groups that have new rules of a group. */
-struct sources {
-    size_t places[SOURCES_MAX]; /* In the set. */
-    char keys[SOURCES_MAX][TIDE__STATE_KEY_BYTES];
-    size_t count;
-};
-
+/* Adds the other groups that have a rule. */
 static void add_sources(const struct tide__rule_set *set, const struct tide__group *group,
-                        const struct tide__rule *rule, struct sources *sources)
+                        const struct tide__rule *rule, struct tide__state_keys *sources)
 {
     size_t end;
 
-    for (size_t i = tide__rule_set_named(set, group->tenant, tide_late_metric(rule->name), &end);
-         i < end && sources->count < SOURCES_MAX; i++) {
-        const struct tide__named_rule *other = &set->named[i];
-        bool is_listed = set->groups[other->group] == group;
+    for (size_t i = tide__rule_set_named(set, group->tenant, tide__name_hash(rule->name), &end);
+         i < end; i++) {
+        const struct tide__group *other = set->groups[set->named[i].group];
 
-        for (size_t k = 0; k < sources->count; k++)
-            is_listed = is_listed || sources->places[k] == other->group;
-        if (is_listed || !tide_slice_eq(set->groups[other->group]->tenant, group->tenant) ||
-            !tide__rule_same(other->rule, rule) || !tide_slice_eq(other->rule->expr, rule->expr))
-            continue;
-        sources->places[sources->count] = other->group;
-        tide__state_key(set->groups[other->group], sources->keys[sources->count++]);
+        if (other != group && tide_slice_eq(other->tenant, group->tenant) &&
+            tide__rule_same(set->named[i].rule, rule) &&
+            tide_slice_eq(set->named[i].rule->expr, rule->expr))
+            tide__state_keys_add(sources, other);
     }
 }
 
@@ -246,9 +209,9 @@ enum tide_err tide__moved_alerts_adopt(struct tide_ruler *ruler, struct tide__ru
                                        bool *adopted, struct tide_diag *diag)
 {
     const struct tide__group *group = run->state.group;
-    struct sources sources = {.count = 0};
+    struct tide__state_keys sources = {.count = 0};
     char key[TIDE_KV_KEY_BYTES_MAX];
-    struct copy entry;
+    struct tide__kv_copy entry;
     bool has_new = false;
     enum tide_err err = TIDE_OK;
 
@@ -260,7 +223,7 @@ enum tide_err tide__moved_alerts_adopt(struct tide_ruler *ruler, struct tide__ru
         }
     tide__ruler_read_end(ruler);
     for (size_t i = 0; i < sources.count && err == TIDE_OK; i++) {
-        err = read_entry(ruler, sources.keys[i], &entry, diag);
+        err = tide__kv_read(ruler, sources.keys[i], &entry, diag);
         if (err == TIDE_OK)
             err = adopt_from(run, tide_buf_view(&entry.value), adopted);
         tide_buf_deinit(&entry.value);
@@ -269,7 +232,7 @@ enum tide_err tide__moved_alerts_adopt(struct tide_ruler *ruler, struct tide__ru
         return err;
     /* This comes last, because one of those groups may have been removed meanwhile. */
     removed_key(group->tenant, key);
-    err = read_entry(ruler, key, &entry, diag);
+    err = tide__kv_read(ruler, key, &entry, diag);
     for (struct tide_reader r = tide_reader(tide_buf_view(&entry.value));
          err == TIDE_OK && r.rest.len > 0;)
         err = adopt_from(run, tide_get_bytes(&r), adopted);

@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 struct orphan {
-    uint64_t name; /* tide_late_metric() of the rule's name. */
+    uint64_t name; /* tide__name_hash() of the rule's name. */
     const Ruler__Group *group;
     const Ruler__Rule *rule;
 };
@@ -67,7 +67,7 @@ static bool is_orphan(const struct tide__rule_set *set, const Ruler__Group *grou
     size_t end;
 
     for (size_t i = tide__rule_set_named(set, tenant,
-                                         tide_late_metric(tide__rule_message_name(rule)), &end);
+                                         tide__name_hash(tide__rule_message_name(rule)), &end);
          i < end; i++)
         if (set->named[i].group == at && tide__rule_has_key(set->named[i].rule, rule))
             return false;
@@ -111,7 +111,7 @@ static void take_kv_entry(void *context, const struct tide_kv_entry *kv_entry)
     for (size_t i = 0; i < group->n_rules; i++)
         if (is_orphan(&ruler->set, group, group->rules[i]))
             orphans->list[orphans->count++] = (struct orphan){
-                tide_late_metric(tide__rule_message_name(group->rules[i])), group, group->rules[i]};
+                tide__name_hash(tide__rule_message_name(group->rules[i])), group, group->rules[i]};
 }
 
 static int compare_orphans(const void *a, const void *b)
@@ -164,7 +164,7 @@ static int fit_of(const struct tide__group_state *state, size_t i, const struct 
 static const struct orphan *find_locked(const struct tide__orphans *orphans,
                                         const struct tide__group_state *state, size_t i)
 {
-    const struct orphan key = {.name = tide_late_metric(state->group->rules[i].name)};
+    const struct orphan key = {.name = tide__name_hash(state->group->rules[i].name)};
     const struct orphan *at = orphans->count == 0 ? NULL
                                                   : bsearch(&key, orphans->list, orphans->count,
                                                             sizeof(key), compare_orphans);
@@ -211,7 +211,7 @@ enum tide_err tide__orphans_adopt(struct tide_ruler *ruler, struct tide__group_s
 
         if (orphan == NULL)
             continue;
-        err = tide__rule_state_read(state, i, orphan->group, orphan->rule);
+        err = tide__rule_state_read(state, i, orphan->rule);
         if (newest == NULL || orphan->group->eval_time_ns > newest->eval_time_ns)
             newest = orphan->group;
     }

@@ -19,9 +19,8 @@ struct tide__output {
     uint32_t shard;            /* The shard that `ref` belongs to. */
     uint32_t ref;              /* TIDE_PUSH_NEW: the shard's reference is not known. */
     uint32_t turn;             /* The last evaluation that had it. */
-    bool written;              /* The current value is stored, or rejected permanently. */
+    bool written;              /* The current value is stored, or rejected. */
     bool known;                /* The store has samples of the series. */
-    bool waits;                /* The store may take the value later. */
     uint64_t bits;             /* The bits of the value. */
     const struct tide_histogram *histogram;
 };
@@ -120,22 +119,16 @@ struct part {
 struct writing {
     struct tide__outputs *const *list;
     size_t count;
-    struct tide_tenant_routing routing;
-    struct part *parts;                 /* One for each shard of the routing, */
-    struct tide_push_builder *builders; /* like these. */
+    struct tide__pushes pushes;
+    struct part *parts; /* One for each push. */
     uint64_t *refused;
 };
-
-/* Returns the index of the part that an output belongs to. */
-static uint32_t part_of(const struct writing *writing, const struct tide__output *output)
-{
-    return tide_tenant_routing_find(&writing->routing, tide_identity_key(output->identity));
-}
 
 static void take_result(void *context, uint32_t shard, const struct tide_push_result *result)
 {
     const struct writing *writing = context;
-    const struct part *part = &writing->parts[tide_tenant_routing_index(&writing->routing, shard)];
+    const struct part *part =
+        &writing->parts[tide_tenant_routing_index(&writing->pushes.routing, shard)];
     const size_t count = part->float_count + part->histogram_count;
 
     for (size_t i = 0; i < part->series_count && i < result->new_ref_count; i++)
@@ -145,7 +138,6 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
             i < part->float_count ? part->floats[i] : part->histograms[i - part->float_count];
 
         output->written = output->known = true;
-        output->waits = false;
     }
     for (size_t i = 0; i < result->reject_count && result->rejects[i].index < count; i++) {
         const size_t at = result->rejects[i].index;
@@ -155,8 +147,7 @@ static void take_result(void *context, uint32_t shard, const struct tide_push_re
         if (result->rejects[i].why == TIDE_ERR_NOT_FOUND) { /* The reference is lost. */
             output->ref = TIDE_PUSH_NEW;
             output->written = false;
-        } else if (result->rejects[i].why != TIDE_ERR_EXISTS) { /* EXISTS: it is stored. */
-            output->waits = tide__push_error_is_transient(result->rejects[i].why);
+        } else {
             (*writing->refused)++;
         }
     }
@@ -180,7 +171,7 @@ static size_t size_of(const struct tide__output *output)
 static void add_sample(const struct writing *writing, uint32_t index, struct tide__output *output,
                        int64_t ts_ms)
 {
-    struct tide_push_builder *builder = &writing->builders[index];
+    struct tide_push_builder *builder = &writing->pushes.builders[index];
     struct part *part = &writing->parts[index];
     uint32_t ref = output->ref;
 
@@ -198,21 +189,22 @@ static void add_sample(const struct writing *writing, uint32_t index, struct tid
 }
 
 /* Makes pushes of the outputs that are not written yet, as far as they have room. */
-static enum tide_err make_parts(const struct writing *writing, int64_t ts_ms,
-                                struct tide_arena *arena)
+static enum tide_err make_parts(struct writing *writing, int64_t ts_ms, struct tide_arena *arena)
 {
-    const uint32_t shard_count = writing->routing.count;
+    const uint32_t shard_count = writing->pushes.routing.count;
     size_t *counts = tide_arena_new_array(arena, shard_count, sizeof(*counts));
 
-    if (counts == NULL)
+    writing->parts = tide_arena_new_array(arena, shard_count, sizeof(*writing->parts));
+    if (counts == NULL || writing->parts == NULL)
         return TIDE_ERR_NO_MEMORY;
     for (size_t i = 0; i < writing->count; i++)
         TIDE_MAP_EACH (struct tide__output, output, &writing->list[i]->series) {
-            const uint32_t index = part_of(writing, output);
+            const uint32_t index = tide__pushes_find(&writing->pushes, output->identity);
 
-            if (output->shard != writing->routing.shards[index].shard) /* A split has moved it. */
+            if (output->shard !=
+                writing->pushes.routing.shards[index].shard) /* A split has moved it. */
                 output->ref = TIDE_PUSH_NEW;
-            output->shard = writing->routing.shards[index].shard;
+            output->shard = writing->pushes.routing.shards[index].shard;
             counts[index] += !output->written;
         }
     for (uint32_t s = 0; s < shard_count; s++) {
@@ -230,7 +222,7 @@ static enum tide_err make_parts(const struct writing *writing, int64_t ts_ms,
     }
     for (size_t i = 0; i < writing->count; i++)
         TIDE_MAP_EACH (struct tide__output, output, &writing->list[i]->series) {
-            const uint32_t index = part_of(writing, output);
+            const uint32_t index = tide__pushes_find(&writing->pushes, output->identity);
             struct part *part = &writing->parts[index];
             const size_t bytes = output->written ? 0 : size_of(output);
 
@@ -247,39 +239,21 @@ static enum tide_err make_parts(const struct writing *writing, int64_t ts_ms,
     return TIDE_OK;
 }
 
-static bool are_announced(struct tide__outputs *const *list, size_t count)
-{
-    for (size_t i = 0; i < count; i++)
-        if (list[i]->are_announced)
-            return true;
-    return false;
-}
-
 /* Sends what is not written yet, once. */
 static enum tide_err write_once(struct tide__outputs *const *list, size_t count,
                                 const struct tide__appender *store, struct tide_slice tenant,
                                 int64_t ts_ms, uint64_t *refused)
 {
-    const bool late = are_announced(list, count);
     struct tide_arena *arena = tide_arena_new(0);
     struct writing writing = {.list = list, .count = count, .refused = refused};
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
-                                      : tide__push_routing(store->sink, tenant, &writing.routing);
-    const uint32_t shard_count = writing.routing.count;
+                                      : tide__pushes_init(&writing.pushes, store->sink, tenant);
 
-    if (err == TIDE_OK) {
-        writing.parts = tide_arena_new_array(arena, shard_count, sizeof(*writing.parts));
-        writing.builders = tide_arena_new_array(arena, shard_count, sizeof(*writing.builders));
-        err = writing.parts == NULL || writing.builders == NULL
-                  ? TIDE_ERR_NO_MEMORY
-                  : make_parts(&writing, ts_ms, arena);
-    }
     if (err == TIDE_OK)
-        err = tide__push_all(store, tenant, &writing.routing, late, writing.builders, take_result,
-                             &writing);
-    for (uint32_t s = 0; writing.builders != NULL && s < shard_count; s++)
-        tide_push_builder_deinit(&writing.builders[s]);
-    tide_tenant_routing_deinit(&writing.routing);
+        err = make_parts(&writing, ts_ms, arena);
+    if (err == TIDE_OK)
+        err = tide__pushes_send(&writing.pushes, take_result, &writing);
+    tide__pushes_deinit(&writing.pushes);
     tide_arena_free(arena);
     return err;
 }
@@ -292,14 +266,6 @@ static size_t count_unwritten(struct tide__outputs *const *list, size_t count)
         TIDE_MAP_EACH (const struct tide__output, output, &list[i]->series)
             unwritten += !output->written;
     return unwritten;
-}
-
-static bool has_waiting(const struct tide__outputs *outputs)
-{
-    TIDE_MAP_EACH (const struct tide__output, output, &outputs->series)
-        if (output->waits)
-            return true;
-    return false;
 }
 
 /* Forgets series: those that the store has never had, or those that the evaluation lacks. */
@@ -355,9 +321,7 @@ enum tide_err tide__outputs_write(struct tide__outputs *const *list, size_t coun
         err = TIDE_ERR_UNAVAILABLE;
     if (err != TIDE_OK)
         return tide_diag_err(diag, err, "the results were not stored: %s", tide_err_text(err));
-    for (size_t i = 0; i < count; i++) {
-        list[i]->is_partial = has_waiting(list[i]);
+    for (size_t i = 0; i < count; i++)
         forget(list[i], false);
-    }
     return TIDE_OK;
 }

@@ -12,14 +12,7 @@ struct tide__output; /* One series. */
 struct tide__outputs {
     struct tide_map series; /* struct tide__output, by identity. */
     uint32_t turn;          /* Number of the current evaluation. */
-    /* Rules of other groups read the results. They may have been evaluated for the same time just
-     * before, so they have to be notified of new results in the same way as of late samples. Such
-     * results replace stored ones. */
-    bool are_announced;
-    /* The store has rejected some of the last values, but it may take them soon: memory was short,
-     * for example. */
-    bool is_partial;
-    struct tide_buf names; /* Labels that results have had: see tide__names_add(). */
+    struct tide_buf names;  /* Labels that results have had: see tide__names_add(). */
 };
 
 void tide__outputs_deinit(struct tide__outputs *outputs);
@@ -46,7 +39,7 @@ TIDE_CHECK_RESULT enum tide_err tide__outputs_remember(struct tide__outputs *out
  * After an error the same values may be written again.
  *
  * stale   Whether to write staleness markers at all.
- * rejected Grows by the number of samples that the store rejects permanently.
+ * refused Grows by the number of samples that the store rejects.
  * Errors: those of pushes, with diag. */
 TIDE_CHECK_RESULT enum tide_err tide__outputs_write(struct tide__outputs *const *list, size_t count,
                                                     const struct tide__appender *store,

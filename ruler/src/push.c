@@ -1,31 +1,45 @@
 #include "push_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/mem.h"
 
-enum tide_err tide__push_routing(const struct tide_push_sink *sink, struct tide_slice tenant,
-                                 struct tide_tenant_routing *out)
+enum tide_err tide__pushes_init(struct tide__pushes *pushes, const struct tide_push_sink *sink,
+                                struct tide_slice tenant)
 {
-    return tide_tenant_routing_init(sink->routing(sink->context), tenant, out);
+    enum tide_err err;
+
+    *pushes = (struct tide__pushes){.sink = sink, .tenant = tenant};
+    err = tide_tenant_routing_init(sink->routing(sink->context), tenant, &pushes->routing);
+    if (err != TIDE_OK)
+        return err;
+    pushes->builders = tide_mem_array(pushes->routing.count, sizeof(*pushes->builders));
+    return pushes->builders == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 
-enum tide_err tide__push_all(const struct tide__appender *store, struct tide_slice tenant,
-                             const struct tide_tenant_routing *routing, bool late,
-                             struct tide_push_builder *builders, tide_push_applied take,
-                             void *context)
+void tide__pushes_deinit(struct tide__pushes *pushes)
 {
+    for (uint32_t s = 0; pushes->builders != NULL && s < pushes->routing.count; s++)
+        tide_push_builder_deinit(&pushes->builders[s]);
+    tide_mem_free(pushes->builders);
+    tide_tenant_routing_deinit(&pushes->routing);
+}
+
+enum tide_err tide__pushes_send(struct tide__pushes *pushes, tide_push_applied take, void *context)
+{
+    const struct tide_tenant_routing *routing = &pushes->routing;
+    struct tide_push_builder *builders = pushes->builders;
     const int64_t now_ms = tide_clock_wall_ms();
     struct tide_push_group group;
     enum tide_err err = TIDE_OK, failure;
 
-    tide_push_group_begin(&group, store->sink);
+    tide_push_group_begin(&group, pushes->sink);
     for (uint32_t s = 0; s < routing->count && err == TIDE_OK; s++) {
         struct tide_buf bytes = {0};
 
         if (tide_push_builder_empty(&builders[s]))
             continue;
         builders[s].results = true;
-        builders[s].replaces = late;
-        err = tide_push_encode(&builders[s], tenant, now_ms, &bytes);
+        err = tide_push_encode(&builders[s], pushes->tenant, now_ms, &bytes);
         if (err == TIDE_OK)
             tide_push_group_send(&group, routing->shards[s].shard, &bytes, take, context);
         else
@@ -33,7 +47,7 @@ enum tide_err tide__push_all(const struct tide__appender *store, struct tide_sli
     }
     failure = tide_push_group_wait(&group);
     if (failure == TIDE_ERR_STALE_ROUTING &&
-        !tide_push_await_routing(store->sink, routing->version))
+        !tide_push_await_routing(pushes->sink, routing->version))
         failure = TIDE_ERR_UNAVAILABLE;
     return err != TIDE_OK ? err : failure;
 }

@@ -133,7 +133,7 @@ static bool has_rule(const struct tide__rule_set *set, const struct tide__group 
 {
     size_t end;
 
-    for (size_t i = tide__rule_set_named(set, group->tenant, tide_late_metric(rule->name), &end);
+    for (size_t i = tide__rule_set_named(set, group->tenant, tide__name_hash(rule->name), &end);
          i < end; i++) {
         const struct tide__group *now = set->groups[set->named[i].group];
 
@@ -188,7 +188,7 @@ static enum tide_err end_series(const struct tide_ruler *ruler, struct tide__gro
         tide__outputs_begin(outputs);
         if (err == TIDE_OK)
             err = tide__outputs_write(&outputs, 1, &ruler->environment.store, group->tenant,
-                                      last_ns / NS_MS - group->offset_ms + 1, true, &refused, NULL);
+                                      tide__data_ms(group, last_ns) + 1, true, &refused, NULL);
     }
     return err;
 }
@@ -261,7 +261,6 @@ static void apply_settings(struct tide_ruler *ruler, struct tide_ruler_settings 
     ruler->environment.external_labels = settings->external_labels;
     ruler->environment.external_url = settings->external_url;
     ruler->environment.resend_ms = settings->resend_ms;
-    ruler->environment.backfill_window_ms = settings->backfill_window_ms;
     if (tide__discovery_apply_config(ruler->discovery, settings) != TIDE_OK)
         tide_log(TIDE_LOG_ERROR, "ruler",
                  "out of memory; some Alertmanagers will not receive alerts", NULL);
@@ -269,11 +268,10 @@ static void apply_settings(struct tide_ruler *ruler, struct tide_ruler_settings 
 
 /* Puts a new set and its runs into effect, and gives back the old ones. */
 static void swap_rules(struct tide_ruler *ruler, struct tide__rule_set *set,
-                       struct tide__run ***runs, struct tide__dependents **readers)
+                       struct tide__run ***runs)
 {
     const struct tide__rule_set old_set = ruler->set;
     struct tide__run **old_runs = ruler->runs;
-    struct tide__dependents *old_readers = ruler->readers;
 
     pthread_mutex_lock(&ruler->lock);
     /* Only runs that move to the new set may still be evaluated. */
@@ -283,11 +281,9 @@ static void swap_rules(struct tide_ruler *ruler, struct tide__rule_set *set,
         TIDE_ASSERT(old_runs[i] == NULL || (old_runs[i]->held && !old_runs[i]->busy));
     ruler->set = *set;
     ruler->runs = *runs;
-    ruler->readers = *readers;
     pthread_mutex_unlock(&ruler->lock);
     *set = old_set;
     *runs = old_runs;
-    *readers = old_readers;
 }
 
 enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *files,
@@ -297,7 +293,6 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
     const bool has_rules = files != NULL || managed != NULL;
     struct tide__rule_set set = {0};
     struct tide__run **runs = NULL;
-    struct tide__dependents *readers = NULL;
     bool is_same = false;
     enum tide_err err = TIDE_OK;
 
@@ -309,13 +304,11 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
     if (err == TIDE_OK)
         is_same = files == NULL && settings == NULL && tide__rule_set_same(&set, &ruler->set);
     if (err == TIDE_OK && has_rules && !is_same)
-        err = tide__dependents_new(set.groups, set.group_count, &readers);
-    if (err == TIDE_OK && has_rules && !is_same)
         err = make_runs(ruler, &set, settings == NULL, &runs);
     if (err == TIDE_OK && !is_same) {
         pause_runs(ruler);
         if (has_rules)
-            swap_rules(ruler, &set, &runs, &readers);
+            swap_rules(ruler, &set, &runs);
         if (files != NULL) {
             tide__orphans_invalidate(ruler->orphans);
             /* For all queries of the process, as in Prometheus. */
@@ -332,7 +325,6 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
             forget_states(ruler);
         tide__runs_free(runs, set.group_count);
     }
-    tide__dependents_unref(readers);
     tide__rule_set_deinit(&set);
     pthread_mutex_unlock(&ruler->apply_lock);
     return err;

@@ -14,10 +14,12 @@
 #define NS_MS INT64_C(1000000)
 /* Delay before a failed evaluation is retried. */
 #define RETRY_NS (500 * NS_MS)
-/* If a group is evaluated later than this, the store may have been away. */
-#define OUTAGE_NS (5000 * NS_MS)
-/* The end of an outage of the distributors is known to about this time. */
-#define WRITE_OUTAGE_LAG_MS 2000
+/* After it was loaded, or after an outage, a group that catches up waits at most this long for the
+ * groups whose results it reads. They may be stuck. */
+#define INPUT_WAIT_MS_MAX 30000
+#define INPUT_POLL_NS (100 * NS_MS)
+/* Delay before a backfill that has failed, or lacks its input, is retried. */
+#define BACKFILL_RETRY_NS (2000 * NS_MS)
 /* A group skips evaluations after this many slow evaluations in a row. A few may have waited for a
  * new leader of a shard. */
 #define SLOW_MAX 10u
@@ -25,10 +27,6 @@
 #define TENANT_BYTES_MAX ((uint64_t)64 << 20)
 /* and the size of those that always have room: there are at most 2000. */
 #define SMALL_BYTES_MAX ((size_t)16 << 10)
-/* Usually, old results are corrected only while no evaluation is due. But once in this time, a
- * recomputation comes first for a while (RECOMPUTE_MS_MAX). Otherwise a ruler that is always busy
- * would never correct a result. */
-#define RECOMPUTE_EVERY_MS 4000
 /* After this many failures in a row, Alertmanagers are notified of alerts that could not be
  * stored. */
 #define FAILURES_MAX 3u
@@ -44,6 +42,8 @@ TIDE_COUNTER(group_evaluations, "tide_ruler_group_evaluations_total", "",
              "Rule group evaluations.");
 TIDE_COUNTER(late_evaluations, "tide_ruler_group_evaluations_late_total", "",
              "Rule group evaluations that ran more than one interval late.");
+TIDE_COUNTER(partial_evaluations, "tide_ruler_group_evaluations_partial_total", "",
+             "Rule group evaluations that ran before all samples could have arrived.");
 TIDE_COUNTER(missed_evaluations, "tide_ruler_group_evaluations_missed_total", "",
              "Rule group evaluations skipped because no ruler was running for too long.");
 
@@ -63,20 +63,36 @@ void tide__state_key(const struct tide__group *group, char key[TIDE__STATE_KEY_B
                    (unsigned long long)hash.hi, (unsigned long long)hash.lo);
 }
 
+void tide__state_keys_add(struct tide__state_keys *list, const struct tide__group *group)
+{
+    if (list->count == TIDE__STATE_KEYS_MAX)
+        return;
+    for (size_t i = 0; i < list->count; i++)
+        if (list->groups[i] == group)
+            return;
+    list->groups[list->count] = group;
+    tide__state_key(group, list->keys[list->count++]);
+}
+
 /* ---- KV entries ---- */
 
-struct loading {
-    struct tide__run *run;
-    enum tide_err err;
-};
-
-static void take_kv_entry(void *context, const struct tide_kv_entry *kv_entry)
+static void take_copy(void *context, const struct tide_kv_entry *kv_entry)
 {
-    struct loading *loading = context;
+    struct tide__kv_copy *copy = context;
 
-    loading->run->state.version = kv_entry->version;
-    atomic_store_explicit(&loading->run->stored_bytes, kv_entry->value.len, memory_order_relaxed);
-    loading->err = tide__rule_group_read(&loading->run->state, kv_entry->value);
+    tide_buf_slice(&copy->value, kv_entry->value);
+    copy->version = kv_entry->version;
+}
+
+enum tide_err tide__kv_read(const struct tide_ruler *ruler, const char *key,
+                            struct tide__kv_copy *out, struct tide_diag *diag)
+{
+    const struct tide_kv *kv = ruler->options.kv;
+    enum tide_err err;
+
+    *out = (struct tide__kv_copy){.version = 0};
+    err = kv->get(kv->context, tide_slice_str(key), take_copy, out, diag);
+    return err == TIDE_OK ? tide_buf_ok(&out->value) : err;
 }
 
 /* Begins again in place of a state that cannot be read, or the group would never be evaluated. */
@@ -95,27 +111,41 @@ static enum tide_err reset_state(struct tide__run *run)
     return err;
 }
 
+/* Without a past, the long windows of a new objective would only have its first minutes. */
+static void plan_backfill(const struct tide_ruler *ruler, struct tide__group_state *state)
+{
+    const struct tide__group *group = state->group;
+    const int64_t next_ms = tide__data_ms(group, state->eval_time_ns) + 1;
+
+    for (size_t i = 0; i < group->rule_count && group->is_slo; i++)
+        if (!group->rules[i].alerts && !state->rules[i].is_known)
+            state->backfill.times =
+                (struct tide__time_range){next_ms - ruler->settings->backfill_window_ms, next_ms};
+}
+
 /* Gets the state of the group from its KV entry, if there is one, and from those of groups that had
  * its rules before. */
 static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struct tide_diag *diag)
 {
     const struct tide__group *group = run->state.group;
-    struct loading loading = {run, TIDE_OK};
+    struct tide__kv_copy entry;
     char key[TIDE__STATE_KEY_BYTES];
     bool adopted = false;
     enum tide_err err;
 
-    /* An evaluation must come first, because it reports to the shards which data was read. */
-    run->recomputes = false;
+    if (run->failures == 0)
+        run->tried_ns = tide_clock_mono_ns();
     tide__rule_group_state_deinit(&run->state);
     err = tide__rule_group_state_init(&run->state, group);
     if (err != TIDE_OK)
         return err;
     tide__state_key(group, key);
-    err = ruler->options.kv->get(ruler->options.kv->context, tide_slice_str(key), take_kv_entry,
-                                 &loading, diag);
-    if (err == TIDE_OK)
-        err = loading.err;
+    err = tide__kv_read(ruler, key, &entry, diag);
+    run->state.version = entry.version;
+    atomic_store_explicit(&run->stored_bytes, entry.value.len, memory_order_relaxed);
+    if (err == TIDE_OK && entry.version != 0)
+        err = tide__rule_group_read(&run->state, tide_buf_view(&entry.value));
+    tide_buf_deinit(&entry.value);
     if (err == TIDE_OK)
         err = group->is_managed ? tide__moved_alerts_adopt(ruler, run, &adopted, diag)
                                 : tide__orphans_adopt(ruler, &run->state, &adopted, diag);
@@ -129,15 +159,15 @@ static enum tide_err load(struct tide_ruler *ruler, struct tide__run *run, struc
         run->state.series_restored = run->state.eval_time_ns == 0;
         run->state.eval_time_ns = tide__rule_group_eval_time(group, tide_clock_wall_ms() * NS_MS);
         run->state.is_retired = false;
-    } else if (run->state.owner != ruler->id) {
-        tide__outage_note(&run->state, ruler->settings->grace_ms, INT64_MAX, tide_clock_wall_ms());
+        run->state.owner = ruler->id;
     }
+    run->state.loaded_ms = tide_clock_wall_ms();
     /* It is unknown which alerts the previous ruler sent, so all alerts are sent again. */
     for (size_t i = 0; i < group->rule_count; i++)
         for (size_t k = 0; k < run->state.rules[i].alerts.count; k++)
             run->state.rules[i].alerts.list[k].sent_ns = 0;
-    err = tide__run_track_arrivals(ruler, run);
-    if (err == TIDE_OK && adopted) /* The API shows the alerts of the stored state. */
+    plan_backfill(ruler, &run->state);
+    if (adopted) /* The API shows the alerts of the stored state. */
         err = tide__run_save(ruler, run, diag);
     run->loaded = err == TIDE_OK;
     return err;
@@ -156,7 +186,7 @@ static void adjust_to_clock(struct tide__run *run, int64_t now_ns)
              "file=%.*s group=%.*s", TIDE_SLICE_ARGS(group->file), TIDE_SLICE_ARGS(group->name));
     run->state.eval_time_ns = tide__rule_group_eval_time(group, now_ns);
     run->state.series_restored = true;
-    run->state.outage = (struct tide__outage){0};
+    run->state.outage_count = 0;
     for (size_t i = 0; i < group->rule_count; i++)
         tide__alerts_clamp_times(&run->state.rules[i].alerts, now_ns);
 }
@@ -188,11 +218,11 @@ enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
     const struct tide_kv *kv = ruler->options.kv;
     struct tide_buf bytes = {0};
     char key[TIDE__STATE_KEY_BYTES];
-    enum tide_err err = tide__rule_group_write(&run->state, ruler->id, true, &bytes);
+    enum tide_err err = tide__rule_group_write(&run->state, true, &bytes);
 
     if (err == TIDE_OK && !tide__state_fits(ruler, run, bytes.len)) {
         tide_buf_reset(&bytes);
-        err = tide__rule_group_write(&run->state, ruler->id, false, &bytes);
+        err = tide__rule_group_write(&run->state, false, &bytes);
         if (err == TIDE_OK && !tide__state_fits(ruler, run, bytes.len))
             err = tide_diag_err(diag, TIDE_ERR_LIMIT, "the tenant has too many alerts");
     }
@@ -311,29 +341,16 @@ struct tide__eval_context tide__quota_eval_context(const struct tide_ruler *rule
     return env;
 }
 
-struct tide__eval_context tide__run_eval_context(const struct tide_ruler *ruler,
-                                                 struct tide__run *run)
+struct tide__eval_context tide__run_eval_context(struct tide_ruler *ruler, struct tide__run *run)
 {
     struct tide__eval_context env = tide__quota_eval_context(ruler, run->quota);
 
     env.whole = &run->limits;
     env.queries_begun = &run->progress.steps;
-    env.readers = run->readers;
+    env.is_incomplete = run->is_incomplete;
+    env.ruler = ruler;
     env.waits_for_memory = run->failures < MEMORY_FAILURES_MAX;
     return env;
-}
-
-struct holding {
-    struct tide_ruler *ruler;
-    struct tide__group_state *state;
-};
-
-static enum tide_err holds_alerts(void *context, const struct tide__eval_context *env, size_t i,
-                                  int64_t data_ms, bool *holds)
-{
-    const struct holding *holding = context;
-
-    return tide__outage_holds(holding->ruler, holding->state, env, i, data_ms, holds);
 }
 
 /* Evaluates the group, stores its state, and notifies Alertmanagers, in this order. So the next
@@ -343,7 +360,6 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
                               struct tide_diag *diag)
 {
     struct tide__eval_context env = tide__run_eval_context(ruler, run);
-    struct holding holding = {ruler, &run->state};
     struct notifications notifications = {.settings = ruler->settings,
                                           .tenant = run->state.group->tenant};
     enum tide_err err = TIDE_OK;
@@ -353,16 +369,14 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
      */
     TIDE_ASSERT(run->busy && run->loaded);
     TIDE_ASSERT(eval_time_ns > run->state.eval_time_ns);
-    env.has_new_samples = tide__run_has_new_samples;
-    env.has_new_samples_context = run;
-    env.holds_alerts = holds_alerts;
-    env.holds_context = &holding;
     if (run->state.group->is_managed)
         env.deadline_mono_ms = tide_clock_mono_ms() + GROUP_TIMEOUTS * env.timeout_ms;
     if (!run->state.series_restored)
         err = tide__rule_group_restore_series(&run->state, &env, diag);
     if (err == TIDE_OK)
         err = tide__rule_group_evaluate(&run->state, &env, eval_time_ns, diag);
+    if (err == TIDE_OK)
+        run->state.owner = ruler->id;
     tide__quarantine_end(ruler, run);
     tells = err == TIDE_OK || (err != TIDE_ERR_CANCELED && run->failures >= FAILURES_MAX);
     if (tells)
@@ -414,16 +428,68 @@ static int64_t wait_for_senders(const struct tide_ruler *ruler, const struct tid
     return !run->state.series_restored && left_ms > 0 ? left_ms : 0;
 }
 
-/* Recomputes old results until the next evaluation time, once other evaluations have gone first. */
-static void use_pause(const struct tide_ruler *ruler, struct tide__run *run, int64_t now_ns)
+/* Returns whether a group that catches up would overtake one whose results it reads. The group
+ * with the oldest evaluation time never waits, so groups may read each other. */
+static bool waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, int64_t eval_time_ns,
+                             int64_t now_ns)
+{
+    const struct tide__group_state *state = &run->state;
+    const int64_t back_ms =
+        state->outages[0].to_ms > state->loaded_ms ? state->outages[0].to_ms : state->loaded_ms;
+
+    if (eval_time_ns / NS_MS >= back_ms + TIDE__STARTUP_DELAY_MS ||
+        now_ns - eval_time_ns < TIDE__LONG_NS || now_ns / NS_MS > back_ms + INPUT_WAIT_MS_MAX)
+        return false;
+    if (run->inputs_ns < eval_time_ns || run->inputs_ns > now_ns)
+        run->inputs_ns = tide__input_progress(ruler, state->group).next_ns;
+    return run->inputs_ns < eval_time_ns;
+}
+
+static bool take_stats(void *context, const union tide_source_response *response)
+{
+    tide_source_stats_add(context, &response->stats);
+    return true;
+}
+
+/* Backfills a batch for a new objective, but not before the first sample of its tenant. Rules such
+ * as `vector(1)` would have results there. */
+static enum tide_err backfill(struct tide_ruler *ruler, struct tide__run *run)
+{
+    const struct tide__eval_context env = tide__run_eval_context(ruler, run);
+    const struct tide_source_request request = {
+        .kind = TIDE_REQUEST_STATS,
+        .select = {.tenant = run->state.group->tenant, .mint_ms = INT64_MIN, .maxt_ms = INT64_MAX}};
+    struct tide_query_limits limits = {.deadline_mono_ms = tide__rule_deadline(&env)};
+    struct tide_source_stats stats = TIDE_SOURCE_STATS_NONE;
+    struct tide__backfill *job = &run->state.backfill;
+    struct tide_diag diag = {{0}};
+    enum tide_err err = env.source->request(env.source->context, &request, &limits,
+                                            (struct tide_response_sink){&stats, take_stats}, &diag);
+
+    if (err == TIDE_OK && job->times.from_ms < stats.min_ms)
+        job->times.from_ms = stats.min_ms;
+    if (err == TIDE_OK && tide__backfill_is_pending(job))
+        err = tide__backfill_batch(job, &run->state, &env, &diag);
+    if (err == TIDE_OK && !tide__backfill_is_pending(job)) /* Another group may wait for this. */
+        err = tide__run_save(ruler, run, &diag);
+    return err;
+}
+
+/* Backfills until the next evaluation time, once other evaluations have gone first. */
+static void use_pause(struct tide_ruler *ruler, struct tide__run *run, int64_t now_ns)
 {
     const bool was_known = run->next_ns > now_ns;
 
+    /* An evaluation must come first, since the group may be in quarantine. */
+    if (!tide__backfill_is_pending(&run->state.backfill) ||
+        run->state.evaluated_ns / NS_MS < run->state.loaded_ms)
+        return;
     run->next_ns = run->due_ns;
-    if (run->recomputes && was_known)
-        tide__run_recompute(ruler, run, (run->next_ns - now_ns) / NS_MS);
-    if (run->recomputes)
+    if (!was_known || (tide__input_progress(ruler, run->state.group).is_backfilled &&
+                       backfill(ruler, run) == TIDE_OK))
         run->due_ns = now_ns;
+    else if (run->due_ns > now_ns + BACKFILL_RETRY_NS)
+        run->due_ns = now_ns + BACKFILL_RETRY_NS;
 }
 
 /* Returns whether the group may be evaluated. If not, sets when to retry. */
@@ -442,34 +508,6 @@ static bool is_admitted(struct tide_ruler *ruler, struct tide__run *run, int64_t
     return admission == TIDE__ADMITTED;
 }
 
-/* Returns whether the group has stood still, during its last evaluation or after it: the process
- * was suspended, or shards were away. */
-static bool has_stalled(const struct tide__run *run, int64_t late_ns, int64_t now_ns)
-{
-    const int64_t usual_ns = run->state.group->interval_ms * NS_MS + OUTAGE_NS;
-
-    return run->state.evaluated_ns != 0 && late_ns > OUTAGE_NS &&
-           (now_ns - run->state.evaluated_ns > usual_ns ||
-            tide_clock_mono_ns() - run->tried_ns > usual_ns);
-}
-
-/* Records an outage of the distributors since the group's last evaluation. One that lasts longer
- * than the grace period is not prolonged, because alerts about missing data may be the only sign of
- * it.
- */
-static void note_write_outage(const struct tide_ruler *ruler, struct tide__run *run, int64_t now_ms)
-{
-    const struct tide_ruler_options *options = &ruler->options;
-    const int64_t grace_ms = ruler->settings->grace_ms, mono_ms = tide_clock_mono_ms();
-    int64_t start_ms, end_ms;
-
-    if (options->write_outage != NULL &&
-        options->write_outage(options->context, &start_ms, &end_ms) &&
-        end_ms - start_ms <= grace_ms &&
-        mono_ms - end_ms <= run->state.group->interval_ms + WRITE_OUTAGE_LAG_MS)
-        tide__outage_note(&run->state, grace_ms, now_ms - (mono_ms - start_ms), now_ms);
-}
-
 /* Does what is due for a run, and sets when it is due again. */
 static void work(struct tide_ruler *ruler, struct tide__run *run)
 {
@@ -477,12 +515,13 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
     struct tide_diag diag = {{0}};
     int64_t eval_time_ns = 0, late_ns = 0;
     enum tide_err err = run->loaded ? TIDE_OK : load(ruler, run, &diag);
-    const int64_t now_ns = tide_clock_wall_ms() * NS_MS; /* Loading may take long. */
+    const int64_t wait_ms = tide__ingestion_wait_ms(ruler, run->state.group, &run->is_incomplete);
+    const int64_t now_ns = tide_clock_wall_ms() * NS_MS; /* Both calls may take long. */
 
     if (err == TIDE_OK) {
         adjust_to_clock(run, now_ns);
         eval_time_ns = next_eval_time(&run->state, now_ns);
-        run->due_ns = tide__run_due_ns(ruler, run, eval_time_ns, now_ns);
+        run->due_ns = eval_time_ns + wait_ms * NS_MS;
         late_ns = now_ns - run->due_ns;
         if (run->due_ns < now_ns + wait_for_senders(ruler, run) * NS_MS)
             run->due_ns = now_ns + wait_for_senders(ruler, run) * NS_MS;
@@ -491,14 +530,14 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
             return;
         }
         run->next_ns = 0;
-        note_write_outage(ruler, run, now_ns / NS_MS);
-        if (has_stalled(run, late_ns, now_ns))
-            tide__outage_note(&run->state, ruler->settings->grace_ms, INT64_MAX, now_ns / NS_MS);
+        tide__outage_detect(ruler, run, late_ns, now_ns);
         if (run->failures == 0)
             run->tried_ns = tide_clock_mono_ns();
-        if (run->recomputes_first && run->recomputes)
-            tide__run_recompute(ruler, run, RECOMPUTE_EVERY_MS);
-        err = tide__run_begin(ruler, run, eval_time_ns);
+        run->waits_for_inputs = waits_for_inputs(ruler, run, eval_time_ns, now_ns);
+        if (run->waits_for_inputs) {
+            run->due_ns = now_ns + INPUT_POLL_NS;
+            return;
+        }
     }
     if (err == TIDE_OK && !is_admitted(ruler, run, now_ns))
         return;
@@ -506,16 +545,14 @@ static void work(struct tide_ruler *ruler, struct tide__run *run)
         err = evaluate(ruler, run, eval_time_ns, &diag);
     if (err != TIDE_OK) {
         note_failure(run, err, &diag);
-        run->repeats = run->loaded;
         run->due_ns = now_ns + RETRY_NS;
         return;
     }
-    run->repeats = false;
     tide_metric_add(&group_evaluations, 1);
+    tide_metric_add(&partial_evaluations, run->is_incomplete);
     tide_metric_add(&late_evaluations, late_ns > interval_ns);
     tide__run_skip_missed(run, tide_clock_wall_ms() * NS_MS - (run->due_ns - eval_time_ns));
     run->failures = 0;
-    run->recomputes = tide__rule_group_is_outdated(&run->state);
     run->due_ns = now_ns;
 }
 
@@ -560,7 +597,6 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
     bool owned;
 
     pthread_mutex_lock(&ruler->lock);
-    ruler->recompute_is_urgent = start_ns / NS_MS >= ruler->recompute_due_ms;
     next = tide__scheduler_next(ruler, now_ns, &due_ns);
     if (next == NULL || atomic_load(&ruler->stop)) {
         const bool waits = due_ns != INT64_MAX && !atomic_load(&ruler->stop);
@@ -574,14 +610,10 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
     atomic_fetch_add_explicit(&next->progress.steps, 1, memory_order_relaxed);
     (void)pthread_getcpuclockid(pthread_self(), &next->progress.cpu_clock);
     owned = next->owned;
-    next->recomputes_first = ruler->recompute_is_urgent && next->recomputes;
-    if (next->recomputes_first)
-        ruler->recompute_due_ms = start_ns / NS_MS + RECOMPUTE_EVERY_MS;
     /* The others have to know when the rest is due. Any evaluation may turn out to be long, which
      * must not delay other tenants. */
     if (ruler->is_mixed || tide__run_may_take_long(next))
         tide_worker_wake(ruler->worker);
-    next->readers = tide__dependents_ref(ruler->readers);
     tide__rule_queue_begin(&ruler->fair_queue, next->bucket);
     if (is_spare)
         tide_worker_wake(ruler->spares); /* It may have been the only one that was awake. */
@@ -597,7 +629,6 @@ static int64_t take_turn(struct tide_ruler *ruler, bool is_spare)
     pthread_mutex_lock(&ruler->lock);
     TIDE_ASSERT(next->busy);
     tide__run_done(ruler, next);
-    tide__dependents_unref(next->readers);
     tide__rule_queue_end(&ruler->fair_queue, next->bucket,
                          (uint64_t)(tide_clock_mono_ns() - start_ns));
     if (is_spare)
@@ -692,8 +723,6 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     if (err == TIDE_OK)
         err = tide__notifier_new(&ruler->notifier);
     if (err == TIDE_OK)
-        err = tide__arrival_trackers_new(&ruler->trackers);
-    if (err == TIDE_OK)
         err = tide__orphans_new(&ruler->orphans);
     if (err == TIDE_OK)
         err = tide__discovery_new(ruler->notifier, &ruler->discovery);
@@ -754,8 +783,7 @@ void tide_ruler_free(struct tide_ruler *ruler)
     tide__notifier_free(ruler->notifier);
     tide__runs_free(ruler->runs, ruler->set.group_count);
     tide__rule_set_deinit(&ruler->set);
-    tide__dependents_unref(ruler->readers);
-    tide__arrival_trackers_free(ruler->trackers);
+    tide_map_clear(&ruler->delays, tide_mem_free);
     tide__orphans_free(ruler->orphans);
     tide_ruler_settings_free(ruler->settings);
     pthread_cond_destroy(&ruler->idle);

@@ -1,9 +1,8 @@
 /* The ruler: its groups and their evaluations (ruler.c), how they change (reload.c), and how they
- * are shown (rule_generation.c). */
+ * are shown (api/). */
 #ifndef TIDE_RULER_PRIVATE_H
 #define TIDE_RULER_PRIVATE_H
 
-#include "backfill/arrival_tracker_private.h"
 #include "fair_queue_private.h"
 #include "group_private.h"
 #include "notifier/discovery_private.h"
@@ -23,6 +22,26 @@
 
 /* Writes the key of a group's KV entry, NUL-terminated. */
 void tide__state_key(const struct tide__group *group, char key[TIDE__STATE_KEY_BYTES]);
+
+/* The states of this many other groups are read for one group. */
+#define TIDE__STATE_KEYS_MAX 16u
+
+/* The keys of some groups, whose states can then be read while the rules change. */
+struct tide__state_keys {
+    const struct tide__group *groups[TIDE__STATE_KEYS_MAX]; /* Only compared: they may be gone. */
+    char keys[TIDE__STATE_KEYS_MAX][TIDE__STATE_KEY_BYTES];
+    size_t count;
+};
+/* Adds a group, unless the list has it or is full. */
+void tide__state_keys_add(struct tide__state_keys *list, const struct tide__group *group);
+
+struct tide__kv_copy {
+    struct tide_buf value;
+    uint64_t version; /* 0: there is no such entry. */
+};
+/* Reads a KV entry. The caller frees out->value, also after an error. */
+TIDE_CHECK_RESULT enum tide_err tide__kv_read(const struct tide_ruler *ruler, const char *key,
+                                              struct tide__kv_copy *out, struct tide_diag *diag);
 
 /* What a run knows of unfinished evaluations of its group: see crash_quarantine.c. */
 struct tide__quarantine {
@@ -61,42 +80,32 @@ struct tide__run {
     bool busy;      /* A thread is evaluating it. */
     bool loaded;    /* The state is that of its KV entry. */
     int64_t due_ns; /* Wall clock: when a thread should look at it next. */
-    /* Wall clock: when it is evaluated next. Until then, it can only recompute old results. */
+    /* Wall clock: when it is evaluated next. Until then, it can only backfill. */
     int64_t next_ns;
     size_t block;      /* Index of the first run in its block (scheduler.c). */
     int64_t quiet_ns;  /* In the first run of a block: wall clock; none of them is due before. */
     uint64_t failures; /* Consecutive ones. */
     int64_t tried_ns;  /* Monotonic clock: the first attempt at the current evaluation time. */
     uint64_t slow;     /* Consecutive evaluations that took longer than the interval. */
-    /* Results of the next evaluation time may already exist from a failed attempt. */
-    bool repeats;
-    bool is_unsaved;               /* Its state is too large to be stored. */
+    bool is_unsaved;   /* Its state is too large to be stored. */
     _Atomic uint64_t stored_bytes; /* Size of its KV entry. Relaxed: it orders nothing. */
-    bool hands_over; /* It has another owner, but its alerts are still sent from here. */
-    struct tide__arrival_tracker
-        *tracker; /* Tracks the arrival of its samples. NULL: the state is not loaded. */
-    uint64_t new_samples_seen; /* Late samples that the current evaluation knows. */
-    /* From this time on, data was read although the shards did not track late samples; 0: none
-     * was. */
-    int64_t untracked_ms;
-    bool recomputes;       /* Old results are recomputed until the next evaluation is due. */
-    bool recomputes_first; /* Old results come first for a while, although an evaluation is due. */
-    bool is_trimmed;       /* Nothing older than the data has to be recomputed. */
+    bool hands_over;       /* It has another owner, but its alerts are still sent from here. */
+    bool is_incomplete;    /* See struct tide__eval_context. */
+    int64_t inputs_ns;     /* The groups whose results it reads have evaluated all earlier times. */
+    bool waits_for_inputs; /* That was not far enough at its last turn. */
 
     struct tide__quota *quota; /* NULL: the group is from a file. */
     struct tide__quarantine quarantine;
     struct tide__progress progress;
-    struct tide_query_limits limits;  /* Canceling these ends its evaluation. */
-    struct tide__dependents *readers; /* While it is busy: those of the rules when it began. */
-    bool kept;                        /* It continues while the rules are changed. */
-    bool held;                        /* It is not evaluated until the rules have been changed. */
+    struct tide_query_limits limits; /* Canceling these ends its evaluation. */
+    bool kept;                       /* It continues while the rules are changed. */
+    bool held;                       /* It is not evaluated until the rules have been changed. */
 };
 
 struct tide_ruler {
     struct tide_ruler_options options;
     struct tide__notifier *notifier;
     struct tide__discovery *discovery;
-    struct tide__arrival_trackers *trackers;
     struct tide_worker *worker;
     struct tide_worker *spares;
     struct tide_worker *watchdog; /* NULL: there is no crash file. */
@@ -123,20 +132,19 @@ struct tide_ruler {
     struct tide__rule_set set;
     struct tide__eval_context environment;
     struct tide__run **runs; /* One for each group of the set, in its order. */
-    struct tide__dependents *readers;
     struct tide__rule_queue fair_queue;
-    uint32_t busy_regular;    /* Busy threads that are not spare ones. */
-    bool spares_are_awake;    /* The spare ones look for work every second. */
-    bool paused;              /* The set is being changed. */
-    bool recompute_is_urgent; /* recompute_due_ms has passed. */
-    bool is_mixed;            /* The groups are of several tenants. */
-    int64_t begun_ns;         /* Monotonic clock: when a regular thread last began a turn. */
-    int64_t chosen_ns;        /* Wall clock: when a thread looked for work last. */
-    int64_t recompute_due_ms; /* Monotonic clock: from then on, a recomputation is as urgent as an
-                                 evaluation. */
-    size_t reader_count;      /* Calls that read the set. */
-    uint64_t peers[256];      /* Other rulers of the cluster that are alive. */
+    uint32_t busy_regular;  /* Busy threads that are not spare ones. */
+    bool spares_are_awake;  /* The spare ones look for work every second. */
+    bool paused;            /* The set is being changed. */
+    bool is_mixed;          /* The groups are of several tenants. */
+    int64_t begun_ns;       /* Monotonic clock: when a regular thread last began a turn. */
+    int64_t chosen_ns;      /* Wall clock: when a thread looked for work last. */
+    struct tide_map delays; /* The ingestion delays of each tenant: see input_wait.c. */
+    size_t reader_count;    /* Calls that read the set. */
+    uint64_t peers[256];    /* Other rulers of the cluster that are alive. */
     size_t peer_count;
+    /* Wall clock: the last period in which rulers of the cluster have always reached the store. */
+    struct tide__time_range available;
     struct tide__quotas api_quotas; /* The tenants' shares of api_budget. */
 };
 
@@ -144,8 +152,7 @@ struct tide_ruler {
 struct tide__eval_context tide__quota_eval_context(const struct tide_ruler *ruler,
                                                    struct tide__quota *quota);
 /* Returns the evaluation context of the ruler, with limits by which this run can be ended. */
-struct tide__eval_context tide__run_eval_context(const struct tide_ruler *ruler,
-                                                 struct tide__run *run);
+struct tide__eval_context tide__run_eval_context(struct tide_ruler *ruler, struct tide__run *run);
 
 /* Call this after an evaluation. Skips evaluations if the rules always take longer than their
  * interval, including failed attempts, such as those for lack of memory. Otherwise the group would
@@ -198,29 +205,27 @@ TIDE_CHECK_RESULT enum tide_err tide__ruler_apply(struct tide_ruler *ruler,
                                                   struct tide_ruler_settings *settings,
                                                   struct tide_diag *diag);
 
-/* ---- late_samples.c: a group and the arrival of its data ---- */
+/* ---- input_wait.c ---- */
 
-/* Call this when the state of a group has been loaded. Finds its arrival tracker, and records since
- * when the results of new and changed rules are their own. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__run_track_arrivals(const struct tide_ruler *ruler,
-                                                         struct tide__run *run);
-/* Returns when to run the evaluation for a time: once its data has arrived, as far as that is
- * known. */
-int64_t tide__run_due_ns(const struct tide_ruler *ruler, const struct tide__run *run,
-                         int64_t eval_time_ns, int64_t now_ns);
-/* Call this before each evaluation. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__run_begin(const struct tide_ruler *ruler,
-                                                struct tide__run *run, int64_t eval_time_ns);
-/* Call this before each evaluation. Shards do not report late log lines, so every result of a rule
- * that reads logs is marked as outdated once, between one and two delays after its time. Does
- * nothing if delay_ms is 0. */
-void tide__rule_group_recheck_logs(struct tide__group_state *state, int64_t delay_ms,
-                                   int64_t eval_time_ns);
-/* Implements tide__eval_context.has_new_samples for a run. */
-bool tide__run_has_new_samples(void *run, const struct tide__eval_context *env, int64_t time_ms);
-/* Recomputes some old results, for about a second, but not longer than pause_ms.
- * Sets run->recomputes. */
-void tide__run_recompute(const struct tide_ruler *ruler, struct tide__run *run, int64_t pause_ms);
+/* Returns how long after its time a group is evaluated, so that most samples have arrived. May
+ * block. *is_incomplete: samples of its tenant usually come that are later than this. */
+int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__group *group,
+                                bool *is_incomplete);
+
+/* How far a group has come, by its stored state. */
+struct tide__group_progress {
+    int64_t last_ns, next_ns; /* Evaluation times. Without a state: 0 and INT64_MAX. */
+    bool is_backfilled;       /* It has a state, and no backfill is pending. */
+};
+/* Sets *out also after an error. Errors with diag: those of the KV store. */
+TIDE_CHECK_RESULT enum tide_err tide__group_progress_read(const struct tide_ruler *ruler,
+                                                          const char *key,
+                                                          struct tide__group_progress *out,
+                                                          struct tide_diag *diag);
+/* Returns next_ns and is_backfilled of the slowest groups whose results a group reads. After an
+ * error they are 0 and false. */
+struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
+                                                 const struct tide__group *group);
 
 /* ---- orphaned_state.c: rules whose file or group was renamed ---- */
 
@@ -256,17 +261,14 @@ TIDE_CHECK_RESULT enum tide_err tide__moved_alerts_adopt(struct tide_ruler *rule
  * version. */
 void tide__moved_alerts_find_expired(const struct tide_ruler *ruler, struct tide_buf *out);
 
-/* ---- outage_grace_period.c: alerts wait for senders ---- */
+/* ---- outage/detection.c ---- */
 
-/* Records that senders may not have reached the store until now: since the group's last evaluation
- * time, or since start_ms if that is earlier. */
-void tide__outage_note(struct tide__group_state *state, int64_t grace_ms, int64_t start_ms,
-                       int64_t now_ms);
-/* Implements tide__eval_context.holds_alerts. */
-TIDE_CHECK_RESULT enum tide_err tide__outage_holds(struct tide_ruler *ruler,
-                                                   struct tide__group_state *state,
-                                                   const struct tide__eval_context *env, size_t i,
-                                                   int64_t data_ms, bool *holds);
+/* Records that senders may not have reached the store until end_ms: since the group's last
+ * evaluation time, or since start_ms if that is earlier. */
+void tide__outage_note(struct tide__group_state *state, int64_t start_ms, int64_t end_ms);
+/* Records the outages since the last evaluation of a group. The next one is late_ns overdue. */
+void tide__outage_detect(struct tide_ruler *ruler, struct tide__run *run, int64_t late_ns,
+                         int64_t now_ns);
 
 /* ---- crash_quarantine.c: groups whose evaluation has crashed or stalled a ruler ---- */
 
@@ -296,6 +298,9 @@ TIDE_CHECK_RESULT enum tide_err tide__quarantine_forget(const struct tide_ruler 
 /* ---- sharding.c: rulers of a cluster share the groups ---- */
 
 struct tide__sharding;
+
+/* A ruler that has not renewed its KV entry for this long is gone. */
+#define TIDE__RULER_GONE_MS 6000
 
 TIDE_CHECK_RESULT enum tide_err tide__sharding_new(struct tide_ruler *ruler,
                                                    struct tide__sharding **out);

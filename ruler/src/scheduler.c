@@ -13,16 +13,14 @@ static int64_t due_of(const struct tide__run *run, int64_t now_ns)
     const int64_t interval_ns = run->state.group->interval_ms * NS_MS;
 
     return run->due_ns > now_ns + 2 * interval_ns +
-                             (TIDE__STARTUP_DELAY_MS + TIDE__ARRIVALS_WAIT_MS_MAX) * NS_MS
+                             (TIDE__STARTUP_DELAY_MS + TIDE__INGESTION_WAIT_MS_MAX) * NS_MS
                ? now_ns
                : run->due_ns;
 }
 
-static struct tide__queue_item item_of(const struct tide_ruler *ruler, const struct tide__run *run,
-                                       int64_t now_ns)
+static struct tide__queue_item item_of(const struct tide__run *run, int64_t now_ns)
 {
-    return (struct tide__queue_item){due_of(run, now_ns), run->bucket,
-                                     run->next_ns > now_ns && !ruler->recompute_is_urgent};
+    return (struct tide__queue_item){due_of(run, now_ns), run->bucket, run->next_ns > now_ns};
 }
 
 static bool has_taken_long(const struct tide__run *run)
@@ -65,9 +63,8 @@ static int64_t look_at(const struct tide_ruler *ruler, size_t first, int64_t now
             continue;
         *due_ns = run_ns < *due_ns ? run_ns : *due_ns;
         if (run_ns <= now_ns &&
-            (*next == NULL ||
-             tide__rule_queue_before(&ruler->fair_queue, item_of(ruler, run, now_ns),
-                                     item_of(ruler, *next, now_ns), now_ns)))
+            (*next == NULL || tide__rule_queue_before(&ruler->fair_queue, item_of(run, now_ns),
+                                                      item_of(*next, now_ns), now_ns)))
             *next = run;
     }
     return first_ns;

@@ -18,8 +18,6 @@
 #define PERIOD_MS 1500
 /* Without rules there is nothing to share. */
 #define IDLE_MS 5000
-/* A ruler that has not renewed its KV entry for this long is gone. */
-#define GONE_MS 6000
 /* After this time its KV entry is removed. */
 #define FORGET_MS 60000
 #define MEMBERS_MAX 256u
@@ -47,6 +45,7 @@ struct tide__sharding {
     size_t member_count;
     uint64_t own_version;
     uint64_t files_version;
+    struct tide__time_range available; /* Becomes that of the ruler. */
 };
 
 static void own_key(const struct tide_ruler *ruler, char key[64])
@@ -111,13 +110,14 @@ void tide__ruler_set_peer_count(struct tide_ruler *ruler, size_t others, int64_t
 static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sharding)
 {
     uint64_t peers[MEMBERS_MAX];
-    const int64_t since_ms = tide_clock_mono_ms() - GONE_MS;
+    const int64_t since_ms = tide_clock_mono_ms() - TIDE__RULER_GONE_MS;
     size_t count = 0;
 
     for (size_t i = 0; i < sharding->member_count; i++)
         if (sharding->members[i].id != ruler->id && sharding->members[i].renewed_ms >= since_ms)
             peers[count++] = sharding->members[i].id;
     pthread_mutex_lock(&ruler->lock);
+    ruler->available = sharding->available;
     if (count != ruler->peer_count || memcmp(peers, ruler->peers, count * sizeof(*peers)) != 0) {
         TIDE_ASSERT(count <= sizeof(ruler->peers) / sizeof(ruler->peers[0]));
         memcpy(ruler->peers, peers, count * sizeof(*peers));
@@ -133,6 +133,21 @@ static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sh
 }
 
 /* ---- Members ---- */
+
+/* Extends the period in which the store was available by that of another ruler, if they overlap.
+ * So a ruler that has just started can tell a rolling restart from an outage. */
+static void join_available(struct tide__time_range *available, struct tide_slice value)
+{
+    struct tide_arena *arena;
+    enum tide_err err;
+    const Ruler__Member *other =
+        tide_proto_read_new(&ruler__member__descriptor, value, &arena, &err);
+
+    if (other != NULL && other->renewed_ms >= available->from_ms &&
+        other->available_since_ms < available->from_ms)
+        available->from_ms = other->available_since_ms;
+    tide_arena_free(arena);
+}
 
 static void see_member(void *context, const struct tide_kv_entry *kv_entry)
 {
@@ -155,6 +170,7 @@ static void see_member(void *context, const struct tide_kv_entry *kv_entry)
     }
     if (member->version != kv_entry->version)
         member->renewed_ms = tide_clock_mono_ms();
+    join_available(&sharding->available, kv_entry->value);
     member->version = kv_entry->version;
     member->listed = true;
 }
@@ -186,14 +202,20 @@ static void clean_members(struct tide__sharding *sharding)
 static enum tide_err renew(struct tide__sharding *sharding)
 {
     const struct tide_kv *kv = sharding->ruler->options.kv;
+    Ruler__Member member = RULER__MEMBER__INIT;
+    struct tide_buf value = {0};
     char key[64];
     enum tide_err err;
 
     if (!sharding->ruler->options.evaluates)
         return TIDE_OK;
     own_key(sharding->ruler, key);
-    err = kv->put(kv->context, tide_slice_str(key), (struct tide_slice){0}, sharding->own_version,
+    member.renewed_ms = sharding->available.to_ms;
+    member.available_since_ms = sharding->available.from_ms;
+    tide_proto_write(&member, &value);
+    err = kv->put(kv->context, tide_slice_str(key), tide_buf_view(&value), sharding->own_version,
                   &sharding->own_version, NULL);
+    tide_buf_deinit(&value);
     if (err != TIDE_ERR_CONFLICT)
         return err;
     /* An earlier attempt succeeded without a response, or the KV entry was removed. */
@@ -208,6 +230,7 @@ static enum tide_err sync_members(struct tide__sharding *sharding)
 {
     const struct tide_kv *kv = sharding->ruler->options.kv;
     enum tide_err err = renew(sharding);
+    int64_t now_ms;
 
     for (size_t i = 0; i < sharding->member_count; i++)
         sharding->members[i].listed = false;
@@ -215,6 +238,10 @@ static enum tide_err sync_members(struct tide__sharding *sharding)
         err = kv->list(kv->context, TIDE_SLICE(MEMBERS_PREFIX), see_member, sharding, NULL);
     if (err != TIDE_OK)
         return err; /* No ruler counts as gone just because this process receives nothing. */
+    now_ms = tide_clock_wall_ms();
+    if (now_ms - sharding->available.to_ms > TIDE__RULER_GONE_MS)
+        sharding->available.from_ms = now_ms;
+    sharding->available.to_ms = now_ms;
     clean_members(sharding);
     share_with(sharding->ruler, sharding);
     return TIDE_OK;
@@ -222,22 +249,8 @@ static enum tide_err sync_members(struct tide__sharding *sharding)
 
 /* ---- Files ---- */
 
-struct current {
-    struct tide_buf bytes;
-    uint64_t version;
-};
-
-static void take_files(void *context, const struct tide_kv_entry *kv_entry)
-{
-    struct current *current = context;
-
-    tide_buf_reset(&current->bytes);
-    tide_buf_slice(&current->bytes, kv_entry->value);
-    current->version = kv_entry->version;
-}
-
 /* Writes the files that this process wants, unless the cluster has them already. */
-static enum tide_err publish(struct tide__sharding *sharding, struct current *current)
+static enum tide_err publish(struct tide__sharding *sharding, struct tide__kv_copy *current)
 {
     const struct tide_kv *kv = sharding->ruler->options.kv;
     enum tide_err err = TIDE_OK;
@@ -245,7 +258,7 @@ static enum tide_err publish(struct tide__sharding *sharding, struct current *cu
     pthread_mutex_lock(&sharding->lock);
     if (sharding->publishes &&
         (current->version == 0 ||
-         !tide_slice_eq(tide_buf_view(&sharding->wanted), tide_buf_view(&current->bytes)))) {
+         !tide_slice_eq(tide_buf_view(&sharding->wanted), tide_buf_view(&current->value)))) {
         struct tide_buf copy = {0};
 
         tide_buf_slice(&copy, tide_buf_view(&sharding->wanted));
@@ -254,8 +267,8 @@ static enum tide_err publish(struct tide__sharding *sharding, struct current *cu
         if (err == TIDE_OK)
             err = kv->put(kv->context, TIDE_SLICE(FILES_KEY), tide_buf_view(&copy),
                           current->version, &current->version, NULL);
-        tide_buf_deinit(&current->bytes);
-        current->bytes = copy;
+        tide_buf_deinit(&current->value);
+        current->value = copy;
         pthread_mutex_lock(&sharding->lock);
     }
     if (err == TIDE_OK && sharding->publishes) {
@@ -266,13 +279,13 @@ static enum tide_err publish(struct tide__sharding *sharding, struct current *cu
     return err;
 }
 
-static void apply_files(struct tide__sharding *sharding, const struct current *current)
+static void apply_files(struct tide__sharding *sharding, const struct tide__kv_copy *current)
 {
     struct tide_diag diag = {{0}};
     struct tide_arena *arena;
     enum tide_err err;
     const Ruler__Files *files = tide_proto_read_new(&ruler__files__descriptor,
-                                                    tide_buf_view(&current->bytes), &arena, &err);
+                                                    tide_buf_view(&current->value), &arena, &err);
 
     if (files != NULL)
         err = tide__ruler_apply(sharding->ruler, files, NULL, NULL, &diag);
@@ -287,15 +300,14 @@ static void apply_files(struct tide__sharding *sharding, const struct current *c
 
 static void sync_files(struct tide__sharding *sharding)
 {
-    const struct tide_kv *kv = sharding->ruler->options.kv;
-    struct current current = {.version = 0};
-    enum tide_err err = kv->get(kv->context, TIDE_SLICE(FILES_KEY), take_files, &current, NULL);
+    struct tide__kv_copy current;
+    enum tide_err err = tide__kv_read(sharding->ruler, FILES_KEY, &current, NULL);
 
     if (err == TIDE_OK)
         err = publish(sharding, &current);
     if (err == TIDE_OK && current.version != 0 && current.version != sharding->files_version)
         apply_files(sharding, &current);
-    tide_buf_deinit(&current.bytes);
+    tide_buf_deinit(&current.value);
 }
 
 /* ---- Life ---- */

@@ -121,7 +121,7 @@ enum tide_err tide__template_query(void *context, struct tide_slice expr, struct
             *count = a->count;
             return TIDE_OK;
         }
-    err = tide__rule_query(queries->env, &params, queries->env->source, &limits, &result, diag);
+    err = tide__rule_query(queries->env, &params, &limits, &result, diag);
     if (err == TIDE_OK && result->kind != TIDE_RESULT_SCALAR && result->kind != TIDE_RESULT_VECTOR)
         err = tide_diag_err(diag, TIDE_ERR_EXECUTION, "query result is not a vector or scalar");
     if (err == TIDE_OK) {

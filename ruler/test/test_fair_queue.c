@@ -53,17 +53,16 @@ static void test_fair_queue__a_new_tenant_gets_its_share_only(void **state)
 }
 
 /* Of one tenant, whose groups are all due. */
-static void test_fair_queue__evaluations_go_before_repairs(void **state)
+static void test_fair_queue__evaluations_go_before_backfills(void **state)
 {
     const struct tide__rule_queue fair_queue = {.clock_ns = 0};
-    const struct tide__queue_item recompute = {.due_ns = 10, .recomputes = true};
+    const struct tide__queue_item backfill = {.due_ns = 10, .backfills = true};
     const struct tide__queue_item evaluation = {.due_ns = 20}, later = {.due_ns = 30};
 
     (void)state;
-    assert_true(tide__rule_queue_before(&fair_queue, evaluation, recompute, 25));
-    assert_false(tide__rule_queue_before(&fair_queue, recompute, evaluation, 25));
-    assert_true(
-        tide__rule_queue_before(&fair_queue, recompute, later, 25)); /* It is not due yet. */
+    assert_true(tide__rule_queue_before(&fair_queue, evaluation, backfill, 25));
+    assert_false(tide__rule_queue_before(&fair_queue, backfill, evaluation, 25));
+    assert_true(tide__rule_queue_before(&fair_queue, backfill, later, 25)); /* It is not due yet. */
     assert_true(tide__rule_queue_before(&fair_queue, evaluation, later, 40));
 }
 
@@ -72,7 +71,7 @@ int main(void)
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_fair_queue__a_quick_tenant_does_not_wait_for_a_slow_one),
         cmocka_unit_test(test_fair_queue__a_new_tenant_gets_its_share_only),
-        cmocka_unit_test(test_fair_queue__evaluations_go_before_repairs),
+        cmocka_unit_test(test_fair_queue__evaluations_go_before_backfills),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

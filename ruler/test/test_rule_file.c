@@ -307,7 +307,6 @@ static void check_text(struct tide_slice text, const char *expected)
 
 static void test_logql_becomes_a_call_that_reads_no_samples(void **state)
 {
-    struct tide__group_deps *deps;
     struct tide__rule_file file;
     struct tide_diag diag;
 
@@ -316,18 +315,13 @@ static void test_logql_becomes_a_call_that_reads_no_samples(void **state)
     check_text(file.groups->rules->logql, "rate({a=\"b\"} |= `info(` [1m])>1");
     check_text(file.groups->rules->query, "logql(\"rate({a=\\\"b\\\"} |= `info(` [1m])>1\")");
     assert_true(file.groups->reads_logs);
-    assert_false(tide__rule_reads(file.groups->rules, tide_late_metric(TIDE_SLICE("up"))));
+    assert_false(tide__rule_reads(file.groups->rules, tide__name_hash(TIDE_SLICE("up"))));
     tide__rule_file_deinit(&file);
 
     assert_int_equal(read_alert(false, "rate(x[2m]) / logql(`rate({a=\"b\"}[1h])`)", &file, &diag),
                      TIDE_OK);
     check_text(file.groups->rules->logql, "rate({a=\"b\"}[1h])");
     assert_true(file.groups->reads_logs && !file.groups->is_logql);
-    /* A late sample of x changes two minutes of results, not all. */
-    assert_int_equal(tide__group_deps_new(file.groups, 1000, &deps), TIDE_OK);
-    assert_true(deps->rules[0].is_steady);
-    assert_in_range(deps->rules[0].needs.before_ms, 119999, 121000);
-    tide__group_deps_free(deps);
     tide__rule_file_deinit(&file);
 }
 

@@ -87,8 +87,7 @@ static void test_scheduler__finds_the_first_run_that_is_due(void **state)
     assert_in_range(found, 1000, 20000);
 }
 
-/* Repairs wait for evaluations, but at times a repair is as urgent as an evaluation. */
-static void test_scheduler__evaluations_go_before_repairs(void **state)
+static void test_scheduler__evaluations_go_before_backfills(void **state)
 {
     static struct world w;
     const int64_t now_ns = 1000 * NS_S;
@@ -105,9 +104,6 @@ static void test_scheduler__evaluations_go_before_repairs(void **state)
     w.runs[1].next_ns = now_ns + 30 * NS_S; /* It only has old results to compute. */
     tide__runs_changed(&w.ruler);
     assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), &w.runs[0]);
-    w.ruler.recompute_is_urgent = true;
-    tide__runs_changed(&w.ruler);
-    assert_ptr_equal(tide__scheduler_next(&w.ruler, now_ns, &due_ns), &w.runs[1]);
 }
 
 /* Groups that have been quick so far may become slow together. */
@@ -156,7 +152,7 @@ int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_scheduler__finds_the_first_run_that_is_due),
-        cmocka_unit_test(test_scheduler__evaluations_go_before_repairs),
+        cmocka_unit_test(test_scheduler__evaluations_go_before_backfills),
         cmocka_unit_test(test_scheduler__the_last_thread_is_for_other_tenants),
         cmocka_unit_test(test_scheduler__some_spare_threads_are_for_quick_groups),
     };

@@ -145,12 +145,13 @@ class LogRules(unittest.TestCase):
 
         now = int(time.time())
         self.push("a", (now - 1200, "error in time"))
-        # Results are recomputed 300 to 600 seconds after their time.
         self.until(lambda: stored("twice") or clock.move(min(clock.seconds + 10, 150)))
         self.assertEqual(set(stored("errors").values()), {"1"})
+        first = min(stored("errors"))
         self.push("a", (now - 600, "error that is late"))
         clock.move(900)
-        self.until(lambda: [set(stored(name).values()) for name in ("errors", "twice")] == [{"2"}, {"4"}])
+        self.until(lambda: max(stored("errors")) > now + 800 and "4" in stored("twice").values())
+        self.assertEqual(stored("errors")[first], "1")
 
         self.run_command("backfill-rules", self.tide, "--from", now - 900, "--to", now - 300, "--rule", "errors")
         self.assertEqual([value for at, value in stored("errors").items() if at < now - 300], ["1"] * 5 + ["2"] * 5)

@@ -1,6 +1,5 @@
-"""Recorded series end up as if all samples had been there in time, whatever order they come in: the results of rules are compared with queries
-over the complete data. Only results that the complete data would not give stay, because the ruler deletes nothing. Senders are late by seconds, some send the past at the end, when it is in blocks, and the process is killed in between. The
-seed is printed, and can be set with TEST_SEED."""
+"""Results that the ruler catches up on, or backfills, equal queries over the same data, also if rules read each other. The seed is
+printed, and can be set with TEST_SEED."""
 import os
 import random
 import subprocess
@@ -8,14 +7,14 @@ import tempfile
 import time
 import unittest
 
+from clocks import PASSED_TIME, Clock
 from seed import SEED
 from tidemark import PROGRAM, STALE_BITS, Tidemark, v1_series
 from waiting import TIMEOUT_S
 
-SECONDS = 10
+SECONDS = 30
 CONFIG = """ruler:
   rule_files: ["%s/*.yml"]
-  max_ingestion_wait: 1s
 """
 GROUP = "- name: %s\n  interval: %s\n  rules:\n  - {record: at, expr: time(), labels: {in: %s}}\n"
 RULE = '  - {record: "%s", expr: "%s"}\n'
@@ -25,12 +24,6 @@ PLAIN = {
                         "r:past": "max_over_time(x[3s] offset 1s)", "r:window": "avg_over_time((sum(x))[2s:500ms])"}),
     "second": ("700ms", {"s:chained": "r:sum + on () group_left () r:rate", "s:count": "count(r:high)"}),
 }
-# Late samples may take the reason for a result of these rules away.
-FILTERS = {"r:high", "s:count"}
-
-
-def includes(stored, wanted):
-    return all(values.items() <= stored.get(labels, {}).items() for labels, values in wanted.items())
 
 
 def rules(groups):
@@ -38,7 +31,7 @@ def rules(groups):
                                  for name, (interval, records) in groups.items())
 
 
-class Repairs(unittest.TestCase):
+class Backfill(unittest.TestCase):
     def setUp(self):
         print("seed", SEED)
         self.random = random.Random(SEED)
@@ -49,39 +42,25 @@ class Repairs(unittest.TestCase):
                          + RULE % ("r:before", "r:later") + RULE % ("r:later", "sum(x)")
                          # Fails, and has no result at all, while there are two series.
                          + '  - {record: "r:clash", expr: "y", labels: {i: ""}}\n')
-        self.tide = Tidemark(config=CONFIG % self.folder.name).start()
+        self.clock = Clock(PASSED_TIME)
+        self.addCleanup(self.clock.close)
+        self.tide = Tidemark(config=CONFIG % self.folder.name, env=self.clock.env).start()
         self.addCleanup(self.tide.close)
 
     def write_rules(self, name, text):
         with open(os.path.join(self.folder.name, name + ".yml"), "w") as f:
             f.write(text)
 
-    def samples(self, start_ms):
-        """Returns (arrival in ms, series, sample) for all samples: most in time, some seconds late, and each series in any order."""
-        out = []
-        for i in range(6):
-            usual = self.random.choice((0, 0, 400, 3000))
-            for t in range(0, SECONDS * 1000, 250):
-                late = usual if self.random.random() < 0.7 else self.random.randrange(6000)
-                at, labels = start_ms + t, {"i": str(i), "g": "ab"[i % 2]}
-                out.append((at + late, dict(labels, __name__="x"), (at, float(self.random.randrange(10)))))
-                out.append((at + late, dict(labels, __name__="c"), (at, float(t * (i + 1)))))
-        for t in range(0, SECONDS * 1000, 250):  # The second series is there every other second.
-            at = start_ms + t
-            out.append((at, {"__name__": "y", "i": "0"}, (at, float(t))))
-            late = self.random.randrange(4000)
-            out.append((at + late, {"__name__": "y", "i": "1"}, (at, 1.0 if t // 1000 % 2 == 0 else STALE_BITS)))
-        return sorted(out, key=lambda item: item[0])
+    def send(self, start):
+        """Writes random samples from a time on. The second series of y is there every other second."""
+        def series(name, value, **labels):
+            return v1_series(dict(labels, __name__=name), [(start * 1000 + t, value(t)) for t in range(0, SECONDS * 1000, 250)])
 
-    def send(self, series):
-        while True:  # As senders do.
-            try:
-                reply = self.tide.write(b"".join(v1_series(labels, [sample]) for _, labels, sample in series))
-            except OSError:
-                reply = None
-            if reply is not None and reply.status == 204:
-                return
-            time.sleep(0.05)
+        body = series("y", float, i="0") + series("y", lambda t: 1.0 if t // 1000 % 2 == 0 else STALE_BITS, i="1")
+        for i in range(6):
+            body += series("x", lambda t: float(self.random.randrange(10)), i=str(i), g="ab"[i % 2])
+            body += series("c", lambda t: float(t * (i + 1)), i=str(i))
+        self.assertEqual(self.tide.write(body).status, 204)
 
     def raw(self, selector, start, end):
         """Returns {labels without the name: {time: value}} of the stored samples with start <= time <= end."""
@@ -109,7 +88,7 @@ class Repairs(unittest.TestCase):
                 continue
             for name, expr in records.items():
                 stored, wanted = self.raw(name, moments[0], moments[-1]), self.offline(expr, moments, step)
-                if not (includes(stored, wanted) if name in FILTERS else stored == wanted):
+                if stored != wanted:
                     out.append("%s: stored %s, wanted %s" % (name, stored, wanted))
         return out
 
@@ -123,7 +102,7 @@ class Repairs(unittest.TestCase):
         y = self.offline("y", moments, 0.5)
         alone = {t: v for t, v in y[(("i", "0"),)].items() if sum(t in values for values in y.values()) == 1}
         clash = self.raw("r:clash", moments[0], moments[-1]).get((), {})
-        return out + ([] if alone.items() <= clash.items() else ["r:clash: stored %s, wanted %s" % (clash, alone)])
+        return out + ([] if alone == clash else ["r:clash: stored %s, wanted %s" % (clash, alone)])
 
     def settle(self, differences):
         deadline = time.monotonic() + TIMEOUT_S
@@ -135,48 +114,31 @@ class Repairs(unittest.TestCase):
             time.sleep(0.5)
 
     def wait_for_evaluations(self):
-        """Waits until each group has stored what it has heard of the samples that were sent so far."""
+        """Waits until each group has stored its state."""
         now = time.time()
         self.settle(lambda: [group for group in (*PLAIN, "odd") if len(self.moments(group, now, time.time())) < 2])
 
-    def test_results_are_those_of_the_complete_data(self):
+    def all_differences(self, start):
+        return self.differences(PLAIN, start + 1, start + SECONDS) + self.odd_differences(start + 1, start + SECONDS)
+
+    def test_missed_evaluations(self):
         self.wait_for_evaluations()
-        start_ms = int(time.time() * 1000) + 500
-        left = self.samples(start_ms)
-        kill_ms = start_ms + self.random.randrange(3000, 7000)
-        while left:
-            now_ms = time.time() * 1000
-            if now_ms > kill_ms:
-                self.wait_for_evaluations()
-                self.tide.kill()
-                time.sleep(1.5)
-                self.tide.start()
-                kill_ms = float("inf")
-            due = [item for item in left if item[0] <= now_ms]
-            left = left[len(due):]
-            self.random.shuffle(due)
-            for at in range(0, len(due), 40):
-                self.send(due[at:at + 40])
-            time.sleep(0.02)
-        start, end = start_ms / 1000 + 1, start_ms / 1000 + SECONDS
-        # The kill may have come before other rules heard of a corrected result. They are compared below.
-        interval, records = PLAIN["first"]
-        self.settle(lambda: self.differences({"first": (interval, {name: expr for name, expr in records.items() if "r:" not in expr})}, start, end))
-        # A new rule gets results of the time before it on request, and then a series from that time arrives.
-        new = {"new": ("500ms", {"n:sum": "sum(x)", "n:chained": "n:sum + on () sum(r:sum)"})}
-        self.write_rules("b", rules(new))
-        self.assertEqual(self.tide.request("POST", "/-/reload").status, 200)
-        subprocess.run([PROGRAM, "backfill-rules", "--url", "http://127.0.0.1:%d" % self.tide.port, "--group", "new", "--from", str(start)],
-                       check=True, capture_output=True, timeout=180)
-        self.settle(lambda: self.differences(new, start, end))
-        self.send([(0, {"__name__": "x", "i": "old", "g": "a"}, (start_ms + t, 100.0)) for t in range(0, SECONDS * 1000, 250)])
-        everything = lambda: self.differences(PLAIN, start, end) + self.odd_differences(start, end)
-        self.settle(everything)
-        # The same for results in blocks: late samples lower some of them, and make another rule fail.
-        self.assertEqual(self.tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-        self.send([(0, {"__name__": "x", "i": "low", "g": "a"}, (start_ms + t, -1000.0)) for t in range(0, SECONDS * 1000, 250)]
-                  + [(0, {"__name__": "y", "i": "late"}, (start_ms + t, 1.0)) for t in range(2000, 6000, 250)])
-        self.settle(everything)
+        start = int(time.time()) + 5
+        self.send(start)
+        self.tide.kill()
+        self.clock.move(SECONDS + 10)
+        self.tide.start()
+        self.clock.move(SECONDS + 15)  # The ruler waits for senders.
+        self.settle(lambda: self.all_differences(start))
+
+    def test_a_backfill(self):
+        start = int(time.time()) - 3600
+        self.send(start)
+        url = "http://127.0.0.1:%d" % self.tide.port
+        done = subprocess.run([PROGRAM, "backfill-rules", "--url", url, "--from", str(start), "--to", str(start + SECONDS + 1)],
+                              check=False, capture_output=True, timeout=180)
+        self.assertEqual(done.returncode, 3, done)  # For r:clash.
+        self.assertEqual(self.all_differences(start), [])
 
 
 if __name__ == "__main__":

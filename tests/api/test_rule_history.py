@@ -77,7 +77,7 @@ class History(unittest.TestCase):
             self.write(name, [began], 1, user=user)
         self.until(lambda: self.manager.told("High"))
         self.assertRegex(self.manager.told("High")[0]["generatorURL"], r"^http://127\.0\.0\.1:%d/graph\?" % self.tide.port)
-        self.until(lambda: set(self.stored("r").values()) == {2})
+        self.until(lambda: 2 in self.stored("r").values())
         then = self.evaluated()
         past, alerts = self.stored("r", then), self.alerts()
 
@@ -89,9 +89,11 @@ class History(unittest.TestCase):
         is_unchanged("a restart")
         self.rules("a.yml", rules("10 * sum(x)"))
         self.reload()
-        self.evaluated()
+        then = self.evaluated()
+        self.assertLessEqual(past.items(), self.stored("r").items())
+        past = self.stored("r", then)
         self.write("x", [began], 5, user="late")
-        self.until(lambda: 10 not in self.stored("r").values())  # Results of the new expression are corrected.
+        self.until(lambda: 60 in self.stored("r").values())
         is_unchanged("an edit, and late samples")
         self.rules("b.yml", rules("10 * sum(x)", name="h"))
         self.reload()
@@ -133,21 +135,12 @@ class History(unittest.TestCase):
         slow = "interval: 1m, "
         self.start(group("record: twice, expr: 2 * total", name="a", more=slow),
                    group("record: total, expr: sum by (job) (x)", "record: bad, expr: x + on () x", name="b", more=slow),
-                   group("record: at, expr: time()", "record: kept, expr: y", "record: live, expr: sum(x)"))
+                   group("record: at, expr: time()", "record: live, expr: sum(x)"))
         end = int(self.evaluated()) - 600
         start = end - 5 * 3600
-        # Imported results for a moment that the rule has evaluated, in most of the shards that have no samples yet.
-        moment = max(self.stored("at"))
-        self.evaluated()
-        for job in "abcdefgh":
-            self.write("kept", [moment], 7, job=job)
-        for job in "abcdefgh":
-            self.write("y", [moment - 1], 1, job=job)
         for job in "ab":
             self.write("x", range(start, end + 900, 30), 1, job=job)
-        self.until(lambda: self.stored("live").get(min(self.stored("at"))) == 2)  # The first samples of their shards.
-        self.until(lambda: round(moment + 0.25, 3) in self.stored('kept{job="h"}'))
-        self.assertEqual([s["value"][1] for s in self.tide.query("kept", moment)], ["7"] * 8)
+        self.until(lambda: 2 in self.stored("live").values())
         self.assertEqual(self.stored("total", end), {})
         self.assertEqual(self.stored("live", end), {})
 
@@ -182,6 +175,34 @@ class History(unittest.TestCase):
         self.evaluated()
         clock.move(60)  # The backfill begins after the first evaluation.
         self.until(lambda: len(self.stored("slo:sli_total:increase1m", now - 300)) >= 10)
+        self.until(lambda: self.stored("slo:sli_total:increase1h", now - 300))  # Another group reads those results.
+
+    def test_each_alert_waits_for_its_own_series_after_two_stops(self):
+        """The series begin between the stops. That of `gone` ends in the second one, and `failing` fails after it."""
+        def restart(seconds):
+            self.tide.stop()
+            clock.move(seconds)
+            self.tide.start()
+            clock.move(seconds + 5)  # The ruler waits for senders.
+            self.evaluated(after=time.time() + seconds)
+
+        def services():
+            return [alert["labels"]["service"] for alert in self.tide.get("/api/v1/alerts").json()["data"]["alerts"]]
+
+        clock = Clock(PASSED_TIME)
+        self.addCleanup(clock.close)
+        self.start(group("alert: High, expr: 'avg_over_time(errors[30s]) > 0'", "record: at, expr: time()"), interval="1s", env=clock.env)
+        self.evaluated()
+        restart(20)
+        now = int(time.time()) + clock.seconds
+        self.write("errors", range(now - 3, now + 30), 1, service="gone")
+        self.write("errors", range(now - 3, now + 30), 0, service="failing")
+        self.until(lambda: services() == ["gone"])
+        restart(120)
+        now = int(time.time()) + clock.seconds
+        self.write("errors", range(now - 3, now + 100), 1, service="failing")
+        self.until(lambda: "failing" in services())
+        self.assertEqual(services(), ["failing", "gone"])
 
     def test_alerts_wait_for_senders_after_a_restart(self):
         self.check_outage(Clock(), lambda: self.tide.stop(), lambda: self.tide.start())

@@ -81,6 +81,27 @@ class Ruler(unittest.TestCase):
         wait_until(lambda: ruler.metrics()["tide_ruler_rule_evaluations_suppressed_total"] > 0 or not alerts())
         self.assertEqual([alert["state"] for alert in alerts()], ["firing"])
 
+    def test_a_handover_is_no_outage(self):
+        """A series ends while the group moves to a ruler that has just started."""
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        with open(folder + "/rules.yml", "w") as f:
+            f.write("groups: [{name: g, rules: [{alert: Gone, expr: 'absent_over_time(up[10s])'}, {record: 'r:0', expr: time()}]}]")
+        cluster = self.enterContext(Cluster(ingesters=1, distributors=1, queriers=1, shards=1, replication=1,
+                                            more="ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s}" % folder))
+        querier, first = cluster.nodes["q1"], cluster.add("r1", "ruler").start()
+        alerts = lambda: querier.get("/api/v1/alerts").json()["data"]["alerts"]
+        wait_until(lambda: len(self.values(querier, 0)) >= 3)
+        second = cluster.add("r2", "ruler").start()
+        for ruler in (first, second):
+            ruler.wait_for_log("rulers=2")
+        now = int(time.time())
+        self.assertEqual(cluster.nodes["d1"].write(v1_series({"__name__": "up"}, [(t * 1000, 1.0) for t in range(now - 60, now + 1, 10)])).status, 204)
+        wait_until(lambda: not alerts())
+        first.stop()
+        held = lambda: second.metrics()["tide_ruler_rule_evaluations_suppressed_total"]
+        wait_until(lambda: alerts() or held())
+        self.assertEqual(held(), 0)
+
     def run_with(self, cluster, manager):
         nodes = cluster.queriers
         self.assertEqual(nodes[0].write(v1_series({"__name__": "load"}, [(int(time.time() * 1000), 1.0)])).status, 204)

@@ -590,12 +590,10 @@ static const struct config_key keys[] = {
              "Groups that read logs always wait this long.",
      .also_known_as = "wait_max"},
     {"ruler.backfill_window", CONFIG_DURATION, NO_MEMBER, "1d", RULER,
-     .help = "How far back recording rules are evaluated again for late samples, and new "
-             "objectives are backfilled.",
-     .also_known_as = "repair_past"},
+     .help = "How far back a new objective is backfilled.",
+.also_known_as = "repair_past"},
     {"ruler.logs_recompute_delay", CONFIG_DURATION, NO_MEMBER, "5m", RULER,
-     .help = "Recording rules that read logs are evaluated once more after this time, for lines "
-             "that arrive late. 0s disables this."},
+     .help = "Has no effect. It is accepted for configurations of 0.1.0."},
     {"ruler.outage_grace_period", CONFIG_DURATION, NO_MEMBER, "5m", RULER,
      .help = "After an outage, alerts wait at most this long for senders to catch up."},
     {"ruler.resend_delay", CONFIG_DURATION, NO_MEMBER, "1m", RULER,

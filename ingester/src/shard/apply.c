@@ -63,7 +63,6 @@ static enum tide_err head_for(struct shard_state *state, const struct tide_signa
         apply->result.err = TIDE_ERR_LIMIT;
     } else {
         err = tide__state_head_new(state, signal, apply->tenant, out);
-        apply->is_new_head = true;
         tide__published_begin(state);
     }
     return err;

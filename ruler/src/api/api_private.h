@@ -13,7 +13,7 @@ void tide__handle_rules(void *context, struct tide_http_exchange *x);
 void tide__handle_alerts(void *context, struct tide_http_exchange *x);
 void tide__handle_alertmanagers(void *context, struct tide_http_exchange *x);
 
-/* ---- rule_generation.c: the data of those responses ---- */
+/* ---- rules_json.c: the data of those responses ---- */
 
 /* The groups and rules that a client selects. Empty lists select everything. */
 struct tide__rules_filter {
@@ -56,7 +56,7 @@ void tide__handle_groups_delete(void *context, struct tide_http_exchange *x);
 void tide__respond_text_error(struct tide_http_exchange *x, enum tide_err err,
                               const struct tide_diag *diag);
 
-/* ---- backfill/api.c: docs/api.md, "Backfilling rules" ---- */
+/* ---- backfill.c: docs/api.md, "Backfilling rules" ---- */
 
 void tide__backfill_list(void *context, struct tide_http_exchange *x);
 void tide__backfill_step(void *context, struct tide_http_exchange *x);

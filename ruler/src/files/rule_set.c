@@ -3,7 +3,6 @@
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
-#include "tide/model/arrivals.h"
 #include "tide/proto/proto.h"
 
 #include <stdlib.h>
@@ -246,7 +245,7 @@ static enum tide_err index_rules(struct tide__rule_set *set)
 
         for (size_t i = 0; i < group->rule_count; i++)
             set->named[set->named_count++] = (struct tide__named_rule){
-                tide_hash64(group->tenant, tide_late_metric(group->rules[i].name)), g,
+                tide_hash64(group->tenant, tide__name_hash(group->rules[i].name)), g,
                 &group->rules[i]};
     }
     qsort(set->named, count, sizeof(*set->named), compare_named);

@@ -54,7 +54,7 @@ int tide__group_cmp(const struct tide__group *a, const struct tide__group *b);
 size_t tide__rule_set_find(const struct tide__rule_set *set, const struct tide__group *wanted);
 /* Does the same for the group of a stored state. */
 size_t tide__rule_set_find_stored(const struct tide__rule_set *set, const Ruler__Group *stored);
-/* Finds the rules of a tenant by tide_late_metric() of their name. They are the items of set->named
+/* Finds the rules of a tenant by tide__name_hash() of their name. They are the items of set->named
  * from the returned index until before *end. */
 size_t tide__rule_set_named(const struct tide__rule_set *set, struct tide_slice tenant,
                             uint64_t name, size_t *end);

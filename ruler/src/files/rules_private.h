@@ -2,6 +2,7 @@
 #ifndef TIDE_RULER_FILES_RULES_PRIVATE_H
 #define TIDE_RULER_FILES_RULES_PRIVATE_H
 
+#include "tide/base/hash.h"
 #include "tide/labels/labels.h"
 #include "tide/template/template.h"
 
@@ -24,7 +25,7 @@ struct tide__rule {
      * the labels of absent() depend on their order. */
     struct tide_slice query;
     struct tide_slice logql; /* The argument of the first logql(). Empty: it reads no logs. */
-    uint64_t *metrics;       /* Metrics that the rule reads: tide_late_metric() of each. */
+    uint64_t *metrics;       /* Metrics that the rule reads: tide__name_hash() of each. */
     size_t metric_count;
     bool any_metric; /* It may read others, too. */
     int64_t for_ms;
@@ -34,6 +35,11 @@ struct tide__rule {
     struct tide__named_text *annotations;
     size_t annotation_count;
 };
+
+static inline uint64_t tide__name_hash(struct tide_slice name)
+{
+    return tide_hash64(name, 0);
+}
 
 struct tide__group {
     struct tide_slice tenant;
@@ -86,5 +92,11 @@ void tide__rule_file_deinit(struct tide__rule_file *file);
 /* Returns the last evaluation time of the group up to now_ns. Prometheus spreads its groups over
  * the interval in the same way, so both record at the same milliseconds. */
 int64_t tide__rule_group_eval_time(const struct tide__group *group, int64_t now_ns);
+
+/* Returns the time whose data an evaluation reads, and that its results get. */
+static inline int64_t tide__data_ms(const struct tide__group *group, int64_t eval_time_ns)
+{
+    return (eval_time_ns - group->offset_ms * 1000000) / 1000000;
+}
 
 #endif

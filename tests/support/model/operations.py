@@ -451,7 +451,7 @@ def rule_backfill(system, model):
 
 @operation(1)
 def rule_input_late(system, model):
-    """Writes a sample for evaluations that are over. It does not change their values."""
+    """Writes a sample for evaluations that are over. Their results stay as they are."""
     write_rule_input(system, model)
 
 

@@ -506,24 +506,18 @@ static enum tide_err check_odd(struct tide_head *head, uint32_t ref, const struc
 }
 
 /* Times for which tide__head_track_sample() need not be called again while the lock is held: they
- * are in one bucket of the changes, within the time range of the head, and not late. */
+ * are in one bucket of the changes, and within the time range of the head. */
 struct tracked {
     int64_t from_ms;
     uint64_t length_ms;
 };
 
-static struct tracked track(struct tide_head *head, uint32_t ref, int64_t ts_ms)
+static struct tracked track(struct tide_head *head, int64_t ts_ms)
 {
-    const int64_t late_ms = tide__late_until(head);
     int64_t from_ms = ts_ms & -TIDE_CHANGES_BUCKET_MS;
     int64_t last_ms = from_ms + TIDE_CHANGES_BUCKET_MS - 1;
 
     tide__head_track_sample(head, ts_ms);
-    if (ts_ms <= late_ms) {
-        tide__late_arrival(head, ref, ts_ms);
-        return (struct tracked){0, 0};
-    }
-    from_ms = from_ms > late_ms ? from_ms : late_ms + 1;
     from_ms = from_ms > head->min_ms ? from_ms : head->min_ms;
     last_ms = last_ms < head->max_ms ? last_ms : head->max_ms;
     return (struct tracked){from_ms, (uint64_t)(last_ms - from_ms) + 1};
@@ -569,7 +563,7 @@ static enum tide_err append_slice(struct tide_head *head, const uint32_t *refs,
             break;
         if (outcome == TIDE__STORED) {
             if ((uint64_t)times_ms[i] - (uint64_t)tracked.from_ms >= tracked.length_ms)
-                tracked = track(head, refs[i], times_ms[i]);
+                tracked = track(head, times_ms[i]);
             if (starts_ms != NULL || (r->open.owner & TIDE__STARTS) != 0)
                 err = tide__start_store(head, refs[i], r, times_ms[i],
                                         starts_ms == NULL ? 0 : starts_ms[i]);

@@ -178,10 +178,6 @@ enum tide_err tide_head_replace(struct tide_head *head, uint32_t ref,
     TIDE_ASSERT(r != NULL);
     tide__head_lock_write(head);
     tide_changes_mark(&head->changes, min_ms, max_ms);
-    if (min_ms <= tide__late_until(head)) {
-        tide__late_arrival(head, ref, min_ms);
-        tide__late_arrival(head, ref, max_ms);
-    }
     err = clear_locked(head, ref, r);
     for (size_t i = 0; i < with->count && err == TIDE_OK; i++)
         err = append_again(head, ref, r, with, i);

@@ -80,8 +80,6 @@ enum tide_err tide__head_new(const struct tide_head_options *options, struct tid
     head->flushed_ms = INT64_MIN;
     head->min_ms = INT64_MAX;
     head->max_ms = INT64_MIN;
-    head->arrivals.evaluated_ms = INT64_MIN;
-    atomic_init(&head->arrivals.oldest_ms, INT64_MAX);
     tide_changes_init(&head->changes);
     err = tide_index_new(&index);
     if (err != TIDE_OK) {
@@ -113,7 +111,6 @@ void tide_head_free(struct tide_head *head)
     tide__head_free_slab_pool(head, &head->slab_pool);
     tide__mapping_deinit(head);
     tide__starts_deinit(&head->starts);
-    tide__arrivals_deinit(&head->arrivals);
     tide__columns_deinit(&head->columns);
     tide_segments_deinit(&head->segments);
     tide_pages_deinit(&head->clocks);

@@ -4,7 +4,6 @@
 
 #include "tide/head/head.h"
 
-#include "arrival_stats_private.h"
 #include "histograms/histograms_private.h"
 #include "index_hibernation_private.h"
 #include "mmap/write_queue_private.h"
@@ -106,8 +105,11 @@ struct tide_head {
 
     struct tide__histogram_table histograms; /* Guarded by the lock as well. */
     struct tide__starts_table starts;
-    struct tide__arrivals arrivals;
     struct tide__mapping mapping;
+
+    /* Ingestion delays in the current period and in the two before it. Relaxed: statistics. */
+    _Atomic uint64_t delays[3];
+    int64_t delays_since_ms; /* The start of the current period. For the writer alone. */
 };
 
 /* Does what tide_head_new() does, except for tide__mapping_start(). */
@@ -144,14 +146,6 @@ static inline bool tide__head_has_flushed(const struct tide_head *head, uint64_t
 {
     return (flushes != head->flushes || tide__head_is_flushing(head)) &&
            (flushes < head->flushed_all || mint_ms < head->flushed_ms);
-}
-
-/* Returns the time up to which new samples are late: rules have been evaluated for it. For the
- * writer. */
-static inline int64_t tide__late_until(const struct tide_head *head)
-{
-    return head->arrivals.origin == TIDE_HEAD_RULE_RESULTS ? INT64_MIN
-                                                           : head->arrivals.evaluated_ms;
 }
 
 /* Updates the time range and the changes for a sample that was stored. The caller holds the

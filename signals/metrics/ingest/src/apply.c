@@ -98,7 +98,6 @@ enum tide_err tide__decode(void *context, struct tide_apply *apply)
         return err;
     applier->bounds =
         tide_shard_bounds(applier->shard, TIDE_SIGNAL_METRICS, push->tenant, push->now_ms);
-    applier->has_client = apply->has_client;
     apply->tenant = push->tenant;
     apply->keys = tide__push_keys(applier->ingest, push);
     apply->is_backfill = is_backfill(push, bounds->backfill_ms);
@@ -281,31 +280,6 @@ static enum tide_err append_deduplicated(struct applier *applier, struct tenant 
     return err;
 }
 
-/* Rules that read results of this age may have been evaluated without them. */
-#define OLD_RESULTS_MS 15000
-
-/* Records in the head how a push has arrived, for rulers. */
-static void note_arrival(const struct applier *applier, struct tide_head *head,
-                         const struct tide_push *push)
-{
-    if (push->results) {
-        const int64_t *times_ms =
-            push->sample_count > 0 ? push->times_ms : push->histogram_times_ms;
-        const bool is_old = push->sample_count + push->histogram_count > 0 && push->now_ms > 0 &&
-                            times_ms[0] < push->now_ms - OLD_RESULTS_MS;
-
-        tide_head_origin(head, push->replaces || is_old ? TIDE_HEAD_LATE_RULE_RESULTS
-                                                        : TIDE_HEAD_RULE_RESULTS);
-        return;
-    }
-    tide_head_origin(head, TIDE_HEAD_CLIENTS);
-    tide_head_observe_delays(head, push->now_ms, push->times_ms, push->sample_count);
-    if (applier->has_client) {
-        tide_head_observe_received(head, push->times_ms, push->sample_count);
-        tide_head_observe_received(head, push->histogram_times_ms, push->histogram_count);
-    }
-}
-
 enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
 {
     struct applier *applier = context;
@@ -319,9 +293,8 @@ enum tide_err tide__apply(void *context, void *head, struct tide_apply *apply)
 
     TIDE_ASSERT(tide_slice_eq(tenant->name, push->tenant));
 
-    if (apply->is_new_head && apply->has_client)
-        tide__watch_new_head(applier, tenant);
-    note_arrival(applier, tenant->head, push);
+    if (!push->results)
+        tide_head_observe_delays(tenant->head, push->now_ms, push->times_ms, push->sample_count);
     err = push->states != NULL ? tide__series_states_restore(tenant, push) : TIDE_OK;
     if (err == TIDE_OK)
         err = tide__resolve(applier, tenant, push, range, apply->no_new_series, &refs);

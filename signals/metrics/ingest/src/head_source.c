@@ -163,23 +163,6 @@ static void give_stats(struct tide_head *head, struct tide_response_sink sink)
                                                                     .max_ms = stats.max_ms}});
 }
 
-static enum tide_err give_arrivals(struct tide_head *head,
-                                   const struct tide_source_request *source_request,
-                                   struct tide_response_sink sink)
-{
-    struct tide_arena *arena = tide_arena_new(0);
-    union tide_source_response answer;
-    enum tide_err err = arena == NULL
-                            ? TIDE_ERR_NO_MEMORY
-                            : tide_head_arrivals(head, source_request->select.maxt_ms,
-                                                 source_request->name, arena, &answer.arrivals);
-
-    if (err == TIDE_OK)
-        sink.take(sink.context, &answer);
-    tide_arena_free(arena);
-    return err;
-}
-
 /* Serves a request for one tenant in one shard. Names and values of labels go to the listing that
  * all shards share, everything else to the sink. */
 static enum tide_err tenant_ask(struct tenant *tenant,
@@ -201,8 +184,10 @@ static enum tide_err tenant_ask(struct tenant *tenant,
         return TIDE_OK;
     case TIDE_REQUEST_PAIRS:
         return tide_head_count_pairs(tenant->head, source_request->name, sink);
-    case TIDE_REQUEST_ARRIVALS:
-        return give_arrivals(tenant->head, source_request, sink);
+    case TIDE_REQUEST_DELAYS:
+        sink.take(sink.context,
+                  &(union tide_source_response){.delays = tide_head_usual_delays(tenant->head)});
+        return TIDE_OK;
     default:
         return TIDE_ERR_UNSUPPORTED;
     }
@@ -222,10 +207,6 @@ static enum tide_err source_ask(void *context, const struct tide_source_request 
 
     if (err != TIDE_OK)
         return err;
-    if (source_request->kind ==
-        TIDE_REQUEST_ARRIVALS) /* For shards that do not have the tenant yet. */
-        atomic_store(tide__watched_ms(context, source_request->select.tenant),
-                     source_request->select.maxt_ms);
     err = tide__filter_begin(context, &source_request->select, &pinned, &filter);
     if (err == TIDE_OK)
         blocks_begin(&pinned, &source_request->select);

@@ -28,8 +28,6 @@ struct ingest {
     struct tide_chunk_file *chunk_file; /* For all heads. NULL: their chunks stay on the heap. */
     struct tide_source source;
     struct tide__ha_counters ha_counters;
-    /* Up to when rules have read the samples of the tenants with a hash; 0: none have. */
-    _Atomic int64_t watched_ms[256];
 };
 
 /* The signal's state for one replica of a shard: the push that is being applied. */
@@ -39,7 +37,6 @@ struct applier {
     struct tide_arena *arena; /* Holds the push. */
     struct tide_push push;
     struct tide_push_bounds bounds;
-    bool has_client;            /* See struct tide_apply. */
     bool limits_metrics;        /* The tenant has a limit on the series of each metric. */
     struct tide_buf ref_column; /* uint32_t */
     struct tide_buf new_refs;   /* uint32_t */
@@ -162,10 +159,6 @@ TIDE_CHECK_RESULT enum tide_err tide__overwrite_check(const struct applier *appl
 TIDE_CHECK_RESULT enum tide_err tide__overwrite(struct applier *applier, struct tenant *tenant,
                                                 const struct tide_push *push, const uint32_t *refs,
                                                 const uint32_t *histogram_refs);
-/* Makes a new head track late samples from its first push on, if rules read its tenant. */
-void tide__watch_new_head(struct applier *applier, struct tenant *tenant);
-/* Returns the element of ingest.watched_ms for a tenant. */
-_Atomic int64_t *tide__watched_ms(struct ingest *ingest, struct tide_slice tenant);
 
 /* ---- idle_series.c ---- */
 

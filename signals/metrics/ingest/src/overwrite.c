@@ -1,6 +1,7 @@
 /* Pushes whose samples replace others. Only samples in the head can be changed. Blocks cannot, but
  * if a push has all results of a rule for a range of time, a tombstone hides the results in blocks.
- */
+ * Only rulers of 0.1.0 send such ranges. They are in its Raft logs, and all replicas must apply
+ * them alike. */
 #include "ingest_private.h"
 
 #include "tide/base/mem.h"
@@ -8,9 +9,8 @@
 
 #include <stdlib.h>
 
-TIDE_COUNTER(
-    replaced_samples, "tide_ingester_samples_replaced_total", "",
-    "Samples overwritten by a re-evaluated recording rule, an InfluxDB write or late spans.");
+TIDE_COUNTER(replaced_samples, "tide_ingester_samples_replaced_total", "",
+             "Samples overwritten by an InfluxDB write, late spans or a backfill of rules.");
 
 /* A sample whose place has another value. */
 struct change {
@@ -244,26 +244,6 @@ enum tide_err tide__overwrite_check(const struct applier *applier, const struct 
     if (push->rule_range->min_ms < applier->bounds.sealed_ms)
         return TIDE_ERR_LIMIT;
     return tide_shard_tombstone_fits(applier->shard, push->tenant) ? TIDE_OK : TIDE_ERR_LIMIT;
-}
-
-/* ---- Late samples ---- */
-
-_Atomic int64_t *tide__watched_ms(struct ingest *ingest, struct tide_slice tenant)
-{
-    const size_t count = sizeof(ingest->watched_ms) / sizeof(ingest->watched_ms[0]);
-
-    return &ingest->watched_ms[tide_hash64(tenant, 0) % count];
-}
-
-void tide__watch_new_head(struct applier *applier, struct tenant *tenant)
-{
-    const int64_t watched_ms = atomic_load(tide__watched_ms(applier->ingest, tenant->name));
-    struct tide_arrivals none;
-
-    /* If this fails, the ruler still learns the times of the samples, but not their metrics. */
-    if (watched_ms != 0)
-        (void)!tide_head_arrivals(tenant->head, watched_ms, (struct tide_slice){0}, applier->arena,
-                                  &none);
 }
 
 /* ---- All of them ---- */

@@ -99,7 +99,7 @@ static void check_found(struct tide_slice bytes, struct tide_arena *arena)
         check_err(err);
         return;
     }
-    for (unsigned ask = TIDE_REQUEST_LABELS; ask <= TIDE_REQUEST_ARRIVALS; ask++) {
+    for (unsigned ask = TIDE_REQUEST_LABELS; ask <= TIDE_REQUEST_DELAYS; ask++) {
         union tide_source_response response;
 
         if (ask == TIDE_REQUEST_PUSHDOWN) /* Its responses look like those to LABELS. */

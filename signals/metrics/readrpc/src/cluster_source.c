@@ -103,8 +103,6 @@ static enum tide_err run(struct read *read, struct tide_query_limits *limits,
         .query = tide_buf_view(&query),
         .catalog = request->select.catalog,
         .affinity = request->affinity,
-        /* The replica that reports arrivals tracks out-of-order samples from then on. */
-        .leaders_only = request->kind == TIDE_REQUEST_ARRIVALS,
         .context = read,
         .diag = diag};
     if (err == TIDE_OK)

@@ -3,7 +3,7 @@
 
 #define MATCHERS_MAX 1024
 
-_Static_assert((int)SERIES__QUERY__KIND__ARRIVALS == TIDE_REQUEST_ARRIVALS,
+_Static_assert((int)SERIES__QUERY__KIND__DELAYS == TIDE_REQUEST_DELAYS,
                "the message has the same numbers");
 _Static_assert((int)SERIES__METADATA__KIND__STATESET == TIDE_KIND_STATESET,
                "the message has the same numbers");
@@ -45,7 +45,7 @@ enum tide_err tide__query_read(struct tide_slice bytes, struct tide_arena *arena
 
     if (query == NULL)
         return err;
-    if ((unsigned)query->kind > TIDE_REQUEST_ARRIVALS)
+    if ((unsigned)query->kind > TIDE_REQUEST_DELAYS)
         return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED, "unknown kind of read request: %u",
                              (unsigned)query->kind);
     if (query->n_matchers > MATCHERS_MAX)
@@ -96,48 +96,6 @@ static enum tide_err labels_of(const ProtobufCBinaryData *texts, size_t count,
     return pairs == NULL ? TIDE_ERR_NO_MEMORY : count % 2 != 0 ? TIDE_ERR_CORRUPT : TIDE_OK;
 }
 
-static bool arrivals_write(const struct tide_arrivals *from, struct tide_arena *arena,
-                           Series__Arrivals *out)
-{
-    Series__Arrivals__Late *late = tide_arena_new_array(arena, from->late_count + 1, sizeof(*late));
-
-    series__arrivals__init(out);
-    out->late = tide_arena_new_array(arena, from->late_count + 1, sizeof(Series__Arrivals__Late *));
-    if (late == NULL || out->late == NULL)
-        return false;
-    out->memory = from->memory;
-    out->place = from->place;
-    out->delays = from->delays;
-    out->n_late = from->late_count;
-    for (size_t i = 0; i < from->late_count; i++) {
-        series__arrivals__late__init(&late[i]);
-        late[i].metric = from->late[i].metric;
-        late[i].min_ms = from->late[i].min_ms;
-        late[i].max_ms = from->late[i].max_ms;
-        late[i].from_clients = from->late[i].from_clients;
-        out->late[i] = &late[i];
-    }
-    return true;
-}
-
-static enum tide_err arrivals_of(const Series__Arrivals *from, struct tide_arena *arena,
-                                 struct tide_arrivals *out)
-{
-    struct tide_late_samples *late = tide_arena_new_array(arena, from->n_late + 1, sizeof(*late));
-
-    if (late == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < from->n_late; i++)
-        late[i] = (struct tide_late_samples){from->late[i]->metric, from->late[i]->min_ms,
-                                             from->late[i]->max_ms, from->late[i]->from_clients};
-    *out = (struct tide_arrivals){.memory = from->memory,
-                                  .place = from->place,
-                                  .delays = from->delays,
-                                  .late = late,
-                                  .late_count = from->n_late};
-    return TIDE_OK;
-}
-
 enum tide_err tide__read_response_write(enum tide_request_kind ask,
                                         const union tide_source_response *response,
                                         struct tide_arena *arena, struct tide_buf *out)
@@ -148,7 +106,7 @@ enum tide_err tide__read_response_write(enum tide_request_kind ask,
     Series__Metadata metadata = SERIES__METADATA__INIT;
     Series__Stats stats = SERIES__STATS__INIT;
     Series__Pair pair = SERIES__PAIR__INIT;
-    Series__Arrivals arrivals;
+    Series__Delays delays = SERIES__DELAYS__INIT;
 
     switch (ask) {
     case TIDE_REQUEST_LABELS:
@@ -183,11 +141,10 @@ enum tide_err tide__read_response_write(enum tide_request_kind ask,
         stats.min_ms = response->stats.min_ms;
         stats.max_ms = response->stats.max_ms;
         break;
-    case TIDE_REQUEST_ARRIVALS:
-        result.value_case = SERIES__RESULT__VALUE_ARRIVALS;
-        result.arrivals = &arrivals;
-        if (!arrivals_write(&response->arrivals, arena, &arrivals))
-            return TIDE_ERR_NO_MEMORY;
+    case TIDE_REQUEST_DELAYS:
+        result.value_case = SERIES__RESULT__VALUE_DELAYS;
+        result.delays = &delays;
+        delays.bits = response->delays;
         break;
     default:
         result.value_case = SERIES__RESULT__VALUE_PAIR;
@@ -240,9 +197,9 @@ enum tide_err tide__read_response_of(enum tide_request_kind ask, const Series__R
             {tide_proto_slice(result->pair->name), tide_proto_slice(result->pair->value)},
             result->pair->series};
         return ask == TIDE_REQUEST_PAIRS ? TIDE_OK : TIDE_ERR_CORRUPT;
-    case SERIES__RESULT__VALUE_ARRIVALS:
-        return ask == TIDE_REQUEST_ARRIVALS ? arrivals_of(result->arrivals, arena, &out->arrivals)
-                                            : TIDE_ERR_CORRUPT;
+    case SERIES__RESULT__VALUE_DELAYS:
+        out->delays = result->delays->bits;
+        return ask == TIDE_REQUEST_DELAYS ? TIDE_OK : TIDE_ERR_CORRUPT;
     default:
         return TIDE_ERR_CORRUPT;
     }

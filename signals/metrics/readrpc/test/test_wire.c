@@ -54,7 +54,7 @@ static void test_wire__impossible_requests_are_refused(void **state)
         const char *pattern;
         enum tide_err err;
     } cases[] = {{TIDE_REQUEST_PAIRS, TIDE_MATCH_RE, "a.*b", TIDE_OK},
-                 {TIDE_REQUEST_ARRIVALS + 1, 0, "", TIDE_ERR_UNSUPPORTED},
+                 {TIDE_REQUEST_DELAYS + 1, 0, "", TIDE_ERR_UNSUPPORTED},
                  {UINT32_MAX, 0, "", TIDE_ERR_UNSUPPORTED},
                  {0, TIDE_MATCH_NRE + 1, "", TIDE_ERR_CORRUPT},
                  {0, UINT32_MAX, "", TIDE_ERR_CORRUPT},
@@ -117,7 +117,7 @@ static void test_wire__responses_are_to_their_question(void **state)
     assert_true(tide_labels_eq(same.exemplar.exemplar.labels, response.exemplar.exemplar.labels));
     assert_true(same.exemplar.exemplar.ts_ms == -5);
     assert_true(same.exemplar.exemplar.bits == TIDE_STALE_BITS);
-    for (unsigned kind = TIDE_REQUEST_SERIES; kind <= TIDE_REQUEST_ARRIVALS; kind++)
+    for (unsigned kind = TIDE_REQUEST_SERIES; kind <= TIDE_REQUEST_DELAYS; kind++)
         assert_int_equal(tide__read_response_of((enum tide_request_kind)kind, found, arena, &same),
                          kind == TIDE_REQUEST_EXEMPLARS ? TIDE_OK : TIDE_ERR_CORRUPT);
     found->exemplar->n_labels--; /* A name without a value. */

@@ -59,7 +59,6 @@ struct tide_apply {
     /* Set by `decode`: the keys that the push states, as in struct tide_push_summary. A shard that
      * was split may no longer own them. */
     struct tide_key_range keys;
-    bool is_new_head; /* Set for `apply`: the head was created for this push. */
     /* The response. Its arrays belong to the applier, and are valid until the next `decode`. */
     struct tide_push_result result;
 };

@@ -326,8 +326,6 @@ static enum tide_err take(struct tide_head *head, uint32_t ref, int64_t ts_ms,
         *why = TIDE_ERR_DUPLICATE_TIMESTAMP;
     if (outcome == TIDE__STORED) {
         tide__head_track_sample(head, ts_ms);
-        if (ts_ms <= tide__late_until(head))
-            tide__late_arrival(head, ref, ts_ms);
         return tide__start_store(head, ref, r, ts_ms, start_ms);
     }
     return TIDE_OK;

@@ -5,7 +5,6 @@
 #define TIDE_HEAD_HEAD_H
 
 #include "tide/base/file.h"
-#include "tide/model/arrivals.h"
 #include "tide/model/label_collector.h"
 #include "tide/model/push.h"
 #include "tide/model/source.h"
@@ -191,28 +190,13 @@ bool tide_head_has_before(struct tide_head *head, int64_t before_ms, uint64_t *s
 uint64_t tide_head_count_full(struct tide_head *head, int64_t from_ms, int64_t before_ms,
                               int64_t *last_ms);
 
-/* ---- Arrival statistics ---- */
+/* ---- Ingestion delays ---- */
 
 /* Tracks the ingestion delay of samples. For the writer. */
 void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
                               size_t count);
-/* Tracks the timestamps of samples that a client has just sent; not for a replay of the Raft log. A
- * ruler that queries this head for the first time learns how old they were, since it may have
- * evaluated their time before a restart, or on another replica. For the writer. */
-void tide_head_observe_received(struct tide_head *head, const int64_t *times_ms, size_t count);
-enum tide_head_origin {
-    TIDE_HEAD_CLIENTS,
-    TIDE_HEAD_RULE_RESULTS,     /* Results of rules, which never count as late. */
-    TIDE_HEAD_LATE_RULE_RESULTS /* Results that other rules may have missed. */
-};
-/* Sets the origin of the samples that follow. For the writer. */
-void tide_head_origin(struct tide_head *head, enum tide_head_origin origin);
-/* Serves TIDE_REQUEST_ARRIVALS. The result is in arena. Threads: any. Errors: TIDE_ERR_NO_MEMORY,
- * TIDE_ERR_IO. */
-TIDE_CHECK_RESULT enum tide_err tide_head_arrivals(struct tide_head *head, int64_t until_ms,
-                                                   struct tide_slice places,
-                                                   struct tide_arena *arena,
-                                                   struct tide_arrivals *out);
+/* Returns the response to TIDE_REQUEST_DELAYS. Threads: any. */
+uint64_t tide_head_usual_delays(const struct tide_head *head);
 
 /* ---- Readers ---- */
 

@@ -3,7 +3,6 @@
 #ifndef TIDE_MODEL_SOURCE_H
 #define TIDE_MODEL_SOURCE_H
 
-#include "tide/model/arrivals.h"
 #include "tide/model/downsample.h"
 #include "tide/model/histogram.h"
 #include "tide/model/sample.h"
@@ -226,10 +225,8 @@ enum tide_request_kind {
      * without pushdown fails with TIDE_ERR_UNSUPPORTED, and with TIDE_ERR_TOO_LARGE if it only
      * declines this request. */
     TIDE_REQUEST_PUSHDOWN,
-    /* Gets ingestion delays, and the late samples since the cursors in `name` (an array of struct
-     * tide_arrivals_cursor). From now on, samples up to maxt_ms are late. Each shard that has the
-     * tenant responds. */
-    TIDE_REQUEST_ARRIVALS
+    /* Gets the usual ingestion delays of the last minute from each shard that has the tenant. */
+    TIDE_REQUEST_DELAYS
 };
 
 /* A query and the subexpressions to evaluate, as promql encodes them. */
@@ -272,6 +269,10 @@ struct tide_pair_count {
     uint64_t series;
 };
 
+/* Bit i of a set of delays says that samples arrive with a delay between i and i + 1 times this.
+ * The last bit covers all longer delays. */
+#define TIDE_DELAY_MS 512
+
 /* A response. The kind of the request determines the member. */
 union tide_source_response {
     struct tide_slice text;
@@ -279,7 +280,7 @@ union tide_source_response {
     struct tide_metadata metadata;
     struct tide_source_stats stats;
     struct tide_pair_count pair;
-    struct tide_arrivals arrivals;
+    uint64_t delays;
 };
 
 /* Receives the responses to a request. */

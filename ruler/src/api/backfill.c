@@ -1,14 +1,13 @@
 /* Backfills recording rules on request. A client lists the groups, and then requests one short step
  * after the other. So the server keeps nothing, any querier or ruler can respond, and a step that
  * is repeated changes nothing: results are only added where there are none. */
-#include "api/api_private.h"
+#include "api_private.h"
 
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/codec/json.h"
 #include "tide/http/api.h"
-#include "tide/proto/proto.h"
 
 #define NS_MS INT64_C(1000000)
 /* A step takes no further evaluation times after this time. */
@@ -160,58 +159,33 @@ static enum tide_err read_time(const struct tide_http_exchange *x, const char *n
     return TIDE_OK;
 }
 
-/* Leaves the evaluation times to the ruler that it is about to evaluate. It waits for their
- * samples. */
-static void take_state(void *context, const struct tide_kv_entry *kv_entry)
-{
-    struct tide__group_state *state = context;
-    struct tide_arena *arena;
-    enum tide_err err;
-    const Ruler__Group *stored =
-        tide_proto_read_new(&ruler__group__descriptor, kv_entry->value, &arena, &err);
-
-    if (stored != NULL && !stored->is_retired && stored->eval_time_ns < state->eval_time_ns &&
-        stored->eval_time_ns > state->eval_time_ns - TIDE__CATCH_UP_NS)
-        state->eval_time_ns = stored->eval_time_ns;
-    tide_arena_free(arena);
-}
-
 /* Fills a first part of the times, and removes it from them. */
 static enum tide_err fill(struct tide_ruler *ruler, struct request *request,
                           struct tide__quota *quota, struct tide__group_state *state,
-                          struct tide__time_range *times)
+                          struct tide__backfill *backfill)
 {
-    const struct tide_kv *kv = ruler->options.kv;
     const struct tide__group *group = state->group;
+    const struct tide__time_range times = backfill->times;
     const int64_t until_ms = tide_clock_mono_ms() + STEP_MS;
+    int64_t last_ns = tide__rule_group_eval_time(group, tide_clock_wall_ms() * NS_MS);
     struct tide__eval_context env = tide__quota_eval_context(ruler, quota);
+    struct tide__group_progress progress;
     char key[TIDE__STATE_KEY_BYTES];
-    int64_t last_ms, next_ms = times->from_ms;
     enum tide_err err;
 
     env.whole = &ruler->backfills;
-    env.waits_for_memory = true;
-    state->eval_time_ns = tide__rule_group_eval_time(group, tide_clock_wall_ms() * NS_MS);
     tide__state_key(group, key);
-    err = kv->get(kv->context, tide_slice_str(key), take_state, state, &request->diag);
-    last_ms = state->eval_time_ns / NS_MS - group->offset_ms;
-    for (size_t i = 0; i < group->rule_count; i++)
-        if (selects_rule(request, &group->rules[i])) {
-            tide__time_ranges_add(&state->rules[i].outdated, times->from_ms,
-                                  times->to_ms <= last_ms ? times->to_ms : last_ms + 1);
-            state->rules[i].foreign = state->rules[i].outdated;
-        }
-    while (err == TIDE_OK && next_ms < times->to_ms &&
-           (next_ms == times->from_ms || tide_clock_mono_ms() < until_ms)) {
-        if (tide__rule_group_is_outdated(state))
-            err = tide__rule_group_recompute(state, &env, INT64_MAX, &request->diag);
-        next_ms = times->to_ms;
-        for (size_t i = 0; i < group->rule_count; i++)
-            if (state->rules[i].outdated.count > 0 &&
-                state->rules[i].outdated.list[0].from_ms < next_ms)
-                next_ms = state->rules[i].outdated.list[0].from_ms;
-    }
-    times->from_ms = next_ms;
+    err = tide__group_progress_read(ruler, key, &progress, &request->diag);
+    /* The ruler keeps the times that it is about to evaluate. It waits for their samples. */
+    if (progress.last_ns < last_ns && progress.last_ns > last_ns - TIDE__CATCH_UP_NS)
+        last_ns = progress.last_ns;
+    if (times.to_ms > tide__data_ms(group, last_ns))
+        backfill->times.to_ms = tide__data_ms(group, last_ns) + 1;
+    while (err == TIDE_OK && tide__backfill_is_pending(backfill) &&
+           (backfill->times.from_ms == times.from_ms || tide_clock_mono_ms() < until_ms))
+        err = tide__backfill_batch(backfill, state, &env, &request->diag);
+    if (!tide__backfill_is_pending(backfill))
+        backfill->times.from_ms = times.to_ms;
     return err == TIDE_ERR_CANCELED
                ? tide_diag_err(&request->diag, TIDE_ERR_UNAVAILABLE, "the rules are being reloaded")
                : err;
@@ -226,6 +200,8 @@ static enum tide_err step(struct tide_ruler *ruler, struct request *request,
                                        .name = request->group,
                                        .is_logql = request->is_logql};
     const size_t at = tide__rule_set_find(&ruler->set, &wanted);
+    struct tide__backfill backfill = {
+        .times = times, .rule = request->rule, .steps = TIDE__BACKFILL_STEPS_MAX};
     struct tide__group_state state;
     enum tide_err err;
 
@@ -234,12 +210,12 @@ static enum tide_err step(struct tide_ruler *ruler, struct request *request,
                              "there is no such group with recording rules");
     err = tide__rule_group_state_init(&state, ruler->set.groups[at]);
     if (err == TIDE_OK)
-        err = fill(ruler, request, ruler->runs[at]->quota, &state, &times);
-    tide_json_field_i64(json, "nextMs", times.from_ms);
-    tide_json_field_u64(json, "written", state.recomputed.written);
-    tide_json_field_u64(json, "refused", state.recomputed.refused);
-    tide_json_field_u64(json, "failed", state.recomputed.failed);
-    if (state.recomputed.failed > 0)
+        err = fill(ruler, request, ruler->runs[at]->quota, &state, &backfill);
+    tide_json_field_i64(json, "nextMs", backfill.times.from_ms);
+    tide_json_field_u64(json, "written", backfill.written);
+    tide_json_field_u64(json, "refused", backfill.refused);
+    tide_json_field_u64(json, "failed", backfill.failed);
+    if (backfill.failed > 0)
         tide_json_field_str(
             json, "lastError",
             request->diag.text[0] != '\0'

@@ -1,0 +1,140 @@
+/* A group waits for its input: for samples that usually arrive late, and, while it catches up or
+ * backfills, for the groups whose results it reads. A result is never corrected afterwards. */
+#include "labels_private.h"
+#include "ruler_private.h"
+
+#include "tide/base/clock.h"
+#include "tide/proto/proto.h"
+
+/* The delays of a tenant are requested this often. So if a shard does not respond, only one group
+ * waits for the timeout. */
+#define DELAYS_EVERY_MS 10000
+#define DELAYS_TIMEOUT_MS 2000
+
+/* ---- Samples ---- */
+
+struct tenant_delays {
+    struct tide_map_node node;
+    uint64_t delays; /* See TIDE_DELAY_MS. */
+    int64_t due_ms;  /* Monotonic clock: the next request. */
+};
+
+static bool take_delays(void *delays, const union tide_source_response *response)
+{
+    *(uint64_t *)delays |= response->delays;
+    return true;
+}
+
+/* Returns the last known delays of a tenant. Errors do not stop rules, which may be alerts about
+ * their reason. */
+static uint64_t delays_of(struct tide_ruler *ruler, struct tide_slice tenant)
+{
+    const struct tide_source *source = ruler->environment.source;
+    const struct tide_source_request request = {.kind = TIDE_REQUEST_DELAYS,
+                                                .select = {.tenant = tenant}};
+    const int64_t now_ms = tide_clock_mono_ms();
+    struct tide_query_limits limits = {.deadline_mono_ms = now_ms + DELAYS_TIMEOUT_MS};
+    struct tenant_delays *entry;
+    uint64_t delays = 0;
+
+    pthread_mutex_lock(&ruler->lock);
+    entry = tide_map_get(&ruler->delays, tenant);
+    if (entry == NULL)
+        entry = tide_map_add(&ruler->delays, tenant, sizeof(*entry));
+    if (entry != NULL && entry->due_ms <= now_ms) {
+        enum tide_err err;
+
+        entry->due_ms = now_ms + DELAYS_EVERY_MS;
+        pthread_mutex_unlock(&ruler->lock);
+        err = source->request(source->context, &request, &limits,
+                              (struct tide_response_sink){&delays, take_delays}, NULL);
+        pthread_mutex_lock(&ruler->lock);
+        if (err == TIDE_OK)
+            entry->delays = delays;
+    }
+    delays = entry == NULL ? 0 : entry->delays;
+    pthread_mutex_unlock(&ruler->lock);
+    return delays;
+}
+
+int64_t tide__ingestion_wait_ms(struct tide_ruler *ruler, const struct tide__group *group,
+                                bool *is_incomplete)
+{
+    const int64_t max_ms = ruler->settings->wait_ms;
+    /* Shards do not measure the delay of logs, which most senders batch for some seconds. */
+    int64_t wait_ms = group->reads_logs ? max_ms : 0;
+    uint64_t delays = wait_ms == max_ms ? 0 : delays_of(ruler, group->tenant);
+
+    *is_incomplete = false;
+    for (int64_t delay_ms = TIDE_DELAY_MS; delays != 0; delays >>= 1, delay_ms += TIDE_DELAY_MS) {
+        if ((delays & 1) != 0 && delay_ms <= max_ms)
+            wait_ms = delay_ms;
+        else if ((delays & 1) != 0) /* Waiting is of no use for samples that come later still. */
+            *is_incomplete = delay_ms > group->offset_ms;
+    }
+    return wait_ms > group->offset_ms ? wait_ms - group->offset_ms : 0;
+}
+
+/* ---- Other groups ---- */
+
+static void take_progress(void *context, const struct tide_kv_entry *kv_entry)
+{
+    struct tide_arena *arena;
+    enum tide_err err;
+    const Ruler__Group *stored =
+        tide_proto_read_new(&ruler__group__descriptor, kv_entry->value, &arena, &err);
+
+    if (stored != NULL && !stored->is_retired)
+        *(struct tide__group_progress *)context = (struct tide__group_progress){
+            .last_ns = stored->eval_time_ns,
+            .next_ns = stored->eval_time_ns + stored->interval_ms * 1000000,
+            .is_backfilled = stored->backfill_from_ms >= stored->backfill_to_ms};
+    tide_arena_free(arena);
+}
+
+enum tide_err tide__group_progress_read(const struct tide_ruler *ruler, const char *key,
+                                        struct tide__group_progress *out, struct tide_diag *diag)
+{
+    const struct tide_kv *kv = ruler->options.kv;
+
+    *out = (struct tide__group_progress){.next_ns = INT64_MAX};
+    return kv->get(kv->context, tide_slice_str(key), take_progress, out, diag);
+}
+
+/* Returns whether a rule may read the results of another one, whose name it selects. The rules of
+ * all objectives have the same names, but each objective reads its own. */
+static bool may_read(const struct tide__group *group, const struct tide__rule *rule,
+                     const struct tide__rule *other)
+{
+    const struct tide_slice id = TIDE_SLICE("sloth_id");
+
+    return !other->alerts && (!group->is_slo || tide_slice_eq(tide__rule_label(rule, id),
+                                                              tide__rule_label(other, id)));
+}
+
+struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
+                                                 const struct tide__group *group)
+{
+    const struct tide__rule_set *set = &ruler->set;
+    struct tide__group_progress all = {.next_ns = INT64_MAX, .is_backfilled = true}, one;
+    struct tide__state_keys inputs = {.count = 0};
+    size_t end;
+
+    tide__ruler_read_begin(ruler);
+    for (const struct tide__rule *rule = group->rules; rule < group->rules + group->rule_count;
+         rule++)
+        for (size_t m = 0; m < rule->metric_count; m++)
+            for (size_t i = tide__rule_set_named(set, group->tenant, rule->metrics[m], &end);
+                 i < end; i++)
+                if (set->groups[set->named[i].group] != group &&
+                    may_read(group, rule, set->named[i].rule))
+                    tide__state_keys_add(&inputs, set->groups[set->named[i].group]);
+    tide__ruler_read_end(ruler);
+    for (size_t i = 0; i < inputs.count; i++) {
+        if (tide__group_progress_read(ruler, inputs.keys[i], &one, NULL) != TIDE_OK)
+            return (struct tide__group_progress){0};
+        all.next_ns = one.next_ns < all.next_ns ? one.next_ns : all.next_ns;
+        all.is_backfilled = all.is_backfilled && one.is_backfilled;
+    }
+    return all;
+}

@@ -1,0 +1,254 @@
+#include "influence_private.h"
+
+#include "tide/base/hash.h"
+
+#define PRESENCE (TIDE__APPEARS | TIDE__VANISHES)
+#define VALUE (TIDE__RISES | TIDE__FALLS)
+#define ANY (PRESENCE | VALUE)
+
+/* ---- From the changes of a node that matter to those of its operand ---- */
+
+static unsigned when(unsigned changes, unsigned any_of, unsigned then)
+{
+    return (changes & any_of) != 0 ? then : 0;
+}
+
+/* For sums and maxima, which grow with their input. Values are assumed not to be negative. */
+static unsigned growing(unsigned changes)
+{
+    return changes | when(changes, TIDE__RISES, TIDE__APPEARS) |
+           when(changes, TIDE__FALLS, TIDE__VANISHES);
+}
+
+static unsigned shrinking(unsigned changes)
+{
+    return changes | when(changes, TIDE__RISES, TIDE__VANISHES) |
+           when(changes, TIDE__FALLS, TIDE__APPEARS);
+}
+
+static unsigned negated(unsigned changes)
+{
+    return when(changes, TIDE__APPEARS, TIDE__VANISHES) |
+           when(changes, TIDE__VANISHES, TIDE__APPEARS);
+}
+
+/* For operations that have a result where they have input, with any value. */
+static unsigned unordered(unsigned changes)
+{
+    return changes | when(changes, VALUE, ANY);
+}
+
+/* ---- Nodes ---- */
+
+static void match_by(struct tide__influence *child, bool on, const struct tide_slice *labels,
+                     size_t count)
+{
+    child->on = on;
+    child->labels = labels;
+    child->label_count = count;
+}
+
+static unsigned through_call(const struct tide_call *call, unsigned changes,
+                             struct tide__influence *child)
+{
+    static const struct tide_slice bound = {(const uint8_t *)"le", 2};
+
+    switch (call->fn) {
+    case TIDE_FN_ABSENT:
+    case TIDE_FN_ABSENT_OVER_TIME:
+        match_by(child, true, NULL, 0);
+        child->is_absent = true;
+        return negated(changes);
+    case TIDE_FN_SCALAR:
+    case TIDE_FN_INFO:
+    case TIDE_FN_HISTOGRAM_QUANTILES:
+        match_by(child, true, NULL, 0);
+        return ANY;
+    case TIDE_FN_HISTOGRAM_QUANTILE:
+    case TIDE_FN_HISTOGRAM_FRACTION:
+        match_by(child, false, &bound, 1);
+        return unordered(changes);
+    case TIDE_FN_LABEL_REPLACE:
+    case TIDE_FN_LABEL_JOIN:
+        match_by(child, false, &tide_expr_unparen(call->args[1])->u.string, 1);
+        return changes;
+    case TIDE_FN_LAST_OVER_TIME:
+    case TIDE_FN_SORT:
+    case TIDE_FN_SORT_DESC:
+    case TIDE_FN_ROUND:
+    case TIDE_FN_CLAMP_MIN:
+    case TIDE_FN_CLAMP_MAX:
+    case TIDE_FN_HISTOGRAM_COUNT:
+        return changes;
+    case TIDE_FN_RATE:
+    case TIDE_FN_INCREASE:
+    case TIDE_FN_CHANGES:
+    case TIDE_FN_RESETS:
+        return growing(changes) | when(changes, VALUE, VALUE); /* A fall counts as a reset. */
+    case TIDE_FN_SUM_OVER_TIME:
+    case TIDE_FN_COUNT_OVER_TIME:
+    case TIDE_FN_MAX_OVER_TIME:
+        return growing(changes);
+    case TIDE_FN_MIN_OVER_TIME:
+        return shrinking(changes);
+    default:
+        return unordered(changes);
+    }
+}
+
+static unsigned through_aggregation(const struct tide_aggregation *aggregation, unsigned changes,
+                                    struct tide__influence *child)
+{
+    match_by(child, !aggregation->without, aggregation->labels, aggregation->label_count);
+    switch (aggregation->op) {
+    case TIDE_AGG_SUM:
+    case TIDE_AGG_MAX:
+        return growing(changes);
+    case TIDE_AGG_COUNT:
+    case TIDE_AGG_GROUP:
+        return growing(changes) & PRESENCE;
+    case TIDE_AGG_MIN:
+        return shrinking(changes);
+    case TIDE_AGG_COUNT_VALUES:
+        match_by(child, true, NULL, 0);
+        return ANY;
+    default:
+        return ANY;
+    }
+}
+
+/* Returns whether an operand has the same value at all times, and is not negative. */
+static bool is_constant(const struct tide_expr *expr)
+{
+    expr = tide_expr_unparen(expr);
+    if (expr->kind == TIDE_EXPR_BINARY && expr->u.binary.op != TIDE_OP_SUB)
+        return is_constant(expr->u.binary.lhs) && is_constant(expr->u.binary.rhs);
+    return expr->kind == TIDE_EXPR_NUMBER && expr->u.number >= 0;
+}
+
+static unsigned through_constant(enum tide_binary_op op, bool is_left, unsigned changes)
+{
+    const bool is_above = (op == TIDE_OP_GT || op == TIDE_OP_GE) == is_left;
+
+    switch (op) {
+    case TIDE_OP_GT:
+    case TIDE_OP_GE:
+    case TIDE_OP_LT:
+    case TIDE_OP_LE:
+        return changes | when(changes, TIDE__APPEARS, is_above ? TIDE__RISES : TIDE__FALLS) |
+               when(changes, TIDE__VANISHES, is_above ? TIDE__FALLS : TIDE__RISES);
+    case TIDE_OP_ADD:
+    case TIDE_OP_MUL:
+        return changes;
+    case TIDE_OP_SUB:
+    case TIDE_OP_DIV:
+        return is_left ? changes : changes | VALUE;
+    default:
+        return changes | VALUE;
+    }
+}
+
+static unsigned through_binary(const struct tide_binary *binary, bool is_left, unsigned changes,
+                               struct tide__influence *child)
+{
+    const struct tide_matching *matching = &binary->matching;
+    /* This side of a set operator only passes its own series on. */
+    const bool passes = tide_binary_op_is_set(binary->op) && is_left != (binary->op == TIDE_OP_OR);
+
+    if (passes)
+        return changes;
+    if (!binary->has_matching)
+        return is_constant(is_left ? binary->rhs : binary->lhs) && !binary->return_bool
+                   ? through_constant(binary->op, is_left, changes)
+                   : ANY;
+    if (matching->card == (is_left ? TIDE_CARD_MANY_TO_ONE : TIDE_CARD_ONE_TO_MANY) &&
+        !matching->has_fill_left && !matching->has_fill_right)
+        match_by(child, false, matching->include, matching->include_count);
+    else
+        match_by(child, matching->on, matching->labels, matching->label_count);
+    switch (binary->op) {
+    case TIDE_OP_AND:
+        return changes & PRESENCE;
+    case TIDE_OP_UNLESS:
+        return negated(changes);
+    case TIDE_OP_OR: /* The right side takes the place of a series that vanishes. */
+        return matching->on || matching->label_count > 0 ? ANY : unordered(changes);
+    default: /* One side may stand still while the other one goes on. */
+        return ANY;
+    }
+}
+
+struct tide__influence tide__influence_of_child(const struct tide__influence *parent,
+                                                const struct tide_expr *expr, size_t i)
+{
+    struct tide__influence child = {.parent = parent, .begins = parent->begins};
+
+    if (expr->kind == TIDE_EXPR_CALL)
+        child.begins = through_call(&expr->u.call, parent->begins, &child);
+    else if (expr->kind == TIDE_EXPR_AGGREGATE)
+        child.begins = through_aggregation(&expr->u.aggregation, parent->begins, &child);
+    else if (expr->kind == TIDE_EXPR_BINARY)
+        child.begins = through_binary(&expr->u.binary, i == 0, parent->begins, &child);
+    else if (expr->kind == TIDE_EXPR_UNARY)
+        child.begins = unordered(parent->begins);
+    return child;
+}
+
+/* ---- Labels ---- */
+
+/* Returns whether a label goes unchanged from a node to its ancestor `end`. NULL means the alert.
+ */
+static bool keeps(const struct tide__influence *node, const struct tide__influence *end,
+                  struct tide_slice name)
+{
+    for (; node != end; node = node->parent) {
+        bool is_listed = false;
+
+        for (size_t i = 0; i < node->label_count && !is_listed; i++)
+            is_listed = tide_slice_eq(node->labels[i], name);
+        if (is_listed != node->on)
+            return false;
+    }
+    return !tide_slice_starts(name, TIDE_SLICE("__")) &&
+           !tide_slice_eq(name, TIDE_SLICE("alertname"));
+}
+
+bool tide__influence_selects(const struct tide__influence *node, struct tide_labels series)
+{
+    for (const struct tide__influence *at = node; at != NULL; at = at->parent)
+        for (size_t i = 0; at->selector != NULL && i < at->selector->matcher_count; i++) {
+            const struct tide_matcher *matcher = &at->selector->matchers[i];
+
+            if (keeps(node, at->parent, matcher->name) &&
+                !tide_matcher_match(matcher, tide_labels_get(series, matcher->name)))
+                return false;
+        }
+    return true;
+}
+
+bool tide__influence_reaches(const struct tide__influence *node,
+                             const struct tide_selector *selector, struct tide_labels alert)
+{
+    for (; node != NULL && !node->is_absent; node = node->parent)
+        selector = node->selector != NULL ? node->selector : selector;
+    for (size_t i = 0; node != NULL && i < alert.count; i++) {
+        bool fits = !keeps(node->parent, NULL, alert.pairs[i].name);
+
+        for (size_t k = 0; k < selector->matcher_count && !fits; k++)
+            fits = tide_slice_eq(selector->matchers[k].name, alert.pairs[i].name) &&
+                   tide_slice_eq(selector->matchers[k].value, alert.pairs[i].value);
+        if (!fits)
+            return false;
+    }
+    return true;
+}
+
+uint64_t tide__influence_key(const struct tide__influence *node, struct tide_labels labels)
+{
+    uint64_t key = 0;
+
+    for (size_t i = 0; i < labels.count; i++)
+        if (keeps(node, NULL, labels.pairs[i].name))
+            key = tide_hash64(labels.pairs[i].value, tide_hash64(labels.pairs[i].name, key));
+    return key;
+}

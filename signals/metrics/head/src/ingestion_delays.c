@@ -1,0 +1,46 @@
+/* Tracks how long after their time samples arrive, so that rules can wait for them. This is not
+ * part of the replicated state, so it is neither in checkpoints nor the same on all replicas. */
+#include "head_private.h"
+
+/* How often delays are summed up. */
+#define DELAYS_MS 20000
+/* About this many samples of each push are looked at. */
+#define DELAY_SAMPLES 16
+
+/* Returns by how much to_ms is later than from_ms, if it is. Any times may come from outside. */
+static uint64_t distance(int64_t from_ms, int64_t to_ms)
+{
+    return (uint64_t)to_ms - (uint64_t)from_ms;
+}
+
+void tide_head_observe_delays(struct tide_head *head, int64_t now_ms, const int64_t *times_ms,
+                              size_t count)
+{
+    uint64_t delays = 0;
+
+    if (now_ms < head->delays_since_ms || distance(head->delays_since_ms, now_ms) > DELAYS_MS) {
+        for (size_t i = 2; i > 0; i--)
+            atomic_store_explicit(&head->delays[i],
+                                  atomic_load_explicit(&head->delays[i - 1], memory_order_relaxed),
+                                  memory_order_relaxed);
+        atomic_store_explicit(&head->delays[0], 0, memory_order_relaxed);
+        head->delays_since_ms = now_ms;
+    }
+    for (size_t i = 0; i < count; i += 1 + count / DELAY_SAMPLES) {
+        const uint64_t units = distance(times_ms[i], now_ms) / TIDE_DELAY_MS;
+
+        if (now_ms > times_ms[i])
+            delays |= (uint64_t)1 << (units < 63 ? units : 63);
+    }
+    atomic_fetch_or_explicit(&head->delays[0], delays, memory_order_relaxed);
+}
+
+uint64_t tide_head_usual_delays(const struct tide_head *head)
+{
+    uint64_t delays[3];
+
+    for (size_t i = 0; i < 3; i++)
+        delays[i] = atomic_load_explicit(&head->delays[i], memory_order_relaxed);
+    /* The delays of a client that was disconnected for a while are in one period only. */
+    return delays[1] & (delays[0] | delays[2]);
+}

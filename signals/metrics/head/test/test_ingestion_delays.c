@@ -1,0 +1,60 @@
+/* Tests of the statistics that a head keeps about how late samples arrive. */
+#include "support_model.h"
+
+#include <setjmp.h>
+#include <stdarg.h>
+#include <stdlib.h>
+
+#include <cmocka.h>
+
+static struct tide_head *new_head(void)
+{
+    const struct tide_head_options options = tide_head_options_default;
+    struct tide_head *head;
+
+    assert_int_equal(tide_head_new(&options, &head), TIDE_OK);
+    return head;
+}
+
+static void test_ingestion_delays__usual_delays_are_those_that_last(void **state)
+{
+    struct tide_head *head = new_head();
+    int64_t now_ms = 1000000;
+
+    (void)state;
+    for (int second = 0; second < 120; second++, now_ms += 1000) {
+        const int64_t times_ms[] = {now_ms + 50, now_ms - 2 * TIDE_DELAY_MS - 1,
+                                    second == 70 ? now_ms - 10 * TIDE_DELAY_MS : now_ms};
+
+        tide_head_observe_delays(head, now_ms, times_ms, 3);
+        if (second == 5)
+            assert_int_equal(tide_head_usual_delays(head), 0);
+        if (second > 65)
+            assert_int_equal(tide_head_usual_delays(head), 1 << 2);
+    }
+    tide_head_free(head);
+}
+
+/* Samples are looked at before their times are checked. */
+static void test_ingestion_delays__any_time_may_come(void **state)
+{
+    static const int64_t times_ms[] = {INT64_MIN, INT64_MAX, 0};
+    struct tide_head *head = new_head();
+
+    (void)state;
+    for (size_t i = 0; i < 3; i++)
+        for (int again = 0; again < 3; again++)
+            tide_head_observe_delays(head, times_ms[i] / 2, times_ms, 3);
+    assert_int_equal(tide_head_usual_delays(head), (uint64_t)1 << 63);
+    tide_head_free(head);
+}
+
+int main(void)
+{
+    const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_ingestion_delays__usual_delays_are_those_that_last),
+        cmocka_unit_test(test_ingestion_delays__any_time_may_come),
+    };
+
+    return cmocka_run_group_tests(tests, NULL, NULL);
+}
