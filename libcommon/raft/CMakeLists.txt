@@ -1,5 +1,13 @@
 # The archive, not the shared object: its core objects need neither libuv nor LZ4, and its version is fixed.
 find_library(TIDE_RAFT_ARCHIVE NAMES libraft.a REQUIRED)
+# Later commits of libraft have the same version number, but other fields and other rules for memory. This checks the fields, and the test
+# sim/libraft checks the behaviour. The header is the same for all architectures.
+find_file(TIDE_RAFT_HEADER NAMES raft.h REQUIRED)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${TIDE_RAFT_HEADER})
+file(SHA256 ${TIDE_RAFT_HEADER} header_hash)
+if(NOT header_hash STREQUAL "32d5863b81c05160f890e5b6e0d2c10f95de1b01de5b2f0ea9c0d61e8ea83975")
+    message(FATAL_ERROR "${TIDE_RAFT_HEADER} is not that of the release 0.22.1 of libraft. See libcommon/raft/LIBRAFT.md.")
+endif()
 tide_library(raft DEPS base LIBS ${TIDE_RAFT_ARCHIVE})
 
 add_executable(raft_bench EXCLUDE_FROM_ALL bench/raft_bench.c)

@@ -46,8 +46,16 @@ sim_ablation(8192 1 100)
 sim_ablation(16384 1 100 --members 1)
 sim_ablation(32768 1 100 --quiesce 1 --members 0)
 
-# Patches 1, 2, 512, 2048, 65536, 131072, 524288, 1048576 and 2097152 as scripts: random runs show them rarely or never.
-add_executable(sim_test_patches test_patches.c)
-target_link_libraries(sim_test_patches PRIVATE tide_sim cmocka)
-add_test(NAME sim/patches COMMAND sim_test_patches)
-set_tests_properties(sim/patches PROPERTIES TIMEOUT 120 LABELS sim)
+# This seed ends without a leader if a leader sends a membership change before its own disk has it.
+add_test(NAME sim/lost_change COMMAND sim_raft --first 946 --seeds 1 --voters 1 --voters-min 1 --members 1 --groups 1)
+set_tests_properties(sim/lost_change PROPERTIES TIMEOUT 600 LABELS sim)
+
+# These check the libraft that is linked, so they are unit tests, which also run in the cross build.
+foreach(name IN ITEMS patches libraft)
+    add_executable(sim_test_${name} test_${name}.c)
+    add_dependencies(unit_tests sim_test_${name})
+    target_link_libraries(sim_test_${name} PRIVATE tide_sim cmocka)
+    add_test(NAME sim/${name} COMMAND sim_test_${name})
+    set_tests_properties(sim/${name} PROPERTIES TIMEOUT 600 LABELS unit)
+endforeach()
+target_link_options(sim_test_libraft PRIVATE LINKER:--wrap=raft_step)

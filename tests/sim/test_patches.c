@@ -1,5 +1,6 @@
 /* Faults of libraft that random runs find rarely or never, as scripts: each must show with its
  * patch off, so that we notice when a patch is no longer needed, and must not with all patches on.
+ * Workarounds without a switch are tested only as they are. See libcommon/raft/LIBRAFT.md.
  *
  * The laboratory: replicas with instant disks and links that are there or not. */
 #include <setjmp.h>
@@ -40,6 +41,10 @@ struct lab {
     struct lab_mail *mail, **mail_end;
     uint64_t committed_term[INDEXES_MAX]; /* The terms of the applied entries. */
     bool unsafe;
+    bool quiesces; /* Set it before replicas are opened. */
+    uint64_t wall_ms;
+    struct tide__message sent; /* The last one, even if it was lost. Its pointers are invalid. */
+    uint64_t sent_after_seq, sent_snapshot_index;
     unsigned elections;
     unsigned lost_entries;  /* Sent where there was no link. */
     enum tide_err read_err; /* Result of the last read. */
@@ -60,7 +65,10 @@ static void hook_send(void *context, const struct tide__message *message, uint64
     struct lab *lab = ((struct lab_replica *)context)->lab;
     struct lab_mail *mail;
 
-    (void)after_seq; /* All is durable at once. */
+    lab->sent_after_seq = after_seq; /* lab_pump() makes all durable before it delivers. */
+    lab->sent = *message;
+    if (message->type == TIDE__INSTALL_SNAPSHOT)
+        lab->sent_snapshot_index = message->log_index;
     if (message->to < 1 || message->to > REPLICAS_MAX || !lab->link[message->from][message->to]) {
         lab->lost_entries += message->entry_count;
         return;
@@ -130,6 +138,17 @@ static void hook_dead(void *context, enum tide_err err, const char *reason)
     (void)context, (void)err, (void)reason;
 }
 
+static uint64_t hook_wall_ms(void *context)
+{
+    return ((struct lab_replica *)context)->lab->wall_ms;
+}
+
+static uint64_t hook_heard(void *context, uint64_t replica)
+{
+    (void)replica;
+    return ((struct lab_replica *)context)->lab->now_ms;
+}
+
 static struct lab *lab_new(void)
 {
     struct lab *lab = tide_mem_new(sizeof(*lab));
@@ -153,6 +172,8 @@ static void lab_open(struct lab *lab, uint64_t id, unsigned patches,
                   .fetch = hook_snapshot,
                   .restore = hook_restore,
                   .read_done = hook_read_done,
+                  .wall_ms = hook_wall_ms,
+                  .heard = lab->quiesces ? hook_heard : NULL,
                   .state = hook_state,
                   .dead = hook_dead},
         .id = 1,
@@ -233,16 +254,10 @@ static struct tide__group_status status_of(const struct lab *lab, int id)
     return status;
 }
 
-/* Lets time pass for one replica only, and has those it reaches forget their leader. */
+/* Lets time pass, in which only one replica starts elections. */
 static void lab_elect(struct lab *lab, int id)
 {
     for (int attempt = 0; attempt < 6 && status_of(lab, id).state != TIDE__LEADER; attempt++) {
-        for (int other = 1; other <= REPLICAS_MAX; other++) {
-            struct tide__group *core = lab->replicas[other].core;
-
-            if (core != NULL && lab->link[id][other] && core->raft.state == RAFT_FOLLOWER)
-                core->raft.follower_state.current_leader.id = 0;
-        }
         lab->now_ms += 2500;
         tide__group_tick(lab->replicas[id].core, lab->now_ms);
         lab_pump(lab);
@@ -305,6 +320,62 @@ static void craft(struct tide__stored *out, uint64_t term, uint64_t last, uint32
     out->marks[0] = (struct tide__mark){1, 1, TIDE__ENTRY_CHANGE, conf_payload(voters)};
 }
 
+/* Opens all voters of a new group, and lets the first one lead. */
+static struct lab *lab_start(struct lab *lab, unsigned patches, uint32_t voters)
+{
+    struct tide__members members;
+
+    members_of(&members, voters);
+    for (uint64_t id = 1; id <= voters; id++)
+        lab_open(lab, id, patches, NULL, &members);
+    lab_links(lab, "123");
+    lab_elect(lab, 1);
+    lab_heartbeats(lab, 1);
+    return lab;
+}
+
+/* Opens only replica 3, with 20 entries of term 1. */
+static struct lab *lab_follower(unsigned patches, uint32_t voters)
+{
+    struct lab *lab = lab_new();
+    struct tide__stored stored;
+
+    craft(&stored, 1, 20, voters);
+    lab_open(lab, 3, patches, &stored, NULL);
+    tide__stored_deinit(&stored);
+    return lab;
+}
+
+static void lab_receive(struct lab *lab, struct tide__message message)
+{
+    tide__group_receive(lab->replicas[message.to].core, &message, lab->now_ms);
+}
+
+/* Sends replica 3 a heartbeat, or one command of the message's term, after an entry of term 1. */
+static void lab_append(struct lab *lab, struct tide__message message)
+{
+    struct tide__entry entry = {message.term, TIDE__ENTRY_COMMAND,
+                                tide__payload_copy(TIDE_SLICE("\1x"))};
+
+    message.type = TIDE__APPEND;
+    message.to = 3;
+    message.log_term = message.log_index > 0;
+    message.entries = &entry;
+    lab_receive(lab, message);
+    tide__payload_unref(entry.payload);
+}
+
+/* Takes a snapshot of all that a replica has applied, and keeps no entries. Returns its index. */
+static uint64_t lab_snapshot(struct lab *lab, int id)
+{
+    const uint64_t index = status_of(lab, id).applied_index;
+
+    assert_int_equal(tide__group_snapshot(lab->replicas[id].core, index, TIDE_SLICE("m"), 0),
+                     TIDE_OK);
+    lab_pump(lab);
+    return index;
+}
+
 /* Four voters; the first leader promotes a fifth where only that one hears it, the second one
  * removes the first where only one voter hears it, then the first comes back: two majorities
  * without a common member (Ongaro, 2015). */
@@ -318,7 +389,7 @@ static bool own_term_script(unsigned patches)
     members_of(&members, 4);
     for (uint64_t id = 1; id <= 5; id++) {
         lab_open(lab, id, patches, NULL, id < 5 ? &members : NULL);
-        raft_set_pre_vote(&lab->replicas[id].core->raft, false);
+        raft_set_pre_vote(lab->replicas[id].core->libraft, false);
     }
     lab_links(lab, "12345");
     lab_elect(lab, 1);
@@ -530,7 +601,7 @@ static unsigned retry_script(unsigned patches)
     tide__stored_deinit(&stored);
     lab_links(lab, "123");
     /* It knows the first as its leader, who tells it. */
-    lab->replicas[3].core->raft.follower_state.current_leader.id = 1;
+    lab_append(lab, (struct tide__message){.from = 1, .term = 1, .log_index = 5});
     tide__group_receive(lab->replicas[3].core, &take_over, lab->now_ms);
     lab_run(lab, 60000);
     elections = lab->elections;
@@ -676,15 +747,8 @@ static unsigned heartbeat_script(unsigned patches)
 
     for (uint64_t busy_ms = 0; busy_ms <= 1200; busy_ms += 40) {
         for (uint64_t pause_ms = 40; pause_ms <= 400; pause_ms += 40) {
-            struct lab *lab = lab_new();
-            struct tide__members members;
+            struct lab *lab = lab_start(lab_new(), patches, 3);
 
-            members_of(&members, 3);
-            for (uint64_t id = 1; id <= 3; id++)
-                lab_open(lab, id, patches, NULL, &members);
-            lab_links(lab, "123");
-            lab_elect(lab, 1);
-            lab_heartbeats(lab, 1);
             for (uint64_t ms = 0; ms < busy_ms; ms += 40) {
                 late += !commits_at_once(lab, 1);
                 lab_run(lab, 40);
@@ -708,16 +772,9 @@ static void test_patch_heartbeat__lets_no_write_wait_after_a_pause(void **state)
  * still down. */
 static unsigned probe_script(unsigned patches)
 {
-    struct lab *lab = lab_new();
-    struct tide__members members;
+    struct lab *lab = lab_start(lab_new(), patches, 3);
     unsigned repeated;
 
-    members_of(&members, 3);
-    for (uint64_t id = 1; id <= 3; id++)
-        lab_open(lab, id, patches, NULL, &members);
-    lab_links(lab, "123");
-    lab_elect(lab, 1);
-    lab_heartbeats(lab, 1);
     lab_links(lab, "12");
     for (int i = 0; i < 10; i++)
         assert_true(commits_at_once(lab, 1));
@@ -743,17 +800,10 @@ static void test_patch_probe__repeats_no_entries_to_a_member_that_is_down(void *
 /* A follower reads right after a write, and no time passes. Returns the result of the read. */
 static enum tide_err send_commit_script(unsigned patches)
 {
-    struct lab *lab = lab_new();
+    struct lab *lab = lab_start(lab_new(), patches, 3);
     struct tide__read read = {.anywhere = true, .until_ms = UINT64_MAX};
-    struct tide__members members;
     enum tide_err err;
 
-    members_of(&members, 3);
-    for (uint64_t id = 1; id <= 3; id++)
-        lab_open(lab, id, patches, NULL, &members);
-    lab_links(lab, "123");
-    lab_elect(lab, 1);
-    lab_heartbeats(lab, 1);
     assert_true(commits_at_once(lab, 1));
     lab->read_err = TIDE_ERR_BUSY;
     tide__group_read(lab->replicas[2].core, &read, lab->now_ms);
@@ -771,6 +821,373 @@ static void test_patch_send_commit__lets_no_read_wait_for_a_heartbeat(void **sta
     assert_int_equal(send_commit_script(TIDE__PATCHES_ALL), TIDE_OK);
 }
 
+/* A follower has applied ten entries when its leader probes an earlier index. Then a leader that
+ * was restored from a copy replaces one of the ten. Returns whether the follower notices. */
+static bool commit_script(unsigned patches)
+{
+    struct lab *lab = lab_follower(patches, 3);
+    bool notices;
+
+    lab_append(lab, (struct tide__message){.from = 1, .term = 1, .log_index = 20, .commit = 10});
+    lab_append(lab, (struct tide__message){.from = 1, .term = 1, .log_index = 5, .commit = 12});
+    assert_int_equal(status_of(lab, 3).applied_index, 10);
+    lab_append(lab, (struct tide__message){.from = 2, .term = 2, .log_index = 7, .entry_count = 1});
+    notices = status_of(lab, 3).dead;
+    lab_free(lab);
+    return notices;
+}
+
+static void test_patch_commit__protects_applied_entries(void **state)
+{
+    (void)state;
+    assert_false(commit_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_COMMIT));
+    assert_true(commit_script(TIDE__PATCHES_ALL));
+}
+
+/* A second leader replaces entry 21 while it is being written. Returns the index that the follower
+ * takes for durable after the first write. */
+static uint64_t persisted_script(unsigned patches)
+{
+    struct lab *lab = lab_follower(patches, 3);
+    struct tide__op *first;
+    uint64_t index;
+
+    lab_append(lab,
+               (struct tide__message){.from = 1, .term = 1, .log_index = 20, .entry_count = 1});
+    lab_append(lab,
+               (struct tide__message){.from = 2, .term = 2, .log_index = 20, .entry_count = 1});
+    first = lab->ops;
+    lab->ops = first->next;
+    tide__group_persisted(lab->replicas[3].core, first, lab->now_ms);
+    tide__op_free(first);
+    index = status_of(lab, 3).stored_index;
+    lab_free(lab);
+    return index;
+}
+
+static void test_patch_persisted__waits_for_the_write_that_replaces_an_entry(void **state)
+{
+    (void)state;
+    assert_int_equal(persisted_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_PERSISTED), 21);
+    assert_int_equal(persisted_script(TIDE__PATCHES_ALL), 20);
+}
+
+/* Opens replica 3 with a snapshot of its 20 entries. */
+static struct lab *lab_compacted(void)
+{
+    struct lab *lab = lab_new();
+    struct tide__members members;
+
+    members_of(&members, 3);
+    lab_open(lab, 3, TIDE__PATCHES_ALL, NULL, &members);
+    for (uint64_t index = 1; index < 20; index++)
+        lab_append(lab, (struct tide__message){
+                            .from = 1, .term = 1, .log_index = index, .entry_count = 1});
+    lab_pump(lab);
+    lab_append(lab, (struct tide__message){.from = 1, .term = 1, .log_index = 20, .commit = 20});
+    assert_int_equal(lab_snapshot(lab, 3), 20);
+    return lab;
+}
+
+static void test_patch_trim__notices_a_leader_with_another_log(void **state)
+{
+    const struct tide__message short_log = {.from = 2, .term = 2, .log_index = 10};
+    struct lab *lab = lab_compacted();
+
+    (void)state;
+    lab_append(lab,
+               (struct tide__message){.from = 2, .term = 2, .log_index = 19, .entry_count = 1});
+    assert_true(status_of(lab, 3).dead);
+    lab_free(lab);
+
+    lab = lab_compacted();
+    lab_append(lab, short_log);
+    assert_false(status_of(lab, 3).dead);
+    lab->now_ms += 5000;
+    lab_append(lab, short_log);
+    assert_true(status_of(lab, 3).dead);
+    lab_free(lab);
+}
+
+/* The only voter hears of another leader in term 7. Returns the term in which it leads again. */
+static uint64_t single_script(unsigned patches)
+{
+    struct lab *lab = lab_start(lab_new(), patches, 1);
+    uint64_t term;
+
+    assert_int_equal(status_of(lab, 1).term, patches == TIDE__PATCHES_ALL ? 2 : 1);
+    lab_receive(lab, (struct tide__message){.type = TIDE__APPEND, .from = 2, .to = 1, .term = 7});
+    lab_run(lab, 5000);
+    assert_int_equal(lab_leader(lab), 1);
+    term = status_of(lab, 1).term;
+    lab_free(lab);
+    return term;
+}
+
+static void test_patch_single__does_not_lead_in_the_term_of_another(void **state)
+{
+    (void)state;
+    assert_int_equal(single_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_SINGLE), 7);
+    assert_int_equal(single_script(TIDE__PATCHES_ALL), 8);
+}
+
+/* The leader of two voters is asked to remove itself during a partition. Returns the leader a
+ * minute after the partition. */
+static int own_vote_script(unsigned patches, enum tide_err expected)
+{
+    struct lab *lab = lab_start(lab_new(), patches, 2);
+    int leader;
+
+    lab_links(lab, "");
+    assert_int_equal(tide__group_change(lab->replicas[1].core, 1, TIDE__REMOVE, 1, lab->now_ms),
+                     expected);
+    lab_run(lab, 5000);
+    lab_links(lab, "12");
+    lab_run(lab, 60000);
+    leader = lab_leader(lab);
+    lab_free(lab);
+    return leader;
+}
+
+static void test_patch_own_vote__leaves_a_group_that_can_elect(void **state)
+{
+    (void)state;
+    assert_int_equal(own_vote_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_OWN_VOTE, TIDE_OK), 0);
+    assert_int_not_equal(own_vote_script(TIDE__PATCHES_ALL, TIDE_ERR_INVALID), 0);
+}
+
+/* The leader of replica 3 has been silent for an election timeout when a pre-vote is requested. */
+static struct lab *lab_asked(unsigned patches, uint32_t voters, uint64_t candidate_index)
+{
+    struct lab *lab = lab_follower(patches, voters);
+
+    lab_append(lab, (struct tide__message){.from = 1, .term = 1, .log_index = 20});
+    lab->now_ms += 1000;
+    lab_receive(lab, (struct tide__message){.type = TIDE__VOTE,
+                                            .from = 2,
+                                            .to = 3,
+                                            .term = 2,
+                                            .log_index = candidate_index,
+                                            .log_term = 1,
+                                            .pre_vote = true});
+    assert_int_equal(lab->sent.type, TIDE__VOTE_RESULT);
+    return lab;
+}
+
+static void test_patch_role__votes_or_campaigns_when_the_leader_is_silent(void **state)
+{
+    (void)state;
+    for (int on = 0; on <= 1; on++) {
+        const unsigned patches = on ? TIDE__PATCHES_ALL : TIDE__PATCHES_ALL & ~TIDE__PATCH_ROLE;
+        struct lab *lab = lab_asked(patches, 2, 21); /* It lacks the entry that makes it a voter. */
+
+        assert_int_equal(lab->sent.granted, on);
+        lab_free(lab);
+        lab = lab_asked(patches, 3, 19);
+        tide__group_tick(lab->replicas[3].core, lab->now_ms);
+        assert_int_equal(status_of(lab, 3).state, on ? TIDE__CANDIDATE : TIDE__FOLLOWER);
+        lab_free(lab);
+    }
+}
+
+/* A member with an empty log fails to fetch a snapshot, and the leader takes another one. Returns
+ * whether that is sent within a minute. */
+static bool resend_snapshot_script(unsigned patches)
+{
+    struct lab *lab = lab_start(lab_new(), patches, 2);
+    struct tide__message refusal = {
+        .type = TIDE__APPEND_RESULT, .from = 3, .to = 1, .term = status_of(lab, 1).term};
+    bool is_sent;
+
+    lab_links(lab, "12");
+    assert_int_equal(
+        tide__group_change(lab->replicas[1].core, 3, TIDE__ADD_STANDBY, 1, lab->now_ms), TIDE_OK);
+    lab_pump(lab);
+    refusal.rejected = lab_snapshot(lab, 1);
+    lab_receive(lab, refusal);
+    assert_int_equal(lab->sent_snapshot_index, refusal.rejected);
+    assert_true(commits_at_once(lab, 1));
+    refusal.rejected = lab_snapshot(lab, 1);
+    for (int i = 0; i < 3000; i++) {
+        lab_receive(lab, refusal);
+        lab_run(lab, 20);
+    }
+    is_sent = lab->sent_snapshot_index == refusal.rejected;
+    lab_free(lab);
+    return is_sent;
+}
+
+static void test_patch_resend_snapshot__sends_the_newest_one(void **state)
+{
+    (void)state;
+    assert_false(resend_snapshot_script(TIDE__PATCHES_ALL & ~TIDE__PATCH_RESEND_SNAPSHOT));
+    assert_true(resend_snapshot_script(TIDE__PATCHES_ALL));
+}
+
+static void test_patch_own_term__refuses_a_change_before_the_barrier_is_committed(void **state)
+{
+    struct lab *lab = lab_follower(TIDE__PATCHES_ALL, 3);
+    struct tide__message vote = {.type = TIDE__VOTE_RESULT,
+                                 .from = 1,
+                                 .to = 3,
+                                 .term = 2,
+                                 .granted = true,
+                                 .pre_vote = true};
+
+    (void)state;
+    lab_run(lab, 2000);
+    lab_receive(lab, vote);
+    vote.pre_vote = false;
+    lab_receive(lab, vote);
+    assert_int_equal(lab_leader(lab), 3);
+    assert_int_equal(tide__group_change(lab->replicas[3].core, 1, TIDE__REMOVE, 1, lab->now_ms),
+                     TIDE_ERR_UNAVAILABLE);
+    lab_free(lab);
+}
+
+static void test_patch_retry__begins_each_further_round_with_a_pre_vote(void **state)
+{
+    struct lab *lab = lab_follower(TIDE__PATCHES_ALL, 3);
+
+    (void)state;
+    lab_append(lab, (struct tide__message){.from = 1, .term = 1, .log_index = 20});
+    lab_receive(lab, (struct tide__message){.type = TIDE__TIMEOUT_NOW,
+                                            .from = 1,
+                                            .to = 3,
+                                            .term = 1,
+                                            .log_index = 20,
+                                            .log_term = 1});
+    assert_true(lab->sent.disrupt);
+    lab_run(lab, 5000);
+    assert_false(lab->sent.disrupt);
+    assert_int_equal(status_of(lab, 3).term, 2);
+    lab_free(lab);
+}
+
+/* ---- Workarounds without a switch ---- */
+
+static void test_change__is_sent_when_it_is_durable_on_the_leader(void **state)
+{
+    struct lab *lab = lab_start(lab_new(), TIDE__PATCHES_ALL, 2);
+
+    (void)state;
+    assert_int_equal(tide__group_change(lab->replicas[1].core, 2, TIDE__TO_STANDBY, 1, lab->now_ms),
+                     TIDE_OK);
+    assert_int_equal(lab->sent.entry_count, 1);
+    assert_int_equal(lab->sent_after_seq, lab->ops->seq);
+    lab_free(lab);
+}
+
+static void test_second_leader__is_ignored(void **state)
+{
+    struct lab *lab = lab_start(lab_new(), TIDE__PATCHES_ALL, 3);
+    struct tide__payload *conf = conf_payload(3);
+    struct tide__message message = {.type = TIDE__APPEND,
+                                    .from = 2,
+                                    .to = 1,
+                                    .term = status_of(lab, 1).term,
+                                    .log_index = 1,
+                                    .log_term = 1};
+
+    (void)state;
+    lab_receive(lab, message);
+    message.type = TIDE__INSTALL_SNAPSHOT;
+    message.snapshot = tide__snapshot_new(1, 1, 1, conf->parts[0], TIDE_SLICE("state"));
+    lab_receive(lab, message);
+    assert_null(lab->mail);
+    assert_true(commits_at_once(lab, 1));
+    lab_free(lab);
+    tide__snapshot_unref(message.snapshot);
+    tide__payload_unref(conf);
+}
+
+static void test_catch_up__promotes_a_standby_that_has_everything(void **state)
+{
+    struct lab *lab = lab_start(lab_new(), TIDE__PATCHES_ALL, 2);
+    struct tide__group *leader = lab->replicas[1].core;
+    struct tide__members members;
+
+    (void)state;
+    lab_open(lab, 3, TIDE__PATCHES_ALL, NULL, NULL);
+    assert_int_equal(tide__group_change(leader, 3, TIDE__ADD_STANDBY, 1, lab->now_ms), TIDE_OK);
+    lab_run(lab, 1000);
+    assert_int_equal(tide__group_match(leader, 3), status_of(lab, 1).last_index);
+    assert_int_equal(tide__group_promote(leader, 3, 1, lab->now_ms), TIDE_OK);
+    lab_run(lab, 60000);
+    tide__group_members(leader, &members);
+    assert_int_equal(tide__members_voters(&members), 3);
+    lab_free(lab);
+}
+
+static void test_term__follows_the_clock(void **state)
+{
+    struct lab *lab = lab_new();
+
+    (void)state;
+    lab->wall_ms = 123456;
+    lab_start(lab, TIDE__PATCHES_ALL, 3);
+    assert_int_equal(lab_leader(lab), 1);
+    assert_int_equal(status_of(lab, 1).term, 123456);
+    lab_free(lab);
+}
+
+/* Returns the time until a vote is requested, rounded up to the tick after it. */
+static uint64_t ms_until_campaign(struct lab *lab)
+{
+    const uint64_t start_ms = lab->now_ms;
+
+    lab->sent = (struct tide__message){0};
+    while (lab->sent.type != TIDE__VOTE && lab->now_ms < start_ms + 5000)
+        lab_run(lab, 20);
+    return lab->now_ms - start_ms;
+}
+
+static void test_timer__is_shorter_than_that_of_libraft(void **state)
+{
+    struct lab *lab = lab_follower(TIDE__PATCHES_ALL, 3);
+
+    (void)state;
+    for (int i = 0; i < 20; i++) {
+        lab_append(lab, (struct tide__message){.from = 1, .term = 1, .log_index = 20});
+        assert_in_range(ms_until_campaign(lab), 1000, 1520);
+        assert_in_range(ms_until_campaign(lab), 500, 1020);
+    }
+    lab_free(lab);
+}
+
+static void test_timer__is_short_in_a_group_from_a_split(void **state)
+{
+    struct lab *lab = lab_new();
+    struct tide__stored stored = {.first = 1};
+    struct tide__members members;
+    struct tide__snapshot *first;
+
+    (void)state;
+    members_of(&members, 3);
+    first = tide__snapshot_first(&members, TIDE_SLICE("m"));
+    tide__stored_begin(&stored, first);
+    lab_open(lab, 3, TIDE__PATCHES_ALL, &stored, NULL);
+    assert_in_range(ms_until_campaign(lab), 200, 300);
+    lab_free(lab);
+    tide__stored_deinit(&stored);
+    tide__snapshot_unref(first);
+}
+
+static void test_timer__restarts_after_quiescence(void **state)
+{
+    struct lab *lab = lab_new();
+
+    (void)state;
+    lab->quiesces = true;
+    lab_start(lab, TIDE__PATCHES_ALL, 3);
+    lab_run(lab, 10000);
+    assert_true(status_of(lab, 3).quiescent);
+    lab_links(lab, "");
+    tide__group_wake(lab->replicas[3].core, lab->now_ms);
+    assert_in_range(ms_until_campaign(lab), 1000, 1520);
+    lab_free(lab);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -784,6 +1201,22 @@ int main(void)
         cmocka_unit_test(test_patch_heartbeat__lets_no_write_wait_after_a_pause),
         cmocka_unit_test(test_patch_probe__repeats_no_entries_to_a_member_that_is_down),
         cmocka_unit_test(test_patch_send_commit__lets_no_read_wait_for_a_heartbeat),
+        cmocka_unit_test(test_patch_commit__protects_applied_entries),
+        cmocka_unit_test(test_patch_persisted__waits_for_the_write_that_replaces_an_entry),
+        cmocka_unit_test(test_patch_trim__notices_a_leader_with_another_log),
+        cmocka_unit_test(test_patch_single__does_not_lead_in_the_term_of_another),
+        cmocka_unit_test(test_patch_own_vote__leaves_a_group_that_can_elect),
+        cmocka_unit_test(test_patch_role__votes_or_campaigns_when_the_leader_is_silent),
+        cmocka_unit_test(test_patch_resend_snapshot__sends_the_newest_one),
+        cmocka_unit_test(test_patch_own_term__refuses_a_change_before_the_barrier_is_committed),
+        cmocka_unit_test(test_patch_retry__begins_each_further_round_with_a_pre_vote),
+        cmocka_unit_test(test_change__is_sent_when_it_is_durable_on_the_leader),
+        cmocka_unit_test(test_second_leader__is_ignored),
+        cmocka_unit_test(test_catch_up__promotes_a_standby_that_has_everything),
+        cmocka_unit_test(test_term__follows_the_clock),
+        cmocka_unit_test(test_timer__is_shorter_than_that_of_libraft),
+        cmocka_unit_test(test_timer__is_short_in_a_group_from_a_split),
+        cmocka_unit_test(test_timer__restarts_after_quiescence),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -79,25 +79,7 @@ void tide__cache_evict(struct tide__group *group)
     }
 }
 
-/* ---- Terms and configurations ---- */
-
-/* libraft's trail has the index of the last entry of each term. */
-uint64_t tide__group_term_of(const struct tide__group *group, uint64_t index)
-{
-    const struct raft_trail *trail = &group->raft.trail;
-    unsigned count =
-        trail->size == 0 ? 0 : (trail->size + trail->back - trail->front) % trail->size;
-
-    if (index > trail->offset) {
-        for (unsigned i = 0; i < count; i++) {
-            unsigned at = (trail->front + i) % trail->size;
-
-            if (index <= trail->records[at].index)
-                return trail->records[at].term;
-        }
-    }
-    return index != 0 && index == trail->snapshot.index ? trail->snapshot.term : 0;
-}
+/* ---- Configurations ---- */
 
 enum tide_err tide__confs_add(struct tide__group *group, uint64_t index, struct tide__payload *conf)
 {

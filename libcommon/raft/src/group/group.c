@@ -3,7 +3,7 @@
  * appends its barrier, committed entries are applied, and libraft learns of committed
  * configurations.
  * Who owns which memory in libraft 0.22.1, found by reading its code. Other versions differ, so the
- * exact version is checked:
+ * build and a test check the library (../../LIBRAFT.md):
  * - START, CONFIGURATION, SNAPSHOT and PERSISTED_SNAPSHOT take over the configuration.
  * - If START fails, it frees the array of entries.
  * - Received AppendEntries: libraft frees entries[0].batch unless it returns the entries. It
@@ -17,7 +17,6 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-#define LIBRARY_VERSION 2201
 /* A healthy member has an entry long before this time, even with a slow disk. */
 #define LAGGING_MS 2000
 
@@ -27,11 +26,6 @@ struct step_input {
     uint64_t first;              /* and the index of the first of them. */
     uint32_t count;
 };
-
-bool tide__group_libraft_version_matches(void)
-{
-    return raft_version_number() == LIBRARY_VERSION;
-}
 
 enum tide_err tide__group_err(int raft_code)
 {
@@ -67,20 +61,14 @@ void tide__group_kill(struct tide__group *group, enum tide_err err, const char *
 
 /* ---- One step ---- */
 
-static uint64_t last_index(const struct tide__group *group)
-{
-    /* The function only reads; its prototype lacks const. */
-    return raft_last_index((struct raft *)(uintptr_t)&group->raft);
-}
-
-enum tide_err tide__group_persist_meta(struct tide__group *group)
+enum tide_err tide__group_persist_meta(struct tide__group *group, uint64_t term, uint64_t vote)
 {
     struct tide__op *op = tide__op_new(group, TIDE__OP_META, 0);
 
     if (op == NULL)
         return TIDE_ERR_NO_MEMORY;
-    op->term = group->raft.current_term;
-    op->vote = group->raft.voted_for;
+    op->term = term;
+    op->vote = vote;
     op->replica = group->raft.id;
     group->hooks.persist(group->hooks.context, op);
     group->after_seq = op->seq;
@@ -142,8 +130,8 @@ static enum tide_err persist_entries(struct tide__group *group, const struct raf
     group->hooks.persist(group->hooks.context, op);
     if (truncates)
         group->cuts[group->cut_count++] = (struct tide__cut){op->seq, first};
-    if (tide__patch_enabled(group, TIDE__PATCH_SINGLE) && changes &&
-        group->raft.state == RAFT_LEADER)
+    /* A voter that is demoted by an entry which the leader loses could block all elections. */
+    if (changes && group->raft.state == RAFT_LEADER)
         group->after_seq = op->seq;
     return TIDE_OK;
 
@@ -264,7 +252,7 @@ static enum tide_err process_update(struct tide__group *group, struct raft_updat
 
     if ((update->flags & (RAFT_UPDATE_CURRENT_TERM)) != 0 ||
         (update->flags & (RAFT_UPDATE_VOTED_FOR)) != 0)
-        err = tide__group_persist_meta(group);
+        err = tide__group_persist_meta(group, group->raft.current_term, group->raft.voted_for);
     if (err == TIDE_OK && (update->flags & (RAFT_UPDATE_ENTRIES)) != 0)
         err = persist_entries(group, update, input, last_before);
     if (err == TIDE_OK && (update->flags & (RAFT_UPDATE_SNAPSHOT)) != 0)
@@ -290,44 +278,12 @@ static enum tide_err process_update(struct tide__group *group, struct raft_updat
     return TIDE_OK;
 }
 
-/* Returns the next term: the current time, or the current term plus 1 if that is higher. */
-static uint64_t next_term(const struct tide__group *group)
-{
-    const uint64_t next = group->raft.current_term + 1;
-    const uint64_t now =
-        group->hooks.wall_ms == NULL ? 0 : group->hooks.wall_ms(group->hooks.context);
-
-    return now > next ? now : next;
-}
-
-/* Replaces the term of a new candidate, which libraft has increased by 1, by next_term(). */
-static void choose_term(struct tide__group *group, const struct raft_update *update,
-                        uint64_t term_before)
-{
-    struct raft *raft = &group->raft;
-
-    if ((update->flags & (RAFT_UPDATE_CURRENT_TERM)) == 0 || raft->state != RAFT_CANDIDATE ||
-        raft->voted_for != raft->id || raft->current_term != term_before + 1)
-        return;
-    raft->current_term = term_before;
-    raft->current_term = next_term(group);
-    for (unsigned i = 0; (update->flags & (RAFT_UPDATE_MESSAGES)) != 0 && i < update->messages.n;
-         i++) {
-        struct raft_message *message = &update->messages.batch[i];
-
-        if (message->type == RAFT_REQUEST_VOTE && !message->request_vote.pre_vote)
-            message->request_vote.term = raft->current_term;
-    }
-}
-
 /* Runs one step and returns libraft's result. After a refused submission or transfer the group
  * is unchanged; any other failure ends it. */
 static int step_once(struct tide__group *group, struct raft_event *event,
                      const struct step_input *input)
 {
-    uint64_t commit_before = group->raft.commit_index;
-    uint64_t last_before = last_index(group), term_before = group->raft.current_term;
-    const unsigned heartbeat_ms = group->raft.heartbeat_timeout;
+    const uint64_t last_before = group->raft.last_index;
     struct raft_update update;
     enum tide_err err;
     int code;
@@ -340,19 +296,12 @@ static int step_once(struct tide__group *group, struct raft_event *event,
     memset(&update, 0, sizeof(update));
     event->time = group->now_ms;
     event->capacity = 0;
-    /* With an interval of 0, a heartbeat is due for every member in this step. */
-    if (event->type == RAFT_TIMEOUT && tide__patch_enabled(group, TIDE__PATCH_HEARTBEAT))
-        raft_set_heartbeat_timeout(&group->raft, 0);
-    code = raft_step(&group->raft, event, &update);
-    raft_set_heartbeat_timeout(&group->raft, heartbeat_ms);
+    code = tide__libraft_step(group, event, &update);
     if (code != 0) {
         if (event->type != RAFT_SUBMIT && event->type != RAFT_TRANSFER)
             tide__group_kill(group, tide__group_err(code), raft_strerror(code));
         return code;
     }
-    if (tide__patch_enabled(group, TIDE__PATCH_COMMIT) && group->raft.commit_index < commit_before)
-        group->raft.commit_index = commit_before;
-    choose_term(group, &update, term_before);
     err = process_update(group, &update, input, last_before);
     if ((update.flags & (RAFT_UPDATE_ENTRIES)) != 0 && event->type != RAFT_SUBMIT) {
         /* The caller must free it: the single byte of a received batch, or the bytes of the
@@ -537,7 +486,7 @@ enum tide_err tide__group_append(struct tide__group *group, enum tide__entry_typ
     struct tide__entry *entries = tide_mem_array(count, sizeof(*entries));
     struct raft_entry *batch = tide_mem_array(count, sizeof(*batch));
     struct raft_event event = {.type = RAFT_SUBMIT};
-    struct step_input input = {entries, last_index(group) + 1, count};
+    struct step_input input = {entries, group->raft.last_index + 1, count};
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
     if (entries == NULL || batch == NULL)
@@ -579,7 +528,7 @@ static void set_window(struct tide__group *group, struct tide__payload **payload
         window = TIDE__INFLIGHT_ENTRIES_MAX;
     if (window < TIDE__INFLIGHT_ENTRIES_MIN)
         window = TIDE__INFLIGHT_ENTRIES_MIN;
-    raft_set_max_inflight_entries(&group->raft, (unsigned)window);
+    raft_set_max_inflight_entries(group->libraft, (unsigned)window);
 }
 
 enum tide_err tide__group_submit(struct tide__group *group, struct tide__payload **payloads,
@@ -608,7 +557,7 @@ static void watch_members(struct tide__group *group)
         peer = tide__group_peer(group, conf->servers[i].id);
         if (tide__group_match(group, peer->id) < peer->goal)
             continue;
-        peer->goal = last_index(group);
+        peer->goal = group->raft.last_index;
         peer->goal_ms = group->now_ms;
     }
 }
@@ -617,13 +566,13 @@ static void watch_members(struct tide__group *group)
  * leadership of this replica. */
 static void raise_term(struct tide__group *group)
 {
-    struct raft_message request = {.type = RAFT_REQUEST_VOTE,
-                                   .server_id = group->raft.id,
-                                   .server_address = group->raft.address};
+    /* The address is only copied to the response, which is sent by id. */
+    struct raft_message request = {
+        .type = RAFT_REQUEST_VOTE, .server_id = group->raft.id, .server_address = ""};
     struct raft_event event = {.type = RAFT_RECEIVE};
 
     request.request_vote.version = 2;
-    request.request_vote.term = next_term(group);
+    request.request_vote.term = tide__libraft_next_term(group, group->raft.current_term);
     request.request_vote.candidate_id = UINT64_MAX;
     request.request_vote.disrupt_leader = true;
     event.receive.message = &request;
@@ -652,10 +601,8 @@ void tide__group_tick(struct tide__group *group, uint64_t now_ms)
     watch_members(group);
     tide__reads_work(group, true);
     tide__group_promotion_work(group);
-    tide__patch_campaign_sooner(group);
-    if (group->dead || group->abstains || now_ms < raft_timeout(&group->raft))
+    if (group->dead || group->abstains || now_ms < tide__libraft_timeout(group))
         return;
-    tide__patch_retry_with_pre_vote(group);
     /* libraft does not raise the term before a single voter elects itself. */
     if (tide__patch_raises_term(group))
         raise_term(group);
@@ -708,8 +655,6 @@ static void receive_append(struct tide__group *group, const struct tide__message
 {
     struct tide__message message = *received;
 
-    if (tide__patch_drops_append(group, &message))
-        return;
     if (!tide__patch_trim_append(group, &message)) {
         tide__group_kill(group, TIDE_ERR_CORRUPT,
                          "the leader's log conflicts with the local checkpoint");
@@ -760,6 +705,9 @@ static bool message_is_valid(const struct tide__group *group, const struct tide_
 {
     if (message->from == 0 || message->from == group->raft.id || message->term == 0)
         return false;
+    if ((message->type == TIDE__APPEND || message->type == TIDE__INSTALL_SNAPSHOT) &&
+        group->raft.state == RAFT_LEADER && message->term == group->raft.current_term)
+        return false; /* A term has only one leader. */
     if (message->type == TIDE__INSTALL_SNAPSHOT)
         return message->snapshot != NULL && message->log_index == message->snapshot->index &&
                message->log_index > 0 && message->log_term == message->snapshot->term &&
@@ -816,22 +764,7 @@ static void receive(struct tide__group *group, const struct tide__message *messa
     if (message->type == TIDE__APPEND_RESULT)
         converted.append_entries_result.rejected = tide__patch_refused(group, message);
     event.receive.message = &converted;
-    tide__patch_forget_leader(group, message);
-    if (tide__patch_votes_without_role(group, message)) {
-        struct raft_configuration saved = group->raft.configuration;
-        struct raft_server self = {group->raft.id, group->raft.address, RAFT_VOTER};
-        struct step_input input = {0};
-
-        group->raft.configuration.servers = &self;
-        group->raft.configuration.n = 1;
-        (void)step_once(group, &event, &input);
-        group->raft.configuration = saved;
-        follow(group);
-        return;
-    }
     (void)tide__group_step(group, &event);
-    if (!group->dead)
-        tide__patch_campaign_instead(group, message);
 }
 
 void tide__group_receive(struct tide__group *group, const struct tide__message *message,
@@ -885,12 +818,12 @@ static void snapshot_persisted(struct tide__group *group, const struct tide__op 
     struct tide__snapshot *snapshot = op->snapshot;
 
     group->taking = false;
-    if (group->installing || snapshot->index < group->raft.trail.snapshot.index)
+    if (group->installing || snapshot->index < group->raft.snapshot_index)
         return;
     tide__snapshot_unref(group->snapshot);
     group->snapshot = tide__snapshot_ref(snapshot);
     tide__confs_drop_before(group, snapshot->index);
-    if (snapshot->index == group->raft.trail.snapshot.index)
+    if (snapshot->index == group->raft.snapshot_index)
         return; /* Only the manifest is new. */
     if (tide__metadata_set(snapshot, &event.snapshot.metadata) != TIDE_OK) {
         tide__group_kill(group, TIDE_ERR_NO_MEMORY, "a configuration cannot be decoded");
@@ -956,7 +889,7 @@ void tide__group_persisted(struct tide__group *group, const struct tide__op *op,
 enum tide_err tide__group_snapshot(struct tide__group *group, uint64_t index,
                                    struct tide_slice manifest, uint64_t trailing)
 {
-    uint64_t first = group->raft.trail.offset + 1;
+    uint64_t first = group->raft.first_index;
     const struct tide__conf_at *conf = NULL;
     struct tide__op *op;
 
@@ -964,7 +897,7 @@ enum tide_err tide__group_snapshot(struct tide__group *group, uint64_t index,
         return TIDE_ERR_UNAVAILABLE;
     if (group->taking || group->installing)
         return TIDE_ERR_BUSY;
-    if (index == 0 || index < group->raft.trail.snapshot.index ||
+    if (index == 0 || index < group->raft.snapshot_index ||
         (index > group->applied && index > group->applied_at_open))
         return TIDE_ERR_INVALID;
     if (index > group->applied)
@@ -1009,23 +942,21 @@ void tide__group_fetched(struct tide__group *group, struct tide__snapshot *snaps
 
 void tide__group_status(const struct tide__group *group, struct tide__group_status *out)
 {
-    const struct raft *raft = &group->raft;
+    const struct tide__raft_view *raft = &group->raft;
 
     out->state = (enum tide__state)raft->state;
     out->term = raft->current_term;
-    out->leader = raft->state == RAFT_LEADER     ? raft->id
-                  : raft->state == RAFT_FOLLOWER ? raft->follower_state.current_leader.id
-                                                 : 0;
-    out->last_index = last_index(group);
+    out->leader = raft->leader;
+    out->last_index = group->raft.last_index;
     out->stored_index = raft->last_stored;
     out->commit_index = raft->commit_index;
     out->applied_index =
         group->applied > group->applied_at_open ? group->applied : group->applied_at_open;
     out->snapshot_index = group->snapshot == NULL ? 0 : group->snapshot->index;
-    out->uncommitted_conf_index = raft->configuration_uncommitted_index;
+    out->uncommitted_conf_index = raft->uncommitted_conf_index;
     out->own_term_committed = raft->state == RAFT_LEADER &&
                               tide__group_term_of(group, raft->commit_index) == raft->current_term;
-    out->changing = raft->configuration_uncommitted_index != 0 || group->promoting != 0;
+    out->changing = raft->uncommitted_conf_index != 0 || group->promoting != 0;
     out->read_rounds = group->reads.rounds;
     out->installing = group->installing;
     out->dead = group->dead;
@@ -1049,7 +980,7 @@ uint64_t tide__group_match(const struct tide__group *group, uint64_t replica)
 {
     raft_index match;
 
-    if (group->raft.state != RAFT_LEADER || raft_match_index(&group->raft, replica, &match) != 0)
+    if (group->raft.state != RAFT_LEADER || raft_match_index(group->libraft, replica, &match) != 0)
         return 0;
     return match;
 }
@@ -1097,7 +1028,7 @@ uint64_t tide__group_first_needed_index(const struct tide__group *group)
         /* A member that is fetching a snapshot is silent. Wait for it as long as libraft
          * does. */
         if (next <= peer->sent_snapshot_index &&
-            group->now_ms - peer->sent_snapshot_ms < group->raft.install_snapshot_timeout)
+            group->now_ms - peer->sent_snapshot_ms < TIDE__INSTALL_TIMEOUT_MS)
             next = peer->sent_snapshot_index + 1;
         else if (!tide__group_has_contact(group, id))
             continue;

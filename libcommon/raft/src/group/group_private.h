@@ -1,7 +1,7 @@
 /* One replica of a Raft group: a safe layer over libraft's raft_step(). It is a pure state machine
  * that starts no thread, reads no clock and opens no file; instead it calls hooks. A node provides
  * real ones; the simulator (tests/sim) runs several replicas over a virtual network and virtual
- * disks. libraft_patches_private.h corrects what libraft gets wrong.
+ * disks. ../../LIBRAFT.md lists the workarounds for libraft.
  * Threads: one at a time per group; groups share nothing. Source: Ongaro, "Consensus: Bridging
  * Theory and Practice" (2014); libraft 0.22.1. */
 #ifndef TIDE_RAFT_GROUP_GROUP_PRIVATE_H
@@ -356,7 +356,5 @@ bool tide__group_is_lagging(const struct tide__group *group, uint64_t replica);
  * members that were heard from recently or are fetching a snapshot. UINT64_MAX if no member lags
  * behind, or this replica does not lead. */
 uint64_t tide__group_first_needed_index(const struct tide__group *group);
-/* Returns whether libraft has the version whose memory rules this code follows. */
-bool tide__group_libraft_version_matches(void);
 
 #endif

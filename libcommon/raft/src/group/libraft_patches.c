@@ -5,22 +5,6 @@
  * these are not just late. Heartbeats reach this number in five election timeouts. */
 #define LOW_ANSWERS_MAX 50
 
-static const struct raft_server *own_server(const struct tide__group *group)
-{
-    const struct raft_configuration *conf = &group->raft.configuration;
-
-    for (unsigned i = 0; i < conf->n; i++)
-        if (conf->servers[i].id == group->raft.id)
-            return &conf->servers[i];
-    return NULL;
-}
-
-bool tide__patch_drops_append(const struct tide__group *group, const struct tide__message *message)
-{
-    return tide__patch_enabled(group, TIDE__PATCH_OWN_APPEND) && group->raft.state == RAFT_LEADER &&
-           message->term == group->raft.current_term;
-}
-
 bool tide__patch_refuses_leader(const struct tide__group *group,
                                 const struct tide__message *message)
 {
@@ -43,7 +27,7 @@ bool tide__patch_refuses_leader(const struct tide__group *group,
  * terms are known. */
 static bool differs(const struct tide__group *group, const struct tide__message *message)
 {
-    const uint64_t snapshot_index = group->raft.trail.snapshot.index;
+    const uint64_t snapshot_index = group->raft.snapshot_index;
 
     for (uint64_t i = 0; i <= message->entry_count && message->log_index + i <= snapshot_index;
          i++) {
@@ -61,7 +45,7 @@ static bool differs(const struct tide__group *group, const struct tide__message 
  * messages may just be late. */
 static bool falls_short(struct tide__group *group, const struct tide__message *message)
 {
-    if (message->log_index + message->entry_count >= group->raft.trail.snapshot.index) {
+    if (message->log_index + message->entry_count >= group->raft.snapshot_index) {
         group->short_term = 0;
         return false;
     }
@@ -74,7 +58,7 @@ static bool falls_short(struct tide__group *group, const struct tide__message *m
 
 bool tide__patch_trim_append(struct tide__group *group, struct tide__message *message)
 {
-    uint64_t snapshot_index = group->raft.trail.snapshot.index;
+    uint64_t snapshot_index = group->raft.snapshot_index;
     uint64_t below;
 
     if (!tide__patch_enabled(group, TIDE__PATCH_TRIM) || message->term < group->raft.current_term)
@@ -92,7 +76,7 @@ bool tide__patch_trim_append(struct tide__group *group, struct tide__message *me
         message->entry_count -= (uint32_t)below;
     }
     message->log_index = snapshot_index;
-    message->log_term = group->raft.trail.snapshot.term;
+    message->log_term = tide__group_term_of(group, snapshot_index);
     return true;
 }
 
@@ -130,7 +114,7 @@ uint64_t tide__patch_refused(struct tide__group *group, const struct tide__messa
 
     if (!tide__patch_enabled(group, TIDE__PATCH_RESEND_SNAPSHOT) ||
         group->raft.state != RAFT_LEADER || message->term != group->raft.current_term ||
-        message->rejected == 0 || message->rejected != group->raft.trail.snapshot.index)
+        message->rejected == 0 || message->rejected != group->raft.snapshot_index)
         return message->rejected;
     peer = tide__group_peer(group, message->from);
     sent = peer->sent_snapshot_index;
@@ -139,56 +123,6 @@ uint64_t tide__patch_refused(struct tide__group *group, const struct tide__messa
         return message->rejected;
     peer->sent_snapshot_index = 0; /* Only once: later refusals are about other messages. */
     return sent;
-}
-
-void tide__patch_forget_leader(struct tide__group *group, const struct tide__message *message)
-{
-    /* A follower that knows a leader refuses to vote. */
-    if (tide__patch_enabled(group, TIDE__PATCH_ROLE) && message->type == TIDE__VOTE &&
-        group->raft.state == RAFT_FOLLOWER &&
-        group->now_ms - group->last_lead_ms >= group->raft.election_timeout)
-        group->raft.follower_state.current_leader.id = 0;
-}
-
-void tide__patch_campaign_sooner(struct tide__group *group)
-{
-    struct raft *raft = &group->raft;
-    const unsigned whole = raft->election_timeout;
-
-    if (raft->state == RAFT_FOLLOWER &&
-        raft->follower_state.randomized_election_timeout >= whole + whole / 2)
-        raft->follower_state.randomized_election_timeout -= whole / 2;
-    if (raft->state == RAFT_CANDIDATE && raft->candidate_state.randomized_election_timeout >= whole)
-        raft->candidate_state.randomized_election_timeout /= 2;
-}
-
-void tide__patch_campaign_instead(struct tide__group *group, const struct tide__message *message)
-{
-    struct raft *raft = &group->raft;
-    const struct raft_server *own = own_server(group);
-    uint64_t last = raft_last_index(raft), last_term = tide__group_term_of(group, last);
-    raft_time timeout;
-
-    if (!tide__patch_enabled(group, TIDE__PATCH_ROLE) || message->type != TIDE__VOTE ||
-        !message->pre_vote || raft->state != RAFT_FOLLOWER || own == NULL ||
-        own->role != RAFT_VOTER || group->now_ms - group->last_lead_ms < raft->election_timeout)
-        return;
-    if (message->log_term > last_term ||
-        (message->log_term == last_term && message->log_index >= last))
-        return;
-    timeout = raft->follower_state.randomized_election_timeout;
-    raft->election_timer_start = group->now_ms > timeout ? group->now_ms - timeout : 0;
-}
-
-bool tide__patch_votes_without_role(const struct tide__group *group,
-                                    const struct tide__message *message)
-{
-    const struct raft_server *own = own_server(group);
-
-    if (!tide__patch_enabled(group, TIDE__PATCH_ROLE) || message->type != TIDE__VOTE ||
-        group->raft.state == RAFT_LEADER)
-        return false;
-    return own == NULL || own->role != RAFT_VOTER;
 }
 
 void tide__patch_correct_vote_result(const struct tide__group *group, struct tide__message *message)
@@ -247,24 +181,15 @@ void tide__patch_send_commit(struct tide__group *group)
     }
 }
 
-void tide__patch_retry_with_pre_vote(struct tide__group *group)
-{
-    if (!tide__patch_enabled(group, TIDE__PATCH_RETRY) || group->raft.state != RAFT_CANDIDATE)
-        return;
-    group->raft.candidate_state.disrupt_leader = false;
-    group->raft.candidate_state.in_pre_vote = group->raft.pre_vote;
-}
-
 bool tide__patch_raises_term(const struct tide__group *group)
 {
-    const struct raft *raft = &group->raft;
-    const struct raft_server *own = own_server(group);
+    const struct tide__raft_view *raft = &group->raft;
     unsigned voters = 0;
 
     if (!tide__patch_enabled(group, TIDE__PATCH_SINGLE) || raft->state != RAFT_FOLLOWER ||
-        group->installing || own == NULL || own->role != RAFT_VOTER)
+        group->installing || raft_role(group->libraft) != RAFT_VOTER)
         return false;
     for (unsigned i = 0; i < raft->configuration.n; i++)
         voters += raft->configuration.servers[i].role == RAFT_VOTER;
-    return voters == 1 && raft->last_stored == raft_last_index((struct raft *)(uintptr_t)raft);
+    return voters == 1 && raft->last_stored == raft->last_index;
 }

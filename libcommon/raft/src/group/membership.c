@@ -15,10 +15,10 @@ static const struct raft_server *server_find(const struct tide__group *group, ui
 
 static enum tide_err may_change(const struct tide__group *group)
 {
-    const struct raft *raft = &group->raft;
+    const struct tide__raft_view *raft = &group->raft;
 
-    if (group->dead || raft->state != RAFT_LEADER || raft_transferee(raft) != 0 ||
-        raft->configuration_uncommitted_index != 0 || raft->leader_state.promotee_id != 0)
+    if (group->dead || raft->state != RAFT_LEADER || raft_transferee(group->libraft) != 0 ||
+        raft->uncommitted_conf_index != 0 || raft->catching_up)
         return TIDE_ERR_UNAVAILABLE;
     if (tide__patch_enabled(group, TIDE__PATCH_OWN_TERM) &&
         tide__group_term_of(group, raft->commit_index) != raft->current_term)
@@ -77,7 +77,7 @@ static enum tide_err submit_change(struct tide__group *group, uint64_t replica,
     err = members_change(&members, replica, change);
     if (err == TIDE_OK && tide__members_voters(&members) < voters_min)
         err = TIDE_ERR_INVALID;
-    if (err == TIDE_OK && tide__patch_enabled(group, TIDE__PATCH_SINGLE)) {
+    if (err == TIDE_OK && tide__patch_enabled(group, TIDE__PATCH_OWN_VOTE)) {
         const struct tide__member *own = tide__members_find(&members, group->raft.id);
 
         if (own == NULL || own->role != TIDE__ROLE_VOTER)
@@ -123,10 +123,10 @@ enum tide_err tide__group_promote(struct tide__group *group, uint64_t replica, u
         return err;
     if (server == NULL || server->role == RAFT_VOTER)
         return TIDE_ERR_INVALID;
-    if (raft_match_index(&group->raft, replica, &match) != 0)
+    if (raft_match_index(group->libraft, replica, &match) != 0)
         return TIDE_ERR_INVALID;
     /* If the member is already up to date, libraft's catch-up would never end. */
-    if (match == raft_last_index(&group->raft))
+    if (match == group->raft.last_index)
         return tide__group_change(group, replica, TIDE__PROMOTE, voters_min, now_ms);
     group->now_ms = now_ms;
     group->promoting = replica;
@@ -143,7 +143,7 @@ void tide__group_promotion_work(struct tide__group *group)
     if (replica == 0)
         return;
     if (group->raft.state != RAFT_LEADER || server_find(group, replica) == NULL ||
-        raft_catch_up(&group->raft, replica, &status) != 0) {
+        raft_catch_up(group->libraft, replica, &status) != 0) {
         group->promoting = 0;
         return;
     }
@@ -161,7 +161,7 @@ enum tide_err tide__group_transfer(struct tide__group *group, uint64_t replica, 
 {
     struct raft_event event = {.type = RAFT_TRANSFER};
 
-    if (group->dead || group->raft.state != RAFT_LEADER || raft_transferee(&group->raft) != 0)
+    if (group->dead || group->raft.state != RAFT_LEADER || raft_transferee(group->libraft) != 0)
         return TIDE_ERR_UNAVAILABLE;
     if (replica != 0) {
         const struct raft_server *server = server_find(group, replica);

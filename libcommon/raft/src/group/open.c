@@ -6,9 +6,6 @@
 #include "tide/base/mem.h"
 #include "tide/raft/node.h"
 
-/* Long enough to fetch the data of a snapshot. */
-#define INSTALL_TIMEOUT_MS 600000
-
 /* Gets the last configuration in the stored state. Returns false if there is none. */
 static bool stored_members(const struct tide__stored *stored, struct tide__members *out)
 {
@@ -29,14 +26,6 @@ static bool only_we_vote(const struct tide__group *group, const struct tide__mem
     const struct tide__member *own = tide__members_find(members, group->raft.id);
 
     return own != NULL && own->role == TIDE__ROLE_VOTER && tide__members_voters(members) == 1;
-}
-
-/* Makes term and vote durable before libraft uses them. Later operations follow in order. */
-static enum tide_err open_meta(struct tide__group *group, uint64_t term, uint64_t vote)
-{
-    group->raft.current_term = term;
-    group->raft.voted_for = vote;
-    return tide__group_persist_meta(group);
 }
 
 /* Creates the state of a new group, whose first entry is the configuration. */
@@ -129,12 +118,12 @@ static enum tide_err first_snapshot_persist(struct tide__group *group)
  * timeout. They campaign one after another, a tenth of it apart. */
 static void campaign_soon(struct tide__group *group, const struct tide__members *members)
 {
-    struct raft *raft = &group->raft;
+    const struct tide__raft_view *raft = &group->raft;
     const struct tide__member *own = tide__members_find(members, raft->id);
 
     if (own != NULL && raft->state == RAFT_FOLLOWER)
-        raft->follower_state.randomized_election_timeout =
-            raft->election_timeout / 10 * (unsigned)(own - members->list) + 1;
+        tide__libraft_set_timer(group,
+                                raft->election_timeout / 10 * (unsigned)(own - members->list) + 1);
 }
 
 /* Creates one record per entry, as libraft requires. libraft then keeps only one per
@@ -244,7 +233,8 @@ static enum tide_err open_all(struct tide__group *group, const struct tide__stor
         vote = group->raft.id;
     }
     if (term != given->term) {
-        err = open_meta(group, term, vote);
+        /* Term and vote become durable first. Later operations follow in order. */
+        err = tide__group_persist_meta(group, term, vote);
         if (err != TIDE_OK)
             return err;
     }
@@ -269,7 +259,6 @@ enum tide_err tide__group_open(const struct tide__group_options *options,
 {
     struct tide__group *group = tide_mem_new(sizeof(*group));
     struct tide__stored fresh = {.first = 1};
-    char address[TIDE__ADDRESS_BYTES];
     enum tide_err err;
 
     TIDE_ASSERT(options->replica != 0);
@@ -287,25 +276,11 @@ enum tide_err tide__group_open(const struct tide__group_options *options,
     group->last_lead_ms = now_ms;
     group->quiesce.busy_ms = now_ms;
     group->opening = true;
-    tide__address(options->replica, address);
-    if (raft_init(&group->raft, NULL, NULL, options->replica, address) != 0) {
+    group->reads.round = options->read_round;
+    if (!tide__libraft_new(group, options)) {
         tide_mem_free(group);
         return TIDE_ERR_NO_MEMORY;
     }
-    /* The default tracer formats each step into one static buffer that all threads share. */
-    group->raft.tracer = NULL;
-    group->raft.now = now_ms;
-    raft_seed(&group->raft, options->seed);
-    raft_set_pre_vote(&group->raft, true);
-    if (options->election_timeout_ms > 0) {
-        raft_set_election_timeout(&group->raft, options->election_timeout_ms);
-        /* Slightly less than a tenth of the election timeout, so that a tick at every tenth always
-         * finds it due. */
-        raft_set_heartbeat_timeout(&group->raft, options->election_timeout_ms * 9 / 100);
-    }
-    group->reads.round = options->read_round;
-    raft_set_max_inflight_entries(&group->raft, TIDE__INFLIGHT_ENTRIES_MAX);
-    raft_set_install_snapshot_timeout(&group->raft, INSTALL_TIMEOUT_MS);
     err = open_all(group, stored, bootstrap, &fresh);
     tide__stored_deinit(&fresh);
     group->opening = false;
@@ -323,7 +298,8 @@ void tide__group_close(struct tide__group *group)
     if (group == NULL)
         return;
     tide__reads_fail(group, TIDE_ERR_UNAVAILABLE);
-    raft_close(&group->raft, NULL);
+    raft_close(group->libraft, NULL);
+    tide_mem_free(group->libraft);
     tide__cache_drop_from(group, 0);
     tide_mem_free(group->cache);
     for (size_t i = 0; i < group->conf_count; i++)

@@ -17,19 +17,14 @@
 /* Quiescing and waking costs less than two heartbeats. */
 #define QUIESCE_AFTER_MS 300
 
-static uint64_t last_index(const struct tide__group *group)
-{
-    return raft_last_index((struct raft *)(uintptr_t)&group->raft);
-}
-
 /* Returns whether this replica has applied its whole log, and waits for nothing. */
 static bool is_done(const struct tide__group *group)
 {
-    const struct raft *raft = &group->raft;
-    const uint64_t last = last_index(group);
+    const struct tide__raft_view *raft = &group->raft;
+    const uint64_t last = group->raft.last_index;
 
     return group->hooks.heard != NULL && !group->dead && !group->abstains && !group->installing &&
-           !tide__reads_pending(group) && raft->configuration_uncommitted_index == 0 &&
+           !tide__reads_pending(group) && raft->uncommitted_conf_index == 0 &&
            raft->last_stored == last && raft->commit_index == last && group->applied == last;
 }
 
@@ -38,11 +33,11 @@ static bool is_done(const struct tide__group *group)
 static bool may_offer(const struct tide__group *group)
 {
     const struct raft_configuration *conf = &group->raft.configuration;
-    const uint64_t last = last_index(group);
+    const uint64_t last = group->raft.last_index;
 
     if (group->now_ms - group->quiesce.busy_ms < QUIESCE_AFTER_MS || !is_done(group) ||
         tide__group_term_of(group, last) != group->raft.current_term || group->promoting != 0 ||
-        group->raft.leader_state.promotee_id != 0 || raft_transferee(&group->raft) != 0)
+        group->raft.catching_up || raft_transferee(group->libraft) != 0)
         return false;
     for (unsigned i = 0; i < conf->n; i++)
         if (conf->servers[i].role != RAFT_VOTER ||
@@ -81,8 +76,8 @@ void tide__quiesce_mark(struct tide__group *group, struct tide__message *message
         message->quiescent = group->quiesce.offer_ms != 0 && message->entry_count == 0;
     if (message->type == TIDE__APPEND_RESULT) {
         message->quiescent = group->quiesce.offered && group->raft.state == RAFT_FOLLOWER &&
-                             message->rejected == 0 && message->log_index == last_index(group) &&
-                             is_done(group);
+                             message->rejected == 0 &&
+                             message->log_index == group->raft.last_index && is_done(group);
         group->quiesce.accepted = message->quiescent;
     }
 }
@@ -92,7 +87,7 @@ static bool accepts(const struct tide__group *group, const struct tide__message 
 {
     return message->type == TIDE__APPEND_RESULT && message->quiescent && message->rejected == 0 &&
            group->raft.state == RAFT_LEADER && message->term == group->raft.current_term &&
-           message->log_index == last_index(group);
+           message->log_index == group->raft.last_index;
 }
 
 bool tide__quiesce_receive(struct tide__group *group, const struct tide__message *message)
@@ -124,7 +119,7 @@ void tide__quiesce_note_activity(struct tide__group *group)
 
 void tide__quiesce_end(struct tide__group *group)
 {
-    struct raft *raft = &group->raft;
+    const struct tide__raft_view *raft = &group->raft;
     uint64_t heard_ms;
 
     if (!group->quiesce.on)
@@ -140,11 +135,10 @@ void tide__quiesce_end(struct tide__group *group)
     }
     if (raft->state != RAFT_FOLLOWER)
         return;
-    heard_ms = group->hooks.heard(group->hooks.context, raft->follower_state.current_leader.id);
+    heard_ms = group->hooks.heard(group->hooks.context, raft->leader);
     if (heard_ms > group->last_lead_ms)
         group->last_lead_ms = heard_ms;
-    if (heard_ms > raft->election_timer_start)
-        raft->election_timer_start = heard_ms;
+    tide__libraft_restart_timer(group, heard_ms);
 }
 
 void tide__group_wake(struct tide__group *group, uint64_t now_ms)
@@ -155,7 +149,7 @@ void tide__group_wake(struct tide__group *group, uint64_t now_ms)
 
 bool tide__quiesce_check(struct tide__group *group)
 {
-    const struct raft *raft = &group->raft;
+    const struct tide__raft_view *raft = &group->raft;
     const bool leads = raft->state == RAFT_LEADER;
     const uint64_t silence_ms =
         leads ? TIDE__QUIESCE_SILENCE_MS(raft->election_timeout) : raft->election_timeout;
@@ -165,7 +159,7 @@ bool tide__quiesce_check(struct tide__group *group)
          i++) {
         const uint64_t id = raft->configuration.servers[i].id;
 
-        if (id != raft->id && (leads || id == raft->follower_state.current_leader.id) &&
+        if (id != raft->id && (leads || id == raft->leader) &&
             group->now_ms >= group->hooks.heard(group->hooks.context, id) + silence_ms)
             tide__quiesce_end(group);
     }

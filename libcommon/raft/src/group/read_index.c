@@ -77,20 +77,11 @@ static void send_requests(struct tide__group *group)
     }
 }
 
-/* Returns the index of the entry with the current members, which identifies them. */
-static uint64_t members_index(const struct tide__group *group)
-{
-    const struct raft *raft = &group->raft;
-
-    return raft->configuration_uncommitted_index != 0 ? raft->configuration_uncommitted_index
-                                                      : raft->configuration_committed_index;
-}
-
 /* Returns whether the members are still those that the read's round has asked. Before they were
  * committed, another change may have replaced them at the same index. */
 static bool members_same(const struct tide__group *group, const struct tide__read *read)
 {
-    return read->members_index == members_index(group) &&
+    return read->members_index == group->raft.conf_index &&
            (read->members_term == 0 ||
             read->members_term == tide__group_term_of(group, read->members_index));
 }
@@ -99,7 +90,7 @@ static void round_start(struct tide__group *group)
 {
     struct tide__reads *reads = &group->reads;
     const uint64_t known =
-        group->raft.state == RAFT_LEADER ? group->raft.commit_index : raft_last_index(&group->raft);
+        group->raft.state == RAFT_LEADER ? group->raft.commit_index : group->raft.last_index;
 
     reads->confirming = reads->waiting;
     reads->waiting = NULL;
@@ -112,9 +103,8 @@ static void round_start(struct tide__group *group)
         reads->answered[i] = reads->members.list[i].id == group->raft.id;
     for (struct tide__read *read = reads->confirming; read != NULL; read = read->next) {
         read->index = known;
-        read->members_index = members_index(group);
-        read->members_term =
-            tide__group_term_of(group, group->raft.configuration_uncommitted_index);
+        read->members_index = group->raft.conf_index;
+        read->members_term = tide__group_term_of(group, group->raft.uncommitted_conf_index);
     }
     send_requests(group);
 }
@@ -205,7 +195,7 @@ void tide__reads_receive(struct tide__group *group, const struct tide__message *
                                    .term = group->raft.current_term,
                                    .round = message->round,
                                    .with_index = message->with_index,
-                                   .log_index = raft_last_index(&group->raft)};
+                                   .log_index = group->raft.last_index};
 
     if (message->type == TIDE__READ_REQUEST) {
         /* No need to wait until the term is durable: a higher term can only refuse. */

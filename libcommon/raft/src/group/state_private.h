@@ -1,5 +1,4 @@
-/* The internal state of a group, shared by group.c, open.c, entry_cache.c, shared_types.c,
- * libraft_patches.c, membership.c, message_conversion.c, read_index.c and quiescence.c. */
+/* The internal state of a group, shared by the files of this folder. */
 #ifndef TIDE_RAFT_GROUP_STATE_PRIVATE_H
 #define TIDE_RAFT_GROUP_STATE_PRIVATE_H
 
@@ -58,8 +57,21 @@ struct tide__quiesce {
     uint64_t offer_ms; /* Leader: when it last offered quiescence; 0: something happened since. */
 };
 
+/* What the group knows of libraft's state. libraft.c copies it after each step. */
+struct tide__raft_view {
+    uint64_t id, current_term, voted_for;
+    enum raft_state state;
+    uint64_t leader; /* 0 if unknown. */
+    uint64_t first_index, last_index, last_stored, commit_index, snapshot_index;
+    struct raft_configuration configuration;     /* Borrowed until the next step. */
+    uint64_t conf_index, uncommitted_conf_index; /* Its entry; the second is 0 once committed. */
+    bool catching_up;                            /* A standby is being brought up to date. */
+    unsigned election_timeout;                   /* In milliseconds. */
+};
+
 struct tide__group {
-    struct raft raft;
+    void *libraft; /* For libraft's functions. Only libraft.c knows its type and its fields. */
+    struct tide__raft_view raft;
     struct tide__group_hooks hooks;
     uint32_t id;
     unsigned patches;
@@ -123,6 +135,8 @@ struct tide__group {
 #define TIDE__INFLIGHT_ENTRIES_MAX 64
 #define TIDE__INFLIGHT_ENTRIES_MIN 8
 #define TIDE__INFLIGHT_BYTES ((uint64_t)4 << 20)
+/* Long enough to fetch the data of a snapshot. */
+#define TIDE__INSTALL_TIMEOUT_MS 600000
 
 /* Processes an event and all its consequences. Returns libraft's result. */
 int tide__group_step(struct tide__group *group, struct raft_event *event);
@@ -133,8 +147,9 @@ TIDE_CHECK_RESULT enum tide_err tide__group_append(struct tide__group *group,
                                                    struct tide__payload **payloads, uint32_t count,
                                                    uint64_t *index);
 enum tide_err tide__group_err(int raft_code);
-/* Makes the current term and vote durable. */
-TIDE_CHECK_RESULT enum tide_err tide__group_persist_meta(struct tide__group *group);
+/* Makes a term and a vote durable. */
+TIDE_CHECK_RESULT enum tide_err tide__group_persist_meta(struct tide__group *group, uint64_t term,
+                                                         uint64_t vote);
 
 /* Returns a cached entry, or NULL. */
 struct tide__entry *tide__group_cached(struct tide__group *group, uint64_t index);
@@ -161,6 +176,21 @@ void tide__group_promotion_work(struct tide__group *group);
 
 /* Returns the leader's record of a member. */
 struct tide__peer *tide__group_peer(struct tide__group *group, uint64_t id);
+
+/* ---- libraft.c ---- */
+
+/* Sets group->libraft and group->raft. Returns false if there is no memory. */
+bool tide__libraft_new(struct tide__group *group, const struct tide__group_options *options);
+/* Calls raft_step() and returns its result. */
+int tide__libraft_step(struct tide__group *group, struct raft_event *event,
+                       struct raft_update *update);
+/* Returns the term to follow `term`: the current time, or term + 1 if that is higher. */
+uint64_t tide__libraft_next_term(const struct tide__group *group, uint64_t term);
+/* Returns when the next RAFT_TIMEOUT is due, after shortening the wait for an election. */
+uint64_t tide__libraft_timeout(struct tide__group *group);
+/* These change the election timer of a follower: its length, or when it last began. */
+void tide__libraft_set_timer(struct tide__group *group, unsigned timeout_ms);
+void tide__libraft_restart_timer(struct tide__group *group, uint64_t heard_ms);
 
 /* ---- quiescence.c ---- */
 

@@ -25,9 +25,6 @@ TIDE_GAUGE(queue_bytes, "tide_raft_queue_bytes", "", "Bytes of proposals waiting
 
 static enum tide_err options_check(const struct tide_raft_options *options, struct tide_diag *diag)
 {
-    if (!tide__group_libraft_version_matches())
-        return tide_diag_err(diag, TIDE_ERR_UNSUPPORTED,
-                             "raft: linked with a libraft other than 0.22.1");
     if (options->loop_threads < 1 || options->loop_threads > TIDE__LOOPS_MAX)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "raft: loop_threads must be 1 to %d",
                              TIDE__LOOPS_MAX);
