@@ -2,6 +2,7 @@
 
 #include "distributor_private.h"
 
+#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
@@ -41,12 +42,27 @@ TIDE_HISTOGRAM_SECONDS(latency, "tide_distributor_write_duration_seconds", "",
 #define BLOCKS_PAUSE_MS_MIN 250
 #define BLOCKS_PAUSE_MS_MAX 2000
 
+/* What a request does after all its pushes have completed. next_state() chooses. All states but
+ * RESPOND are carried out by resume(), on the distributor's worker at base.due_ms.
+ *
+ *   SENDING ──▶ RESPOND, NAME_REFUSED ──▶ the response
+ *           ──▶ RESEND_ALL, RESEND_RETURNED ──▶ SENDING
+ *           ──▶ AWAIT_SPLIT ──▶ SENDING with new routing, or next_state() chooses again */
+enum write_state {
+    WRITE_SENDING,         /* Pushes are out. */
+    WRITE_RESPOND,         /* The outcome is final. */
+    WRITE_NAME_REFUSED,    /* The body is read again, to name a rejected series in the response. */
+    WRITE_RESEND_ALL,      /* The body is staged and sent again. */
+    WRITE_RESEND_RETURNED, /* Only the pushes that came back with their bytes are sent again. */
+    WRITE_AWAIT_SPLIT      /* A shard was split, and the routing may lack the new one. */
+};
+
 struct write_request {
     struct tide__request base;
     struct tide__write_body body; /* Borrows from the caller. */
     struct tide__staged staged;   /* The pushes of this pass. */
-    bool sends_rest;              /* Next, only the pushes that came back are sent again. */
-    bool is_counted;              /* The tenant's limit of samples per second knows them. */
+    enum write_state state;
+    bool is_counted; /* The tenant's limit of samples per second knows them. */
 
     pthread_mutex_t lock; /* Guards the fields below while pushes are out. */
     uint32_t pushes_out;
@@ -225,6 +241,7 @@ static void send_pushes(struct write_request *request, uint32_t count)
 {
     const struct tide_push_sink *sink = request->base.distributor->options.sink;
 
+    request->state = WRITE_SENDING;
     request->pushes_out = count;
     request->pushes_failed = request->pushes_left = 0;
     /* The response to the last push ends the request, perhaps before the push has returned. */
@@ -371,6 +388,7 @@ static void push_done(void *context, const struct tide_push_result *result)
         *result->rest = (struct tide_buf){0};
     }
     pthread_mutex_lock(&request->lock);
+    TIDE_ASSERT(request->state == WRITE_SENDING);
     request->pushes_failed += result->err != TIDE_OK;
     request->pushes_left += push->bytes.len > 0;
     request->reference_lost |= result->err == TIDE_ERR_STALE_ROUTING;
@@ -406,16 +424,31 @@ static bool must_replace(const struct write_request *request)
            !request->body.replaces;
 }
 
-/* Responds to the request after all its pushes have completed, or retries it. */
+/* Returns the state after the responses of the shards, and when it is due; 0 means at once. */
+static enum write_state next_state(const struct write_request *request, int64_t *due_ms)
+{
+    const bool is_split = request->err == TIDE_ERR_STALE_ROUTING;
+
+    *due_ms = 0;
+    if ((request->err == TIDE_OK || is_split) && request->reference_lost &&
+        !request->body.with_labels)
+        return WRITE_RESEND_ALL;
+    *due_ms = retry_at(request);
+    if (*due_ms != 0) {
+        if (request->err == TIDE_ERR_OVERLOADED && request->pushes_left == request->pushes_failed)
+            return WRITE_RESEND_RETURNED;
+        return is_split ? WRITE_AWAIT_SPLIT : WRITE_RESEND_ALL;
+    }
+    if (request->err != TIDE_OK || request->first_refused == UINT32_MAX)
+        return WRITE_RESPOND;
+    return must_replace(request) ? WRITE_RESEND_ALL : WRITE_NAME_REFUSED;
+}
+
+/* Responds to the request after all its pushes have completed, or queues it for resume(). */
 static void finish(struct write_request *request)
 {
-    const bool again = (request->err == TIDE_OK || request->err == TIDE_ERR_STALE_ROUTING) &&
-                       request->reference_lost && !request->body.with_labels;
-
-    request->sends_rest =
-        request->err == TIDE_ERR_OVERLOADED && request->pushes_left == request->pushes_failed;
-    request->base.due_ms = again ? 0 : retry_at(request);
-    if (request->sends_rest && request->base.due_ms != 0) {
+    request->state = next_state(request, &request->base.due_ms);
+    if (request->state != WRITE_RESPOND) {
         tide__slow_add(&request->base);
         return;
     }
@@ -429,10 +462,7 @@ static void finish(struct write_request *request)
     if (request->err == TIDE_ERR_OVERLOADED)
         tide_diag_set(&request->outcome.diag,
                       "old samples have to wait until blocks are written: send again");
-    if (again || request->base.due_ms != 0 ||
-        (request->err == TIDE_OK && request->first_refused != UINT32_MAX)) {
-        tide__slow_add(&request->base);
-    } else if (request->err != TIDE_OK) {
+    if (request->err != TIDE_OK) {
         respond_error(request, request->err);
     } else if (request->outcome.series_refused > 0 || request->outcome.diag.text[0] != '\0') {
         respond_partial(request, TIDE_ERR_INVALID);
@@ -476,8 +506,11 @@ static void name_refused(struct write_request *request)
 }
 
 /* Sends the whole request again: a sample that is stored twice changes nothing. */
-static void run_retry(struct write_request *request)
+static void resend_all(struct write_request *request)
 {
+    /* A series had no samples left and was dropped, or it is in a new shard. */
+    request->body.with_labels |= request->reference_lost;
+    request->body.replaces |= must_replace(request);
     tide__staged_free(&request->staged);
     tide_buf_reset(&request->refused_points);
     request->reference_lost = request->has_conflict = false;
@@ -488,33 +521,30 @@ static void run_retry(struct write_request *request)
     run(request);
 }
 
-/* Ends a request that must be read again: to name a rejected sample, or to send its labels. */
-static void finish_slow(struct tide__request *base)
+/* Carries out the state of a queued request. */
+static void resume(struct tide__request *base)
 {
     struct write_request *request = (struct write_request *)base;
-    const bool again = request->reference_lost && !request->body.with_labels;
-    const bool replaces = must_replace(request);
 
-    if (request->sends_rest) {
+    switch (request->state) {
+    case WRITE_RESEND_ALL:
+        resend_all(request);
+        break;
+    case WRITE_RESEND_RETURNED:
         request->err = TIDE_OK;
         send_pushes(request, request->pushes_left);
-        return;
+        break;
+    case WRITE_AWAIT_SPLIT:
+        if (tide__request_routing(base).shard_count == request->body.routing.shard_count)
+            finish(request); /* The new shard has no leader yet. */
+        else
+            resend_all(request);
+        break;
+    default:
+        TIDE_ASSERT(request->state == WRITE_NAME_REFUSED);
+        name_refused(request);
+        respond_partial(request, request->refused_why);
     }
-    if (request->err == TIDE_ERR_STALE_ROUTING && !again &&
-        tide__request_routing(base).shard_count == request->body.routing.shard_count) {
-        finish(request); /* The new shard has no leader yet. */
-        return;
-    }
-    if (again) /* A series had no samples left and was dropped, or it is in a new shard. */
-        request->body.with_labels = true;
-    if (replaces)
-        request->body.replaces = true;
-    if (again || replaces || request->base.due_ms != 0) {
-        run_retry(request);
-        return;
-    }
-    name_refused(request);
-    respond_partial(request, request->refused_why);
 }
 
 /* ---- Admission ---- */
@@ -523,7 +553,7 @@ static const struct tide__request_kind kind = {.items = "samples",
                                                .in_flight_bytes = &in_flight_bytes,
                                                .throttled_share = &throttled_share,
                                                .throttled_full = &throttled_full,
-                                               .resume = finish_slow};
+                                               .resume = resume};
 
 enum tide_err tide__next_extra_label(const struct tide_http_exchange *x, size_t *at,
                                      struct tide_label *out, struct tide_diag *diag)
