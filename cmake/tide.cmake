@@ -117,6 +117,30 @@ function(tide_check_all_headers)
     target_include_directories(tide_all_headers PRIVATE ${includes})
 endfunction()
 
+# tide_check_layout(NAME LIBRARY [more libraries])
+# src/NAME.cc redeclares a private type of LIBRARY. This runs test/layout_NAME.cc, which uses the type with the real library, and stops the
+# build if that fails. It runs again when one of the three has changed. A cross build uses its emulator.
+function(tide_check_layout name library)
+    find_library(library_file ${library} REQUIRED NO_CACHE)
+    set(check ${CMAKE_CURRENT_SOURCE_DIR}/test/layout_${name}.cc)
+    foreach(input IN ITEMS ${library_file} ${check} ${CMAKE_CURRENT_SOURCE_DIR}/src/${name}.cc)
+        set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${input})
+        file(MD5 ${input} hash)
+        string(APPEND hashes ${hash})
+    endforeach()
+    if(hashes STREQUAL "${TIDE_LAYOUT_${name}}")
+        return()
+    endif()
+    get_directory_property(linker LINK_OPTIONS)
+    list(FILTER linker EXCLUDE REGEX "^-fsanitize")
+    try_run(status compiled SOURCES ${check} NO_CACHE LINK_OPTIONS ${linker} LINK_LIBRARIES ${library_file} ${ARGN}
+        COMPILE_OUTPUT_VARIABLE compile_log RUN_OUTPUT_VARIABLE run_log)
+    if(NOT compiled OR NOT status EQUAL 0)
+        message(FATAL_ERROR "The type that ${name}.cc redeclares does not match ${library_file}:\n${compile_log}${run_log}")
+    endif()
+    set(TIDE_LAYOUT_${name} ${hashes} CACHE INTERNAL "The inputs of the last check that passed")
+endfunction()
+
 # All programs of unit tests and nothing else.
 add_custom_target(unit_tests)
 # These take minutes with sanitizers. They begin first, so that none of them runs alone at the end.

@@ -2,3 +2,4 @@
 tide_library(rpc DEPS base LIBS grpc gpr ssl crypto absl_synchronization)
 add_executable(rpc_bench EXCLUDE_FROM_ALL bench/rpc_bench.c)
 target_link_libraries(rpc_bench PRIVATE tide_rpc)
+tide_check_layout(acceptor grpc gpr)

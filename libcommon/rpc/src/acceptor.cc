@@ -1,7 +1,7 @@
 // Passes accepted sockets to a gRPC server. gRPC's C function for that does not support TLS, so
 // this uses the interface behind grpc::experimental::ExternalConnectionAcceptor. Its header is not
-// installed; the class below has the same table of virtual functions. Every test of a server fails
-// if another version of gRPC changes that.
+// installed; the class below has the same table of virtual functions. The build checks that
+// with test/layout_acceptor.cc.
 #include <grpc/grpc.h>
 
 namespace grpc_core

@@ -2,7 +2,7 @@
 #include <rocksdb/c.h>
 #include <rocksdb/env.h>
 
-// What the C interface expects behind its opaque type.
+// What the C interface expects behind its opaque type. See test/layout_null_logger.cc.
 struct rocksdb_logger_t {
     std::shared_ptr<rocksdb::Logger> rep;
 };
