@@ -57,7 +57,7 @@ static bool conflict(const char *a, const char *b)
     return is_any_host(host_a) || is_any_host(host_b) || tide_slice_eq(host_a, host_b);
 }
 
-static enum tide_err check_ports(const struct config *c, struct tide_diag *diag)
+static enum tide_err check_ports(struct config *c, struct tide_diag *diag)
 {
     const bool is_ingester = c->in_cluster && (c->roles & CONFIG_ROLE_INGESTER) != 0;
     char tcp[TIDE_CLUSTER_ADDRESS_BYTES + 16];
@@ -71,12 +71,16 @@ static enum tide_err check_ports(const struct config *c, struct tide_diag *diag)
 
     snprintf(tcp, sizeof(tcp), "%.*s:%u", TIDE_SLICE_ARGS(host_of(c->rpc_listen)), c->tcp_port);
     for (size_t i = 1; i < sizeof(ports) / sizeof(ports[0]); i++)
-        for (size_t k = 0; k < i; k++)
-            if (ports[i].address != NULL && ports[k].address != NULL &&
-                conflict(ports[i].address, ports[k].address))
+        for (size_t k = 0; k < i; k++) {
+            if (ports[i].address == NULL || ports[k].address == NULL ||
+                !conflict(ports[i].address, ports[k].address))
+                continue;
+            if (ports[i].address != tcp || config_given(c->values, ports[i].key) != NULL)
                 return config_fail(c->values, ports[i].key, diag,
                                    "\"%s\" uses the same port as %s (\"%s\")", ports[i].address,
                                    ports[k].key, ports[k].address);
+            c->tcp_port = 0; /* The default gives way to a port that the user has chosen. */
+        }
     return TIDE_OK;
 }
 

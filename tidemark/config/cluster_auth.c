@@ -155,6 +155,8 @@ struct tide_rpc_options config_rpc(const struct config *config)
     return (struct tide_rpc_options){.tls = {tls->ca, tls->cert, tls->key, tls->server_name},
                                      .tls_mode = (enum tide_rpc_tls_mode)tls->mode,
                                      .tcp_port = (uint16_t)config->tcp_port,
+                                     .tcp_port_optional =
+                                         config_given(config->values, "cluster.tcp_port") == NULL,
                                      .tokens = config->join_tokens,
                                      .token_optional = config->join_token_optional,
                                      .admits = tls->ingesters.count > 0 ? admits : NULL,

@@ -624,9 +624,10 @@ static const struct config_key keys[] = {
     {"cluster.listen", CONFIG_ADDRESS, AT(rpc_listen), ":9095", 0,
      .help = "The address of an ingester's RPC server.",
      .flag = "--rpc-listen"},
-    {"cluster.tcp_port", CONFIG_INTEGER, AT(tcp_port), "0", 0,
+    /* Not 9096, which a second ingester on the host is likely to have in cluster.listen. */
+    {"cluster.tcp_port", CONFIG_INTEGER, AT(tcp_port), "9085", 0,
      .help = "The port of an ingester's TCP transport, which carries its data streams. 0 selects "
-             "any free port.",
+             "any free port, and so does the default if its port is in use.",
      .max = 65535, .also_known_as = "stream_port"},
     {"cluster.advertise", CONFIG_ADDRESS, AT(advertise), NULL, 0,
      .help = "The address at which other processes reach this ingester.",

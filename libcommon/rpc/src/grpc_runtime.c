@@ -136,6 +136,7 @@ enum tide_err tide_rpc_env_new(const struct tide_rpc_options *options, struct ti
     env->detects_tls = env->tls != NULL && options->tls_mode != TIDE_RPC_TLS_REQUIRE;
     env->token_optional = options->token_optional;
     env->tcp_port = options->tcp_port;
+    env->tcp_port_optional = options->tcp_port_optional;
     env->admits = options->admits;
     env->admits_context = options->admits_context;
     gpr_set_log_function(log_grpc);

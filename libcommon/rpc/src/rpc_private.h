@@ -58,7 +58,8 @@ struct tide_rpc_env {
     struct tide__rpc_poller pollers[TIDE__RPC_POLLERS_MAX];
     uint32_t poller_count;
     int message_bytes_max;
-    uint16_t tcp_port;         /* See tide_rpc_options. */
+    uint16_t tcp_port; /* See tide_rpc_options. */
+    bool tcp_port_optional;
     struct tide__rpc_tls *tls; /* NULL: no TLS. */
     bool connects_with_tls;
     bool detects_tls; /* Servers accept TLS and plaintext, and tell them apart by the first byte. */

@@ -411,6 +411,13 @@ enum tide_err tide__tcp_listener_new(struct tide_rpc_server *server, struct tide
     snprintf(listen, sizeof(listen), "%.*s:%u", (int)(colon - address), address,
              (unsigned)env->tcp_port);
     err = tide_listen(listen, &tcp_listener->socket.fd, &tcp_listener->port, diag);
+    if (err != TIDE_OK && env->tcp_port_optional) {
+        tide_log(TIDE_LOG_INFO, "rpc",
+                 "the default of cluster.tcp_port is in use; taking a free port", "address=%s",
+                 listen);
+        snprintf(listen, sizeof(listen), "%.*s:0", (int)(colon - address), address);
+        err = tide_listen(listen, &tcp_listener->socket.fd, &tcp_listener->port, diag);
+    }
     event.data.ptr = &tcp_listener->socket;
     if (err == TIDE_OK &&
         epoll_ctl(env->tcp->epoll, EPOLL_CTL_ADD, tcp_listener->socket.fd, &event) != 0)

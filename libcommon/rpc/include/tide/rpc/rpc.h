@@ -44,6 +44,7 @@ struct tide_rpc_options {
     struct tide_rpc_tls tls;
     enum tide_rpc_tls_mode tls_mode; /* Ignored without TLS. */
     uint16_t tcp_port;               /* Port of a server for TCP streams; 0: any free one. */
+    bool tcp_port_optional;          /* If it is in use, take a free one rather than none. */
     /* Secrets that all processes share, one in a line: the first is sent with every call, and
      * servers refuse calls that have none of them. Copied. NULL: none. */
     const char *tokens;
