@@ -1,6 +1,7 @@
 # Each X.proto becomes X.pb-c.h, which callers include as "X.pb-c.h", and code that stays in this library.
 find_program(PROTOC_C protoc-c REQUIRED)
 file(GLOB protos CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.proto)
+list(FILTER protos EXCLUDE REGEX "/services\\.proto$") # It declares methods, for which no code is needed.
 set(generated)
 foreach(proto IN LISTS protos)
     get_filename_component(stem ${proto} NAME_WE)

@@ -42,6 +42,9 @@ system_test(scripts/quickstart ${CMAKE_SOURCE_DIR}/scripts/quickstart.sh --once)
 system_test(scripts/cluster ${CMAKE_SOURCE_DIR}/scripts/cluster.sh --once)
 system_test(helm/chart ${CMAKE_SOURCE_DIR}/helm/test.sh)
 
+# It needs the default TCP port. Without network namespaces, an ingester of another test could take that.
+set_tests_properties(cluster/test_services PROPERTIES RUN_SERIAL ON)
+
 # The longest tests begin first, so that none of them runs alone at the end.
 set_tests_properties(cluster/test_faults cluster/test_network_faults cluster/test_random_faults cluster/test_catching_up
     cluster/test_rolling cluster/test_blocks_crash cluster/test_model cluster/test_examples cluster/test_ruler_faults
