@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #define SEEDS 12
-#define DIGEST 0xb9d4958d1e84065du
+#define DIGEST 0x335772abfc7c55b4u
 
 static uint64_t digest;
 static uint64_t live_blocks; /* Of libraft's heap. Their number shows who frees what. */

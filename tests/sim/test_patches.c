@@ -1078,6 +1078,21 @@ static void test_change__is_sent_when_it_is_durable_on_the_leader(void **state)
     lab_free(lab);
 }
 
+static void test_late_vote__raises_no_term(void **state)
+{
+    struct lab *lab = lab_follower(TIDE__PATCHES_ALL, 3);
+
+    (void)state;
+    lab_receive(lab, (struct tide__message){.type = TIDE__VOTE_RESULT,
+                                            .from = 1,
+                                            .to = 3,
+                                            .term = 2,
+                                            .granted = true,
+                                            .pre_vote = true});
+    assert_int_equal(status_of(lab, 3).term, 1);
+    lab_free(lab);
+}
+
 static void test_second_leader__is_ignored(void **state)
 {
     struct lab *lab = lab_start(lab_new(), TIDE__PATCHES_ALL, 3);
@@ -1211,6 +1226,7 @@ int main(void)
         cmocka_unit_test(test_patch_own_term__refuses_a_change_before_the_barrier_is_committed),
         cmocka_unit_test(test_patch_retry__begins_each_further_round_with_a_pre_vote),
         cmocka_unit_test(test_change__is_sent_when_it_is_durable_on_the_leader),
+        cmocka_unit_test(test_late_vote__raises_no_term),
         cmocka_unit_test(test_second_leader__is_ignored),
         cmocka_unit_test(test_catch_up__promotes_a_standby_that_has_everything),
         cmocka_unit_test(test_term__follows_the_clock),

@@ -748,6 +748,8 @@ static void receive(struct tide__group *group, const struct tide__message *messa
     if ((message->type == TIDE__TIMEOUT_NOW && group->abstains) ||
         tide__patch_refuses_leader(group, message))
         return;
+    if (message->type == TIDE__VOTE_RESULT && group->raft.state != RAFT_CANDIDATE)
+        return; /* It is late, and libraft would read the state of a candidate. */
     if (message->type == TIDE__APPEND) {
         receive_append(group, message);
         return;
