@@ -1,5 +1,6 @@
 """The previous release and this program in one cluster: a rolling upgrade and a downgrade, while samples, log lines and spans are written
 and rules are evaluated. scripts/build-previous.sh builds that release, unless TIDEMARK_PREVIOUS names its program."""
+import contextlib
 import json
 import os
 import subprocess
@@ -52,11 +53,14 @@ class Upgrade(TwoVersions):
     def switch(self, node, newer):
         node.program = PROGRAM if newer else self.previous
 
-    def start(self, newer):
+    @contextlib.contextmanager
+    def running(self, newer):
         """Founds the cluster. `newer` names the processes that begin with this program."""
         for node in self.cluster.nodes.values():
             self.switch(node, node.name in newer.split())
-        self.enterContext(self.cluster).wait_settled()
+        with self.cluster:
+            self.cluster.wait_settled()
+            yield
 
     def data(self, path, tenant=None, **params):
         """Returns the data of a response, which must be the same from all queriers."""
@@ -133,29 +137,29 @@ class Upgrade(TwoVersions):
         wait_until(lambda: all(node.metrics()["tide_ingester_retention_grace_seconds"] > 0 for node in self.cluster.ingesters))
 
     def test_upgrade_and_downgrade(self):
-        self.start(newer="")
-        querier = self.cluster.queriers[0]
-        self.write("expiring", START_MS - 1000 * DAY * 1000, "old")
-        self.write("load", int(time.time() - 60) * 1000)
-        self.assertEqual(answered(lambda: querier.request("POST", "/config/v1/rules/upgrade", body=json.dumps(RULES))).status, 202)
-        wait_until(lambda: self.queriers[0].get("/api/v1/alerts").json()["data"]["alerts"])
-        active_at = self.check_rules()
-        for names, newer in STAGES:
-            self.shorten_retention()
-            self.stage(names, newer)
-            self.assertEqual(self.check_rules(), active_at)
-            if len({node.program for node in self.cluster.nodes.values()}) == 1:
-                for writer in self.writers:  # One version reads all that both have written.
-                    writer.check(self.queriers[0])
+        with self.running(newer=""):
+            querier = self.cluster.queriers[0]
+            self.write("expiring", START_MS - 1000 * DAY * 1000, "old")
+            self.write("load", int(time.time() - 60) * 1000)
+            self.assertEqual(answered(lambda: querier.request("POST", "/config/v1/rules/upgrade", body=json.dumps(RULES))).status, 202)
+            wait_until(lambda: self.queriers[0].get("/api/v1/alerts").json()["data"]["alerts"])
+            active_at = self.check_rules()
+            for names, newer in STAGES:
+                self.shorten_retention()
+                self.stage(names, newer)
+                self.assertEqual(self.check_rules(), active_at)
+                if len({node.program for node in self.cluster.nodes.values()}) == 1:
+                    for writer in self.writers:  # One version reads all that both have written.
+                        writer.check(self.queriers[0])
 
     def test_both_versions_found_a_cluster_and_split_a_shard(self):
-        self.start(newer="i1 d1 q1 r1")
-        self.stage("", True)
-        shard = max(self.cluster.status()["shards"], key=lambda shard: shard["series"])["shard"]
-        wait_until(lambda: len(self.cluster.status()["shards"]) > 3 or self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
-        self.stage("i2", True)
-        for writer in self.writers:
-            writer.check(*self.queriers)
+        with self.running(newer="i1 d1 q1 r1"):
+            self.stage("", True)
+            shard = max(self.cluster.status()["shards"], key=lambda shard: shard["series"])["shard"]
+            wait_until(lambda: len(self.cluster.status()["shards"]) > 3 or self.cluster.cli("split", str(shard), "--wait", check=False)[0] == 0)
+            self.stage("i2", True)
+            for writer in self.writers:
+                writer.check(*self.queriers)
 
 
 if __name__ == "__main__":
