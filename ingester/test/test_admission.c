@@ -92,6 +92,8 @@ static void test_admission__who_is_alone_is_not_large(void **state)
 {
     struct store *store = *state;
 
+    for (int n = 0; n < 20; n++)
+        assert_int_equal(write_at(store, "_tidemark", n, 1000), TIDE_OK);
     for (int n = 0; n < 50; n++)
         assert_int_equal(write_at(store, "a", n, 1000), TIDE_OK);
     atomic_store(&percent, 90);

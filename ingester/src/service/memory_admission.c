@@ -7,6 +7,7 @@
 #include "tide/base/compare.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/tenant/tenant.h"
 
 #include <stdlib.h>
 
@@ -28,7 +29,7 @@ TIDE_COUNTER(refused, "tide_ingester_pushes_memory_limited_total", "rejected=\"a
              "Pushes rejected in whole or in part because of the memory limit.");
 
 /* Returns the memory of the smallest tenant among those that together hold half of all. A tenant
- * that is alone is never large. */
+ * that is alone is never large, and Tidemark's own metrics do not count as another one. */
 static uint64_t weigh(struct shard_state *state)
 {
     uint64_t *bytes, sum = 0, half = 0, large = UINT64_MAX;
@@ -38,7 +39,8 @@ static uint64_t weigh(struct shard_state *state)
     bytes = tide_mem_array(state->head_count, sizeof(*bytes));
     if (bytes != NULL)
         TIDE__EACH_HEAD (head, state)
-            if (!tide__is_bulk(head->signal))
+            if (!tide__is_bulk(head->signal) &&
+                !tide_slice_eq(head->tenant, TIDE_SLICE(TIDE_TENANT_INTERNAL)))
                 sum += bytes[count++] = tide__state_head_usage(head).bytes;
     pthread_rwlock_unlock(&state->lock);
     if (count > 1) {
