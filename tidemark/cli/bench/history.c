@@ -118,7 +118,7 @@ static void compact(struct run *run, json_t *history)
     client.canceled = run->interrupted;
     if (api_open(&client, "", &api, &cause) == TIDE_OK &&
         api_post(&api, "/api/v1/admin/compact?wait=true", &cause) == TIDE_OK &&
-        api_get(&api, "/api/v1/admin/blocks", &cause) == TIDE_OK) {
+        api_get(&api, "/api/v1/status/blocks", &cause) == TIDE_OK) {
         json_t *root = json_loadb((const char *)api.answer.ptr, api.answer.len, 0, NULL);
         const json_t *data = json_object_get(root, "data");
         const double samples = json_number_value(json_object_get(data, "samples"));
@@ -130,6 +130,9 @@ static void compact(struct run *run, json_t *history)
             json_object_set_new(history, "blocks_bytes", json_real(bytes));
             fprintf(run->out, "After compaction its blocks have %.1f MB, %.2f bytes a sample.\n",
                     bytes / 1e6, bytes / samples);
+        } else {
+            fprintf(run->out, "The size of the history is unknown, because the blocks of the "
+                              "tenant have other samples, too.\n");
         }
         json_decref(root);
     } else {
