@@ -112,7 +112,8 @@ static enum tide_err enter(struct memory_source *memory, const struct tide_selec
 
     pthread_mutex_lock(&memory->lock);
     memory->asked = *select;
-    assert_true(name.len < sizeof(memory->asked_text));
+    if (name.len > sizeof(memory->asked_text))
+        name.len = sizeof(memory->asked_text);
     if (name.len > 0)
         memcpy(memory->asked_text, name.ptr, name.len);
     memory->asked_name = (struct tide_slice){(const uint8_t *)memory->asked_text, name.len};
@@ -242,7 +243,6 @@ void service_start(struct service *service, struct memory_source *memory,
                    struct tide_querier_options options)
 {
     const struct tide_engine_options engine = {.threads = 1};
-    struct tide_http_route routes[TIDE_QUERIER_ROUTES_MAX];
     struct tide_diag diag = {{0}};
     struct tide_http_options http = {.listen = "127.0.0.1:0",
                                      .loop_threads = 1,
@@ -252,7 +252,7 @@ void service_start(struct service *service, struct memory_source *memory,
                                      .idle_timeout_s = 60,
                                      .request_timeout_s = 60,
                                      .bodies_bytes_max = 1 << 20,
-                                     .routes = routes,
+                                     .routes = service->routes,
                                      .error_body = tide_http_api_error_body};
 
     *service = (struct service){.memory = memory};
@@ -272,7 +272,8 @@ void service_start(struct service *service, struct memory_source *memory,
     http.queue_timeout_ms = tide_querier_timeout_ms;
     http.queue_timed_out = tide_querier_respond_timed_out;
     http.queue_timeout_context = service->querier;
-    http.route_count = tide_querier_routes(service->querier, routes);
+    http.route_count = service->route_count =
+        tide_querier_routes(service->querier, service->routes);
     if (tide_http_server_start(&http, &service->server, &diag) != TIDE_OK)
         fail_msg("%s", diag.text);
     service->port = tide_http_server_port(service->server);

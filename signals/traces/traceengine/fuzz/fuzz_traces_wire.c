@@ -109,7 +109,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
                           .limits.memory_bytes_max = (uint64_t)16 << 20,
                           .arena = tide_arena_new(0)};
     struct tide_traces_local *local = &input.engine.options.local;
-    struct fake_source fake;
+    struct fake_traces fake;
 
     TIDE_ASSERT(input.arena != NULL);
     TIDE_ASSERT(tide_thread_pool_new(1, &local->pool) == TIDE_OK);

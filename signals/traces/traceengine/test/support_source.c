@@ -6,7 +6,7 @@
 
 /* Its memory is not Tidemark's, so that tests of failed allocations see only the engine. */
 struct scan {
-    const struct fake_source *fake;
+    const struct fake_traces *fake;
     const struct tide_traces_select *select;
     size_t next;
 };
@@ -70,7 +70,7 @@ static enum tide_err read_part(void *state, struct tide_traces_part *part, void 
                                tide_trace_sink sink, void *context, struct tide_diag *diag)
 {
     const struct scan *scan = state;
-    const struct fake_source *fake = scan->fake;
+    const struct fake_traces *fake = scan->fake;
     const size_t first = (size_t)((const struct tide_trace *)part->state - fake->traces);
     enum tide_err err = TIDE_OK;
 
@@ -99,7 +99,7 @@ static enum tide_err lookup(void *context, const struct tide_traces_select *sele
                             struct tide_trace_id id, tide_trace_sink sink, void *sink_context,
                             struct tide_diag *diag)
 {
-    const struct fake_source *fake = context;
+    const struct fake_traces *fake = context;
 
     (void)diag;
     for (size_t i = 0; i < fake->count; i++)
@@ -112,7 +112,7 @@ static enum tide_err operations(void *context, const struct tide_traces_select *
                                 struct tide_slice service, tide_span_operation_sink sink,
                                 void *sink_context, struct tide_diag *diag)
 {
-    const struct fake_source *fake = context;
+    const struct fake_traces *fake = context;
     enum tide_err err = TIDE_OK;
 
     (void)select;
@@ -126,8 +126,8 @@ static enum tide_err operations(void *context, const struct tide_traces_select *
     return err;
 }
 
-void fake_init(struct fake_source *fake, const struct tide_trace *traces, size_t count,
+void fake_init(struct fake_traces *fake, const struct tide_trace *traces, size_t count,
                size_t part_size)
 {
-    *fake = (struct fake_source){{fake, open_scan, lookup, operations}, traces, count, part_size};
+    *fake = (struct fake_traces){{fake, open_scan, lookup, operations}, traces, count, part_size};
 }

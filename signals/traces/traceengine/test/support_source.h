@@ -4,7 +4,7 @@
 
 #include "tide/traceengine/engine.h"
 
-struct fake_source {
+struct fake_traces {
     struct tide_traces_source source;
     const struct tide_trace *traces; /* The newest first. */
     size_t count;
@@ -12,7 +12,7 @@ struct fake_source {
 };
 
 /* Borrows the traces, which all tenants have. */
-void fake_init(struct fake_source *fake, const struct tide_trace *traces, size_t count,
+void fake_init(struct fake_traces *fake, const struct tide_trace *traces, size_t count,
                size_t part_size);
 
 #endif

@@ -21,7 +21,7 @@
 #define MS INT64_C(1000000)
 #define S (1000 * MS)
 
-static struct fake_source fake;
+static struct fake_traces fake;
 static struct tide_traces_local local;
 static struct tide_traces_engine *engine;
 static struct tide_arena *arena;
