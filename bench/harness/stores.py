@@ -216,7 +216,7 @@ class TidemarkCluster(Tidemark):
     def make_nodes(self, setup, options):
         nodes, ingesters = int(options.pop("nodes", 0)), int(options.pop("ingesters", 3))
         counts = (0, 0, 0, nodes) if nodes else (ingesters, 1, 1)
-        self.cluster = cluster.Cluster(*counts, shards=None, checkpoint_threshold="64MiB")
+        self.cluster = cluster.Cluster(*counts)
         self.setup, self.options = setup, options
         ordered = sorted(self.cluster.nodes.values(), key=lambda node: node.role != "distributor")
         return [self.configure(node, setup, options) for node in ordered]

@@ -13,7 +13,7 @@ import unittest
 import object_store
 from backups import check_steps, run, start
 from steps import Load
-from tidemark import STALE_BITS, Tidemark, histogram, v1_metadata, v1_series
+from tidemark import OWN_TENANT, STALE_BITS, Tidemark, block_paths, histogram, v1_metadata, v1_series
 from waiting import TIMEOUT_S, wait_until
 
 HOUR = 3600
@@ -48,10 +48,6 @@ def count(tide, tenant):
 def admin(tide, path, tenant="anonymous"):
     reply = tide.request("POST", "/api/v1/admin/" + path, headers={"X-Scope-OrgID": tenant})
     assert reply.status == 204, reply
-
-
-def blocks(place):
-    return sorted(glob.glob(place + "/*/*/*.block"))
 
 
 class Backups(unittest.TestCase):
@@ -167,7 +163,7 @@ class Backups(unittest.TestCase):
         write(tide, "b", START, START + 5 * HOUR, 2)
         before = {tenant: samples(tide, tenant) for tenant in "ab"}
         run("backup", tide, self.place, "--tenant", "a")
-        self.assertEqual({path.split("/")[-3] for path in blocks(self.place)}, {"a"})
+        self.assertEqual({path.split("/")[-3] for path in block_paths(self.place)}, {"a"})
         admin(tide, "tsdb/delete_series?match[]={__name__!=''}", "a")
         self.assertEqual(samples(tide, "a"), {})
         self.assertIn("no backup of this data", run("restore", tide, self.place, "--tenant", "b", code=1))
@@ -182,15 +178,22 @@ class Backups(unittest.TestCase):
         admin(tide, "tsdb/delete_series?match[]=m{i='3'}", "copy")
         self.assertEqual(count(tide, "copy"), [19] * 4)
 
+    def assert_backup_copies(self, count, tide, *options):
+        """A backup copies `count` blocks, and those of the process's own metrics that are new."""
+        own = "%s/%s/*/*.block" % (self.place, OWN_TENANT)
+        before = set(glob.glob(own))
+        said = run("backup", tide, self.place, *options)
+        self.assertIn("; %d blocks with" % (count + len(set(glob.glob(own)) - before)), said)
+
     def test_only_new_blocks_are_copied_and_old_ones_deleted(self):
         tide = self.start("shards: 2\n")
         write(tide, "a", START, START + 5 * HOUR, 1)
         run("backup", tide, self.place)
-        first = blocks(self.place)
+        first = block_paths(self.place)
         self.assertEqual(len(first), 2)
-        self.assertIn("; 0 blocks with 0 bytes were copied", run("backup", tide, self.place, "--keep", "5"))
+        self.assert_backup_copies(0, tide, "--keep", "5")
         write(tide, "b", START, START + 5 * HOUR, 1)
-        self.assertIn("; 2 blocks", run("backup", tide, self.place))
+        self.assert_backup_copies(2, tide)
         self.assertEqual(len(run("restore", tide, self.place, "--list").splitlines()), 3)
         admin(tide, "tsdb/delete_series?match[]={__name__!=''}", "a")
         admin(tide, "tsdb/clean_tombstones")
@@ -203,7 +206,7 @@ class Backups(unittest.TestCase):
         newest = sorted(glob.glob(self.place + "/backups/*"))[-1]
         os.rename(newest, self.place + "/backups/2999-01-01T000000.000Z-00000000")  # The clock was wrong.
         self.assertEqual(run("backup", tide, self.place, "--keep", "1").count("deleting backup"), 3)
-        self.assertEqual({path.split("/")[-3] for path in blocks(self.place)}, {"b"})
+        self.assertEqual({path.split("/")[-3] for path in block_paths(self.place)}, {"b"})
         self.assertEqual([path for path in others if not os.path.exists(path)], [])
         self.assertIn("are intact", run("restore", tide, self.place, "--check"))
 
@@ -212,7 +215,7 @@ class Backups(unittest.TestCase):
         write(tide, "a", START, START + 5 * HOUR, 1)
         write(tide, "b", START, START + 5 * HOUR, 1)
         run("backup", tide, self.place)
-        path = blocks(self.place)[1]
+        path, count = block_paths(self.place)[1], len(glob.glob(self.place + "/*/*/*.block"))
         with open(path, "rb") as f:
             good = f.read()
         name = os.path.relpath(path, self.place)
@@ -223,7 +226,7 @@ class Backups(unittest.TestCase):
                     f.write(bad)
             said = run("restore", other, self.place, code=1)
             self.assertIn(name, said)
-            self.assertIn("1 of 2 blocks of the backup are missing or damaged", said)
+            self.assertIn("1 of %d blocks of the backup are missing or damaged" % count, said)
             self.assertEqual(samples(other, "a"), {})
         run("backup", tide, self.place)  # Copies the missing block again.
         run("restore", other, self.place)
@@ -240,7 +243,7 @@ class Backups(unittest.TestCase):
         write(tide, "a", START, START + 5 * HOUR, 1)
         write(tide, "b", START, START + 5 * HOUR, 1)
         admin(tide, "compact?wait=true")
-        damaged, lost = blocks(tide.data_dir + "/blocks")
+        damaged, lost = block_paths(tide.data_dir + "/blocks")
         with open(damaged, "r+b") as f:
             f.seek(os.path.getsize(damaged) // 2)
             f.write(b"?????")
@@ -262,7 +265,7 @@ class Backups(unittest.TestCase):
         with open(tide.config_path, "w") as f:
             f.write(config % ("30d", ", retention_5m: 0s, retention_1h: 0s"))
         tide.start()
-        wait_until(lambda: tide.get("/api/v1/admin/blocks").json()["data"]["samples"] <= 0)
+        wait_until(lambda: tide.block_stats("a")["samples"] <= 0)
         query = {"query": "max_over_time(m[1h])", "start": now - 51 * DAY, "end": now - 48 * DAY, "step": HOUR, "tenant": "a"}
         expected = tide.get("/api/v1/query_range", **query).json()["data"]
         self.assertEqual(len(expected["result"]), 20)
@@ -324,7 +327,7 @@ class Backups(unittest.TestCase):
         self.assertIn("--as needs --tenant", run("restore", tide, self.place, "--as", "x", code=2))
         run("backup", tide, self.place)
         self.assertIn("has no backup of this data and time", run("restore", tide, self.place, "--at", "1000", code=1))
-        with open(blocks(self.place)[0], "rb") as f:
+        with open(block_paths(self.place)[0], "rb") as f:
             reply = self.start("shards: 1\n").request("POST", "/api/v1/admin/restore/block", f.read())
         self.assertEqual((reply.status, "another store" in reply.json()["error"]), (400, True))
         memory = self.start("blocks: {store: none}\n")

@@ -150,7 +150,7 @@ class Bench(unittest.TestCase):
                          "--save", self.path("a.json"), "--report", self.path("a.html"))
             self.assertEqual(done.returncode, 0, done.stderr)
             stored = tide.get("/api/v1/series?match[]=%7Bcluster%3D%22bench-7%22%7D&start=0").json()["data"]
-            blocks = tide.get("/api/v1/admin/blocks").json()["data"]
+            blocks = tide.block_stats()
         profile = self.read("a.json")
         history = profile["history"]
         self.assertEqual((history["series_total"], len(stored)), (12 * 184, 12 * 184))

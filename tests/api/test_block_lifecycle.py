@@ -9,7 +9,8 @@ import unittest
 import aging
 from backups import run
 from clocks import HOUR, PASSED_TIME, Clock
-from tidemark import Tidemark, v1_series
+from tidemark import OWN_TENANT, Tidemark, v1_series
+from waiting import eventually
 
 CONFIG = "shards: 2\nblocks: {downsample: %s}\n"
 
@@ -37,7 +38,7 @@ class EveryEndpoint(unittest.TestCase):
         self.data.write_first(self.tide)
         before = aging.ask_all(self.tide, self.data)
         self.post("compact?wait=true")
-        self.assertEqual(self.tide.metrics()["tide_head_samples"], 0)
+        self.assertEqual(self.tide.head_samples(), 0)
         self.same("into blocks", before)
         # Late samples for times that are already in blocks, and series that continue.
         self.data.write_late(self.tide)
@@ -103,12 +104,15 @@ class Exemplars(unittest.TestCase):
         data = self.tide.get("/api/v1/query_exemplars", query=query, **span).json()["data"]
         return [(s["seriesLabels"]["__name__"], [e["labels"]["trace_id"] for e in s["exemplars"]]) for s in data]
 
+    def assert_only_own_series_in_memory(self):
+        self.assertEqual(self.tide.metrics()["tide_head_series"], self.tide.head_stats(OWN_TENANT)["numSeries"])
+
     def test_they_outlive_the_series_in_memory(self):
         self.now -= 4 * 3_600_000  # Active series would stay.
         self.write("b", "b1", 9000)
         self.write("a", "a1", 9000)
         self.post("compact?wait=true")
-        self.assertEqual(self.tide.metrics()["tide_head_series"], 0)
+        eventually(self.assert_only_own_series_in_memory)
         self.assertEqual(self.traces("b + a"), [("a", ["a1"]), ("b", ["b1"])])
         # The series continues. Its samples are in memory and in a block.
         self.write("a", "a2", 8000)
@@ -127,7 +131,7 @@ class Exemplars(unittest.TestCase):
         self.write("alone", "x", 5000, sample=False)
         self.assertEqual(self.traces("alone"), [("alone", ["x"])])
         self.assertEqual(self.tide.get("/api/v1/labels").json()["data"], [])
-        self.assertEqual(self.tide.metrics()["tide_head_series"], 0)
+        eventually(self.assert_only_own_series_in_memory)
 
     def test_they_are_deleted_with_the_samples(self):
         for name in ("a", "b"):

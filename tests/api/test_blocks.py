@@ -7,7 +7,7 @@ import time
 import unittest
 
 from moving import hours_pass
-from tidemark import PROGRAM, Tidemark, field_bytes, field_double, field_varint, histogram, v1_labels, v1_series
+from tidemark import OWN_TENANT, PROGRAM, Tidemark, block_paths, field_bytes, field_double, field_varint, histogram, v1_labels, v1_series
 from waiting import wait_until
 
 HOUR = 3600 * 1000
@@ -41,8 +41,7 @@ class Blocks(unittest.TestCase):
         self.assertEqual(response.status, 204, response)
 
     def objects(self):
-        return [name for _, _, names in os.walk(os.path.join(self.tide.data_dir, "blocks")) for name in names
-                if name.endswith(".block")]
+        return [os.path.basename(path) for path in block_paths(self.tide.data_dir + "/blocks")]
 
     def test_everything_is_as_before_in_blocks(self):
         queries = ["sum(count_over_time(c[60h]))", "sum by (instance) (rate(c[60h]))", "topk(3, c offset 46h)",
@@ -53,7 +52,7 @@ class Blocks(unittest.TestCase):
         before = [self.tide.query(query, self.now / 1000) for query in queries]
         self.assertTrue(all(before))
         self.post("compact?wait=true")
-        self.assertEqual(self.tide.metrics()["tide_head_samples"], 0)
+        self.assertEqual(self.tide.head_samples(), 0)
         self.assertGreater(len(self.objects()), 0)
         self.assertEqual([self.tide.query(query, self.now / 1000) for query in queries], before)
         self.assertEqual(self.tide.get("/api/v1/labels").json()["data"], labels)
@@ -71,7 +70,7 @@ class Blocks(unittest.TestCase):
 
     def flush_and_count(self, name):
         self.post("compact?wait=true")
-        self.assertEqual(self.tide.metrics()["tide_head_samples"], 0)
+        self.assertEqual(self.tide.head_samples(), 0)
         reply = self.tide.get("/api/v1/status/blocks").json()["data"]
         self.assertEqual(self.tide.get("/api/v1/label/__name__/values").json()["data"], [name])
         return reply["samples"]
@@ -127,7 +126,7 @@ class Blocks(unittest.TestCase):
         self.assertEqual(self.value("sum(count_over_time(c[60h]))", "other"), 20 * 2000)
 
     def test_deleting_needs_no_store_of_blocks(self):
-        with Tidemark(config="http: {admin: on}\nblocks: {store: none}\n") as tide:
+        with Tidemark(config="blocks: {store: none}\n") as tide:
             for name in ("kept", "x"):
                 self.assertEqual(tide.write(v1_series({"__name__": name}, [(self.now, 1.0)])).status, 204)
             response = tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=x")
@@ -150,8 +149,8 @@ class Blocks(unittest.TestCase):
                        "--retry", "--metrics", "http_requests_total"]
             subprocess.run(command + ["--start-ms", str(self.old)], check=True, stdout=subprocess.DEVNULL)
             self.assertEqual(tide.write(v1_series({"__name__": "new"}, [(self.now, 1.0)])).status, 204)
-            wait_until(lambda: tide.metrics()["tide_head_samples"] <= 1000000)
-            self.assertLess(tide.metrics()["tide_head_samples"], 1000000) # What is left waits for more.
+            wait_until(lambda: tide.head_samples() <= 1000000)
+            self.assertLess(tide.head_samples(), 1000000) # What is left waits for more.
             self.assertEqual(tide.query("new", self.now / 1000)[0]["value"][1], "1")
             total = tide.query("sum(count_over_time(http_requests_total[60h]))", self.now / 1000)
             self.assertEqual(total[0]["value"][1], str(20000 * 150))
@@ -253,15 +252,16 @@ class Status(unittest.TestCase):
             fill(tide, now - 40 * HOUR, 2, tenant="other")
             self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
             data = tide.get("/api/v1/admin/blocks").json()["data"]
-            self.assertEqual(data["samples"], 10 * 2005)
+            self.assertEqual(data["samples"], 10 * 2005 + tide.block_stats(OWN_TENANT)["samples"])
             self.assertEqual(data["minTimeMs"], now - 50 * HOUR)
-            self.assertEqual([t["tenant"] for t in data["tenants"]], ["anonymous", "other"])
+            tenants = [t for t in data["tenants"] if t["tenant"] != OWN_TENANT]
+            self.assertEqual([t["tenant"] for t in tenants], ["anonymous", "other"])
             self.assertEqual(sum(t["bytes"] for t in data["tenants"]), data["bytes"])
-            self.assertEqual(data["tenants"][1]["minTimeMs"], now - 40 * HOUR)
+            self.assertEqual(tenants[1]["minTimeMs"], now - 40 * HOUR)
             self.assertEqual((data["compactor"]["running"], data["compactor"]["failures"]), ([], []))
             # A tenant sees only its own blocks.
             own = tide.get("/api/v1/status/blocks", tenant="other").json()["data"]
-            self.assertEqual(own["tenants"], data["tenants"][1:])
+            self.assertEqual(own["tenants"], tenants[1:])
             self.assertEqual((own["samples"], own["tenantCount"]), (2 * 2005, 1))
             self.assertNotIn("compactor", own)
 

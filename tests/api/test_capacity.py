@@ -10,7 +10,8 @@ import threading
 import time
 import unittest
 
-from tidemark import PROGRAM, Tidemark, v1_series
+from tidemark import OWN_TENANT, PROGRAM, Tidemark, v1_series
+from waiting import wait_until
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 GIB = 1 << 30
@@ -343,6 +344,8 @@ class Capacity(unittest.TestCase):
 
     def test_reads_the_load_of_a_tidemark_and_when_it_will_be_full(self):
         with Tidemark() as tide:
+            own_before = wait_until(lambda: tide.metrics()["tide_head_series"])
+
             def answer(path):
                 """Returns what Tidemark answers, and writes samples before each look at its metrics."""
                 if path == "/metrics":
@@ -352,7 +355,9 @@ class Capacity(unittest.TestCase):
                 return reply.body.decode() if reply.status == 200 else None
 
             plan = ask("--from", self.serve(answer), "--watch", "10ms")
-        self.assertEqual(plan["load"]["series"], {"value": 50, "from": "measured"})
+            own_after = tide.head_stats(OWN_TENANT)["numSeries"]
+        self.assertIn(plan["load"]["series"]["value"] - 50, range(int(own_before), own_after + 1))
+        self.assertEqual(plan["load"]["series"]["from"], "measured")
         self.assertGreater(plan["load"]["samplesPerSecond"]["value"], 0)
         self.assertEqual(plan["running"]["kind"], "Tidemark")
         self.assertIn("full", plan["running"])

@@ -91,7 +91,7 @@ class Downsample(unittest.TestCase):
         self.assertEqual(reply.status, 204, reply)
 
     def status(self, tide):
-        return tide.get("/api/v1/admin/blocks").json()["data"]
+        return tide.block_stats()
 
     def row_blocks(self, tide):
         """Returns the row length in minutes of each downsampled block, by object name."""

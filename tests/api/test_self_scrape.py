@@ -5,16 +5,15 @@ import time
 import unittest
 
 from cluster import Cluster
-from tidemark import Tidemark, v1_series
+from tidemark import OWN_TENANT, Tidemark, v1_series
 from waiting import answered, wait_until
 
-OWN = "_tidemark"
 OFTEN = ["--self-scrape.interval", "1s"]
 
 
 def up(tide, query="up"):
     """Returns the instances. A cluster answers 503 while a shard has no leader."""
-    reply = answered(lambda: tide.get("/api/v1/query", OWN, query=query))
+    reply = answered(lambda: tide.get("/api/v1/query", OWN_TENANT, query=query))
     assert reply.status == 200, reply
     return {series["metric"]["instance"] for series in reply.json()["data"]["result"]}
 
@@ -27,11 +26,11 @@ class OwnMetrics(unittest.TestCase):
             instance, = up(tide)
             self.assertRegex(instance, r"^[^:]+:%d$" % tide.port)
             # Each shard stores its part of a scrape at its own time.
-            series, = wait_until(lambda: tide.query('process_max_fds{job="tidemark", instance="%s"}' % instance, time.time(), tenant=OWN))
+            series, = wait_until(lambda: tide.query('process_max_fds{job="tidemark", instance="%s"}' % instance, time.time(), tenant=OWN_TENANT))
             self.assertEqual(series["value"][1], "%d" % tide.metrics()["process_max_fds"])
             # Some metrics begin with their first event.
             wait_until(lambda: not {re.split("[{ ]", series)[0] for series in exposed}
-                       - set(tide.get("/api/v1/label/__name__/values", tenant=OWN).json()["data"]))
+                       - set(tide.get("/api/v1/label/__name__/values", tenant=OWN_TENANT).json()["data"]))
             self.assertEqual(tide.get("/api/v1/label/__name__/values").json()["data"], [])  # Those of the usual tenant.
 
     def test_nobody_else_changes_them(self):
@@ -39,13 +38,13 @@ class OwnMetrics(unittest.TestCase):
             wait_until(lambda: up(tide))
             now = int(time.time() * 1000)
             forged = v1_series({"__name__": "forged"}, [(now, 1.0)])
-            self.assertEqual(tide.write(forged, tenant=OWN).status, 403)
-            self.assertEqual(tide.request("POST", "/api/v1/import/prometheus", b"forged 1\n", {"X-Scope-OrgID": OWN}).status, 403)
-            reply = tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=up", headers={"X-Scope-OrgID": OWN})
+            self.assertEqual(tide.write(forged, tenant=OWN_TENANT).status, 403)
+            self.assertEqual(tide.request("POST", "/api/v1/import/prometheus", b"forged 1\n", {"X-Scope-OrgID": OWN_TENANT}).status, 403)
+            reply = tide.request("POST", "/api/v1/admin/tsdb/delete_series?match[]=up", headers={"X-Scope-OrgID": OWN_TENANT})
             self.assertEqual(reply.status, 403, reply)
             self.assertIn("is read-only", reply.json()["error"])
             self.assertTrue(up(tide))
-            self.assertEqual(tide.query("forged", time.time(), tenant=OWN), [])
+            self.assertEqual(tide.query("forged", time.time(), tenant=OWN_TENANT), [])
 
     def test_the_series_end_with_the_process(self):
         with Tidemark(args=OFTEN) as tide:
@@ -55,15 +54,15 @@ class OwnMetrics(unittest.TestCase):
             tide.args = []
             tide.start()
             # They have been there some seconds before, so without markers the lookback would find them.
-            self.assertEqual(tide.query("up", stopped, tenant=OWN), [])
-            self.assertTrue(tide.query("count_over_time(up[1m])", stopped, tenant=OWN))
+            self.assertEqual(tide.query("up", stopped, tenant=OWN_TENANT), [])
+            self.assertTrue(tide.query("count_over_time(up[1m])", stopped, tenant=OWN_TENANT))
 
     def test_the_ruler_evaluates_the_alerts_for_tidemark(self):
         rules = pathlib.Path(__file__).resolve().parents[2] / "docs/alerts.yaml"
-        config = "ruler: {rule_files: ['%s'], evaluation_interval: 1s, tenant: %s}" % (rules, OWN)
+        config = "ruler: {rule_files: ['%s'], evaluation_interval: 1s, tenant: %s}" % (rules, OWN_TENANT)
         with Tidemark(config=config, args=OFTEN) as tide:
-            wait_until(lambda: tide.query("tidemark:samples_stored:rate5m", time.time(), tenant=OWN))
-            groups = tide.get("/api/v1/rules", tenant=OWN).json()["data"]["groups"]
+            wait_until(lambda: tide.query("tidemark:samples_stored:rate5m", time.time(), tenant=OWN_TENANT))
+            groups = tide.get("/api/v1/rules", tenant=OWN_TENANT).json()["data"]["groups"]
             # On a busy machine, the disk may really be slow.
             faults = [rule for group in groups for rule in group["rules"]
                       if rule["health"] == "err" or rule["type"] == "alerting" and rule["alerts"] and rule["name"] != "TidemarkDiskSlow"]

@@ -12,7 +12,7 @@ from traces import Span
 S = 10 ** 9
 PLAIN, FAILED, SLOW, OF_EXEMPLAR, FAILED_NEXT_DAY, RECENT = range(1, 7)
 MIDNIGHT = (NOW // DAY - 5) * DAY
-CONFIG = "shards: 2\nspan_metrics: {interval: 0s}\n"
+CONFIG = "shards: 2\n"
 SAMPLING = """traces: {sample_after: 2d, keep_slower_than: 3s, keep_fraction: 0}
 limits: {tenants: [{name: audit, traces_sample_after: 0}]}
 """
@@ -64,7 +64,7 @@ class TieredRetention(unittest.TestCase):
         tide.start()
         traces.store(tide, [Span(1, span, MIDNIGHT * S) for span in (1, 2)])
         admin(tide, "compact?wait=true")
-        file, = tide.block_files()
+        file, = (path for path in tide.block_files() if path.endswith(".2.block"))  # Not those of span metrics.
         self.assertEqual(tide.stop(), 0)
         described = json.loads(subprocess.run([PROGRAM, "block", "inspect", "--json", "--series", file], capture_output=True, check=True).stdout)
         self.assertEqual((described["traces"], described["spans"]), (1, 2))

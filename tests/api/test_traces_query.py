@@ -15,7 +15,6 @@ from waiting import wait_until
 T0 = 1_699_999_200 * S  # 2023-11-14T22:00:00Z
 HIGH = 0xabc << 100
 CONFIG = """
-span_metrics: {interval: 0s}
 limits:
   tenants:
     - {name: small, max_spans_per_trace: 5, max_search_limit: 3, max_total_query_length: 2h, blocked_queries: [{pattern: '{ .blocked = 1 }'}]}

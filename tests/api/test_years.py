@@ -31,7 +31,7 @@ class Years(unittest.TestCase):
         tide = self.enterContext(Tidemark(config=CONFIG))
         fleet.write(tide.port)
         self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
-        self.assertEqual(tide.metrics()["tide_head_samples"], 0)
+        self.assertEqual(tide.head_samples(), 0)
         return tide
 
     def check(self, tide, query):
@@ -42,7 +42,7 @@ class Years(unittest.TestCase):
     def test_a_year_of_many_series(self):
         fleet = years.wide(series=20000, pods=10)
         tide = self.load(fleet)
-        stored = tide.get("/api/v1/admin/blocks").json()["data"]["bytes"]
+        stored = tide.block_stats()["bytes"]
         self.assertGreater(stored, 3 * READ_BYTES_MAX)
         for query in fleet.queries():
             with self.subTest(query.name):

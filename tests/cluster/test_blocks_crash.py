@@ -58,7 +58,7 @@ class Crash(unittest.TestCase):
             checked = load.check(tide)
             blocks = tidy(tide, tide.data_dir + "/blocks", 2 * BLOCKS_MAX)
             self.assertEqual(load.check(tide), checked)
-            self.assertEqual(tide.metrics()["tide_head_samples"], 0)
+            self.assertEqual(tide.head_samples(), 0)
             self.assertEqual(watcher.unanswered, {})
             print("%d samples are there, each once, in %d blocks" % (checked, blocks))
 

@@ -146,7 +146,7 @@ class Agree(unittest.TestCase):
     def test_5_a_full_disk_and_a_lost_majority_are_told(self):
         left, *lost = self.cluster.ingesters
         with open(lost[0].config_path) as f:
-            text = f.read().replace("min_free_disk_space: 16MiB", "min_free_disk_space: 1000TiB")
+            text = f.read() + "storage: {min_free_disk_space: 1000TiB}\n"
         with open(lost[0].config_path, "w") as f:
             f.write(text)
         self.assertEqual(lost[0].stop(), 0)

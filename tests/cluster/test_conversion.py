@@ -29,7 +29,7 @@ def samples(node):
 
 
 def blocks(node):
-    return sorted(glob.glob("*/*/*.block", root_dir=node.data_dir + "/blocks"))
+    return sorted(glob.glob("anonymous/*/*.block", root_dir=node.data_dir + "/blocks"))
 
 
 def fill(data_dir, config=""):

@@ -95,7 +95,7 @@ class Limits(unittest.TestCase):
         wait_until(lambda: (self.used(cluster)["max"], self.used(cluster)["applied"]) == (value, True))
 
     def test_exact_while_shards_move(self):
-        with Cluster(distributors=3, queriers=1) as cluster:
+        with Cluster(distributors=3, queriers=1, shards=8) as cluster:
             cluster.wait_settled()
             self.set_limit(cluster, LIMIT)
 

@@ -7,7 +7,7 @@ import unittest
 
 from cluster import Cluster
 from tidemark import v1_series
-from waiting import TIMEOUT_S, eventually, wait_until
+from waiting import eventually, wait_until
 
 AT_MS = 1_700_000_000_000
 SERIES = 300
@@ -43,18 +43,20 @@ class MissingShards(unittest.TestCase):
         self.assertTrue(any("shard %d:" % shard in reply.json()["error"] for shard in lost), reply)
         self.assertLess(time.monotonic() - started, 60)
 
+    def series_by_node(self, cluster):
+        """Returns how many of the test's series each ingester has, or None until all are counted."""
+        counts = {node: int(node.metrics().get('tide_ingester_tenant_series{tenant="anonymous"}', 0)) for node in cluster.ingesters}
+        return counts if sum(counts.values()) == SERIES else None
+
     def test_one_copy_and_its_ingester_is_dead(self):
         with Cluster(distributors=1, queriers=1, replication=1, shards=8) as cluster:
             distributor, querier, victim = cluster.nodes["d1"], cluster.nodes["q1"], cluster.nodes["i2"]
             cluster.wait_settled()
             self.assertEqual(distributor.write(body(1)).status, 204)
             number = cluster.number_of(victim)
-            deadline = time.monotonic() + TIMEOUT_S
             shards = cluster.status()["shards"]
-            while sum(shard["series"] for shard in shards) != SERIES and time.monotonic() < deadline:
-                shards = cluster.status()["shards"]  # Reports may be half a second old.
             lost = {shard["shard"] for shard in shards if shard["replicas"][0]["node"] == number}
-            there = sum(shard["series"] for shard in shards if shard["shard"] not in lost)
+            there = SERIES - wait_until(lambda: self.series_by_node(cluster))[victim]
             self.assertIn(len(lost), (2, 3))
             self.assertTrue(0 < there < SERIES, there)
             victim.kill()

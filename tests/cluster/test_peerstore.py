@@ -80,7 +80,7 @@ class OwnDisks(unittest.TestCase):
         wait_until(lambda: all(self.listed() <= self.blocks(node) for node in self.cluster.ingesters), "each replica has all blocks")
         # The leader of each shard has merged its blocks. The replaced ones are removed when no query reads them.
         storage = self.querier.get("/api/v1/admin/blocks").json()["data"]
-        self.assertLessEqual(storage["blocks"], SHARDS * 2)
+        self.assertLessEqual(self.querier.block_stats()["blocks"], SHARDS * 2)
         # An election interrupts a check, which is recorded and retried.
         failures = [one for one in storage["compactor"].pop("failures") if not re.search("temporarily unavailable|leader", one["error"])]
         self.assertEqual((storage["compactor"], failures), ({"pendingCompactions": 0, "pendingBytes": 0, "running": []}, []))

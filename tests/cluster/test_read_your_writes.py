@@ -71,7 +71,7 @@ class ReadYourWrites(unittest.TestCase):
     def test_every_read_sees_the_write_before_it(self):
         rng = random.Random(SEED)
         changes = 0
-        with Cluster() as cluster:
+        with Cluster(shards=8) as cluster:
             cluster.wait_settled()
             started = time.monotonic()
             pairs = [Pairs(cluster, n, PAIRS // THREADS) for n in range(THREADS)]

@@ -3,7 +3,7 @@ import os
 import shutil
 import unittest
 
-from cluster import Cluster
+from cluster import ONLY_LOAD_OF_TEST, Cluster
 from steps import Load
 from waiting import answered, eventually, wait_until
 
@@ -61,7 +61,7 @@ class Recover(unittest.TestCase):
             self.assertGreater(more.check(querier), 0)
 
     def test_during_a_split(self):
-        with Cluster(distributors=1, queriers=1, shards=1) as cluster:
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST) as cluster:
             with Load(cluster, writers=1, series=50, samples_per_second=2000, tenant="t") as load:
                 load.wait_for_progress(10)
             self.assertEqual(answered(lambda: cluster.queriers[0].request("POST", "/api/v1/admin/compact?wait=true")).status, 204)

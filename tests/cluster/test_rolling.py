@@ -52,7 +52,7 @@ def written(node):
 
 class Rolling(TwoVersions):
     def setUp(self):
-        self.cluster = Cluster()
+        self.cluster = Cluster(shards=8, checkpoint_threshold="1MiB")
         self.addCleanup(self.cluster.close)
         self.cluster.start()
         self.cluster.wait_settled()

@@ -113,7 +113,7 @@ class RulerFaults(unittest.TestCase):
         self.faults = [faults.kill_ingester, faults.kill_leader, faults.suspend_ingester]
         self.faults += [faults.cut(True, True), faults.cut_pair] if network else []
         config = CONFIG % (path, *(manager.port for manager in self.managers), INTERVAL)
-        self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, network=network, more=config)
+        self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=8, network=network, more=config)
         self.addCleanup(lambda: [manager.close() for manager in self.managers])
         self.addCleanup(self.cluster.close)
 

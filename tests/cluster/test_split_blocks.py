@@ -9,7 +9,7 @@ import urllib.parse
 import backups
 import logs
 import traces
-from cluster import Cluster
+from cluster import ONLY_LOAD_OF_TEST, Cluster
 from tidemark import Tidemark, v1_metadata, v1_series
 from traces import CLIENT, MS, SERVER, Span
 from waiting import eventually, wait_until
@@ -99,7 +99,7 @@ class SplitBlocks(unittest.TestCase):
                 self.assertEqual(answer, wanted[request], "%s of %s" % (request, tenant))
 
     def test_all_signals_answer_the_same(self):
-        with tempfile.TemporaryDirectory() as place, Cluster(distributors=1, queriers=1, shards=1, more=CONFIG % "0s") as cluster:
+        with tempfile.TemporaryDirectory() as place, Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST + CONFIG % "0s") as cluster:
             distributor, querier = cluster.distributors[0], cluster.queriers[0]
             write_signals(distributor, OLD_MS)
             write_signals(distributor, NOW_MS - 3 * HOUR_MS)
@@ -145,7 +145,7 @@ class SplitBlocks(unittest.TestCase):
             self.check(querier, expected)
 
     def test_the_state_of_writes_goes_with_its_series(self):
-        with Cluster(distributors=1, queriers=1, shards=1, more=CONFIG % "1s") as cluster:
+        with Cluster(distributors=1, queriers=1, shards=1, more=ONLY_LOAD_OF_TEST + CONFIG % "1s") as cluster:
             distributor, querier = cluster.distributors[0], cluster.queriers[0]
             begin_ms = NOW_MS - HOUR_MS
 

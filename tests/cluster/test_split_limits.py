@@ -6,7 +6,7 @@ import tempfile
 import time
 import unittest
 
-from cluster import Cluster
+from cluster import ONLY_LOAD_OF_TEST, Cluster
 from moving import Refusing
 from object_store import Server
 from tidemark import snappy, v1_series
@@ -19,7 +19,7 @@ SERIES = 200
 
 class SplitTest(unittest.TestCase):
     def start(self, more=""):
-        self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1, more=more)
+        self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=1, more=more + ONLY_LOAD_OF_TEST)
         self.enterContext(self.cluster)
         self.cluster.wait_settled()
         self.node = self.cluster.nodes["a1"]

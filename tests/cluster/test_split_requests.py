@@ -7,7 +7,7 @@ import unittest
 
 import logs
 import traces
-from cluster import Cluster
+from cluster import ONLY_LOAD_OF_TEST, Cluster
 from tail import Tail
 from tidemark import v1_metadata, v1_series
 from traces import ERROR, MS, S, SERVER, Span
@@ -65,7 +65,7 @@ class SplitRequests(unittest.TestCase):
 
     def start(self, more=""):
         """The process a1 reads some shards itself, and q1 none."""
-        self.cluster = Cluster(ingesters=2, all_roles=1, distributors=1, queriers=1, shards=1, more=more)
+        self.cluster = Cluster(ingesters=2, all_roles=1, distributors=1, queriers=1, shards=1, more=more + ONLY_LOAD_OF_TEST)
         self.addCleanup(self.cluster.close)
         self.cluster.start().wait_settled()
         self.a1, self.d1, self.q1 = (self.cluster.nodes[name] for name in ("a1", "d1", "q1"))
@@ -123,7 +123,7 @@ class SplitRequests(unittest.TestCase):
                     found[tenant, path, str(params)] = json.dumps(body)
             return found
 
-        self.start("span_metrics: {interval: 0s}\n")
+        self.start()
         for first_s in begin, begin + 300:  # The first half is in blocks.
             for tenant in TENANTS:
                 self.fill(tenant, 200 if tenant == "large" else 10, first_s)

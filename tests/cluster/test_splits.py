@@ -79,7 +79,7 @@ class Splits(unittest.TestCase):
         return watcher
 
     def test_by_hand(self):
-        with Cluster(shards=None, distributors=1, queriers=1) as cluster:
+        with Cluster(distributors=1, queriers=1) as cluster:
             fill(cluster.distributors[0], cluster.queriers[0], "large")
             before = answers(cluster.queriers[0], "large")
             with Load(cluster, writers=2, series=300, samples_per_second=3000, tenant="large", seed=SEED) as load:
@@ -104,7 +104,7 @@ class Splits(unittest.TestCase):
         network = namespaces_allowed()
         kinds = [faults.kill_leader, faults.restart_all, faults.suspend_ingester, faults.cut(True, True) if network else faults.kill_ingester]
         rng = random.Random(SEED)
-        with Cluster(shards=None, distributors=1, queriers=1, network=network, checkpoint_threshold="64KiB") as cluster:
+        with Cluster(distributors=1, queriers=1, network=network, checkpoint_threshold="64KiB") as cluster:
             fill(cluster.distributors[0], cluster.queriers[0], "large")
             before = answers(cluster.queriers[0], "large")
             with Load(cluster, writers=2, series=300, samples_per_second=2000, tenant="large", seed=SEED) as load:
@@ -131,7 +131,7 @@ class Splits(unittest.TestCase):
     def test_from_one_process_to_many_ingesters(self):
         network, rng, series = namespaces_allowed(), random.Random(SEED), 3000 * INGESTERS
         kinds = [faults.kill_leader, faults.suspend_ingester, faults.cut(True, True) if network else faults.kill_ingester]
-        cluster = Cluster(shards=None, distributors=1, queriers=1, network=network)
+        cluster = Cluster(distributors=1, queriers=1, network=network)
         self.addCleanup(cluster.close)
         alone = Tidemark(data_dir=cluster.ingesters[0].data_dir)
         self.addCleanup(alone.close)

@@ -10,7 +10,6 @@ from waiting import answered
 
 START = 1_699_999_200  # 2023-11-14T22:00:00Z
 END = START + 600
-CONFIG = "span_metrics: {interval: 0s}\n"
 TEMPO = {"start": START, "end": END}
 QUERIES = [
     ("/tempo/api/search", {**TEMPO, "q": "{ kind = server } >> { status = error } | by(name) | select(.n)", "limit": 7}),
@@ -50,9 +49,9 @@ class TraceQueries(unittest.TestCase):
         return answers
 
     def test_a_cluster_answers_like_one_process(self):
-        alone = Tidemark(config=CONFIG)
+        alone = Tidemark()
         self.addCleanup(alone.close)
-        cluster = Cluster(ingesters=2, all_roles=1, distributors=0, queriers=1, shards=5, more=CONFIG)
+        cluster = Cluster(ingesters=2, all_roles=1, distributors=0, queriers=1, shards=5)
         self.addCleanup(cluster.close)
         alone.start()
         cluster.start()

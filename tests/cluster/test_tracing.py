@@ -49,7 +49,7 @@ class Tracing(unittest.TestCase):
         self.addCleanup(self.collector.server_close)
         self.addCleanup(self.collector.shutdown)
         tracing = "tracing: {endpoint: 'http://127.0.0.1:%d', sampling_fraction: 0}" % self.collector.server_address[1]
-        self.cluster = Cluster(ingesters=3, distributors=1, queriers=1, more=tracing)
+        self.cluster = Cluster(ingesters=3, distributors=1, queriers=1, shards=8, more=tracing)
         self.addCleanup(self.cluster.close)
         self.cluster.start()
 

@@ -77,7 +77,7 @@ def put_into_blocks(tide, out):
     reply = tide.request("POST", "/api/v1/admin/compact?wait=true")
     if reply.status // 100 != 2:
         raise RuntimeError("Tidemark builds no blocks: %r" % reply)
-    if tide.metrics()["tide_head_samples"]:
+    if tide.head_samples():
         raise RuntimeError("samples are left in memory")
     print("all of it in blocks", file=out)
 

@@ -16,16 +16,8 @@ from waiting import TIMEOUT_S
 
 # A library for LD_PRELOAD that makes every fsync slow, built with the program.
 SLOW_DISK = os.environ.get("SLOW_DISK", "build/release/tests/libslow_disk.so")
-CONFIG = """
-http: {admin: on, shutdown_delay: 0s}  # With namespaces, requests come from other addresses.
-%(shards)s
-storage: {checkpoint_threshold: %(checkpoint_threshold)s, min_free_disk_space: 16MiB}
-cluster:
-  seeds: [%(seeds)s]
-  replication_factor: %(replication)d
-  dead_node_timeout: 0
-%(more)s
-"""
+# For tests in which a split must cut through a little data. A split halves the load of a shard, so it would cut the processes' own metrics.
+ONLY_LOAD_OF_TEST = "self_scrape: {interval: 0s}\n"
 
 
 def run(*command, check=True):
@@ -140,22 +132,33 @@ class Node(Tidemark):
 class Cluster:
     """Usage: `with Cluster() as cluster:` starts three ingesters, two distributors and two queriers, and waits until they are ready."""
 
-    def __init__(self, ingesters=3, distributors=2, queriers=2, all_roles=0, shards=8, replication=3, network=False,
-                 checkpoint_threshold="1MiB", more="", tls=None, disk_mib=None, slow_disk=False, clocks=False):
-        """With `clocks`, each process has its own wall clock, node.clock, which the test can change. In `more`, GATEWAY stands for the address
+    def __init__(self, ingesters=3, distributors=2, queriers=2, all_roles=0, shards=None, replication=None, network=False,
+                 checkpoint_threshold=None, more="", tls=None, disk_mib=None, slow_disk=False, clocks=False):
+        """A setting that is not given has its default. With `clocks`, each process has its own wall clock, node.clock, which the test can change. In `more`, GATEWAY stands for the address
         at which the processes reach servers of the test that listen everywhere."""
         self.dir = tempfile.mkdtemp(prefix="tidemark-cluster-")
         self.network = Network() if network else None
         self.tls, self.disk_mib, self.mounts = tls, disk_mib, []
         self.env = {"LD_PRELOAD": os.path.abspath(SLOW_DISK)} if slow_disk else {}
         self.clocks = clocks
-        self.options = {"shards": "shards: %d" % shards if shards else "", "replication": replication, "checkpoint_threshold": checkpoint_threshold,
-                        "more": more.replace("GATEWAY", self.network.subnet + "254" if network else "127.0.0.1") + (self.tls_lines() if tls else "")}
         self.nodes, self.seeds = {}, []
         places = [("i%d" % (n + 1), "ingester") for n in range(ingesters)]
         places += [("a%d" % (n + 1), "all") for n in range(all_roles)]
         placed = [(name, role, *self.place(name)) for name, role in places]
         self.seeds = [rpc for _, _, _, rpc, _ in placed]
+        storage = {"checkpoint_threshold": checkpoint_threshold, "min_free_disk_space": disk_mib and "16MiB"}
+        storage = ", ".join("%s: %s" % item for item in storage.items() if item[1])
+        lines = [
+            network and "http: {admin: on}",  # The test's requests come from another host.
+            shards and "shards: %d" % shards,
+            storage and "storage: {%s}" % storage,
+            "cluster:",
+            "  seeds: SEEDS",
+            replication and "  replication_factor: %d" % replication,
+            tls and self.tls_lines(),
+            more.replace("GATEWAY", self.network.subnet + "254" if network else "127.0.0.1"),
+        ]
+        self.config = "".join(line + "\n" for line in lines if line)
         for name, role, host, rpc, prefix in placed:
             self.make(name, role, host, rpc, prefix)
         for n in range(distributors):
@@ -184,7 +187,7 @@ class Cluster:
         return path
 
     def make(self, name, role, host, rpc, prefix):
-        config = CONFIG % dict(self.options, seeds=", ".join('"%s"' % seed for seed in self.seeds))
+        config = self.config.replace("SEEDS", json.dumps(self.seeds))
         args = ["--target", role] + (["--rpc-listen", rpc] if role in ("ingester", "all") else [])
         self.nodes[name] = Node(name, role, rpc, data_dir=self.data_dir(name), config=config, args=args, host=host,
                                 port=9009 if prefix else None, prefix=prefix, env=self.env)

@@ -6,7 +6,7 @@ import urllib.parse
 import backups
 import logs
 from clocks import DAY
-from tidemark import v1_series
+from tidemark import OWN_TENANT, v1_series
 from waiting import answered, wait_until
 
 NOW = int(time.time())
@@ -85,5 +85,6 @@ class Lifecycle:
 
         admin(tide, "compact?wait=true")
         status = block_status(tide)
-        self.assertEqual((status["deletions"], status["samples"]), (0, 1))
+        samples = sum(tenant["samples"] for tenant in status["tenants"] if tenant["tenant"] != OWN_TENANT)
+        self.assertEqual((status["deletions"], samples), (0, 1))
         self.assertEqual(stored(tide), expected)

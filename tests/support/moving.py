@@ -8,7 +8,7 @@ import shutil
 import threading
 import time
 
-from tidemark import v1_series
+from tidemark import block_paths, v1_series
 from waiting import TIMEOUT_S, wait_until
 
 HOUR_MS = 3600 * 1000
@@ -106,7 +106,7 @@ def tidy(node, store, left_max, timeout=TIMEOUT_S):
         hours_pass(store)
     deadline, left = time.monotonic() + timeout, []
     while time.monotonic() < deadline:
-        left = glob.glob(store + "/*/*/*.block")
+        left = block_paths(store)
         if len(left) <= left_max:
             return len(left)
         time.sleep(0.1)

@@ -1,4 +1,5 @@
 """Runs a Tidemark process for a test, and sends writes and queries to it. Uses only the standard library."""
+import contextlib
 import glob
 import http.client
 import json
@@ -16,6 +17,12 @@ import urllib.parse
 from waiting import TIMEOUT_S, wait_until
 
 PROGRAM = os.environ.get("TIDEMARK", "build/release/bin/tidemark")
+# Whether the program has sanitizers; see sanitized.sh.
+SANITIZED = "SANITIZER_REPORTS" in os.environ
+# A process that needs longer to stop, such as the last one of a cluster, is killed without a check for leaks.
+LEAK_CHECK_S = 5
+# The tenant in which each process stores its own metrics. Totals of a process include them, so tests count by tenant.
+OWN_TENANT = "_tidemark"
 STALE_BITS = 0x7FF0000000000002
 
 V1 = "application/x-protobuf"
@@ -179,6 +186,11 @@ def no_room_for_chunks():
     return "min_free_disk_space: %dMiB" % (shutil.disk_usage(tempfile.gettempdir()).free * 2 // 3 >> 20)
 
 
+def block_paths(store):
+    """Returns the sorted paths of the blocks in a directory or a backup, except those of OWN_TENANT."""
+    return sorted(path for path in glob.glob(store + "/*/*/*.block") if path.split("/")[-3] != OWN_TENANT)
+
+
 class Reply:
     def __init__(self, status, headers, body):
         self.status, self.headers, self.body = status, headers, body
@@ -228,6 +240,20 @@ class Client:
             raise RuntimeError("%s: %r" % (query, reply))
         return reply.json()["data"]["result"]
 
+    def head_stats(self, tenant=None):
+        """Returns the statistics of a tenant's heads and blocks together."""
+        return self.get("/api/v1/status/tsdb", tenant=tenant).json()["data"]["headStats"]
+
+    def block_stats(self, tenant=None):
+        return self.get("/api/v1/status/blocks", tenant=tenant).json()["data"]
+
+    def head_samples(self, tenant=None):
+        """Returns the number of a tenant's samples that are not in blocks."""
+        while True:
+            blocks, total = self.block_stats(tenant), self.head_stats(tenant)
+            if self.block_stats(tenant) == blocks:
+                return total["numSamples"] - blocks["samples"]
+
 
 class Tidemark(Client):
     """A process with its data directory. After kill(), start() continues with the same data."""
@@ -261,11 +287,9 @@ class Tidemark(Client):
         self.close()
 
     def command(self):
-        """Returns the command line. The process does not store its own metrics unless the test asks for that, because many tests count series."""
         config = ["--config.file", self.config_path] if self.config_path else []
-        own_metrics = [] if "--self-scrape.interval" in self.args else ["--self-scrape.interval", "0s"]
         return [*self.prefix, self.program, "run", "--data-dir", self.data_dir, "--web.listen-address",
-                "%s:%d" % (self.host, self.port), *config, *own_metrics, *self.args]
+                "%s:%d" % (self.host, self.port), *config, *self.args]
 
     def launch(self):
         with open(self.log_path, "ab") as log:
@@ -331,6 +355,9 @@ class Tidemark(Client):
         return self.process.wait(timeout)
 
     def close(self):
+        if SANITIZED and self.alive():  # Leaks are found only at a regular exit.
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                self.stop(LEAK_CHECK_S)
         if self.alive():
             self.kill()
         for folder in (self.side, self.own_dir):
@@ -338,13 +365,13 @@ class Tidemark(Client):
                 shutil.rmtree(folder, ignore_errors=True)
 
     def block_files(self):
-        """Returns the paths of the blocks in the catalog, after a compaction. Waits for the removal of those that it has replaced."""
+        """Returns the paths of the test's blocks in the catalog, after a compaction. Waits for the removal of those that it has replaced."""
         def files():
             return sorted(glob.glob(self.data_dir + "/blocks/*/*/*.block"))
 
         listed = self.get("/api/v1/admin/blocks").json()["data"]["blocks"]
         wait_until(lambda: len(files()) <= listed, lambda: "the catalog has %d blocks, the store %s" % (listed, files()))
-        return files()
+        return block_paths(self.data_dir + "/blocks")
 
     def metrics(self):
         out = {}

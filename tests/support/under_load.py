@@ -33,7 +33,7 @@ class Retrying:
 
 
 class UnderLoad(unittest.TestCase):
-    """One cluster for all tests of a class."""
+    """One cluster for all tests of a class. Each ingester leads some shards and often writes checkpoints, so that faults meet both."""
     # If a clock that is a year ahead were accepted, everything would be deleted and rejected.
     options = {"clocks": True, "more": "logs: {head_memory_limit: 2MiB}\ntraces: {head_memory_limit: 2MiB}\nspan_metrics: {interval: 1s}\n"
                                        "retention: %dd" % ((time.time() - START_MS / 1000) // DAY + 180)}
@@ -44,7 +44,7 @@ class UnderLoad(unittest.TestCase):
         print("network %s, disks %s" % (("can be cut" if cls.network else "cannot be cut: not root"),
                                         "can be filled" if cls.disk else "cannot be filled: not root"))
         cls.cluster = Cluster(network=cls.network, disk_mib=DISK_MIB if cls.disk else None,
-                              **cls.options)
+                              **{"shards": 8, "checkpoint_threshold": "1MiB", **cls.options})
         cls.rng = random.Random(SEED)
         cls.tenants = 0
         try:

@@ -1,8 +1,9 @@
 """Waits for events. A test never waits for a fixed time, and never asserts how long something took: the machine may be slow."""
+import os
 import time
 
 # Only a test that fails waits so long.
-TIMEOUT_S = 300
+TIMEOUT_S = int(os.environ.get("TEST_TIMEOUT_S", 300))
 
 
 def wait_until(condition, message=None):

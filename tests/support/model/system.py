@@ -7,7 +7,7 @@ import time
 import urllib.parse
 
 from clocks import LIBRARY, MINUTE, PASSED_TIME, Clock
-from cluster import Cluster
+from cluster import ONLY_LOAD_OF_TEST, Cluster
 from tidemark import PROGRAM, Tidemark
 
 from .state import RULE_INTERVAL, SELECTED_ID, SELECTED_RETENTION, SERIES_LIMIT, SIZED_TENANT, START, Mismatch
@@ -84,7 +84,7 @@ class System:
         self.shards = shards
         if self.clustered:
             self.cluster = Cluster(ingesters=0, distributors=0, queriers=0, all_roles=3, shards=shards, checkpoint_threshold="64KiB",
-                                   more=self.config + LIMITS % 0)
+                                   more=ONLY_LOAD_OF_TEST + self.config + LIMITS % 0)
             self.nodes = list(self.cluster.nodes.values())
         else:
             self.nodes = [Tidemark(config=self.config + LIMITS % 0 + "shards: %d\n" % shards)]
