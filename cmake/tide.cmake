@@ -11,6 +11,7 @@ set(CMAKE_RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR}/bin)
 
 set(TIDE_SANITIZE "" CACHE STRING "Sanitizers for -fsanitize=, or empty")
 option(TIDE_CHECKS "Slow assertions" OFF)
+option(TIDE_COVERAGE "Count how often each line runs (clang)" OFF)
 option(TIDE_LIBFUZZER "Link the fuzz targets with libFuzzer (clang) instead of the replayer" OFF)
 
 find_package(PkgConfig REQUIRED)
@@ -41,6 +42,12 @@ endif()
 if(TIDE_SANITIZE)
     add_compile_options(-fsanitize=${TIDE_SANITIZE} -fno-sanitize-recover=all)
     add_link_options(-fsanitize=${TIDE_SANITIZE})
+endif()
+if(TIDE_COVERAGE)
+    # The counters are in a mapped file, so they also have what a process did before kill -9. Most counts are differences of
+    # counters, which must therefore be atomic.
+    add_compile_options(-fprofile-instr-generate -fcoverage-mapping -fprofile-update=atomic "SHELL:-mllvm -runtime-counter-relocation")
+    add_link_options(-fprofile-instr-generate)
 endif()
 if(TIDE_LIBFUZZER)
     add_compile_options(-fsanitize=fuzzer-no-link)

@@ -12,6 +12,7 @@
 #   bootstrap    what makes and boots a bare Debian
 #   kubernetes   a container runtime and the network tools of Kubernetes
 #   clang        clang-tidy, and clang with libFuzzer
+#   coverage     llvm-cov
 #   arm64        the cross compiler and qemu-user
 #
 # libraft-dev must be version 0.22.x, which Debian 12 has in its backports suite. The script adds that suite with the mirror in this
@@ -36,6 +37,7 @@ for group in "$@"; do
     bootstrap) more="iproute2 mmdebstrap" ;;
     kubernetes) more="conntrack containerd containernetworking-plugins iproute2 iptables openssl python3-swift runc" ;;
     clang) more="clang clang-tidy libclang-rt-14-dev" ;;
+    coverage) more="llvm" ;;
     arm64) more="g++-aarch64-linux-gnu qemu-user" ;;
     *) echo "install-deps: unknown group \"$group\"" >&2; exit 2 ;;
     esac

@@ -8,12 +8,13 @@
 #   unit     the release build: unit tests, model tests, fuzz corpora and the simulator
 #   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults, scripts/*.sh --once
 # The steps that CI adds:
-#   asan     the tests of `unit` with the address and undefined-behaviour sanitizers
-#   tsan     unit tests with the thread sanitizer
+#   asan     the tests of `unit`, of the API and of the model of the whole program, with the address and undefined-behaviour sanitizers
+#   tsan     unit tests and a cluster with the thread sanitizer
 #   fuzz     each fuzzer for a few seconds
 #   upgrade  the previous release, built from the git history, in one cluster with this program
 #   tidy     clang-tidy on all sources of the program
 # The steps that run only when they are named. They say so if this machine cannot run them, and are skipped:
+#   coverage    the line coverage of each library by the tests of `unit` and `system`
 #   systemd     the Debian package under a real systemd
 #   containers  the image in Docker and Podman
 #   kubernetes  the Helm chart on a real Kubernetes
@@ -38,6 +39,7 @@ mkdir -p build
 results=$(mktemp -d "$PWD/build/results.XXXXXX")
 tidy_pid=""
 skipped=""
+run_count=0
 
 finish() {
     status=$?
@@ -67,14 +69,14 @@ build() {
 
 # run_tests PRESET TESTS_AT_ONCE CTEST_OPTION...: without sanitizers, most tests wait more than they compute, so several share a core.
 run_tests() {
-    preset=$1 parallel=$2
+    preset=$1 parallel=$2 run_count=$((run_count + 1))
     shift 2
     if [ -n "$since" ]; then
         set -- "$@" -R "$(changed_files | scripts/affected_tests.py "build/$preset")" --no-tests=ignore
     else
         set -- "$@" --no-tests=error
     fi
-    ctest --preset "$preset" -j "$parallel" --output-junit "$results/$step.$preset.xml" "$@"
+    ctest --preset "$preset" -j "$parallel" --output-junit "$results/$run_count.$preset.xml" "$@"
 }
 
 # run_or_skip PROGRAM ARGUMENT...: runs a Python program that exits with 77 if this machine lacks what it needs.
@@ -113,6 +115,8 @@ step_asan() {
     say "Unit tests, model tests, fuzz corpora and the simulator with the address and undefined-behaviour sanitizers"
     build asan
     run_tests asan $((cores + 1)) -LE system
+    say "The API and the model of the whole program with the same sanitizers"
+    run_tests asan $((2 * cores)) -L asan
 }
 
 step_tsan() {
@@ -123,6 +127,9 @@ step_tsan() {
     slow="$slow|number|template|rule_file|outputs|decompress"
     slow="$slow|head_model" # Its only other thread is that of the head chunk file, which test_chunk_file covers.
     run_tests tsan $((cores + 1)) -L unit -E "/test_($slow)\$|^(block/test_(block|write_errors)|model/test_push|formats/test_tsdb_read|source/test_downsample|ingester/test_catalog|cluster/test_map)\$"
+    say "Clusters with the thread sanitizer"
+    build tsan system_tests
+    run_tests tsan "$cores" -L tsan
 }
 
 step_fuzz() {
@@ -135,6 +142,17 @@ step_upgrade() {
     say "The previous release in one cluster with this program"
     [ -n "${TIDEMARK:-}" ] || build release tidemark
     run_or_skip tests/deploy/upgrade.py
+}
+
+step_coverage() {
+    say "Line coverage"
+    build coverage
+    rm -rf build/coverage/profiles
+    code=0
+    # These build or install the release, or limit the address space.
+    run_tests coverage $((3 * cores)) -E '^(scripts|packages|helm)/|^api/test_memory$' || code=$?
+    scripts/coverage_report.py build/coverage
+    return "$code"
 }
 
 step_systemd() {
@@ -202,7 +220,9 @@ packages=""
 for step in $steps; do
     case $step in
     format) packages="$packages format" ;;
-    unit | asan | tsan) packages="$packages unit" ;;
+    unit | tsan) packages="$packages unit" ;;
+    asan) packages="$packages unit system quickstart" ;;
+    coverage) packages="$packages unit system quickstart clang coverage" ;;
     system) packages="$packages unit system quickstart package" ;;
     systemd | containers) packages="$packages package bootstrap" ;;
     kubernetes) packages="$packages kubernetes" ;;

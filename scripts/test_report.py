@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Prints the slowest tests, and for each failed one the command that repeats it.
 
-    scripts/test_report.py DIR    DIR has the JUnit files of ctest, named STEP.PRESET.xml"""
+    scripts/test_report.py DIR    DIR has the JUnit files of ctest, named NUMBER.PRESET.xml"""
 import os
 import pathlib
 import sys

@@ -18,6 +18,14 @@ add_library(moved_clock MODULE support/moved_clock.c)
 # The same with the monotonic clock.
 add_library(passed_time MODULE support/moved_clock.c)
 target_compile_definitions(passed_time PRIVATE MOVED_CLOCK_WAITS)
+# They are not instrumented, because a sanitizer calls them while it starts, and other programs load them, too.
+set_target_properties(slow_disk synced moved_clock passed_time PROPERTIES COMPILE_OPTIONS "${tide_c_warnings}" LINK_OPTIONS "")
+# All that system tests run.
+add_custom_target(system_tests DEPENDS tidemark object_tool slow_disk synced moved_clock passed_time)
+
+if(TIDE_SANITIZE)
+    set(launcher ${CMAKE_CURRENT_SOURCE_DIR}/support/sanitized.sh)
+endif()
 
 set(program $<TARGET_FILE:tidemark>)
 if(CMAKE_CROSSCOMPILING_EMULATOR)
@@ -28,7 +36,7 @@ endif()
 
 # Several run at the same time. Each has its own processes, ports and directories.
 function(system_test name)
-    add_test(NAME ${name} COMMAND ${ARGN} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
+    add_test(NAME ${name} COMMAND ${launcher} ${ARGN} WORKING_DIRECTORY ${CMAKE_SOURCE_DIR})
     set_tests_properties(${name} PROPERTIES TIMEOUT 1800 LABELS system
         ENVIRONMENT "TIDEMARK=${program};OBJECT_TOOL=$<TARGET_FILE:object_tool>;SLOW_DISK=$<TARGET_FILE:slow_disk>;SYNCED=$<TARGET_FILE:synced>;MOVED_CLOCK_LIBRARY=$<TARGET_FILE:moved_clock>;PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/support")
 endfunction()
@@ -50,3 +58,10 @@ set_tests_properties(cluster/test_faults cluster/test_network_faults cluster/tes
     cluster/test_rolling cluster/test_blocks_crash cluster/test_model cluster/test_examples cluster/test_ruler_faults
     conformance/test_differential packages/test_packages api/test_web api/test_auth api/test_demo
     scripts/quickstart scripts/cluster scripts/test_benchmarks PROPERTIES COST 1000)
+
+# The system tests that CI also runs with sanitizers. ASan cannot start with the limited address space of test_memory.
+list(TRANSFORM python_tests REPLACE "\\.py$" "" OUTPUT_VARIABLE api_tests)
+list(FILTER api_tests INCLUDE REGEX "^api/")
+list(REMOVE_ITEM api_tests api/test_memory)
+set_property(TEST ${api_tests} cluster/test_model APPEND PROPERTY LABELS asan)
+set_property(TEST cluster/test_split_blocks cluster/test_ruler APPEND PROPERTY LABELS tsan)

@@ -24,6 +24,9 @@ target_link_libraries(tidemark PRIVATE tide_auth tide_codec tide_distributor tid
 if(NOT TIDE_SANITIZE)
     target_compile_definitions(tidemark PRIVATE TIDE_JEMALLOC)
     target_link_libraries(tidemark PRIVATE ${TIDE_JEMALLOC})
+elseif(CMAKE_C_COMPILER_ID STREQUAL GNU)
+    # As shared libraries, ASan refuses LD_PRELOAD and UBSan ignores log_path. System tests need both.
+    target_link_options(tidemark PRIVATE -static-libasan -static-libubsan)
 endif()
 add_test(NAME tidemark/check-config COMMAND tidemark check-config ${CMAKE_SOURCE_DIR}/docs/tidemark.yaml)
 

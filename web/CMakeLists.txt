@@ -1,10 +1,5 @@
-# The web application as a C array. npm builds it once for all build trees, in build/web. Builds with sanitizers do without it.
-if(TIDE_SANITIZE)
-    set(web_default OFF)
-else()
-    set(web_default ON)
-endif()
-option(TIDE_WEB "Build the web application, which needs npm. Without it, / has a short text." ${web_default})
+# The web application as a C array. npm builds it once for all build trees, in build/web.
+option(TIDE_WEB "Build the web application, which needs npm. Without it, / has a short text." ON)
 
 set(embedded ${CMAKE_CURRENT_BINARY_DIR}/files.c)
 if(TIDE_WEB)
