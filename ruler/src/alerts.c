@@ -2,6 +2,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/proto/proto.h"
 
 #include <stdlib.h>
@@ -59,14 +60,7 @@ static size_t find(const struct tide__alerts *alerts, struct tide_labels labels)
 {
     size_t low = 0, high = alerts->count;
 
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-
-        if (tide_labels_cmp(alerts->list[middle].labels, labels) < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    TIDE_SEARCH(low, high, middle, tide_labels_cmp(alerts->list[middle].labels, labels) < 0);
     return low;
 }
 

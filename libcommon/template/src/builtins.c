@@ -1,6 +1,7 @@
 /* The functions that text/template itself has. */
 #include "exec_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/unicode.h"
 
 #include <inttypes.h>
@@ -330,8 +331,7 @@ static void put_js(struct tide_buf *to, uint8_t c)
 
 static void put_query(struct tide_buf *to, uint8_t c)
 {
-    if ((c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-        (c != 0 && strchr("-_.~", c) != NULL))
+    if (tide_is_alnum(c) || tide_is_one_of(c, "-_.~"))
         tide_buf_byte(to, c);
     else if (c == ' ')
         tide_buf_byte(to, '+');

@@ -3,6 +3,7 @@
 #include "api_private.h"
 
 #include "tide/base/number.h"
+#include "tide/base/text.h"
 #include "tide/promql/parse.h"
 #include "tide/proto/proto.h"
 
@@ -10,12 +11,6 @@
 #include <stdlib.h>
 
 /* ---- Parts ---- */
-
-static void field_seconds(struct tide_json *json, const char *key, double seconds)
-{
-    tide_json_key_str(json, key);
-    tide_json_number(json, seconds);
-}
 
 static void field_texts(struct tide_json *json, const char *key,
                         const struct tide__named_text *texts, size_t count)
@@ -205,8 +200,8 @@ static void write_rule(struct tide_json *json, const struct tide__group *group,
     tide_json_field_string(json, "name", rule->name);
     tide_json_field_string(json, "query", group->is_logql ? rule->logql : rule->expr);
     if (rule->alerts) {
-        field_seconds(json, "duration", (double)rule->for_ms / 1000);
-        field_seconds(json, "keepFiringFor", (double)rule->keep_firing_ms / 1000);
+        tide_json_field_number(json, "duration", (double)rule->for_ms / 1000);
+        tide_json_field_number(json, "keepFiringFor", (double)rule->keep_firing_ms / 1000);
     }
     if (rule->alerts || rule->label_count > 0)
         field_texts(json, "labels", rule->labels, rule->label_count);
@@ -222,7 +217,7 @@ static void write_rule(struct tide_json *json, const struct tide__group *group,
         tide_json_field_string(json, "lastError",
                                is_missing ? TIDE_SLICE("no process with the role ruler is running")
                                           : tide_proto_slice(state->error));
-    field_seconds(json, "evaluationTime", evaluated ? (double)state->took_ns / 1e9 : 0);
+    tide_json_field_number(json, "evaluationTime", evaluated ? (double)state->took_ns / 1e9 : 0);
     tide__json_field_time(json, "lastEvaluation", evaluated ? state->evaluated_ns : 0);
     tide_json_field_str(json, "type", rule->alerts ? "alerting" : "recording");
     tide_json_object_end(json);
@@ -232,10 +227,7 @@ static void write_rule(struct tide_json *json, const struct tide__group *group,
 
 static bool is_among(struct tide_slice text, const struct tide_slice *list, size_t count)
 {
-    for (size_t i = 0; i < count; i++)
-        if (tide_slice_eq(list[i], text))
-            return true;
-    return count == 0;
+    return count == 0 || tide_slices_contain(list, count, text);
 }
 
 /* Returns whether one of the selectors matches the labels of a rule. Labels that are templates have
@@ -298,10 +290,10 @@ static void write_group(struct tide_json *json, const struct state_entry *entry,
                        entry->state == NULL ? NULL : entry->state->rules[i], filter->exclude_alerts,
                        states->is_missing);
     tide_json_array_end(json);
-    field_seconds(json, "interval", (double)group->interval_ms / 1000);
+    tide_json_field_number(json, "interval", (double)group->interval_ms / 1000);
     tide_json_field_u64(json, "limit", group->limit);
-    field_seconds(json, "evaluationTime",
-                  entry->state == NULL ? 0 : (double)entry->state->took_ns / 1e9);
+    tide_json_field_number(json, "evaluationTime",
+                           entry->state == NULL ? 0 : (double)entry->state->took_ns / 1e9);
     tide__json_field_time(json, "lastEvaluation",
                           entry->state == NULL ? 0 : entry->state->evaluated_ns);
     tide_json_object_end(json);

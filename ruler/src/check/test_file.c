@@ -1,6 +1,8 @@
 #include "files/yaml_fields_private.h"
 #include "test_file_private.h"
 
+#include "tide/base/ascii.h"
+#include "tide/base/compare.h"
 #include "tide/base/number.h"
 #include "tide/model/sample.h"
 #include "tide/promql/parse.h"
@@ -13,11 +15,6 @@
 
 /* ---- Values ---- */
 
-static bool is_blank(uint8_t c)
-{
-    return c == ' ' || c == '\t' || c == '\n' || c == '\r';
-}
-
 /* Takes the next word off the text. Blanks in braces belong to the word. Returns an empty one at
  * the end. */
 static struct tide_slice next_word(struct tide_slice *text)
@@ -25,9 +22,9 @@ static struct tide_slice next_word(struct tide_slice *text)
     size_t start = 0, end;
     bool braces = false;
 
-    while (start < text->len && is_blank(text->ptr[start]))
+    while (start < text->len && tide_is_space(text->ptr[start]))
         start++;
-    for (end = start; end < text->len && (braces || !is_blank(text->ptr[end])); end++)
+    for (end = start; end < text->len && (braces || !tide_is_space(text->ptr[end])); end++)
         braces = text->ptr[end] == '{' || (braces && text->ptr[end] != '}');
     *text = (struct tide_slice){text->ptr + end, text->len - end};
     return (struct tide_slice){text->ptr - (end - start), end - start};
@@ -244,15 +241,10 @@ static enum tide_err read_eval_time(struct tide_yaml *yaml, const struct yaml_no
     return err;
 }
 
-static int compare_texts(const void *a, const void *b)
-{
-    return tide_slice_cmp(*(const struct tide_slice *)a, *(const struct tide_slice *)b);
-}
-
 void tide__test_texts_sort(struct tide_slice *texts, size_t count)
 {
     if (count > 1)
-        qsort(texts, count, sizeof(*texts), compare_texts);
+        qsort(texts, count, sizeof(*texts), tide_compare_slices);
 }
 
 void tide__test_alert_print(struct tide_labels labels, struct tide_labels annotations,

@@ -3,6 +3,7 @@
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
+#include "tide/base/search.h"
 #include "tide/proto/proto.h"
 
 #include <stdlib.h>
@@ -196,20 +197,10 @@ static enum tide_err list_groups(struct tide__rule_set *set)
 
 size_t tide__rule_set_find(const struct tide__rule_set *set, const struct tide__group *wanted)
 {
-    size_t low = 0, high = set->group_count;
+    size_t at;
 
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-        const int order = tide__group_cmp(set->groups[middle], wanted);
-
-        if (order == 0)
-            return middle;
-        if (order < 0)
-            low = middle + 1;
-        else
-            high = middle;
-    }
-    return SIZE_MAX;
+    TIDE_FIND(at, set->group_count, tide__group_cmp(set->groups[at], wanted));
+    return at;
 }
 
 size_t tide__rule_set_find_stored(const struct tide__rule_set *set, const Ruler__Group *stored)
@@ -258,14 +249,7 @@ size_t tide__rule_set_named(const struct tide__rule_set *set, struct tide_slice 
     const uint64_t key = tide_hash64(tenant, name);
     size_t low = 0, high = set->named_count;
 
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-
-        if (set->named[middle].key < key)
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    TIDE_SEARCH(low, high, middle, set->named[middle].key < key);
     for (*end = low; *end < set->named_count && set->named[*end].key == key;)
         ++*end;
     return low;

@@ -2,6 +2,7 @@
 #include "labels_private.h"
 #include "ruler_private.h"
 
+#include "tide/base/ascii.h"
 #include "tide/base/rfc3339.h"
 
 #include <stdio.h>
@@ -36,8 +37,7 @@ static void write_link(const struct tide_ruler_settings *settings, struct tide_s
     for (size_t i = 0; i < expr.len; i++) {
         const uint8_t c = expr.ptr[i];
 
-        if ((c >= '0' && c <= '9') || (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') ||
-            (c != 0 && strchr("-_.~", c) != NULL))
+        if (tide_is_alnum(c) || tide_is_one_of(c, "-_.~"))
             tide_buf_byte(out, c);
         else if (c == ' ')
             tide_buf_byte(out, '+');

@@ -5,6 +5,7 @@
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/search.h"
 #include "tide/base/worker.h"
 #include "tide/http/client.h"
 
@@ -69,15 +70,9 @@ static size_t find(const struct alertmanager *m, struct tide_hash128 key)
 {
     size_t low = 0, high = m->count;
 
-    while (low < high) {
-        const size_t middle = low + (high - low) / 2;
-        const struct tide_hash128 *at = &m->list[middle].key;
-
-        if (at->hi < key.hi || (at->hi == key.hi && at->lo < key.lo))
-            low = middle + 1;
-        else
-            high = middle;
-    }
+    TIDE_SEARCH(low, high, mid,
+                m->list[mid].key.hi < key.hi ||
+                    (m->list[mid].key.hi == key.hi && m->list[mid].key.lo < key.lo));
     return low;
 }
 
