@@ -27,23 +27,6 @@ void api_close(struct api *api)
     *api = (struct api){0};
 }
 
-static enum tide_err begin(void *context, struct tide_diag *diag)
-{
-    (void)diag;
-    tide_buf_reset(&((struct api *)context)->answer);
-    return TIDE_OK;
-}
-
-static enum tide_err take(void *context, struct tide_slice bytes, struct tide_diag *diag)
-{
-    struct tide_buf *answer = &((struct api *)context)->answer;
-
-    if (bytes.len > ANSWER_BYTES_MAX - answer->len)
-        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the response is larger than 256 MiB");
-    tide_buf_slice(answer, bytes);
-    return tide_buf_ok(answer);
-}
-
 static enum tide_err end(struct api *api, enum tide_err err)
 {
     if (err != TIDE_OK)
@@ -57,7 +40,8 @@ static enum tide_err end(struct api *api, enum tide_err err)
 
 enum tide_err api_get(struct api *api, const char *path, struct tide_diag *diag)
 {
-    const struct http_sink sink = {begin, take, api};
+    struct http_buffer body = {&api->answer, 0, ANSWER_BYTES_MAX};
+    const struct http_sink sink = http_buffer_sink(&body);
     struct http_answer answer;
     enum tide_err err = http_client_get(api->client, path, &sink, &answer, diag);
 
@@ -68,7 +52,8 @@ enum tide_err api_get(struct api *api, const char *path, struct tide_diag *diag)
 
 enum tide_err api_post(struct api *api, const char *path, struct tide_diag *diag)
 {
-    const struct http_sink sink = {begin, take, api};
+    struct http_buffer body = {&api->answer, 0, ANSWER_BYTES_MAX};
+    const struct http_sink sink = http_buffer_sink(&body);
     struct http_answer answer;
     enum tide_err err = http_client_post(api->client, path, TIDE_SLICE(""), &sink, &answer, diag);
 
@@ -81,7 +66,8 @@ enum tide_err api_post(struct api *api, const char *path, struct tide_diag *diag
 enum tide_err api_query(struct api *api, const char *query, const struct api_range *range,
                         bool fresh, struct tide_diag *diag)
 {
-    const struct http_sink sink = {begin, take, api};
+    struct http_buffer body = {&api->answer, 0, ANSWER_BYTES_MAX};
+    const struct http_sink sink = http_buffer_sink(&body);
     struct http_answer answer;
     char path[128];
     enum tide_err err;

@@ -25,30 +25,6 @@ struct backup_client {
 
 /* ---- Requests ---- */
 
-struct response {
-    struct tide_buf *out;
-    size_t start, bytes_max;
-};
-
-static enum tide_err response_begin(void *context, struct tide_diag *diag)
-{
-    struct response *response = context;
-
-    (void)diag;
-    response->out->len = response->start;
-    return TIDE_OK;
-}
-
-static enum tide_err response_add(void *context, struct tide_slice bytes, struct tide_diag *diag)
-{
-    struct response *response = context;
-
-    if (bytes.len > response->bytes_max - (response->out->len - response->start))
-        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the server's response is too large");
-    tide_buf_slice(response->out, bytes);
-    return tide_buf_ok(response->out);
-}
-
 static enum tide_err connection_take(struct backup_client *client, struct http_client **out,
                                      struct tide_diag *diag)
 {
@@ -76,8 +52,8 @@ static enum tide_err request(struct backup_client *client, const char *path,
                              struct tide_slice value, const struct tide_slice *body,
                              struct tide_buf *out, size_t bytes_max, struct tide_diag *diag)
 {
-    struct response response = {out, out == NULL ? 0 : out->len, bytes_max};
-    const struct http_sink sink = {response_begin, response_add, &response};
+    struct http_buffer response = {out, out == NULL ? 0 : out->len, bytes_max};
+    const struct http_sink sink = http_buffer_sink(&response);
     struct http_client *http = NULL;
     struct http_answer result;
     struct tide_buf url = {0};

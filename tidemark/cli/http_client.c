@@ -252,3 +252,28 @@ enum tide_err http_client_get(struct http_client *client, const char *path,
 {
     return send_request(client, "GET", path, (struct tide_slice){0}, sink, out, diag);
 }
+
+static enum tide_err buffer_begin(void *context, struct tide_diag *diag)
+{
+    struct http_buffer *buffer = context;
+
+    (void)diag;
+    buffer->out->len = buffer->start;
+    buffer->out->failed &= buffer->start > 0; /* Only kept bytes can still be incomplete. */
+    return TIDE_OK;
+}
+
+static enum tide_err buffer_add(void *context, struct tide_slice bytes, struct tide_diag *diag)
+{
+    struct http_buffer *buffer = context;
+
+    if (bytes.len > buffer->bytes_max - (buffer->out->len - buffer->start))
+        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the server's response is too large");
+    tide_buf_slice(buffer->out, bytes);
+    return tide_buf_ok(buffer->out);
+}
+
+struct http_sink http_buffer_sink(struct http_buffer *buffer)
+{
+    return (struct http_sink){buffer_begin, buffer_add, buffer};
+}

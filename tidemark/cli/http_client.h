@@ -44,6 +44,14 @@ struct http_sink {
     void *context;
 };
 
+/* A body that replaces the bytes of `out` from `start` on. */
+struct http_buffer {
+    struct tide_buf *out;
+    size_t start, bytes_max;
+};
+/* Returns a sink that borrows the buffer. Its errors: TIDE_ERR_TOO_LARGE, TIDE_ERR_NO_MEMORY. */
+struct http_sink http_buffer_sink(struct http_buffer *buffer);
+
 struct http_answer {
     long status;
     uint64_t written;      /* Samples and histograms that the server says it has written. */

@@ -18,23 +18,6 @@ struct store {
 
 /* ---- Responses ---- */
 
-static enum tide_err begin_answer(void *context, struct tide_diag *diag)
-{
-    (void)diag;
-    tide_buf_reset(&((struct store *)context)->answer);
-    return TIDE_OK;
-}
-
-static enum tide_err take_answer(void *context, struct tide_slice bytes, struct tide_diag *diag)
-{
-    struct tide_buf *answer = &((struct store *)context)->answer;
-
-    if (bytes.len > ANSWER_BYTES_MAX - answer->len)
-        return tide_diag_err(diag, TIDE_ERR_TOO_LARGE, "the query response is too large");
-    tide_buf_slice(answer, bytes);
-    return tide_buf_ok(answer);
-}
-
 /* Copies the first label value of each series. */
 static enum tide_err read_series(const json_t *list, struct tide_arena *arena,
                                  struct tide_lint_result *out)
@@ -86,7 +69,8 @@ static enum tide_err query(void *context, struct tide_slice expr, struct tide_ar
                            struct tide_lint_result *out, struct tide_diag *diag)
 {
     struct store *store = context;
-    const struct http_sink sink = {begin_answer, take_answer, store};
+    struct http_buffer body = {&store->answer, 0, ANSWER_BYTES_MAX};
+    const struct http_sink sink = http_buffer_sink(&body);
     struct http_answer answer;
     enum tide_err err;
 
