@@ -2,7 +2,6 @@
 #include "querier_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/number.h"
 

@@ -2,8 +2,6 @@
  * own queries, so it also sends the request to the others. */
 #include "querier_private.h"
 
-#include "tide/base/metrics.h"
-
 /* More than the longest item of a list: a path and a query of 4 KiB, with all bytes escaped. */
 #define ITEM_BYTES (64u << 10)
 

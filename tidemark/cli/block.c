@@ -3,7 +3,6 @@
 #include "options.h"
 
 #include "tide/base/log.h"
-#include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/rfc3339.h"
 #include "tide/block/block.h"

@@ -4,7 +4,6 @@
 #include "options.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
-#include "tide/base/number.h"
 #include "tide/formats/tsdb_block.h"
 #include "tide/formats/write_encode.h"
 

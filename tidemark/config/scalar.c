@@ -2,7 +2,6 @@
 #include "values.h"
 
 #include "tide/base/number.h"
-#include "tide/base/units.h"
 #include "tide/cluster/map.h"
 
 #include <arpa/inet.h>

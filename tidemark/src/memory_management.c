@@ -1,6 +1,5 @@
 #include "memory_management.h"
 
-#include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/memory_limit.h"

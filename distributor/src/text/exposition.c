@@ -3,7 +3,6 @@
 #include "write_request_private.h"
 
 #include "tide/base/base64.h"
-#include "tide/base/mem.h"
 #include "tide/base/text.h"
 #include "tide/base/utf8.h"
 #include "tide/formats/exposition.h"

@@ -3,7 +3,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
-#include "tide/base/mem.h"
 #include "tide/base/memory_limit.h"
 
 #include "cluster.pb-c.h"

@@ -2,7 +2,6 @@
  * it is read in small steps, between which writes go on. */
 #include "service_private.h"
 
-#include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
 #include "shard.pb-c.h"

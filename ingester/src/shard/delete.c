@@ -6,7 +6,6 @@
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/mem.h"
 
 /* Limit for the size of the regular expressions of one deletion: some milliseconds to compile. */
 #define INSTRUCTIONS_MAX 50000u

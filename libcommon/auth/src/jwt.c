@@ -3,7 +3,6 @@
  * neither go without a signature nor use a public key as a secret. */
 #include "auth_private.h"
 
-#include "tide/base/mem.h"
 #include "tide/tenant/tenant.h"
 
 #include <jansson.h>

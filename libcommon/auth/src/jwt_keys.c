@@ -1,8 +1,6 @@
 /* Keys that check signed tokens. Sources: RFC 7517 (JSON Web Key), RFC 7518 section 6, RFC 8037. */
 #include "auth_private.h"
 
-#include "tide/base/mem.h"
-
 #include <jansson.h>
 #include <openssl/core_names.h>
 #include <openssl/err.h>

@@ -1,7 +1,6 @@
 /* A cache of verified credentials, which saves repeating slow checks. */
 #include "auth_private.h"
 
-#include "tide/base/hash.h"
 #include "tide/base/mem.h"
 #include "tide/base/random.h"
 

@@ -1,7 +1,6 @@
 #include "tide/base/metrics.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/clock.h"
 #include "tide/base/file.h"
 #include "tide/base/memory_limit.h"
 #include "tide/base/number.h"

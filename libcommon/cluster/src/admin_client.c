@@ -2,7 +2,6 @@
 #include "control/control_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/mem.h"
 #include "tide/raft/node.h"
 
 /* If an ingester has not responded in this time, another one is tried. */

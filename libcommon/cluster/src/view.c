@@ -7,7 +7,6 @@
 #include "messages_private.h"
 #include "view_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/log.h"

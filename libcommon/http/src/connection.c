@@ -3,7 +3,6 @@
 #include "event_loop_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/clock.h"
 #include "tide/base/mem.h"
 
 #include <unistd.h>

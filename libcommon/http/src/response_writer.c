@@ -2,7 +2,6 @@
 #include "event_loop_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/mem.h"
 
 #include <time.h>
 

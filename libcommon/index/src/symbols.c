@@ -1,6 +1,5 @@
 #include "symbols_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/binary.h"
 
 enum tide_err tide__symbols_init(struct tide__symbols *symbols)

@@ -1,6 +1,5 @@
 #include "tide/labels/label_table.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/labels/symbols.h"
 

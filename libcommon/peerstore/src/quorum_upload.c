@@ -8,7 +8,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
-#include "tide/base/file.h"
 #include "tide/base/hash.h"
 #include "tide/base/metrics.h"
 #include "tide/base/random.h"

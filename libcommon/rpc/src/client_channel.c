@@ -1,7 +1,6 @@
 /* The client side: channels, their connections, and unary calls. */
 #include "rpc_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 

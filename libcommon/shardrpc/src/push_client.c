@@ -14,7 +14,6 @@
 #include "push_batching_private.h"
 #include "push_wire_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"

@@ -6,7 +6,6 @@
 #include "lz4_compression_private.h"
 #include "push_wire_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"

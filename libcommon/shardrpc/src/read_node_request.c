@@ -2,7 +2,6 @@
  * them. */
 #include "read_client_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/cond.h"
 #include "tide/base/mem.h"

@@ -3,7 +3,6 @@
 
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
-#include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/random.h"
 #include "tide/base/worker.h"

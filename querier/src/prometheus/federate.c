@@ -6,7 +6,6 @@
 
 #include "tide/base/ascii.h"
 #include "tide/base/clock.h"
-#include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 #include "tide/base/utf8.h"

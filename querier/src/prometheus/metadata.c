@@ -1,8 +1,6 @@
 /* The calls for metadata, exemplars, and the canonical text of a query. */
 #include "querier_private.h"
 
-#include "tide/base/mem.h"
-
 #include <stdlib.h>
 
 /* ---- metadata ---- */

@@ -1,8 +1,6 @@
 /* The status endpoints: TSDB statistics, build and runtime information, and the version. */
 #include "querier_private.h"
 
-#include "tide/base/clock.h"
-#include "tide/base/mem.h"
 #include "tide/base/rfc3339.h"
 
 #include <stdio.h>

@@ -3,7 +3,6 @@
 #include "api.h"
 #include "build_info.h"
 #include "tide/base/clock.h"
-#include "tide/base/mem.h"
 #include "tide/base/memory_limit.h"
 #include "tide/base/rfc3339.h"
 

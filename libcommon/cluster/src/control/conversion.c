@@ -5,7 +5,6 @@
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/log.h"
-#include "tide/base/mem.h"
 #include "tide/base/random.h"
 #include "tide/rpc/link.h"
 

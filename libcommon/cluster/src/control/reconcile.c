@@ -6,7 +6,6 @@
 #include "tide/base/clock.h"
 #include "tide/base/hash.h"
 #include "tide/base/log.h"
-#include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/proto/proto.h"
 

@@ -5,8 +5,6 @@
 #include "map_private.h"
 #include "placement_private.h"
 
-#include "tide/base/mem.h"
-
 /* Smaller shards are not split to fill more nodes: each shard costs log entries and blocks. */
 #define SPREAD_SERIES_MIN 4000u
 #define SPREAD_BYTES_PER_SECOND_MIN (UINT64_C(1) << 20)

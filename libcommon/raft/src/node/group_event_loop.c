@@ -6,7 +6,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/cond.h"
-#include "tide/base/file.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"

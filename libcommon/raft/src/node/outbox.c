@@ -2,7 +2,6 @@
  * form one frame. Messages that depend on an operation are held until it is durable. */
 #include "node_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 

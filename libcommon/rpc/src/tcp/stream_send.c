@@ -4,7 +4,6 @@
 #include "tcp_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/mem.h"
 
 #include <errno.h>
 #include <limits.h>

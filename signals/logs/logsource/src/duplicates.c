@@ -4,7 +4,6 @@
 #include "scan_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/mem.h"
 
 struct tide__time_slot {
     int64_t time_ns;

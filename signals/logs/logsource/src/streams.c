@@ -2,8 +2,6 @@
  * pushes. */
 #include "view_private.h"
 
-#include "tide/base/mem.h"
-
 /* The selected runs of a stream in a block. */
 struct totals {
     struct tide__time_span span;

@@ -1,7 +1,6 @@
 #include "exemplars_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/mem.h"
 #include "tide/blockfile/bloom_filter.h"
 
 /* A page ends with the series that brings it to this size. */

@@ -1,7 +1,6 @@
 /* Appends samples: decides to which chunk, and to which row of which column, a sample goes. */
 #include "head_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
 /* Samples appended before the lock is released for readers: about a millisecond. */

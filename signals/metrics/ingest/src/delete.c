@@ -2,8 +2,6 @@
  * leader cuts a long deletion into steps, between which other items of the Raft log are applied. */
 #include "ingest_private.h"
 
-#include "tide/base/mem.h"
-
 /* Removing a whole series costs about as much as writing this many samples again. */
 #define SERIES_SAMPLES 50u
 /* Series that are removed in one go, under the lock of the head. */

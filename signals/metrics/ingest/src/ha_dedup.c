@@ -1,8 +1,6 @@
 /* HA deduplication: drops from a push what another replica of Prometheus has written already. */
 #include "ha_private.h"
 
-#include "tide/base/mem.h"
-
 /* ---- Who sent what ---- */
 
 enum part { SAMPLES, HISTOGRAMS, EXEMPLARS };

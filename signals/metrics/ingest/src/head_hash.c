@@ -2,8 +2,6 @@
  * between replicas. Each block of bytes is hashed together with the hash of those before it. */
 #include "ingest_private.h"
 
-#include "tide/base/mem.h"
-
 #define BLOCK_BYTES 65536u
 #define BATCH_SERIES 64u
 

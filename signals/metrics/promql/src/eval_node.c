@@ -5,7 +5,6 @@
 #include "stats/sample_stats_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/mem.h"
 
 #include <math.h>
 

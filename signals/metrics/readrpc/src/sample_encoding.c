@@ -3,7 +3,6 @@
  * shows that this pays. */
 #include "wire_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 

@@ -3,8 +3,6 @@
 
 #include "wire_private.h"
 
-#include "tide/base/mem.h"
-
 /* Most series that are read at once, even if a range has more. */
 #define READ_SERIES_MAX 1024u
 /* Listed series are read one by one. This many earlier ones are searched for equal timestamps,

@@ -2,7 +2,6 @@
  * pair. */
 #include "storage_private.h"
 
-#include "tide/base/mem.h"
 #include "tide/labels/symbols.h"
 #include "tide/signal/query_memory.h"
 

@@ -3,7 +3,6 @@
  * that no other block has. */
 #include "storage_private.h"
 
-#include "tide/base/mem.h"
 #include "tide/model/label_collector.h"
 #include "tide/model/presence.h"
 #include "tide/source/merge.h"

@@ -1,7 +1,5 @@
 #include "aggregate_private.h"
 
-#include "tide/base/mem.h"
-
 /* Bytes of a label set that an error shows. */
 #define SERIES_SHOWN_BYTES 200
 

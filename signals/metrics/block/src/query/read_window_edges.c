@@ -3,7 +3,6 @@
  * the values of a counter fall or are NaN, all samples of the chunk are kept. */
 #include "read_private.h"
 
-#include "tide/base/mem.h"
 #include "tide/base/search.h"
 
 #define WORDS ((TIDE_VALUES_MAX + 63) / 64)

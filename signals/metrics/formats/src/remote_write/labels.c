@@ -1,7 +1,6 @@
 /* Reads the labels of a remote_write series on request, checks them and sorts them. */
 #include "scanner_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/binary.h"
 #include "tide/base/mem.h"
 

@@ -3,7 +3,6 @@
  * with samples in the range. */
 #include "read_private.h"
 
-#include "tide/base/mem.h"
 #include "tide/model/label_collector.h"
 #include "tide/model/presence.h"
 

@@ -2,8 +2,6 @@
  * This happens for each change, so it reads only the state for appending, never older samples. */
 #include "head_private.h"
 
-#include "tide/base/mem.h"
-
 /* Restores the newest histogram from the state for appending the next one: see
  * tide_histogram_chunk. */
 static enum tide_err newest_histogram(const struct tide_histogram_chunk *open,

@@ -4,7 +4,6 @@
 #include "functions/numeric_private.h"
 #include "grouped_private.h"
 
-#include "tide/base/mem.h"
 #include "tide/base/number.h"
 
 /* Number of steps that are computed together. The values of a row at these steps share a cache

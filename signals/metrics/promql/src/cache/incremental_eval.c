@@ -17,7 +17,6 @@
 #include "split_by_interval_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
 TIDE_COUNTER(steps_computed, "tide_promql_cache_miss_steps_total", "",

@@ -2,8 +2,6 @@
  * query. */
 #include "parse_private.h"
 
-#include "tide/base/number.h"
-
 #include <math.h>
 
 #define DURATION_WANTED "number, duration, step(), or range()"

@@ -4,8 +4,6 @@
 
 #include "functions/functions_private.h"
 
-#include "tide/base/assert.h"
-
 /* ---- What a node needs ---- */
 
 static bool has_value(const struct tide__plan_node *node)

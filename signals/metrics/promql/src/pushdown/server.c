@@ -8,7 +8,6 @@
 #include "stats/sample_stats_private.h"
 #include "wire_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/clock.h"
 #include "tide/base/mem.h"
 

@@ -1,7 +1,6 @@
 #include "sample_stats_private.h"
 
 #include "tide/base/assert.h"
-#include "tide/base/mem.h"
 
 /* Returns the size of a point in units of a float with its time, as Prometheus computes it: 168
  * bytes and the arrays of a histogram, in units of 16 bytes. */

@@ -10,7 +10,6 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/compare.h"
-#include "tide/base/mem.h"
 
 #include <stdlib.h>
 

@@ -1,7 +1,6 @@
 /* The merged set: its inputs, their tombstones, and the labels of its series. */
 #include "merge_private.h"
 
-#include "tide/base/assert.h"
 #include "tide/base/mem.h"
 #include "tide/base/thread.h"
 
