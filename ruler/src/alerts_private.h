@@ -21,8 +21,9 @@ struct tide__alert {
     int64_t sent_ns;       /* The evaluation time of the last notification. */
     /* Without another notification, Alertmanagers consider the alert resolved at this time. */
     int64_t valid_ns;
-    bool found;   /* The current evaluation has produced this alert. */
-    bool is_held; /* The next tide__alerts_step() does not let it begin, fire or end. */
+    bool found;       /* The current evaluation has produced this alert. */
+    bool is_held;     /* The next tide__alerts_step() does not let it begin, fire or end. */
+    bool is_outgoing; /* It is sent once the state of its group is stored. */
 };
 
 struct tide__alerts {

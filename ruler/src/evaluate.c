@@ -653,29 +653,3 @@ enum tide_err tide__rule_group_evaluate(struct tide__group_state *state,
     state->took_ns = (uint64_t)(tide_clock_mono_ns() - start_ns);
     return TIDE_OK;
 }
-
-void tide__rule_group_notify(struct tide__group_state *state, const struct tide__eval_context *env,
-                             int64_t eval_time_ns, tide__notify_func notify, void *context)
-{
-    const struct tide__group *group = state->group;
-    const int64_t now_ns = tide_clock_wall_ms() * 1000000;
-
-    for (size_t i = 0; i < group->rule_count; i++) {
-        struct tide__alerts *alerts = &state->rules[i].alerts;
-
-        if (state->rules[i].error[0] != '\0')
-            continue; /* Its alerts are not known to be still there. */
-        for (size_t k = 0; k < alerts->count; k++)
-            if (tide__alert_needs_sending(&alerts->list[k], eval_time_ns, now_ns,
-                                          env->resend_ms * 1000000, group->interval_ms * 1000000))
-                notify(context, &group->rules[i], &alerts->list[k]);
-    }
-}
-
-void tide__rule_group_undo_notify(struct tide__group_state *state, int64_t eval_time_ns)
-{
-    for (size_t i = 0; i < state->group->rule_count; i++)
-        for (size_t k = 0; k < state->rules[i].alerts.count; k++)
-            if (state->rules[i].alerts.list[k].sent_ns == eval_time_ns)
-                state->rules[i].alerts.list[k].sent_ns = 0;
-}

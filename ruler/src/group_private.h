@@ -37,7 +37,6 @@ struct tide__eval_context {
     /* Queries that lack memory because other rules use it fail with TIDE_ERR_MEMORY_SHORT, so that
      * they are retried. */
     bool waits_for_memory;
-    int64_t resend_ms;
     const struct tide_query_limits *whole; /* Canceling these ends evaluations. */
     _Atomic uint32_t *queries_begun;       /* Counts them. May be NULL. */
     bool is_incomplete;       /* Samples usually arrive later than this evaluation has waited. */
@@ -85,10 +84,6 @@ struct tide__group_state {
     struct tide__backfill backfill; /* Of a new objective. */
 };
 
-/* Receives alerts of a rule that Alertmanagers must be notified of. */
-typedef void (*tide__notify_func)(void *context, const struct tide__rule *rule,
-                                  const struct tide__alert *alert);
-
 /* Makes the state of a group that was never evaluated. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__rule_group_state_init(struct tide__group_state *state,
                                                             const struct tide__group *group);
@@ -101,11 +96,6 @@ TIDE_CHECK_RESULT enum tide_err tide__rule_group_evaluate(struct tide__group_sta
                                                           const struct tide__eval_context *env,
                                                           int64_t eval_time_ns,
                                                           struct tide_diag *diag);
-/* Calls notify for each alert that is due at the evaluation time, and marks it as sent. */
-void tide__rule_group_notify(struct tide__group_state *state, const struct tide__eval_context *env,
-                             int64_t eval_time_ns, tide__notify_func notify, void *context);
-/* Makes those alerts due again that tide__rule_group_notify() gave for this evaluation time. */
-void tide__rule_group_undo_notify(struct tide__group_state *state, int64_t eval_time_ns);
 
 /* Returns when a query, or the templates of a rule, must end if they begin now. */
 int64_t tide__rule_deadline(const struct tide__eval_context *env);

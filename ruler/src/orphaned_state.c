@@ -7,49 +7,19 @@
 #include "ruler_private.h"
 
 #include "tide/base/clock.h"
-#include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
-#include <stdlib.h>
-
 struct orphan {
-    uint64_t name; /* tide__name_hash() of the rule's name. */
+    struct tide_map_node node; /* By the name of the rule. */
+    const struct orphan *next; /* Another one with this name. */
     const Ruler__Group *group;
     const Ruler__Rule *rule;
 };
 
-struct tide__orphans {
-    _Atomic bool is_invalid; /* The list is not that of the present rules. */
-
-    pthread_mutex_t lock; /* Guards the fields below. Held while the states are listed. */
-    enum tide_err err;    /* Of the last listing. */
-    struct tide_arena *arena;
-    struct orphan *list; /* Sorted by name. */
-    size_t count, capacity;
-};
-
-enum tide_err tide__orphans_new(struct tide__orphans **out)
+void tide__orphans_clear(struct tide__orphans *orphans)
 {
-    *out = tide_mem_new(sizeof(**out));
-    if (*out == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    pthread_mutex_init(&(*out)->lock, NULL);
-    return TIDE_OK;
-}
-
-void tide__orphans_free(struct tide__orphans *orphans)
-{
-    if (orphans == NULL)
-        return;
-    pthread_mutex_destroy(&orphans->lock);
+    tide_map_clear(&orphans->by_name, NULL);
     tide_arena_free(orphans->arena);
-    tide_mem_free(orphans->list);
-    tide_mem_free(orphans);
-}
-
-void tide__orphans_invalidate(struct tide__orphans *orphans)
-{
-    atomic_store(&orphans->is_invalid, true);
 }
 
 /* ---- Finding them ---- */
@@ -89,10 +59,24 @@ static bool has_orphans(const struct tide__rule_set *set, struct tide_slice kv_e
     return has;
 }
 
+static bool add(struct tide__orphans *orphans, const Ruler__Group *group, const Ruler__Rule *rule)
+{
+    const struct tide_slice name = tide__rule_message_name(rule);
+    struct orphan *first = tide_map_get(&orphans->by_name, name);
+    struct orphan *orphan = tide_arena_alloc(orphans->arena, sizeof(*orphan));
+
+    if (orphan == NULL)
+        return false;
+    *orphan = (struct orphan){.next = first, .group = group, .rule = rule};
+    if (first != NULL)
+        tide_map_replace(&orphans->by_name, &first->node, &orphan->node, name);
+    return first != NULL || tide_map_insert(&orphans->by_name, &orphan->node, name) == TIDE_OK;
+}
+
 static void take_kv_entry(void *context, const struct tide_kv_entry *kv_entry)
 {
-    const struct tide_ruler *ruler = context;
-    struct tide__orphans *orphans = ruler->orphans;
+    struct tide_ruler *ruler = context;
+    struct tide__orphans *orphans = &ruler->orphans;
     const Ruler__Group *group = NULL;
     struct tide_slice copy;
     enum tide_err err;
@@ -102,34 +86,21 @@ static void take_kv_entry(void *context, const struct tide_kv_entry *kv_entry)
     copy = tide_arena_copy(orphans->arena, kv_entry->value);
     if (copy.ptr != NULL)
         group = tide_proto_read(&ruler__group__descriptor, copy, orphans->arena, &err);
-    if (group == NULL ||
-        tide_mem_grow((void **)&orphans->list, &orphans->capacity, orphans->count + group->n_rules,
-                      sizeof(*orphans->list)) != TIDE_OK) {
+    if (group == NULL)
         orphans->err = TIDE_ERR_NO_MEMORY;
-        return;
-    }
-    for (size_t i = 0; i < group->n_rules; i++)
-        if (is_orphan(&ruler->set, group, group->rules[i]))
-            orphans->list[orphans->count++] = (struct orphan){
-                tide__name_hash(tide__rule_message_name(group->rules[i])), group, group->rules[i]};
-}
-
-static int compare_orphans(const void *a, const void *b)
-{
-    const struct orphan *x = a, *y = b;
-
-    return (x->name > y->name) - (x->name < y->name);
+    for (size_t i = 0; group != NULL && i < group->n_rules; i++)
+        if (is_orphan(&ruler->set, group, group->rules[i]) && !add(orphans, group, group->rules[i]))
+            orphans->err = TIDE_ERR_NO_MEMORY;
 }
 
 static void list_locked(struct tide_ruler *ruler, struct tide_diag *diag)
 {
     const struct tide_kv *kv = ruler->options.kv;
-    struct tide__orphans *orphans = ruler->orphans;
+    struct tide__orphans *orphans = &ruler->orphans;
     enum tide_err err = TIDE_ERR_NO_MEMORY;
 
-    tide_arena_free(orphans->arena);
+    tide__orphans_clear(orphans);
     orphans->arena = tide_arena_new(0);
-    orphans->count = 0;
     orphans->err = TIDE_OK;
     tide__ruler_read_begin(ruler);
     if (orphans->arena != NULL)
@@ -137,8 +108,6 @@ static void list_locked(struct tide_ruler *ruler, struct tide_diag *diag)
     tide__ruler_read_end(ruler);
     if (err != TIDE_OK)
         orphans->err = err;
-    if (orphans->count > 0)
-        qsort(orphans->list, orphans->count, sizeof(*orphans->list), compare_orphans);
 }
 
 /* ---- Adopting them ---- */
@@ -164,16 +133,11 @@ static int fit_of(const struct tide__group_state *state, size_t i, const struct 
 static const struct orphan *find_locked(const struct tide__orphans *orphans,
                                         const struct tide__group_state *state, size_t i)
 {
-    const struct orphan key = {.name = tide__name_hash(state->group->rules[i].name)};
-    const struct orphan *at = orphans->count == 0 ? NULL
-                                                  : bsearch(&key, orphans->list, orphans->count,
-                                                            sizeof(key), compare_orphans);
+    const struct orphan *at = tide_map_get(&orphans->by_name, state->group->rules[i].name);
     const struct orphan *best = NULL;
     int best_fit = 0;
 
-    while (at != NULL && at > orphans->list && at[-1].name == key.name)
-        at--;
-    for (; at != NULL && at < orphans->list + orphans->count && at->name == key.name; at++) {
+    for (; at != NULL; at = at->next) {
         const int fit = fit_of(state, i, at);
 
         if (fit > best_fit || (best != NULL && fit == best_fit &&
@@ -196,7 +160,7 @@ static bool lacks_states(const struct tide__group_state *state)
 enum tide_err tide__orphans_adopt(struct tide_ruler *ruler, struct tide__group_state *state,
                                   bool *adopted, struct tide_diag *diag)
 {
-    struct tide__orphans *orphans = ruler->orphans;
+    struct tide__orphans *orphans = &ruler->orphans;
     /* A group that has all states does not wait for a shard that is unavailable. */
     const bool waits = lacks_states(state);
     const Ruler__Group *newest = NULL;

@@ -260,7 +260,6 @@ static void apply_settings(struct tide_ruler *ruler, struct tide_ruler_settings 
         settings->external_url = tide_slice_str(ruler->options.url);
     ruler->environment.external_labels = settings->external_labels;
     ruler->environment.external_url = settings->external_url;
-    ruler->environment.resend_ms = settings->resend_ms;
     if (tide__discovery_apply_config(ruler->discovery, settings) != TIDE_OK)
         tide_log(TIDE_LOG_ERROR, "ruler",
                  "out of memory; some Alertmanagers will not receive alerts", NULL);
@@ -310,7 +309,7 @@ enum tide_err tide__ruler_apply(struct tide_ruler *ruler, const Ruler__Files *fi
         if (has_rules)
             swap_rules(ruler, &set, &runs);
         if (files != NULL) {
-            tide__orphans_invalidate(ruler->orphans);
+            atomic_store(&ruler->orphans.is_invalid, true);
             /* For all queries of the process, as in Prometheus. */
             tide_engine_set_subquery_step(ruler->options.engine, files->interval_ms);
         }

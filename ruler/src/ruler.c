@@ -248,45 +248,6 @@ enum tide_err tide__run_save(struct tide_ruler *ruler, struct tide__run *run,
 
 /* ---- One evaluation time of one group ---- */
 
-/* Alerts that Alertmanagers are notified of once the state is stored. */
-struct notifications {
-    const struct tide_ruler_settings *settings;
-    struct tide_slice tenant;
-    struct tide_buf texts;
-    struct tide_buf items; /* struct notification */
-};
-struct notification {
-    const struct tide__alertmanager_config *config; /* As for tide__notifier_add(). */
-    struct tide_hash128 key;
-    size_t start, len;
-};
-
-static void add_notification_for(struct notifications *notifications,
-                                 const struct tide__alertmanager_config *config,
-                                 const struct tide__rule *rule, const struct tide__alert *alert)
-{
-    struct notification item = {.config = config, .start = notifications->texts.len};
-
-    if (!tide__alert_write(notifications->settings, config, notifications->tenant, rule, alert,
-                           &notifications->texts, &item.key))
-        return;
-    item.len = notifications->texts.len - item.start;
-    tide_buf_add(&notifications->items, &item, sizeof(item));
-}
-
-static void add_notification(void *context, const struct tide__rule *rule,
-                             const struct tide__alert *alert)
-{
-    struct notifications *notifications = context;
-    const struct tide__alertmanager_configs *alertmanagers =
-        &notifications->settings->alertmanagers;
-
-    add_notification_for(notifications, NULL, rule, alert);
-    for (size_t i = 0; i < alertmanagers->count; i++)
-        if (alertmanagers->list[i].alert_relabel != NULL)
-            add_notification_for(notifications, &alertmanagers->list[i], rule, alert);
-}
-
 /* Returns what identifies a group for the notifier. */
 static uint64_t group_id(const struct tide__group *group)
 {
@@ -296,20 +257,41 @@ static uint64_t group_id(const struct tide__group *group)
     return tide_hash64(tide_slice_str(key), 0);
 }
 
-static void send_notifications(const struct tide_ruler *ruler, const struct tide__group *group,
-                               struct notifications *notifications)
+/* Marks the alerts that are due at an evaluation time as sent. */
+static void choose_outgoing(const struct tide_ruler *ruler, struct tide__group_state *state,
+                            int64_t eval_time_ns)
 {
-    const struct notification *items =
-        (const struct notification *)(const void *)notifications->items.ptr;
+    const int64_t now_ns = tide_clock_wall_ms() * NS_MS;
+
+    for (size_t i = 0; i < state->group->rule_count; i++) {
+        struct tide__alerts *alerts = &state->rules[i].alerts;
+
+        /* After an error, the alerts of a rule are not known to be still there. */
+        for (size_t k = 0; k < alerts->count && state->rules[i].error[0] == '\0'; k++)
+            alerts->list[k].is_outgoing = tide__alert_needs_sending(
+                &alerts->list[k], eval_time_ns, now_ns, ruler->settings->resend_ms * NS_MS,
+                state->group->interval_ms * NS_MS);
+    }
+}
+
+/* Queues those alerts for the Alertmanagers, or makes them due again. */
+static void end_outgoing(const struct tide_ruler *ruler, struct tide__group_state *state,
+                         bool sends)
+{
+    const struct tide__group *group = state->group;
     const struct tide__alert_origin origin = {group_id(group), group->is_managed,
                                               tide__rule_queue_bucket(group->tenant)};
 
-    if (notifications->texts.failed || notifications->items.failed)
-        return; /* They are sent again after the resend delay. */
-    for (size_t i = 0; i < notifications->items.len / sizeof(*items); i++)
-        tide__notifier_add(
-            ruler->notifier, items[i].config, origin, items[i].key,
-            (struct tide_slice){notifications->texts.ptr + items[i].start, items[i].len});
+    for (size_t i = 0; i < group->rule_count; i++)
+        for (size_t k = 0; k < state->rules[i].alerts.count; k++) {
+            struct tide__alert *alert = &state->rules[i].alerts.list[k];
+
+            if (alert->is_outgoing && sends)
+                tide__alert_send(ruler, origin, group->tenant, &group->rules[i], alert);
+            else if (alert->is_outgoing)
+                alert->sent_ns = 0;
+            alert->is_outgoing = false;
+        }
 }
 
 /* Returns the evaluation time after the last one that was evaluated. */
@@ -360,10 +342,7 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
                               struct tide_diag *diag)
 {
     struct tide__eval_context env = tide__run_eval_context(ruler, run);
-    struct notifications notifications = {.settings = ruler->settings,
-                                          .tenant = run->state.group->tenant};
     enum tide_err err = TIDE_OK;
-    bool tells;
 
     /* Evaluations of a group run one at a time, in the order of their times, on its stored state.
      */
@@ -378,19 +357,14 @@ static enum tide_err evaluate(struct tide_ruler *ruler, struct tide__run *run, i
     if (err == TIDE_OK)
         run->state.owner = ruler->id;
     tide__quarantine_end(ruler, run);
-    tells = err == TIDE_OK || (err != TIDE_ERR_CANCELED && run->failures >= FAILURES_MAX);
-    if (tells)
-        tide__rule_group_notify(&run->state, &env, eval_time_ns, add_notification, &notifications);
+    if (err != TIDE_ERR_CANCELED)
+        choose_outgoing(ruler, &run->state, eval_time_ns);
     if (err == TIDE_OK)
         err = tide__run_save(ruler, run, diag);
     if (err == TIDE_ERR_CONFLICT)
         run->loaded = false; /* The KV entry says where to continue. */
-    if (err == TIDE_OK || (tells && err != TIDE_ERR_CONFLICT && run->failures >= FAILURES_MAX))
-        send_notifications(ruler, run->state.group, &notifications);
-    else if (tells)
-        tide__rule_group_undo_notify(&run->state, eval_time_ns);
-    tide_buf_deinit(&notifications.texts);
-    tide_buf_deinit(&notifications.items);
+    end_outgoing(ruler, &run->state,
+                 err == TIDE_OK || (err != TIDE_ERR_CONFLICT && run->failures >= FAILURES_MAX));
     return err;
 }
 
@@ -709,6 +683,7 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     ruler->budget.memory_bytes_max = options->query_memory_bytes_max;
     pthread_mutex_init(&ruler->apply_lock, NULL);
     pthread_mutex_init(&ruler->lock, NULL);
+    pthread_mutex_init(&ruler->orphans.lock, NULL);
     pthread_cond_init(&ruler->idle, NULL);
     ruler->environment =
         (struct tide__eval_context){.engine = options->engine,
@@ -722,8 +697,6 @@ enum tide_err tide_ruler_new(const struct tide_ruler_options *options,
     err = tide_random_bytes(&ruler->id, sizeof(ruler->id), diag);
     if (err == TIDE_OK)
         err = tide__notifier_new(&ruler->notifier);
-    if (err == TIDE_OK)
-        err = tide__orphans_new(&ruler->orphans);
     if (err == TIDE_OK)
         err = tide__discovery_new(ruler->notifier, &ruler->discovery);
     if (err == TIDE_OK && options->is_shared)
@@ -784,7 +757,8 @@ void tide_ruler_free(struct tide_ruler *ruler)
     tide__runs_free(ruler->runs, ruler->set.group_count);
     tide__rule_set_deinit(&ruler->set);
     tide_map_clear(&ruler->delays, tide_mem_free);
-    tide__orphans_free(ruler->orphans);
+    tide__orphans_clear(&ruler->orphans);
+    pthread_mutex_destroy(&ruler->orphans.lock);
     tide_ruler_settings_free(ruler->settings);
     pthread_cond_destroy(&ruler->idle);
     pthread_mutex_destroy(&ruler->lock);

@@ -72,6 +72,16 @@ struct tide__crash {
     bool names_stalled; /* The crash file names a group of this process. For the watchdog alone. */
 };
 
+/* The stored states of rules that their groups no longer have: see orphaned_state.c. */
+struct tide__orphans {
+    _Atomic bool is_invalid; /* The rule files have changed since they were listed. */
+
+    pthread_mutex_t lock; /* Guards the fields below. Held while the states are listed. */
+    enum tide_err err;    /* Of the last listing. */
+    struct tide_arena *arena;
+    struct tide_map by_name;
+};
+
 /* A group that is evaluated periodically, with its scheduling state. */
 struct tide__run {
     struct tide__group_state state;
@@ -112,7 +122,7 @@ struct tide_ruler {
     struct tide__crash crash;
     struct tide__sharding *sharding; /* NULL: there is no other ruler. */
     struct tide__managed *managed;
-    struct tide__orphans *orphans;
+    struct tide__orphans orphans;
     struct tide_query_limits backfills; /* Canceling these ends all calls that backfill. */
     struct tide_query_budget budget;
     struct tide_query_budget api_budget; /* For large responses that are being sent. */
@@ -232,12 +242,8 @@ struct tide__group_progress tide__input_progress(struct tide_ruler *ruler,
 /* Older states are not adopted. Prometheus restores alerts for as long by default. */
 #define TIDE__ORPHAN_AGE_NS_MAX (INT64_C(3600) * 1000000000)
 
-struct tide__orphans;
-
-TIDE_CHECK_RESULT enum tide_err tide__orphans_new(struct tide__orphans **out);
-void tide__orphans_free(struct tide__orphans *orphans); /* NULL is allowed. */
-/* Call this when the rule files have changed. It takes no lock. */
-void tide__orphans_invalidate(struct tide__orphans *orphans);
+/* Frees the listed states. */
+void tide__orphans_clear(struct tide__orphans *orphans);
 /* Call this when the KV entry of a group has been read. Its rules get the states that they had in
  * groups that no longer have them. *adopted says whether any did. Errors with diag: those of
  * KV entries, and of tide__rule_state_read(). */
@@ -362,14 +368,10 @@ TIDE_CHECK_RESULT enum tide_err tide__managed_list(struct tide_ruler *ruler,
 
 /* Writes a field with a time in RFC 3339. 0 becomes Go's zero time. */
 void tide__json_field_time(struct tide_json *json, const char *key, int64_t ns);
-/* Appends an alert in the format of the Alertmanager API. Returns false if alert_relabel_configs
- * drop it.
- *
- * config  Its alert_relabel_configs are applied, too. May be NULL.
- * key     Identifies the alert by tenant and labels. */
-bool tide__alert_write(const struct tide_ruler_settings *settings,
-                       const struct tide__alertmanager_config *config, struct tide_slice tenant,
-                       const struct tide__rule *rule, const struct tide__alert *alert,
-                       struct tide_buf *out, struct tide_hash128 *key);
+/* Queues an alert for all Alertmanagers whose alert_relabel_configs do not drop it. If there is no
+ * memory, it is sent after the resend delay. */
+void tide__alert_send(const struct tide_ruler *ruler, struct tide__alert_origin origin,
+                      struct tide_slice tenant, const struct tide__rule *rule,
+                      const struct tide__alert *alert);
 
 #endif

@@ -2,13 +2,11 @@
  * process can list those of all rulers. */
 #include "api_private.h"
 
+#include "tide/base/mem.h"
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 #include "tide/promql/parse.h"
 #include "tide/proto/proto.h"
-
-#include <stdio.h>
-#include <stdlib.h>
 
 /* ---- Parts ---- */
 
@@ -80,30 +78,17 @@ static const char *worst_state(const Ruler__Rule *rule)
 /* ---- States ---- */
 
 struct state_entry {
+    struct tide_map_node node; /* By the key of its KV entry. */
     const struct tide__group *group;
     const Ruler__Group *state; /* NULL: it was never evaluated. */
 };
 
-/* The key of a KV entry that is needed. */
-struct wanted {
-    char key[TIDE__STATE_KEY_BYTES];
-    struct state_entry *entry;
-};
-
 struct states {
     struct tide_arena *arena;
-    struct state_entry *entries; /* One for each group of the set. */
-    size_t count;
-    struct wanted *wanted; /* Sorted by key. */
-    size_t wanted_count;
-    bool is_missing; /* There is no ruler. */
+    struct tide_map entries; /* One for each group of the tenant, in the order of the set. */
+    bool is_missing;         /* There is no ruler. */
     enum tide_err err;
 };
-
-static int compare_wanted(const void *a, const void *b)
-{
-    return strcmp(((const struct wanted *)a)->key, ((const struct wanted *)b)->key);
-}
 
 /* A state that was stored before its group was edited has other rules, or another order. Gives it
  * one for each rule of the group, or NULL for a new one. Returns false if there is no memory. */
@@ -133,55 +118,53 @@ static void take_state(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct states *states = context;
     Ruler__Group *state = NULL;
-    const struct wanted *wanted;
+    struct state_entry *entry = tide_map_get(&states->entries, kv_entry->key);
     struct tide_slice value;
-    struct wanted key;
 
-    if (kv_entry->key.len != sizeof(key.key) - 1 || states->wanted_count == 0)
-        return;
-    memcpy(key.key, kv_entry->key.ptr, kv_entry->key.len);
-    key.key[kv_entry->key.len] = '\0';
-    wanted = bsearch(&key, states->wanted, states->wanted_count, sizeof(key), compare_wanted);
-    if (wanted == NULL)
+    if (entry == NULL)
         return;
     value = tide_arena_copy(states->arena, kv_entry->value);
     if (value.ptr != NULL)
         state = tide_proto_read(&ruler__group__descriptor, value, states->arena, &states->err);
-    if (state != NULL && align_rules(state, wanted->entry->group, states->arena))
-        wanted->entry->state = state;
+    if (state != NULL && align_rules(state, entry->group, states->arena))
+        entry->state = state;
     else if (state != NULL)
         states->err = TIDE_ERR_NO_MEMORY;
 }
 
-/* Gets the states of a tenant's groups. The set must not change. Those of other tenants may need
- * much memory. */
-static enum tide_err get_states(struct tide_ruler *ruler, struct tide_slice tenant,
-                                struct tide_arena *arena, struct states *out,
-                                struct tide_diag *diag)
+/* Gets the states of a tenant's groups. Those of other tenants may need much memory. The set stays
+ * as it is until states_close(), which the caller also calls after an error. */
+static enum tide_err states_open(struct tide_ruler *ruler, struct tide_slice tenant,
+                                 struct states *out, struct tide_diag *diag)
 {
     const struct tide_kv *kv = ruler->options.kv;
-    enum tide_err err;
+    enum tide_err err = TIDE_ERR_NO_MEMORY;
 
-    *out = (struct states){.arena = arena,
-                           .count = ruler->set.group_count,
-                           .is_missing = atomic_load(&ruler->is_missing)};
-    out->entries = tide_arena_new_array(arena, out->count + 1, sizeof(*out->entries));
-    for (size_t i = 0; i < out->count && out->entries != NULL; i++) {
-        out->entries[i].group = ruler->set.groups[i];
-        out->wanted_count += tide_slice_eq(ruler->set.groups[i]->tenant, tenant);
+    *out =
+        (struct states){.arena = tide_arena_new(0), .is_missing = atomic_load(&ruler->is_missing)};
+    tide__ruler_read_begin(ruler);
+    for (size_t i = 0; i < ruler->set.group_count; i++) {
+        char key[TIDE__STATE_KEY_BYTES];
+        struct state_entry *entry;
+
+        if (!tide_slice_eq(ruler->set.groups[i]->tenant, tenant))
+            continue;
+        tide__state_key(ruler->set.groups[i], key);
+        entry = tide_map_add(&out->entries, tide_slice_str(key), sizeof(*entry));
+        if (entry == NULL)
+            return TIDE_ERR_NO_MEMORY;
+        entry->group = ruler->set.groups[i];
     }
-    out->wanted = tide_arena_new_array(arena, out->wanted_count + 1, sizeof(*out->wanted));
-    if (out->entries == NULL || out->wanted == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    out->wanted_count = 0;
-    for (size_t i = 0; i < out->count; i++)
-        if (tide_slice_eq(ruler->set.groups[i]->tenant, tenant)) {
-            tide__state_key(ruler->set.groups[i], out->wanted[out->wanted_count].key);
-            out->wanted[out->wanted_count++].entry = &out->entries[i];
-        }
-    qsort(out->wanted, out->wanted_count, sizeof(*out->wanted), compare_wanted);
-    err = kv->list(kv->context, TIDE_SLICE(TIDE__STATES_PREFIX), take_state, out, diag);
+    if (out->arena != NULL)
+        err = kv->list(kv->context, TIDE_SLICE(TIDE__STATES_PREFIX), take_state, out, diag);
     return err == TIDE_OK ? out->err : err;
+}
+
+static void states_close(struct tide_ruler *ruler, struct states *states)
+{
+    tide__ruler_read_end(ruler);
+    tide_map_clear(&states->entries, tide_mem_free);
+    tide_arena_free(states->arena);
 }
 
 /* ---- Rules ---- */
@@ -263,8 +246,7 @@ static bool shows_rule(const struct tide__rules_filter *filter, const struct tid
 static bool shows_group(const struct tide__rules_filter *filter, const struct tide__group *group,
                         struct tide_arena *arena)
 {
-    if (!tide_slice_eq(group->tenant, filter->tenant) ||
-        !is_among(group->name, filter->groups, filter->group_count) ||
+    if (!is_among(group->name, filter->groups, filter->group_count) ||
         !is_among(group->file, filter->files, filter->file_count))
         return false;
     for (size_t i = 0; i < group->rule_count; i++)
@@ -301,62 +283,39 @@ static void write_group(struct tide_json *json, const struct state_entry *entry,
 
 /* ---- Pages ---- */
 
-/* Writes the token that continues a list after this group. */
-static void token_of(const struct tide__group *group, char token[TIDE__STATE_KEY_BYTES])
+/* Returns the token that continues a list after this group. */
+static struct tide_slice token_of(const struct state_entry *entry)
 {
-    char key[TIDE__STATE_KEY_BYTES];
-
-    tide__state_key(group, key);
-    (void)snprintf(token, TIDE__STATE_KEY_BYTES, "%s", key + strlen(TIDE__STATES_PREFIX));
-}
-
-/* Returns the index of the first group of a page, or SIZE_MAX if the token is unknown. */
-static size_t page_start(const struct states *states, struct tide_slice token)
-{
-    if (token.len == 0)
-        return 0;
-    for (size_t i = 0; i < states->count; i++) {
-        char here[TIDE__STATE_KEY_BYTES];
-
-        token_of(states->entries[i].group, here);
-        if (tide_slice_eq(token, tide_slice_str(here)))
-            return i + 1;
-    }
-    return SIZE_MAX;
+    return tide_slice_from(entry->node.key, strlen(TIDE__STATES_PREFIX));
 }
 
 static enum tide_err write_groups(struct tide_json *json, const struct states *states,
                                   const struct tide__rules_filter *filter, struct tide_diag *diag)
 {
-    const struct tide__group *last = NULL;
+    const struct state_entry *entry = tide_map_first(&states->entries), *last = NULL;
+    bool has_begun = filter->next_token.len == 0;
     uint64_t shown = 0;
-    bool more = false;
-    size_t i = page_start(states, filter->next_token);
 
-    if (i == SIZE_MAX)
+    for (; entry != NULL && !has_begun; entry = tide_map_next(entry))
+        has_begun = tide_slice_eq(token_of(entry), filter->next_token);
+    if (!has_begun)
         return tide_diag_err(diag, TIDE_ERR_INVALID,
                              "invalid group_next_token: there is no such "
                              "group any more");
     tide_json_object_begin(json);
     tide_json_field_array(json, "groups");
-    for (; i < states->count && !more; i++) {
-        if (!shows_group(filter, states->entries[i].group, states->arena))
+    for (; entry != NULL; entry = tide_map_next(entry)) {
+        if (!shows_group(filter, entry->group, states->arena))
             continue;
-        if (filter->groups_max > 0 && shown == filter->groups_max) {
-            more = true;
+        if (last != NULL && shown == filter->groups_max)
             break;
-        }
-        write_group(json, &states->entries[i], filter, states);
-        last = states->entries[i].group;
+        write_group(json, entry, filter, states);
+        last = entry;
         shown++;
     }
     tide_json_array_end(json);
-    if (more) {
-        char token[TIDE__STATE_KEY_BYTES];
-
-        token_of(last, token);
-        tide_json_field_str(json, "groupNextToken", token);
-    }
+    if (entry != NULL)
+        tide_json_field_string(json, "groupNextToken", token_of(last));
     tide_json_object_end(json);
     return tide_buf_ok(json->out);
 }
@@ -365,44 +324,31 @@ enum tide_err tide__rules_write_json(struct tide_ruler *ruler,
                                      const struct tide__rules_filter *filter,
                                      struct tide_json *json, struct tide_diag *diag)
 {
-    struct tide_arena *arena = tide_arena_new(0);
     struct states states;
-    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    enum tide_err err = states_open(ruler, filter->tenant, &states, diag);
 
-    tide__ruler_read_begin(ruler);
-    if (arena != NULL)
-        err = get_states(ruler, filter->tenant, arena, &states, diag);
     if (err == TIDE_OK)
         err = write_groups(json, &states, filter, diag);
-    tide__ruler_read_end(ruler);
-    tide_arena_free(arena);
+    states_close(ruler, &states);
     return err;
 }
 
 enum tide_err tide__alerts_write_json(struct tide_ruler *ruler, struct tide_slice tenant,
                                       struct tide_json *json, struct tide_diag *diag)
 {
-    struct tide_arena *arena = tide_arena_new(0);
     struct states states;
-    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    enum tide_err err = states_open(ruler, tenant, &states, diag);
 
-    tide__ruler_read_begin(ruler);
-    if (arena != NULL)
-        err = get_states(ruler, tenant, arena, &states, diag);
     if (err == TIDE_OK) {
         tide_json_object_begin(json);
         tide_json_field_array(json, "alerts");
-        for (size_t i = 0; i < states.count; i++) {
-            const Ruler__Group *state = states.entries[i].state;
-
-            for (size_t r = 0; state != NULL && r < state->n_rules; r++)
-                write_alerts(json, state->rules[r]);
-        }
+        TIDE_MAP_EACH (const struct state_entry, entry, &states.entries)
+            for (size_t r = 0; entry->state != NULL && r < entry->state->n_rules; r++)
+                write_alerts(json, entry->state->rules[r]);
         tide_json_array_end(json);
         tide_json_object_end(json);
         err = tide_buf_ok(json->out);
     }
-    tide__ruler_read_end(ruler);
-    tide_arena_free(arena);
+    states_close(ruler, &states);
     return err;
 }

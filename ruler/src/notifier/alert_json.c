@@ -80,23 +80,13 @@ static enum tide_err sent_labels(const struct tide_ruler_settings *settings,
     return TIDE_OK;
 }
 
-bool tide__alert_write(const struct tide_ruler_settings *settings,
-                       const struct tide__alertmanager_config *config, struct tide_slice tenant,
-                       const struct tide__rule *rule, const struct tide__alert *alert,
-                       struct tide_buf *out, struct tide_hash128 *key)
+static void write_alert(const struct tide_ruler_settings *settings, const struct tide__rule *rule,
+                        const struct tide__alert *alert, struct tide_labels labels,
+                        struct tide_buf *out)
 {
-    struct tide_arena *arena = tide_arena_new(0);
     struct tide_json json = tide_json(out);
     struct tide_buf link = {0};
-    struct tide_labels labels;
 
-    if (arena == NULL ||
-        sent_labels(settings, config, tenant, alert->labels, arena, &labels) != TIDE_OK ||
-        labels.count == 0) {
-        tide_arena_free(arena);
-        return false;
-    }
-    *key = tide_labels_identity(tenant, labels, 0);
     write_link(settings, rule->expr, &link);
     tide_json_object_begin(&json);
     field_labels(&json, "labels", labels);
@@ -108,6 +98,32 @@ bool tide__alert_write(const struct tide_ruler_settings *settings,
     tide_json_object_end(&json);
     out->failed = out->failed || link.failed;
     tide_buf_deinit(&link);
+}
+
+void tide__alert_send(const struct tide_ruler *ruler, struct tide__alert_origin origin,
+                      struct tide_slice tenant, const struct tide__rule *rule,
+                      const struct tide__alert *alert)
+{
+    const struct tide__alertmanager_configs *configs = &ruler->settings->alertmanagers;
+    struct tide_arena *arena = tide_arena_new(0);
+
+    /* The last round is for all that have no alert_relabel_configs of their own. */
+    for (size_t i = 0; i <= configs->count && arena != NULL; i++) {
+        const struct tide__alertmanager_config *config =
+            i < configs->count ? &configs->list[i] : NULL;
+        struct tide_buf json = {0};
+        struct tide_labels labels;
+
+        if ((config != NULL && config->alert_relabel == NULL) ||
+            sent_labels(ruler->settings, config, tenant, alert->labels, arena, &labels) !=
+                TIDE_OK ||
+            labels.count == 0)
+            continue;
+        write_alert(ruler->settings, rule, alert, labels, &json);
+        if (!json.failed)
+            tide__notifier_add(ruler->notifier, config, origin,
+                               tide_labels_identity(tenant, labels, 0), tide_buf_view(&json));
+        tide_buf_deinit(&json);
+    }
     tide_arena_free(arena);
-    return true;
 }

@@ -3,9 +3,9 @@
 #include "tide/base/assert.h"
 #include "tide/base/backoff.h"
 #include "tide/base/log.h"
+#include "tide/base/map.h"
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
-#include "tide/base/search.h"
 #include "tide/base/worker.h"
 #include "tide/http/client.h"
 
@@ -30,27 +30,26 @@ TIDE_COUNTER(failed_requests, "tide_ruler_notification_failures_total", "",
              "Failed requests to Alertmanagers. They are retried.");
 
 struct pending {
+    struct tide_map_node node;
     struct tide_hash128 key;
     struct tide__alert_origin origin;
-    uint64_t serial; /* Shows whether the state has changed while it was sent. */
-    uint8_t *json;
+    bool is_sent; /* This state has been in a request. */
     size_t len;
+    uint8_t json[];
 };
 
 struct alertmanager {
-    struct alertmanager *next;
-    char *url; /* With the path of the API. */
+    struct tide_map_node node;
+    const char *url; /* With the path of the API. It is the key, with its NUL. */
     struct tide_worker *worker;
-    bool wanted; /* For tide__notifier_set(). */
+    struct alertmanager *next_unwanted; /* These two are for tide__notifier_set(). */
+    bool wanted;
 
     pthread_mutex_t lock; /* Guards the fields up to the blank line. */
     struct tide_ruler_settings *settings;
     const struct tide__alertmanager_config *config; /* One of the settings. */
-    struct pending *list;                           /* Sorted by key. */
-    size_t count, capacity;
+    struct tide_map queue;    /* struct pending by its key, in the order in which they are sent. */
     size_t tenant_bytes[256]; /* For each bucket. */
-    uint64_t serial;
-    struct tide_hash128 after; /* Key of the alert that is sent next. */
 
     /* For the worker alone. */
     struct tide_http_client *client;
@@ -61,25 +60,10 @@ struct alertmanager {
 
 struct tide__notifier {
     pthread_mutex_t lock; /* Guards the list. */
-    struct alertmanager *alertmanagers;
+    struct tide_map alertmanagers;
 };
 
-/* ---- The list ---- */
-
-static size_t find(const struct alertmanager *m, struct tide_hash128 key)
-{
-    size_t low = 0, high = m->count;
-
-    TIDE_SEARCH(low, high, mid,
-                m->list[mid].key.hi < key.hi ||
-                    (m->list[mid].key.hi == key.hi && m->list[mid].key.lo < key.lo));
-    return low;
-}
-
-static bool is_at(const struct alertmanager *m, size_t at, struct tide_hash128 key)
-{
-    return at < m->count && tide_hash128_eq(m->list[at].key, key);
-}
+/* ---- The queue ---- */
 
 /* Returns what an alert counts against the limit of its tenant. */
 static size_t bytes_of(struct tide__alert_origin origin, size_t len)
@@ -87,49 +71,37 @@ static size_t bytes_of(struct tide__alert_origin origin, size_t len)
     return !origin.is_managed ? 0 : len > ALERT_BYTES_MIN ? len : ALERT_BYTES_MIN;
 }
 
-static void release(struct alertmanager *m, const struct pending *p)
+static void remove_locked(struct alertmanager *m, struct pending *p)
 {
     TIDE_ASSERT(m->tenant_bytes[p->origin.bucket] >= bytes_of(p->origin, p->len));
     m->tenant_bytes[p->origin.bucket] -= bytes_of(p->origin, p->len);
-    tide_mem_free(p->json);
-}
-
-static void remove_at(struct alertmanager *m, size_t at)
-{
-    TIDE_ASSERT(at < m->count);
-    release(m, &m->list[at]);
-    m->count--;
-    memmove(&m->list[at], &m->list[at + 1], (m->count - at) * sizeof(*m->list));
+    tide_map_remove(&m->queue, &p->node);
+    tide_mem_free(p);
 }
 
 static bool put_locked(struct alertmanager *m, struct tide__alert_origin origin,
                        struct tide_hash128 key, struct tide_slice json)
 {
-    const size_t at = find(m, key);
+    struct pending *old = tide_map_get(&m->queue, TIDE_MAP_KEY(key)), *p;
     const size_t bytes = bytes_of(origin, json.len);
-    const size_t old_bytes = is_at(m, at, key) ? bytes_of(m->list[at].origin, m->list[at].len) : 0;
-    void *list = m->list;
-    uint8_t *copy;
+    const size_t old_bytes = old == NULL ? 0 : bytes_of(old->origin, old->len);
 
-    if (m->tenant_bytes[origin.bucket] + bytes > TENANT_BYTES_MAX + old_bytes)
+    if (m->tenant_bytes[origin.bucket] + bytes > TENANT_BYTES_MAX + old_bytes ||
+        (old == NULL && m->queue.count >= PENDING_MAX))
         return false;
-    copy = tide_mem_alloc(json.len + 1);
-    if (copy == NULL)
+    p = tide_mem_alloc(sizeof(*p) + json.len);
+    if (p == NULL)
         return false;
-    memcpy(copy, json.ptr, json.len);
-    if (is_at(m, at, key)) {
-        release(m, &m->list[at]);
-    } else {
-        if (m->count >= PENDING_MAX ||
-            tide_mem_grow(&list, &m->capacity, m->count + 1, sizeof(*m->list)) != TIDE_OK) {
-            tide_mem_free(copy);
-            return false;
-        }
-        m->list = list;
-        memmove(&m->list[at + 1], &m->list[at], (m->count - at) * sizeof(*m->list));
-        m->count++;
+    *p = (struct pending){.key = key, .origin = origin, .len = json.len};
+    memcpy(p->json, json.ptr, json.len);
+    if (old != NULL) { /* It keeps its place, so that each alert has its turn. */
+        tide_map_replace(&m->queue, &old->node, &p->node, TIDE_MAP_KEY(p->key));
+        m->tenant_bytes[old->origin.bucket] -= old_bytes;
+        tide_mem_free(old);
+    } else if (tide_map_insert(&m->queue, &p->node, TIDE_MAP_KEY(p->key)) != TIDE_OK) {
+        tide_mem_free(p);
+        return false;
     }
-    m->list[at] = (struct pending){key, origin, ++m->serial, copy, json.len};
     m->tenant_bytes[origin.bucket] += bytes;
     return true;
 }
@@ -140,7 +112,7 @@ void tide__notifier_add(struct tide__notifier *notifier,
                         struct tide_slice json)
 {
     pthread_mutex_lock(&notifier->lock);
-    for (struct alertmanager *m = notifier->alertmanagers; m != NULL; m = m->next) {
+    TIDE_MAP_EACH (struct alertmanager, m, &notifier->alertmanagers) {
         bool put = true;
 
         pthread_mutex_lock(&m->lock);
@@ -156,17 +128,11 @@ void tide__notifier_add(struct tide__notifier *notifier,
 void tide__notifier_forget(struct tide__notifier *notifier, uint64_t group)
 {
     pthread_mutex_lock(&notifier->lock);
-    for (struct alertmanager *m = notifier->alertmanagers; m != NULL; m = m->next) {
-        size_t kept = 0;
-
+    TIDE_MAP_EACH (struct alertmanager, m, &notifier->alertmanagers) {
         pthread_mutex_lock(&m->lock);
-        for (size_t i = 0; i < m->count; i++) {
-            if (m->list[i].origin.group == group)
-                release(m, &m->list[i]);
-            else
-                m->list[kept++] = m->list[i];
-        }
-        m->count = kept;
+        TIDE_MAP_EACH (struct pending, p, &m->queue)
+            if (p->origin.group == group)
+                remove_locked(m, p);
         pthread_mutex_unlock(&m->lock);
     }
     pthread_mutex_unlock(&notifier->lock);
@@ -185,43 +151,36 @@ static bool is_refusal(int status)
 struct batch {
     struct tide_buf body;
     struct tide_hash128 keys[BATCH];
-    uint64_t serials[BATCH];
     size_t count;
 };
 
-/* Takes the alerts that follow the last batch, so that each has its turn. */
 static void take_batch(struct alertmanager *m, struct batch *batch)
 {
-    size_t first;
-
     TIDE_ASSERT(m->batch_max > 0 && m->batch_max <= BATCH);
-    tide_buf_byte(&batch->body, '[');
     pthread_mutex_lock(&m->lock);
-    first = find(m, m->after);
-    for (; batch->count < m->batch_max && batch->count < m->count; batch->count++) {
-        const struct pending *p = &m->list[(first + batch->count) % m->count];
-
-        if (batch->count > 0)
-            tide_buf_byte(&batch->body, ',');
+    for (struct pending *p = tide_map_first(&m->queue); p != NULL && batch->count < m->batch_max;
+         p = tide_map_next(p)) {
+        tide_buf_byte(&batch->body, batch->count == 0 ? '[' : ',');
         tide_buf_add(&batch->body, p->json, p->len);
-        batch->keys[batch->count] = p->key;
-        batch->serials[batch->count] = p->serial;
+        batch->keys[batch->count++] = p->key;
+        p->is_sent = true;
     }
-    if (m->count > 0)
-        m->after = m->list[(first + batch->count) % m->count].key;
     pthread_mutex_unlock(&m->lock);
     tide_buf_byte(&batch->body, ']');
 }
 
-/* Removes those alerts of a batch whose state is still the one that was sent. */
-static void forget_batch(struct alertmanager *m, const struct batch *batch)
+/* If the batch is done, removes those alerts whose state is still the one that was sent. The others
+ * go to the end of the queue. */
+static void end_batch(struct alertmanager *m, const struct batch *batch, bool is_done)
 {
     pthread_mutex_lock(&m->lock);
     for (size_t i = 0; i < batch->count; i++) {
-        const size_t at = find(m, batch->keys[i]);
+        struct pending *p = tide_map_get(&m->queue, TIDE_MAP_KEY(batch->keys[i]));
 
-        if (is_at(m, at, batch->keys[i]) && m->list[at].serial == batch->serials[i])
-            remove_at(m, at);
+        if (p != NULL && p->is_sent && is_done)
+            remove_locked(m, p);
+        else if (p != NULL)
+            tide_map_touch(&m->queue, &p->node);
     }
     pthread_mutex_unlock(&m->lock);
 }
@@ -271,13 +230,10 @@ static void back_off(struct alertmanager *m, int status, const struct tide_diag 
 static void take_refusal(struct alertmanager *m, const struct batch *batch, int status)
 {
     if (batch->count > 1) {
-        pthread_mutex_lock(&m->lock);
-        m->after = batch->keys[0];
-        pthread_mutex_unlock(&m->lock);
         m->batch_max = batch->count / 2;
         return;
     }
-    forget_batch(m, batch);
+    end_batch(m, batch, true);
     tide_metric_add(&refused_alerts, 1);
     if (!m->refuses)
         tide_log(TIDE_LOG_ERROR, "ruler", "an Alertmanager rejected an alert; dropping it",
@@ -300,7 +256,7 @@ static int64_t turn(void *context)
     }
     status = tide_buf_ok(&batch.body) == TIDE_OK ? post(m, tide_buf_view(&batch.body), &why) : 0;
     if (status / 100 == 2) {
-        forget_batch(m, &batch);
+        end_batch(m, &batch, true);
         tide_metric_add(&sent_alerts, (int64_t)batch.count);
         m->refuses = m->refuses && m->batch_max < BATCH;
         m->batch_max = 2 * m->batch_max < BATCH ? 2 * m->batch_max : BATCH;
@@ -309,6 +265,7 @@ static int64_t turn(void *context)
         take_refusal(m, &batch, status);
         m->failures = 0;
     } else {
+        end_batch(m, &batch, false);
         back_off(m, status, &why);
     }
     tide_buf_deinit(&batch.body);
@@ -317,44 +274,37 @@ static int64_t turn(void *context)
 
 /* ---- Alertmanagers ---- */
 
-static void alertmanager_free(struct alertmanager *m)
+static void alertmanager_free(void *entry)
 {
+    struct alertmanager *m = entry;
+
     tide_worker_free(m->worker);
     tide_http_client_free(m->client);
-    while (m->count > 0)
-        tide_mem_free(m->list[--m->count].json);
-    tide_mem_free(m->list);
-    tide_mem_free(m->url);
+    tide_map_clear(&m->queue, tide_mem_free);
     tide_ruler_settings_free(m->settings);
     pthread_mutex_destroy(&m->lock);
     tide_mem_free(m);
 }
 
-static enum tide_err alertmanager_new(const struct tide__alertmanager_target *target,
-                                      struct alertmanager **out)
+/* Finds the Alertmanager with a URL, or adds one without settings. It is not wanted yet. */
+static enum tide_err find_locked(struct tide__notifier *notifier, const char *url,
+                                 struct alertmanager **out)
 {
-    struct alertmanager *m = tide_mem_new(sizeof(*m));
-    const size_t bytes = strlen(target->url) + 1;
+    const struct tide_slice key = {(const uint8_t *)url, strlen(url) + 1};
+    struct alertmanager *m;
     enum tide_err err;
 
+    *out = tide_map_get(&notifier->alertmanagers, key);
+    if (*out != NULL)
+        return TIDE_OK;
+    *out = m = tide_map_add(&notifier->alertmanagers, key, sizeof(*m));
     if (m == NULL)
         return TIDE_ERR_NO_MEMORY;
     pthread_mutex_init(&m->lock, NULL);
     m->batch_max = BATCH;
-    m->settings = tide__settings_ref(target->settings);
-    m->config = target->config;
-    m->url = tide_mem_alloc(bytes);
-    if (m->url != NULL)
-        memcpy(m->url, target->url, bytes);
-    err = m->url == NULL ? TIDE_ERR_NO_MEMORY : tide_http_client_new(&m->client);
-    if (err == TIDE_OK)
-        err = tide_worker_new(turn, m, 1, &m->worker);
-    if (err != TIDE_OK) {
-        alertmanager_free(m);
-        return err;
-    }
-    *out = m;
-    return TIDE_OK;
+    m->url = (const char *)m->node.key.ptr;
+    err = tide_http_client_new(&m->client);
+    return err == TIDE_OK ? tide_worker_new(turn, m, 1, &m->worker) : err;
 }
 
 /* Gives an Alertmanager the settings of a target. */
@@ -371,15 +321,6 @@ static void alertmanager_update(struct alertmanager *m,
     tide_ruler_settings_free(before);
 }
 
-static struct alertmanager *find_alertmanager(const struct tide__notifier *notifier,
-                                              const char *url)
-{
-    for (struct alertmanager *m = notifier->alertmanagers; m != NULL; m = m->next)
-        if (strcmp(m->url, url) == 0)
-            return m;
-    return NULL;
-}
-
 enum tide_err tide__notifier_new(struct tide__notifier **out)
 {
     struct tide__notifier *notifier = tide_mem_new(sizeof(*notifier));
@@ -391,61 +332,35 @@ enum tide_err tide__notifier_new(struct tide__notifier **out)
     return TIDE_OK;
 }
 
-/* Removes the Alertmanagers that are not wanted from the list, and returns them. */
-static struct alertmanager *take_unwanted_locked(struct tide__notifier *notifier)
-{
-    struct alertmanager *unwanted = NULL;
-
-    for (struct alertmanager **link = &notifier->alertmanagers; *link != NULL;) {
-        struct alertmanager *m = *link;
-
-        if (m->wanted) {
-            link = &m->next;
-            continue;
-        }
-        *link = m->next;
-        m->next = unwanted;
-        unwanted = m;
-    }
-    return unwanted;
-}
-
-static void free_alertmanagers(struct alertmanager *m)
-{
-    while (m != NULL) {
-        struct alertmanager *next = m->next;
-
-        alertmanager_free(m);
-        m = next;
-    }
-}
-
 enum tide_err tide__notifier_set(struct tide__notifier *notifier,
                                  const struct tide__alertmanager_target *targets, size_t count)
 {
-    struct alertmanager *unwanted;
+    struct alertmanager *unwanted = NULL, *next;
     enum tide_err err = TIDE_OK;
 
     pthread_mutex_lock(&notifier->lock);
-    for (struct alertmanager *m = notifier->alertmanagers; m != NULL; m = m->next)
-        m->wanted = false;
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
-        struct alertmanager *m = find_alertmanager(notifier, targets[i].url);
+        struct alertmanager *m;
 
-        if (m != NULL) {
+        err = find_locked(notifier, targets[i].url, &m);
+        if (err == TIDE_OK) {
             alertmanager_update(m, &targets[i]);
-        } else {
-            err = alertmanager_new(&targets[i], &m);
-            if (err != TIDE_OK)
-                break;
-            m->next = notifier->alertmanagers;
-            notifier->alertmanagers = m;
+            m->wanted = true;
         }
-        m->wanted = true;
     }
-    unwanted = take_unwanted_locked(notifier);
+    TIDE_MAP_EACH (struct alertmanager, m, &notifier->alertmanagers) {
+        if (!m->wanted) {
+            tide_map_remove(&notifier->alertmanagers, &m->node);
+            m->next_unwanted = unwanted;
+            unwanted = m;
+        }
+        m->wanted = false;
+    }
     pthread_mutex_unlock(&notifier->lock);
-    free_alertmanagers(unwanted); /* Waits for their threads. */
+    for (; unwanted != NULL; unwanted = next) {
+        next = unwanted->next_unwanted;
+        alertmanager_free(unwanted); /* Waits for its thread. */
+    }
     return err;
 }
 
@@ -453,7 +368,7 @@ void tide__notifier_free(struct tide__notifier *notifier)
 {
     if (notifier == NULL)
         return;
-    free_alertmanagers(notifier->alertmanagers);
+    tide_map_clear(&notifier->alertmanagers, alertmanager_free);
     pthread_mutex_destroy(&notifier->lock);
     tide_mem_free(notifier);
 }
