@@ -18,17 +18,6 @@
 #define CONFIG_FILE_BYTES_MAX (1u << 20)
 #define RULE_FILE_BYTES_MAX ((size_t)64 << 20)
 
-/* ---- The section of the configuration ---- */
-
-struct section {
-    struct tide_slice tenant, external_url;
-    struct tide_yaml_strings rule_files, logql_files, slo_files;
-    const struct yaml_node_s *alertmanagers, *relabel;
-    int64_t interval_ms, offset_ms, resend_ms, wait_ms, backfill_window_ms, grace_ms;
-    int64_t ignored_ms; /* For a key of 0.1.0 that has no effect any more. */
-    struct tide_labels external_labels;
-};
-
 /* ---- Settings ---- */
 
 static struct tide_slice without_slash(struct tide_slice url)
@@ -44,32 +33,42 @@ struct layer {
     const struct yaml_node_s *node; /* NULL: there is none. */
 };
 
+struct section {
+    struct tide_ruler_settings settings;
+    const struct yaml_node_s *alertmanagers, *relabel;
+    int64_t ignored_ms; /* For a key of 0.1.0 that has no effect any more. */
+};
+
+#define AT(member) offsetof(struct section, settings.member)
+
 /* The keys of flags override those of file. */
 static enum tide_err read_section(struct layer *file, struct layer *flags,
                                   struct tide_ruler_settings *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"tenant", tide_yaml_string, offsetof(struct section, tenant)},
-        {"rule_files", tide_yaml_globs, offsetof(struct section, rule_files)},
-        {"logql_rule_files", tide_yaml_globs, offsetof(struct section, logql_files)},
-        {"slo_files", tide_yaml_globs, offsetof(struct section, slo_files)},
+        {"tenant", tide_yaml_string, AT(tenant)},
+        {"rule_files", tide_yaml_globs, AT(rule_files)},
+        {"logql_rule_files", tide_yaml_globs, AT(logql_files)},
+        {"slo_files", tide_yaml_globs, AT(slo_files)},
         {"alertmanagers", tide_yaml_node, offsetof(struct section, alertmanagers)},
         {"alert_relabel_configs", tide_yaml_node, offsetof(struct section, relabel)},
-        {"evaluation_interval", tide_yaml_duration, offsetof(struct section, interval_ms)},
-        {"query_offset", tide_yaml_duration, offsetof(struct section, offset_ms)},
-        {"resend_delay", tide_yaml_duration, offsetof(struct section, resend_ms)},
-        {"max_ingestion_wait", tide_yaml_duration, offsetof(struct section, wait_ms)},
-        {"backfill_window", tide_yaml_duration, offsetof(struct section, backfill_window_ms)},
+        {"evaluation_interval", tide_yaml_duration, AT(interval_ms)},
+        {"query_offset", tide_yaml_duration, AT(offset_ms)},
+        {"resend_delay", tide_yaml_duration, AT(resend_ms)},
+        {"max_ingestion_wait", tide_yaml_duration, AT(wait_ms)},
+        {"backfill_window", tide_yaml_duration, AT(backfill_window_ms)},
         {"logs_recompute_delay", tide_yaml_duration, offsetof(struct section, ignored_ms)},
-        {"outage_grace_period", tide_yaml_duration, offsetof(struct section, grace_ms)},
-        {"external_url", tide_yaml_string, offsetof(struct section, external_url)},
-        {"external_labels", tide__yaml_labels, offsetof(struct section, external_labels)},
+        {"outage_grace_period", tide_yaml_duration, AT(grace_ms)},
+        {"external_url", tide_yaml_string, AT(external_url)},
+        {"external_labels", tide__yaml_labels, AT(external_labels)},
     };
-    struct section from = {.interval_ms = INTERVAL_MS_DEFAULT,
-                           .resend_ms = RESEND_MS_DEFAULT,
-                           .wait_ms = WAIT_MS_DEFAULT,
-                           .grace_ms = GRACE_MS_DEFAULT,
-                           .backfill_window_ms = BACKFILL_WINDOW_MS_DEFAULT};
+    struct section from = {.settings = {.uses = 1,
+                                        .arena = out->arena,
+                                        .interval_ms = INTERVAL_MS_DEFAULT,
+                                        .resend_ms = RESEND_MS_DEFAULT,
+                                        .wait_ms = WAIT_MS_DEFAULT,
+                                        .grace_ms = GRACE_MS_DEFAULT,
+                                        .backfill_window_ms = BACKFILL_WINDOW_MS_DEFAULT}};
     const size_t key_count = sizeof(keys) / sizeof(keys[0]);
     struct layer *last = flags->node != NULL ? flags : file; /* Errors of values point there. */
     struct tide_yaml *yaml = &last->yaml;
@@ -78,19 +77,14 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
     enum tide_err err = tide_yaml_keys(&file->yaml, file->node, keys, key_count, &from);
     const struct section in_file = from;
 
-    out->given = node != NULL;
     if (err == TIDE_OK)
         err = tide_yaml_keys(&flags->yaml, flags->node, keys, key_count, &from);
-    if (err == TIDE_OK && from.interval_ms <= 0)
+    *out = from.settings;
+    out->given = node != NULL;
+    if (err == TIDE_OK && out->interval_ms <= 0)
         return tide_yaml_fail(yaml, node, "evaluation_interval must be above 0");
-    if (err == TIDE_OK && from.wait_ms > TIDE__INGESTION_WAIT_MS_MAX)
+    if (err == TIDE_OK && out->wait_ms > TIDE__INGESTION_WAIT_MS_MAX)
         return tide_yaml_fail(yaml, node, "max_ingestion_wait must be at most 30s");
-    out->rule_files = from.rule_files.list;
-    out->rule_file_count = from.rule_files.count;
-    out->logql_files = from.logql_files.list;
-    out->logql_file_count = from.logql_files.count;
-    out->slo_files = from.slo_files.list;
-    out->slo_file_count = from.slo_files.count;
     if (err == TIDE_OK)
         err = tide__alertmanager_configs_read(
             from.alertmanagers == in_file.alertmanagers ? &file->yaml : yaml, from.alertmanagers,
@@ -98,17 +92,10 @@ static enum tide_err read_section(struct layer *file, struct layer *flags,
     if (err == TIDE_OK)
         err = tide__yaml_relabel(from.relabel == in_file.relabel ? &file->yaml : yaml, from.relabel,
                                  &out->relabel);
-    out->external_labels = from.external_labels;
-    out->tenant = from.tenant.len > 0 ? from.tenant : TIDE_SLICE("anonymous");
+    out->tenant = out->tenant.len > 0 ? out->tenant : TIDE_SLICE("anonymous");
     if (err == TIDE_OK && tide_tenant_check("ruler.tenant", out->tenant, &why) != TIDE_OK)
         return tide_yaml_fail(yaml, node, "%s", why.text);
-    out->interval_ms = from.interval_ms;
-    out->offset_ms = from.offset_ms;
-    out->resend_ms = from.resend_ms;
-    out->wait_ms = from.wait_ms;
-    out->backfill_window_ms = from.backfill_window_ms;
-    out->grace_ms = from.grace_ms;
-    out->external_url = without_slash(from.external_url);
+    out->external_url = without_slash(out->external_url);
     return err;
 }
 
@@ -299,12 +286,12 @@ enum tide_err tide__rule_files_gather(const struct tide_ruler_settings *settings
     out->interval_ms = settings->interval_ms;
     out->offset_ms = settings->offset_ms;
     /* These come first, so that a pattern of rule_files may match them, too. */
-    for (size_t i = 0; i < settings->logql_file_count && err == TIDE_OK; i++)
-        err = add_files(settings->logql_files[i], &logql, arena, out, diag);
-    for (size_t i = 0; i < settings->rule_file_count && err == TIDE_OK; i++)
-        err = add_files(settings->rule_files[i], &promql, arena, out, diag);
-    for (size_t i = 0; i < settings->slo_file_count && err == TIDE_OK; i++)
-        err = add_files(settings->slo_files[i], &slo, arena, out, diag);
+    for (size_t i = 0; i < settings->logql_files.count && err == TIDE_OK; i++)
+        err = add_files(settings->logql_files.list[i], &logql, arena, out, diag);
+    for (size_t i = 0; i < settings->rule_files.count && err == TIDE_OK; i++)
+        err = add_files(settings->rule_files.list[i], &promql, arena, out, diag);
+    for (size_t i = 0; i < settings->slo_files.count && err == TIDE_OK; i++)
+        err = add_files(settings->slo_files.list[i], &slo, arena, out, diag);
     tide_buf_deinit(&known);
     return err;
 }

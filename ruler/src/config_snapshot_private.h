@@ -17,12 +17,9 @@ struct tide_ruler_settings {
     struct tide_arena *arena; /* Owns all texts. */
     bool given;               /* The configuration has a section `ruler`. */
     struct tide_slice tenant;
-    struct tide_slice *rule_files; /* Patterns of paths. */
-    size_t rule_file_count;
-    struct tide_slice *logql_files; /* The same for rule files whose expressions are LogQL. */
-    size_t logql_file_count;
-    struct tide_slice *slo_files; /* The same for SLO files. */
-    size_t slo_file_count;
+    struct tide_yaml_strings rule_files;  /* Patterns of paths. */
+    struct tide_yaml_strings logql_files; /* The same for rule files whose expressions are LogQL. */
+    struct tide_yaml_strings slo_files;   /* The same for SLO files. */
     struct tide__alertmanager_configs alertmanagers;
     int64_t interval_ms;
     int64_t offset_ms;

@@ -267,13 +267,9 @@ static enum tide_err expand(const struct evaluation *e, const struct tide__named
         tide_buf_reset(&made);
         tide_buf_printf(&made, "<error expanding template: %s>", why.text);
     }
-    *out = tide_arena_copy(e->arena, tide_buf_view(&made));
-    if (made.failed || out->ptr == NULL)
-        err = TIDE_ERR_NO_MEMORY;
-    else if (err != TIDE_ERR_TIMEOUT)
-        err = TIDE_OK;
-    tide_buf_deinit(&made);
-    return err;
+    if (tide__text_keep(&made, e->arena, out) != TIDE_OK)
+        return TIDE_ERR_NO_MEMORY;
+    return err == TIDE_ERR_TIMEOUT ? err : TIDE_OK;
 }
 
 /* Sets the labels that the rule adds to an alert. */

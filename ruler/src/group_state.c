@@ -1,5 +1,6 @@
 /* Encodes and decodes the state of a rule group (proto/ruler.proto). */
 #include "group_private.h"
+#include "labels_private.h"
 
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
@@ -62,11 +63,9 @@ static enum tide_err write_rule(const struct tide__rule *rule, const struct tide
 
     ruler__rule__init(out);
     write_key(rule, &key);
-    copy = tide_arena_copy(arena, tide_buf_view(&key));
-    out->key = tide_proto_bytes(copy);
-    tide_buf_deinit(&key);
-    if (copy.ptr == NULL)
+    if (tide__text_keep(&key, arena, &copy) != TIDE_OK)
         return TIDE_ERR_NO_MEMORY;
+    out->key = tide_proto_bytes(copy);
     out->error = tide_proto_bytes(tide_slice_str(state->error));
     out->evaluated_ns = state->evaluated_ns;
     out->took_ns = state->took_ns;

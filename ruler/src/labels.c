@@ -5,6 +5,16 @@
 /* Beyond this, no more names are noted. */
 #define NAMES_BYTES_MAX 4096u
 
+enum tide_err tide__text_keep(struct tide_buf *text, struct tide_arena *arena,
+                              struct tide_slice *out)
+{
+    const bool failed = text->failed;
+
+    *out = tide_arena_copy(arena, tide_buf_view(text));
+    tide_buf_deinit(text);
+    return failed || out->ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+}
+
 bool tide__labels_edit(struct tide_labels from, size_t more, struct tide_arena *arena,
                        struct tide__label_edit *out)
 {

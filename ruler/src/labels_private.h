@@ -1,8 +1,12 @@
-/* Label sets that are being changed, and names of labels. */
+/* Label sets that are being changed, their texts, and names of labels. */
 #ifndef TIDE_RULER_LABELS_PRIVATE_H
 #define TIDE_RULER_LABELS_PRIVATE_H
 
 #include "tide/labels/labels.h"
+
+/* Copies the text of a buffer into arena, and frees the buffer. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__text_keep(struct tide_buf *text, struct tide_arena *arena,
+                                                struct tide_slice *out);
 
 /* Sorted pairs with room for more. */
 struct tide__label_edit {

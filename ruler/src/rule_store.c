@@ -41,19 +41,13 @@ struct tide__managed {
 
 /* ---- KV entries ---- */
 
-/* Appends the beginning of the keys of a tenant. */
-static void write_prefix(struct tide_slice tenant, struct tide_buf *out)
-{
-    tide_buf_printf(out, GROUPS_PREFIX "%.*s/", TIDE_SLICE_ARGS(tenant));
-}
-
 /* Appends the key of a group. Names may be long, and have any bytes. */
 static void write_key(const Ruler__Managed *group, struct tide_buf *out)
 {
     struct tide_buf names = {0};
     struct tide_hash128 hash;
 
-    write_prefix(tide_proto_slice(group->tenant), out);
+    tide_buf_printf(out, GROUPS_PREFIX "%.*s/", TIDE_SLICE_ARGS(tide_proto_slice(group->tenant)));
     tide_buf_bytes(&names, tide_proto_slice(group->file));
     tide_buf_bytes(&names, tide_proto_slice(group->name));
     if (group->is_logql)
@@ -89,8 +83,7 @@ static enum tide_err note_change(struct tide_ruler *ruler, struct tide_diag *dia
 struct listing {
     struct tide_arena *arena;
     const struct tide__managed_names *names; /* NULL: all groups. */
-    void *list;                              /* Ruler__Managed *, in tide_mem. */
-    size_t count, capacity;
+    struct tide_buf list;                    /* Ruler__Managed * */
     enum tide_err err;
 };
 
@@ -120,12 +113,8 @@ static void take_group(void *context, const struct tide_kv_entry *kv_entry)
     else if (group == NULL) /* It must not keep all others from being read. */
         tide_log(TIDE_LOG_ERROR, "ruler", "a stored rule group is unreadable; skipping it",
                  "key=%.*s error=%s", TIDE_SLICE_ARGS(kv_entry->key), tide_err_text(err));
-    if (group == NULL || (listing->names != NULL && !is_selected(group, listing->names)))
-        return;
-    listing->err = tide_mem_grow(&listing->list, &listing->capacity, listing->count + 1,
-                                 sizeof(Ruler__Managed *));
-    if (listing->err == TIDE_OK)
-        ((Ruler__Managed **)listing->list)[listing->count++] = group;
+    if (group != NULL && (listing->names == NULL || is_selected(group, listing->names)))
+        tide_buf_add(&listing->list, &group, sizeof(Ruler__Managed *));
 }
 
 static int compare_groups(const void *a, const void *b)
@@ -138,43 +127,31 @@ static int compare_groups(const void *a, const void *b)
     return order != 0 ? order : x->is_logql - y->is_logql;
 }
 
-/* Reads the groups whose keys begin with prefix. The caller frees listing->list. */
-static enum tide_err list_groups(const struct tide_ruler *ruler, struct tide_slice prefix,
-                                 struct listing *listing, struct tide_diag *diag)
-{
-    const struct tide_kv *kv = ruler->options.kv;
-    enum tide_err err = kv->list(kv->context, prefix, take_group, listing, diag);
-
-    if (err == TIDE_OK)
-        err = listing->err;
-    if (err == TIDE_OK && listing->count > 0)
-        qsort(listing->list, listing->count, sizeof(Ruler__Managed *), compare_groups);
-    return err;
-}
-
-/* Gets the groups of a tenant in arena. With NULL for names, those of both APIs. */
-static enum tide_err list_tenant(struct tide_ruler *ruler, struct tide_slice tenant,
+/* Gets the groups of a tenant in arena, or those of all for NULL. With NULL for names, those of
+ * both APIs. */
+static enum tide_err list_groups(struct tide_ruler *ruler, const struct tide_slice *tenant,
                                  const struct tide__managed_names *names, struct tide_arena *arena,
                                  struct tide__managed_groups *out, struct tide_diag *diag)
 {
+    const struct tide_kv *kv = ruler->options.kv;
+    const char *prefix =
+        tenant == NULL ? GROUPS_PREFIX
+                       : tide_arena_printf(arena, GROUPS_PREFIX "%.*s/", TIDE_SLICE_ARGS(*tenant));
     struct listing listing = {.arena = arena, .names = names};
-    struct tide_buf prefix = {0};
-    Ruler__Managed **list = NULL;
-    enum tide_err err;
+    enum tide_err err =
+        prefix == NULL ? TIDE_ERR_NO_MEMORY
+                       : kv->list(kv->context, tide_slice_str(prefix), take_group, &listing, diag);
+    const size_t count = listing.list.len / sizeof(Ruler__Managed *);
+    Ruler__Managed **list = tide_arena_new_array(arena, count + 1, sizeof(Ruler__Managed *));
 
-    write_prefix(tenant, &prefix);
-    err = tide_buf_ok(&prefix);
     if (err == TIDE_OK)
-        err = list_groups(ruler, tide_buf_view(&prefix), &listing, diag);
-    if (err == TIDE_OK) {
-        list = tide_arena_new_array(arena, listing.count + 1, sizeof(Ruler__Managed *));
-        err = list == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
+        err = list == NULL || listing.list.failed ? TIDE_ERR_NO_MEMORY : listing.err;
+    if (err == TIDE_OK && count > 0) {
+        memcpy(list, listing.list.ptr, listing.list.len);
+        qsort(list, count, sizeof(Ruler__Managed *), compare_groups);
     }
-    if (err == TIDE_OK && listing.count > 0)
-        memcpy(list, listing.list, listing.count * sizeof(Ruler__Managed *));
-    *out = (struct tide__managed_groups){list, listing.count};
-    tide_mem_free(listing.list);
-    tide_buf_deinit(&prefix);
+    *out = (struct tide__managed_groups){list, count};
+    tide_buf_deinit(&listing.list);
     return err;
 }
 
@@ -182,7 +159,7 @@ enum tide_err tide__managed_list(struct tide_ruler *ruler, const struct tide__ma
                                  struct tide_arena *arena, struct tide__managed_groups *out,
                                  struct tide_diag *diag)
 {
-    return list_tenant(ruler, names->tenant, names, arena, out, diag);
+    return list_groups(ruler, &names->tenant, names, arena, out, diag);
 }
 
 /* ---- Changes ---- */
@@ -192,12 +169,12 @@ static enum tide_err check_room(struct tide_ruler *ruler, const Ruler__Managed *
                                 struct tide_diag *diag)
 {
     struct tide_arena *arena = tide_arena_new(0);
+    const struct tide_slice tenant = tide_proto_slice(group->tenant);
     struct tide__managed_groups others;
     uint64_t bytes = group->text.len, memory_bytes = group->memory_bytes;
     size_t count = 1, evaluated;
     enum tide_err err = arena == NULL ? TIDE_ERR_NO_MEMORY
-                                      : list_tenant(ruler, tide_proto_slice(group->tenant), NULL,
-                                                    arena, &others, diag);
+                                      : list_groups(ruler, &tenant, NULL, arena, &others, diag);
 
     for (size_t i = 0; err == TIDE_OK && i < others.count; i++) {
         if (compare_groups(&others.list[i], &group) == 0)
@@ -329,18 +306,15 @@ enum tide_err tide__managed_remove(struct tide_ruler *ruler,
 /* Reads all groups and puts them into effect. */
 static enum tide_err apply(struct tide__managed *managed)
 {
-    struct listing listing = {.arena = tide_arena_new(0)};
-    enum tide_err err = TIDE_ERR_NO_MEMORY;
+    struct tide_arena *arena = tide_arena_new(0);
+    struct tide__managed_groups groups;
+    enum tide_err err = arena == NULL
+                            ? TIDE_ERR_NO_MEMORY
+                            : list_groups(managed->ruler, NULL, NULL, arena, &groups, NULL);
 
-    if (listing.arena != NULL)
-        err = list_groups(managed->ruler, TIDE_SLICE(GROUPS_PREFIX), &listing, NULL);
-    if (err == TIDE_OK) {
-        const struct tide__managed_groups groups = {listing.list, listing.count};
-
+    if (err == TIDE_OK)
         err = tide__ruler_apply(managed->ruler, NULL, &groups, NULL, NULL);
-    }
-    tide_mem_free(listing.list);
-    tide_arena_free(listing.arena);
+    tide_arena_free(arena);
     return err;
 }
 

@@ -26,6 +26,7 @@
 
 /* A ruler, as this one sees it. */
 struct member {
+    struct tide_map_node node; /* By the key of its KV entry. */
     uint64_t id;
     uint64_t version;   /* The version of its KV entry. */
     int64_t renewed_ms; /* This process saw a new version then, by the monotonic clock. */
@@ -41,17 +42,12 @@ struct tide__sharding {
     bool publishes;
 
     /* For the worker alone. */
-    struct member members[MEMBERS_MAX];
-    size_t member_count;
+    struct tide_map members;
+    char own_key[sizeof(MEMBERS_PREFIX) + 16];
     uint64_t own_version;
     uint64_t files_version;
     struct tide__time_range available; /* Becomes that of the ruler. */
 };
-
-static void own_key(const struct tide_ruler *ruler, char key[64])
-{
-    (void)snprintf(key, 64, MEMBERS_PREFIX "%016llx", (unsigned long long)ruler->id);
-}
 
 /* ---- Who owns a group ---- */
 
@@ -113,9 +109,9 @@ static void share_with(struct tide_ruler *ruler, const struct tide__sharding *sh
     const int64_t since_ms = tide_clock_mono_ms() - TIDE__RULER_GONE_MS;
     size_t count = 0;
 
-    for (size_t i = 0; i < sharding->member_count; i++)
-        if (sharding->members[i].id != ruler->id && sharding->members[i].renewed_ms >= since_ms)
-            peers[count++] = sharding->members[i].id;
+    TIDE_MAP_EACH (const struct member, member, &sharding->members)
+        if (member->id != ruler->id && member->renewed_ms >= since_ms)
+            peers[count++] = member->id;
     pthread_mutex_lock(&ruler->lock);
     ruler->available = sharding->available;
     if (count != ruler->peer_count || memcmp(peers, ruler->peers, count * sizeof(*peers)) != 0) {
@@ -153,21 +149,17 @@ static void see_member(void *context, const struct tide_kv_entry *kv_entry)
 {
     struct tide__sharding *sharding = context;
     const uint8_t *digits = kv_entry->key.ptr + strlen(MEMBERS_PREFIX);
-    struct member *member = NULL;
+    struct member *member = tide_map_get(&sharding->members, kv_entry->key);
     uint64_t id = 0;
 
     if (kv_entry->key.len != strlen(MEMBERS_PREFIX) + 16 ||
         !tide_hex_parse_u64((struct tide_slice){digits, 16}, &id))
         return;
-    for (size_t i = 0; i < sharding->member_count && member == NULL; i++)
-        if (sharding->members[i].id == id)
-            member = &sharding->members[i];
-    if (member == NULL) {
-        if (sharding->member_count == MEMBERS_MAX)
-            return;
-        member = &sharding->members[sharding->member_count++];
-        *member = (struct member){.id = id};
-    }
+    if (member == NULL && sharding->members.count < MEMBERS_MAX)
+        member = tide_map_add(&sharding->members, kv_entry->key, sizeof(*member));
+    if (member == NULL)
+        return;
+    member->id = id;
     if (member->version != kv_entry->version)
         member->renewed_ms = tide_clock_mono_ms();
     join_available(&sharding->available, kv_entry->value);
@@ -181,22 +173,14 @@ static void clean_members(struct tide__sharding *sharding)
 {
     const struct tide_kv *kv = sharding->ruler->options.kv;
     const int64_t since_ms = tide_clock_mono_ms() - FORGET_MS;
-    size_t kept = 0;
 
-    for (size_t i = 0; i < sharding->member_count; i++) {
-        struct member *member = &sharding->members[i];
-        char key[64];
-
-        if (!member->listed)
-            continue;
-        if (member->renewed_ms < since_ms) {
-            (void)snprintf(key, sizeof(key), MEMBERS_PREFIX "%016llx",
-                           (unsigned long long)member->id);
-            (void)!kv->remove(kv->context, tide_slice_str(key), member->version, NULL);
+    TIDE_MAP_EACH (struct member, member, &sharding->members)
+        if (!member->listed) {
+            tide_map_remove(&sharding->members, &member->node);
+            tide_mem_free(member);
+        } else if (member->renewed_ms < since_ms) {
+            (void)!kv->remove(kv->context, member->node.key, member->version, NULL);
         }
-        sharding->members[kept++] = *member;
-    }
-    sharding->member_count = kept;
 }
 
 static enum tide_err renew(struct tide__sharding *sharding)
@@ -204,25 +188,22 @@ static enum tide_err renew(struct tide__sharding *sharding)
     const struct tide_kv *kv = sharding->ruler->options.kv;
     Ruler__Member member = RULER__MEMBER__INIT;
     struct tide_buf value = {0};
-    char key[64];
+    const struct member *own;
     enum tide_err err;
 
     if (!sharding->ruler->options.evaluates)
         return TIDE_OK;
-    own_key(sharding->ruler, key);
     member.renewed_ms = sharding->available.to_ms;
     member.available_since_ms = sharding->available.from_ms;
     tide_proto_write(&member, &value);
-    err = kv->put(kv->context, tide_slice_str(key), tide_buf_view(&value), sharding->own_version,
-                  &sharding->own_version, NULL);
+    err = kv->put(kv->context, tide_slice_str(sharding->own_key), tide_buf_view(&value),
+                  sharding->own_version, &sharding->own_version, NULL);
     tide_buf_deinit(&value);
     if (err != TIDE_ERR_CONFLICT)
         return err;
     /* An earlier attempt succeeded without a response, or the KV entry was removed. */
-    sharding->own_version = 0;
-    for (size_t i = 0; i < sharding->member_count; i++)
-        if (sharding->members[i].id == sharding->ruler->id)
-            sharding->own_version = sharding->members[i].version;
+    own = tide_map_get(&sharding->members, tide_slice_str(sharding->own_key));
+    sharding->own_version = own == NULL ? 0 : own->version;
     return TIDE_OK;
 }
 
@@ -232,8 +213,8 @@ static enum tide_err sync_members(struct tide__sharding *sharding)
     enum tide_err err = renew(sharding);
     int64_t now_ms;
 
-    for (size_t i = 0; i < sharding->member_count; i++)
-        sharding->members[i].listed = false;
+    TIDE_MAP_EACH (struct member, member, &sharding->members)
+        member->listed = false;
     if (err == TIDE_OK)
         err = kv->list(kv->context, TIDE_SLICE(MEMBERS_PREFIX), see_member, sharding, NULL);
     if (err != TIDE_OK)
@@ -345,6 +326,8 @@ enum tide_err tide__sharding_new(struct tide_ruler *ruler, struct tide__sharding
     if (sharding == NULL)
         return TIDE_ERR_NO_MEMORY;
     sharding->ruler = ruler;
+    (void)snprintf(sharding->own_key, sizeof(sharding->own_key), MEMBERS_PREFIX "%016llx",
+                   (unsigned long long)ruler->id);
     pthread_mutex_init(&sharding->lock, NULL);
     *out = sharding;
     return TIDE_OK;
@@ -369,16 +352,15 @@ void tide__sharding_publish(struct tide__sharding *sharding, const Ruler__Files 
 void tide__sharding_stop(struct tide__sharding *sharding)
 {
     const struct tide_kv *kv;
-    char key[64];
 
     if (sharding == NULL || sharding->worker == NULL)
         return;
     kv = sharding->ruler->options.kv;
     tide_worker_free(sharding->worker);
     sharding->worker = NULL;
-    own_key(sharding->ruler, key);
     if (sharding->own_version != 0)
-        (void)!kv->remove(kv->context, tide_slice_str(key), sharding->own_version, NULL);
+        (void)!kv->remove(kv->context, tide_slice_str(sharding->own_key), sharding->own_version,
+                          NULL);
 }
 
 void tide__sharding_free(struct tide__sharding *sharding)
@@ -386,6 +368,7 @@ void tide__sharding_free(struct tide__sharding *sharding)
     if (sharding == NULL)
         return;
     tide__sharding_stop(sharding);
+    tide_map_clear(&sharding->members, tide_mem_free);
     tide_buf_deinit(&sharding->wanted);
     pthread_mutex_destroy(&sharding->lock);
     tide_mem_free(sharding);

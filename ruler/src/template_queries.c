@@ -1,3 +1,4 @@
+#include "labels_private.h"
 #include "template_queries_private.h"
 
 #include "tide/promql/parse.h"
@@ -53,10 +54,7 @@ enum tide_err tide__template_histogram_of(const struct tide_result_series *serie
         .custom_count = h.custom_count,
     };
     tide_promql_print_histogram(&h, &text);
-    if (!text.failed)
-        made->text = tide_arena_copy(arena, tide_buf_view(&text));
-    tide_buf_deinit(&text);
-    if (made->text.ptr == NULL ||
+    if (tide__text_keep(&text, arena, &made->text) != TIDE_OK ||
         !buckets_of(h.positive_spans, h.positive_span_count, h.positive, h.positive_count, arena,
                     &made->positive) ||
         !buckets_of(h.negative_spans, h.negative_span_count, h.negative, h.negative_count, arena,

@@ -30,43 +30,31 @@ struct lint {
 
 /* ---- Reports ---- */
 
-static void add_line(struct lint *l, bool is_fault, const char *format, va_list arguments)
+enum severity {
+    NOTE, /* It may be as it should be. */
+    FAULT /* The rule cannot work. */
+};
+
+TIDE_PRINTF(3, 4)
+static void add_line(struct lint *l, enum severity severity, const char *format, ...)
 {
     const struct tide__rule *rule = &l->group->rules[l->rule_index];
     struct tide_slice said = tide_buf_view(l->report);
     char why[500], text[512];
+    va_list arguments;
 
+    va_start(arguments, format);
     (void)vsnprintf(why, sizeof(why), format, arguments);
+    va_end(arguments);
     (void)snprintf(text, sizeof(text), " %s\n", why);
     said = (struct tide_slice){said.ptr + l->group_start, said.len - l->group_start};
     if (tide_slice_find(said, tide_slice_str(text)) != SIZE_MAX)
         return; /* Rules of a group often have the same selectors. */
     tide_buf_printf(l->report, "%.*s: group \"%.*s\", rule %zu, \"%.*s\":%s%s",
                     TIDE_SLICE_ARGS(l->group->file), TIDE_SLICE_ARGS(l->group->name),
-                    l->rule_index + 1, TIDE_SLICE_ARGS(rule->name), is_fault ? "" : " note:", text);
-    l->faults += is_fault;
-}
-
-/* Reports why a rule cannot work. */
-static void fault(struct lint *l, const char *format, ...) TIDE_PRINTF(2, 3);
-static void fault(struct lint *l, const char *format, ...)
-{
-    va_list arguments;
-
-    va_start(arguments, format);
-    add_line(l, true, format, arguments);
-    va_end(arguments);
-}
-
-/* Reports what may be as it should be. */
-static void note(struct lint *l, const char *format, ...) TIDE_PRINTF(2, 3);
-static void note(struct lint *l, const char *format, ...)
-{
-    va_list arguments;
-
-    va_start(arguments, format);
-    add_line(l, false, format, arguments);
-    va_end(arguments);
+                    l->rule_index + 1, TIDE_SLICE_ARGS(rule->name),
+                    severity == FAULT ? "" : " note:", text);
+    l->faults += severity == FAULT;
 }
 
 /* ---- Queries ---- */
@@ -164,14 +152,14 @@ static bool explain_matcher(struct lint *l, const struct tide_selector *selector
     tide_buf_printf(&l->expr, ",\"%.*s\"!=\"\"}", TIDE_SLICE_ARGS(matcher->name));
     tide_promql_print_matcher(matcher, &text);
     if (!has_any(l))
-        fault(l, "%.*s has no label \"%.*s\"", TIDE_SLICE_ARGS(selector->name),
-              TIDE_SLICE_ARGS(matcher->name));
+        add_line(l, FAULT, "%.*s has no label \"%.*s\"", TIDE_SLICE_ARGS(selector->name),
+                 TIDE_SLICE_ARGS(matcher->name));
     else if (is_bound(matcher))
-        fault(l, "%.*s has no series with %.*s", TIDE_SLICE_ARGS(selector->name),
-              TIDE_SLICE_ARGS(tide_buf_view(&text)));
+        add_line(l, FAULT, "%.*s has no series with %.*s", TIDE_SLICE_ARGS(selector->name),
+                 TIDE_SLICE_ARGS(tide_buf_view(&text)));
     else
-        note(l, "%.*s has no series with %.*s now", TIDE_SLICE_ARGS(selector->name),
-             TIDE_SLICE_ARGS(tide_buf_view(&text)));
+        add_line(l, NOTE, "%.*s has no series with %.*s now", TIDE_SLICE_ARGS(selector->name),
+                 TIDE_SLICE_ARGS(tide_buf_view(&text)));
     tide_buf_deinit(&text);
     return true;
 }
@@ -196,9 +184,9 @@ static bool explain_selector(struct lint *l, const struct tide_expr *expr)
             select_metric(l, selector, NULL);
             tide_buf_str(&l->expr, "[" RECENT "])");
             if (has_any(l))
-                note(l, "%.*s has no samples now", TIDE_SLICE_ARGS(name));
+                add_line(l, NOTE, "%.*s has no samples now", TIDE_SLICE_ARGS(name));
             else
-                fault(l, "there is no metric %.*s", TIDE_SLICE_ARGS(name));
+                add_line(l, FAULT, "there is no metric %.*s", TIDE_SLICE_ARGS(name));
             return false;
         }
         for (size_t i = 0; i + 1 < selector->matcher_count; i++)
@@ -206,7 +194,7 @@ static bool explain_selector(struct lint *l, const struct tide_expr *expr)
                 return false;
     }
     tide_promql_print(expr, &text);
-    note(l, "no series matches %.*s now", TIDE_SLICE_ARGS(tide_buf_view(&text)));
+    add_line(l, NOTE, "no series matches %.*s now", TIDE_SLICE_ARGS(tide_buf_view(&text)));
     tide_buf_deinit(&text);
     return false;
 }
@@ -241,8 +229,8 @@ static void check_streams(struct lint *l, const struct tide_logql_expr *expr)
     /* The short range usually suffices, and is much cheaper. Unlike a metric, a stream may have a
      * line only when something is wrong. */
     if (!has_lines(l, tide_buf_view(&text), "5m") && !has_lines(l, tide_buf_view(&text), RECENT))
-        note(l, "no stream matches %.*s in the last " RECENT,
-             TIDE_SLICE_ARGS(tide_buf_view(&text)));
+        add_line(l, NOTE, "no stream matches %.*s in the last " RECENT,
+                 TIDE_SLICE_ARGS(tide_buf_view(&text)));
     tide_buf_deinit(&text);
 }
 
@@ -309,8 +297,6 @@ static const struct tide_expr *find_buckets(const struct tide_expr *expr)
 
     if (expr->kind == TIDE_EXPR_SELECTOR)
         return tide_slice_ends(expr->u.selector.name, TIDE_SLICE("_bucket")) ? expr : NULL;
-    if (expr->kind == TIDE_EXPR_MATRIX)
-        return find_buckets(expr->u.matrix.selector);
     for (size_t i = 0; found == NULL && (child = tide_expr_child(expr, i)) != NULL; i++)
         found = find_buckets(child);
     return found;
@@ -343,10 +329,11 @@ static void check_quantile(struct lint *l, const struct tide_binary *binary)
     }
     if (isfinite(highest) &&
         (binary->op == TIDE_OP_GT ? highest <= limit->u.number : highest < limit->u.number))
-        fault(l,
-              "the quantile is never %s %g, because the highest bound of the buckets of %.*s is %g",
-              binary->op == TIDE_OP_GT ? "above" : "as high as", limit->u.number,
-              TIDE_SLICE_ARGS(buckets->u.selector.name), highest);
+        add_line(
+            l, FAULT,
+            "the quantile is never %s %g, because the highest bound of the buckets of %.*s is %g",
+            binary->op == TIDE_OP_GT ? "above" : "as high as", limit->u.number,
+            TIDE_SLICE_ARGS(buckets->u.selector.name), highest);
 }
 
 static bool explain_binary(struct lint *l, const struct tide_expr *expr)
@@ -373,8 +360,9 @@ static bool explain_binary(struct lint *l, const struct tide_expr *expr)
     if (!left || !right)
         return (left && fills_right) || (right && fills_left);
     if (binary->has_matching && !has_result(l, expr)) {
-        fault(l, "no series on the left of \"%s\" has the same labels as one on the right",
-              tide_binary_op_text(binary->op));
+        add_line(l, FAULT,
+                 "no series on the left of \"%s\" has the same labels as one on the right",
+                 tide_binary_op_text(binary->op));
         return false;
     }
     check_quantile(l, binary);
@@ -401,9 +389,9 @@ static bool explain_call(struct lint *l, const struct tide_expr *expr)
     if (expr->type != TIDE_PROMQL_VECTOR || has_result(l, expr))
         return true;
     tide_promql_print(expr, &text);
-    fault(l, "%.*s has no result, although there are series%s",
-          TIDE_SLICE_ARGS(tide_buf_view(&text)),
-          has_range ? "; is the range shorter than two scrapes?" : "");
+    add_line(l, FAULT, "%.*s has no result, although there are series%s",
+             TIDE_SLICE_ARGS(tide_buf_view(&text)),
+             has_range ? "; is the range shorter than two scrapes?" : "");
     tide_buf_deinit(&text);
     return false;
 }
@@ -416,15 +404,12 @@ static bool explain(struct lint *l, const struct tide_expr *expr)
     case TIDE_EXPR_SELECTOR:
         return explain_selector(l, expr);
     case TIDE_EXPR_MATRIX:
-        return explain(l, expr->u.matrix.selector);
     case TIDE_EXPR_SUBQUERY:
-        return explain(l, expr->u.subquery.expr);
+    case TIDE_EXPR_UNARY:
+    case TIDE_EXPR_PAREN:
+        return explain(l, tide_expr_child(expr, 0));
     case TIDE_EXPR_AGGREGATE:
         return explain(l, expr->u.aggregation.expr);
-    case TIDE_EXPR_UNARY:
-        return explain(l, expr->u.unary.expr);
-    case TIDE_EXPR_PAREN:
-        return explain(l, expr->u.paren);
     case TIDE_EXPR_CALL:
         return explain_call(l, expr);
     case TIDE_EXPR_BINARY:
@@ -453,12 +438,14 @@ static void check_texts(struct lint *l, const struct tide__rule *rule, const str
         if (rule->labels[i].t != NULL &&
             (tide_slice_find(rule->labels[i].text, TIDE_SLICE("$value")) != SIZE_MAX ||
              tide_slice_find(rule->labels[i].text, TIDE_SLICE(".Value")) != SIZE_MAX))
-            fault(l,
-                  "the label \"%.*s\" depends on the value, so each change creates a new alert and "
-                  "restarts `for`; use an annotation",
-                  TIDE_SLICE_ARGS(rule->labels[i].name));
+            add_line(
+                l, FAULT,
+                "the label \"%.*s\" depends on the value, so each change creates a new alert and "
+                "restarts `for`; use an annotation",
+                TIDE_SLICE_ARGS(rule->labels[i].name));
     if (rule->alerts && returns_bool(l, root))
-        fault(l, "the alert always fires, because `bool` returns 0 where the comparison is false");
+        add_line(l, FAULT,
+                 "the alert always fires, because `bool` returns 0 where the comparison is false");
 }
 
 static void check_rule(struct lint *l, const struct tide__rule *rule)
@@ -482,7 +469,7 @@ static void check_rule(struct lint *l, const struct tide__rule *rule)
         tide_buf_printf(&l->expr, "count(%.*s)", TIDE_SLICE_ARGS(rule->expr));
         err = ask(l, &result, &why);
         if (err == TIDE_ERR_EXECUTION) {
-            fault(l, "the query fails: %s", why.text);
+            add_line(l, FAULT, "the query fails: %s", why.text);
         } else if (err == TIDE_OK && result.count == 0) {
             stop_filters(query.root);
             (void)explain(l, query.root);

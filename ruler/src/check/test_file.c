@@ -1,4 +1,5 @@
 #include "files/yaml_fields_private.h"
+#include "labels_private.h"
 #include "test_file_private.h"
 
 #include "tide/base/ascii.h"
@@ -172,26 +173,6 @@ static enum tide_err read_runs(struct tide_yaml *yaml, const struct yaml_node_s 
 
 /* ---- Lists ---- */
 
-enum tide_err tide__test_items_read(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                    enum tide_err (*read)(struct tide_yaml *yaml,
-                                                          const struct yaml_node_s *item,
-                                                          void *out),
-                                    size_t size, void **out, size_t *out_count)
-{
-    size_t count;
-    enum tide_err err = tide_yaml_items(yaml, node, &count);
-
-    if (err != TIDE_OK)
-        return err;
-    *out = tide_arena_new_array(yaml->arena, count + 1, size);
-    if (*out == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < count && err == TIDE_OK; i++)
-        err = read(yaml, tide_yaml_item(yaml, node, i), (uint8_t *)*out + i * size);
-    *out_count = count;
-    return err;
-}
-
 enum tide_err tide__test_labels_parse(struct tide_yaml *yaml, const struct yaml_node_s *node,
                                       struct tide_slice text, struct tide_labels *out)
 {
@@ -255,16 +236,6 @@ void tide__test_alert_print(struct tide_labels labels, struct tide_labels annota
     tide_labels_print(annotations, out);
 }
 
-enum tide_err tide__test_keep(struct tide_buf *text, struct tide_arena *arena,
-                              struct tide_slice *out)
-{
-    const bool failed = text->failed;
-
-    *out = tide_arena_copy(arena, tide_buf_view(text));
-    tide_buf_deinit(text);
-    return failed || out->ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
-}
-
 struct alert_node {
     struct tide__named_texts labels, annotations;
 };
@@ -301,7 +272,7 @@ static enum tide_err read_alert(struct tide_yaml *yaml, const struct yaml_node_s
             (struct tide_label){from.annotations.list[i].name, from.annotations.list[i].text};
     tide__test_alert_print((struct tide_labels){pairs, count},
                            (struct tide_labels){pairs + count, from.annotations.count}, &text);
-    return tide__test_keep(&text, yaml->arena, out);
+    return tide__text_keep(&text, yaml->arena, out);
 }
 
 struct alert_check_node {
@@ -365,7 +336,7 @@ static enum tide_err read_sample(struct tide_yaml *yaml, const struct yaml_node_
             return tide_yaml_fail(yaml, node, "\"%.*s\" is not a valid histogram",
                                   TIDE_SLICE_ARGS(from.histogram));
         tide_promql_print_histogram(h, &text);
-        err = tide__test_keep(&text, yaml->arena, &sample->histogram);
+        err = tide__text_keep(&text, yaml->arena, &sample->histogram);
     }
     if (err == TIDE_OK && from.value.len > 0 && !tide_yaml_parse_number(from.value, &sample->value))
         return tide_yaml_fail(yaml, node, "\"%.*s\" is not a number", TIDE_SLICE_ARGS(from.value));
@@ -376,13 +347,18 @@ static enum tide_err read_sample(struct tide_yaml *yaml, const struct yaml_node_
     if (err != TIDE_OK)
         return err;
     tide_labels_print(labels, &text);
-    return tide__test_keep(&text, yaml->arena, &sample->labels);
+    return tide__text_keep(&text, yaml->arena, &sample->labels);
 }
 
 static int compare_samples(const void *a, const void *b)
 {
     return tide_slice_cmp(((const struct tide__expected_sample *)a)->labels,
                           ((const struct tide__expected_sample *)b)->labels);
+}
+
+void tide__test_samples_sort(struct tide__expected_sample *samples, size_t count)
+{
+    qsort(samples, count, sizeof(*samples), compare_samples);
 }
 
 struct query_node {
@@ -404,22 +380,20 @@ static enum tide_err read_query_check(struct tide_yaml *yaml, const struct yaml_
     enum tide_err err = tide_yaml_keys(yaml, node, keys, 3, &from);
 
     if (err == TIDE_OK)
-        err = tide__test_items_read(yaml, from.samples, read_sample, sizeof(*check->samples),
-                                    (void **)&check->samples, &check->sample_count);
+        err = tide__yaml_array(yaml, from.samples, read_sample, sizeof(*check->samples),
+                               (void **)&check->samples, &check->sample_count);
     if (err != TIDE_OK)
         return err;
     check->time_ms = from.time_ms;
     check->expr = from.expr;
-    qsort(check->samples, check->sample_count, sizeof(*check->samples), compare_samples);
+    tide__test_samples_sort(check->samples, check->sample_count);
     return TIDE_OK;
 }
 
 /* ---- The file ---- */
 
 struct test_node {
-    struct tide_slice name, external_url;
-    int64_t interval_ms, start_ms;
-    struct tide_labels external_labels;
+    struct tide__unit_test test;
     const struct yaml_node_s *series, *streams, *alerts, *queries, *logql_queries;
 };
 
@@ -465,52 +439,46 @@ static void drop_repeated_series(struct tide__unit_test *test)
 static enum tide_err read_test(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     static const struct tide_yaml_key keys[] = {
-        {"name", tide_yaml_string, offsetof(struct test_node, name)},
-        {"interval", tide_yaml_duration, offsetof(struct test_node, interval_ms)},
-        {"start_timestamp", read_time, offsetof(struct test_node, start_ms)},
+        {"name", tide_yaml_string, offsetof(struct test_node, test.name)},
+        {"interval", tide_yaml_duration, offsetof(struct test_node, test.interval_ms)},
+        {"start_timestamp", read_time, offsetof(struct test_node, test.start_ms)},
         {"input_series", tide_yaml_node, offsetof(struct test_node, series)},
         {"input_streams", tide_yaml_node, offsetof(struct test_node, streams)},
         {"alert_rule_test", tide_yaml_node, offsetof(struct test_node, alerts)},
         {"promql_expr_test", tide_yaml_node, offsetof(struct test_node, queries)},
         {"logql_expr_test", tide_yaml_node, offsetof(struct test_node, logql_queries)},
-        {"external_labels", tide__yaml_labels, offsetof(struct test_node, external_labels)},
-        {"external_url", tide_yaml_string, offsetof(struct test_node, external_url)},
+        {"external_labels", tide__yaml_labels, offsetof(struct test_node, test.external_labels)},
+        {"external_url", tide_yaml_string, offsetof(struct test_node, test.external_url)},
     };
-    struct test_node from = {.interval_ms = 0};
+    struct test_node from = {.series = NULL};
     struct tide__unit_test *test = out;
     enum tide_err err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
 
-    test->name = from.name;
-    test->interval_ms = from.interval_ms;
-    test->start_ms = from.start_ms;
-    test->external_labels = from.external_labels;
-    test->external_url = from.external_url;
+    *test = from.test;
     if (err == TIDE_OK)
-        err = tide__test_items_read(yaml, from.series, read_series, sizeof(*test->series),
-                                    (void **)&test->series, &test->series_count);
+        err = tide__yaml_array(yaml, from.series, read_series, sizeof(*test->series),
+                               (void **)&test->series, &test->series_count);
     if (err == TIDE_OK)
         drop_repeated_series(test);
     if (err == TIDE_OK)
-        err = tide__test_items_read(yaml, from.streams, tide__test_stream_read,
-                                    sizeof(*test->streams), (void **)&test->streams,
-                                    &test->stream_count);
+        err = tide__yaml_array(yaml, from.streams, tide__test_stream_read, sizeof(*test->streams),
+                               (void **)&test->streams, &test->stream_count);
     if (err == TIDE_OK)
-        err = tide__test_items_read(yaml, from.alerts, read_alert_check, sizeof(*test->alerts),
-                                    (void **)&test->alerts, &test->alert_count);
+        err = tide__yaml_array(yaml, from.alerts, read_alert_check, sizeof(*test->alerts),
+                               (void **)&test->alerts, &test->alert_count);
     if (err == TIDE_OK)
-        err = tide__test_items_read(yaml, from.queries, read_query_check, sizeof(*test->queries),
-                                    (void **)&test->queries, &test->query_count);
+        err = tide__yaml_array(yaml, from.queries, read_query_check, sizeof(*test->queries),
+                               (void **)&test->queries, &test->query_count);
     if (err == TIDE_OK)
-        err = tide__test_items_read(yaml, from.logql_queries, read_query_check,
-                                    sizeof(*test->logql_queries), (void **)&test->logql_queries,
-                                    &test->logql_query_count);
+        err = tide__yaml_array(yaml, from.logql_queries, read_query_check,
+                               sizeof(*test->logql_queries), (void **)&test->logql_queries,
+                               &test->logql_query_count);
     return err;
 }
 
 struct file_node {
-    struct tide_yaml_strings rule_files, logql_files, group_order;
+    struct tide__test_file file;
     const struct yaml_node_s *tests, *fuzzy;
-    int64_t interval_ms;
 };
 
 static enum tide_err read_file(struct tide_yaml *yaml, const struct yaml_node_s *root,
@@ -518,33 +486,27 @@ static enum tide_err read_file(struct tide_yaml *yaml, const struct yaml_node_s 
 {
     /* Values may always differ in their last digits, so fuzzy_compare changes nothing. */
     static const struct tide_yaml_key keys[] = {
-        {"rule_files", tide_yaml_globs, offsetof(struct file_node, rule_files)},
-        {"logql_rule_files", tide_yaml_globs, offsetof(struct file_node, logql_files)},
-        {"evaluation_interval", tide_yaml_duration, offsetof(struct file_node, interval_ms)},
-        {"group_eval_order", tide_yaml_list, offsetof(struct file_node, group_order)},
+        {"rule_files", tide_yaml_globs, offsetof(struct file_node, file.rule_files)},
+        {"logql_rule_files", tide_yaml_globs, offsetof(struct file_node, file.logql_files)},
+        {"evaluation_interval", tide_yaml_duration, offsetof(struct file_node, file.interval_ms)},
+        {"group_eval_order", tide_yaml_list, offsetof(struct file_node, file.group_order)},
         {"fuzzy_compare", tide_yaml_node, offsetof(struct file_node, fuzzy)},
         {"tests", tide_yaml_node, offsetof(struct file_node, tests)},
     };
-    struct file_node from = {.interval_ms = 0};
-    enum tide_err err =
-        root == NULL ? TIDE_OK
-                     : tide_yaml_keys(yaml, root, keys, sizeof(keys) / sizeof(keys[0]), &from);
+    struct file_node from = {.file = *out};
+    enum tide_err err = tide_yaml_keys(yaml, root, keys, sizeof(keys) / sizeof(keys[0]), &from);
 
-    out->interval_ms = from.interval_ms > 0 ? from.interval_ms : INTERVAL_MS_DEFAULT;
-    out->rule_files = from.rule_files.list;
-    out->rule_file_count = from.rule_files.count;
-    out->logql_files = from.logql_files.list;
-    out->logql_file_count = from.logql_files.count;
-    out->group_order = from.group_order.list;
-    out->group_order_count = from.group_order.count;
-    for (size_t i = 0; i < from.group_order.count && err == TIDE_OK; i++)
+    *out = from.file;
+    if (out->interval_ms <= 0)
+        out->interval_ms = INTERVAL_MS_DEFAULT;
+    for (size_t i = 0; i < out->group_order.count && err == TIDE_OK; i++)
         for (size_t k = 0; k < i; k++)
-            if (tide_slice_eq(out->group_order[i], out->group_order[k]))
+            if (tide_slice_eq(out->group_order.list[i], out->group_order.list[k]))
                 return tide_yaml_fail(yaml, root, "group_eval_order has \"%.*s\" twice",
-                                      TIDE_SLICE_ARGS(out->group_order[i]));
+                                      TIDE_SLICE_ARGS(out->group_order.list[i]));
     if (err == TIDE_OK)
-        err = tide__test_items_read(yaml, from.tests, read_test, sizeof(*out->tests),
-                                    (void **)&out->tests, &out->test_count);
+        err = tide__yaml_array(yaml, from.tests, read_test, sizeof(*out->tests),
+                               (void **)&out->tests, &out->test_count);
     for (size_t i = 0; err == TIDE_OK && i < out->test_count; i++)
         if (out->tests[i].interval_ms <= 0)
             out->tests[i].interval_ms = out->interval_ms;

@@ -2,7 +2,7 @@
 #ifndef TIDE_RULER_CHECK_TEST_FILE_PRIVATE_H
 #define TIDE_RULER_CHECK_TEST_FILE_PRIVATE_H
 
-#include "files/rules_private.h"
+#include "files/yaml_fields_private.h"
 #include "push_private.h"
 
 #include "tide/codec/yaml.h"
@@ -82,13 +82,9 @@ struct tide__unit_test {
 
 struct tide__test_file {
     struct tide_arena *arena;
-    struct tide_slice *rule_files; /* Patterns of paths. */
-    size_t rule_file_count;
-    struct tide_slice *logql_files;
-    size_t logql_file_count;
-    int64_t interval_ms;            /* Between evaluations. */
-    struct tide_slice *group_order; /* Names of groups. */
-    size_t group_order_count;
+    struct tide_yaml_strings rule_files, logql_files; /* Patterns of paths. */
+    int64_t interval_ms;                              /* Between evaluations. */
+    struct tide_yaml_strings group_order;             /* Names of groups. */
     struct tide__unit_test *tests;
     size_t test_count;
 };
@@ -101,11 +97,6 @@ TIDE_CHECK_RESULT enum tide_err tide__test_file_read(struct tide_slice text, con
                                                      struct tide_diag *diag);
 void tide__test_file_deinit(struct tide__test_file *file);
 
-/* Reads a list into an array in the arena, whose elements have `size` bytes. */
-TIDE_CHECK_RESULT enum tide_err tide__test_items_read(
-    struct tide_yaml *yaml, const struct yaml_node_s *node,
-    enum tide_err (*read)(struct tide_yaml *yaml, const struct yaml_node_s *item, void *out),
-    size_t size, void **out, size_t *out_count);
 /* Parses a text such as `x{a="b"}` of this node. */
 TIDE_CHECK_RESULT enum tide_err tide__test_labels_parse(struct tide_yaml *yaml,
                                                         const struct yaml_node_s *node,
@@ -115,9 +106,8 @@ TIDE_CHECK_RESULT enum tide_err tide__test_labels_parse(struct tide_yaml *yaml,
 /* Appends an alert in the form of tide__alert_check.alerts. */
 void tide__test_alert_print(struct tide_labels labels, struct tide_labels annotations,
                             struct tide_buf *out);
-/* Copies the text of a buffer into arena, and frees the buffer. Errors: TIDE_ERR_NO_MEMORY. */
-TIDE_CHECK_RESULT enum tide_err tide__test_keep(struct tide_buf *text, struct tide_arena *arena,
-                                                struct tide_slice *out);
+/* Sorts samples by their labels. */
+void tide__test_samples_sort(struct tide__expected_sample *samples, size_t count);
 /* Sorts texts. */
 void tide__test_texts_sort(struct tide_slice *texts, size_t count);
 

@@ -51,8 +51,8 @@ enum tide_err tide__test_stream_read(struct tide_yaml *yaml, const struct yaml_n
     if (err == TIDE_OK && stream->labels.count == 0)
         return tide_yaml_fail(yaml, node, "an item of input_streams needs labels");
     if (err == TIDE_OK)
-        err = tide__test_items_read(yaml, from.entries, read_entry, sizeof(*stream->entries),
-                                    (void **)&stream->entries, &stream->entry_count);
+        err = tide__yaml_array(yaml, from.entries, read_entry, sizeof(*stream->entries),
+                               (void **)&stream->entries, &stream->entry_count);
     return err;
 }
 

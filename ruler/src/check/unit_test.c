@@ -2,6 +2,7 @@
  * evaluated as the ruler does it. */
 #include "config_snapshot_private.h"
 #include "group_private.h"
+#include "labels_private.h"
 #include "logs/logs_private.h"
 #include "test_file_private.h"
 
@@ -185,8 +186,8 @@ static int compare_ordered(const void *a, const void *b)
 
 static size_t place_of(const struct tide__test_file *file, struct tide_slice group)
 {
-    for (size_t i = 0; i < file->group_order_count; i++)
-        if (tide_slice_eq(file->group_order[i], group))
+    for (size_t i = 0; i < file->group_order.count; i++)
+        if (tide_slice_eq(file->group_order.list[i], group))
             return i;
     return 0;
 }
@@ -249,7 +250,7 @@ static enum tide_err add_firing(const struct tide__alerts *alerts, struct tide_a
         if (alerts->list[i].state != TIDE__ALERT_FIRING)
             continue;
         tide__test_alert_print(alerts->list[i].labels, alerts->list[i].annotations, &text);
-        err = tide__test_keep(&text, arena, &(*texts)[(*count)++]);
+        err = tide__text_keep(&text, arena, &(*texts)[(*count)++]);
     }
     return err;
 }
@@ -298,12 +299,6 @@ static bool is_near(double a, double b)
     return a == b || fabs(a - b) <= ERROR_MAX * fmax(fabs(a), fabs(b));
 }
 
-static int compare_samples(const void *a, const void *b)
-{
-    return tide_slice_cmp(((const struct tide__expected_sample *)a)->labels,
-                          ((const struct tide__expected_sample *)b)->labels);
-}
-
 static void put_samples(struct tide_buf *report, const char *title,
                         const struct tide__expected_sample *samples, size_t count)
 {
@@ -326,7 +321,7 @@ static enum tide_err keep_labels(struct tide_labels labels, struct tide_arena *a
     struct tide_buf text = {0};
 
     tide_labels_print(labels, &text);
-    return tide__test_keep(&text, arena, out);
+    return tide__text_keep(&text, arena, out);
 }
 
 static enum tide_err keep_histogram(const struct tide_histogram *h, struct tide_arena *arena,
@@ -335,7 +330,7 @@ static enum tide_err keep_histogram(const struct tide_histogram *h, struct tide_
     struct tide_buf text = {0};
 
     tide_promql_print_histogram(h, &text);
-    return tide__test_keep(&text, arena, out);
+    return tide__text_keep(&text, arena, out);
 }
 
 /* Puts the result of a query into the form of an expectation. */
@@ -368,7 +363,7 @@ static enum tide_err take_result(const struct tide_engine_result *result, struct
             return err;
         ++*count;
     }
-    qsort(samples, *count, sizeof(*samples), compare_samples);
+    tide__test_samples_sort(samples, *count);
     return TIDE_OK;
 }
 
@@ -519,21 +514,19 @@ static enum tide_err gather_rules(const struct tide__test_file *file, Ruler__Fil
                                   struct tide_diag *diag)
 {
     const struct tide_ruler_settings settings = {.rule_files = file->rule_files,
-                                                 .rule_file_count = file->rule_file_count,
                                                  .logql_files = file->logql_files,
-                                                 .logql_file_count = file->logql_file_count,
                                                  .interval_ms = file->interval_ms};
     const enum tide_err err = tide__rule_files_gather(&settings, file->arena, out, diag);
     size_t logql_count = 0;
 
     for (size_t i = 0; i < out->n_files; i++)
         logql_count += out->files[i]->logql_text.len > 0;
-    if (err == TIDE_OK && file->rule_file_count > 0 && out->n_files == logql_count)
+    if (err == TIDE_OK && file->rule_files.count > 0 && out->n_files == logql_count)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "rule_files: no file matches \"%.*s\"",
-                             TIDE_SLICE_ARGS(file->rule_files[0]));
-    if (err == TIDE_OK && file->logql_file_count > 0 && logql_count == 0)
+                             TIDE_SLICE_ARGS(file->rule_files.list[0]));
+    if (err == TIDE_OK && file->logql_files.count > 0 && logql_count == 0)
         return tide_diag_err(diag, TIDE_ERR_INVALID, "logql_rule_files: no file matches \"%.*s\"",
-                             TIDE_SLICE_ARGS(file->logql_files[0]));
+                             TIDE_SLICE_ARGS(file->logql_files.list[0]));
     return err;
 }
 

@@ -1,5 +1,6 @@
 /* Parses and validates rule files and managed rule groups. */
 #include "group_private.h"
+#include "labels_private.h"
 #include "logs/logs_private.h"
 #include "yaml_fields_private.h"
 
@@ -107,11 +108,8 @@ static enum tide_err keep_expr(struct reader *r, const struct tide_promql *query
     enum tide_err err;
 
     tide_promql_print(query->root, &printed);
-    out->expr = tide_arena_copy(r->yaml.arena, tide_buf_view(&printed));
-    err = printed.failed || out->expr.ptr == NULL ? TIDE_ERR_NO_MEMORY
-                                                  : tide__metrics_find(query, r->yaml.arena, out);
-    tide_buf_deinit(&printed);
-    return err;
+    err = tide__text_keep(&printed, r->yaml.arena, &out->expr);
+    return err == TIDE_OK ? tide__metrics_find(query, r->yaml.arena, out) : err;
 }
 
 static size_t parsing_bytes(const struct tide_promql *query)
@@ -172,10 +170,7 @@ static struct tide_slice copy_as_promql(struct reader *r, struct tide_slice text
     if (!r->defaults->is_logql)
         return tide_arena_copy(r->yaml.arena, text);
     tide__logql_call_print(text, &call);
-    text =
-        call.failed ? (struct tide_slice){0} : tide_arena_copy(r->yaml.arena, tide_buf_view(&call));
-    tide_buf_deinit(&call);
-    return text;
+    return tide__text_keep(&call, r->yaml.arena, &text) == TIDE_OK ? text : (struct tide_slice){0};
 }
 
 static enum tide_err read_expr(struct reader *r, const struct yaml_node_s *node,

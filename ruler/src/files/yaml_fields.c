@@ -85,3 +85,22 @@ enum tide_err tide__named_texts_join(struct tide_yaml *yaml, const struct tide__
     *inner = (struct tide__named_texts){list, count};
     return TIDE_OK;
 }
+
+enum tide_err tide__yaml_array(struct tide_yaml *yaml, const struct yaml_node_s *node,
+                               enum tide_err (*read)(struct tide_yaml *yaml,
+                                                     const struct yaml_node_s *item, void *out),
+                               size_t size, void **out, size_t *out_count)
+{
+    size_t count;
+    enum tide_err err = tide_yaml_items(yaml, node, &count);
+
+    if (err != TIDE_OK)
+        return err;
+    *out = tide_arena_new_array(yaml->arena, count + 1, size);
+    if (*out == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    for (size_t i = 0; i < count && err == TIDE_OK; i++)
+        err = read(yaml, tide_yaml_item(yaml, node, i), (uint8_t *)*out + i * size);
+    *out_count = count;
+    return err;
+}

@@ -19,12 +19,13 @@ static enum tide_err bad_address(struct tide_yaml *yaml, const struct yaml_node_
 }
 
 static enum tide_err read_target_group(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                       struct tide__target_group *out)
+                                       void *group)
 {
     static const struct tide_yaml_key keys[] = {
         {"targets", tide_yaml_list, offsetof(struct tide__target_group, targets)},
         {"labels", tide__yaml_labels, offsetof(struct tide__target_group, labels)},
     };
+    struct tide__target_group *out = group;
     enum tide_err err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), out);
 
     for (size_t i = 0; i < out->targets.count && err == TIDE_OK; i++) {
@@ -41,18 +42,9 @@ enum tide_err tide__target_groups_read(struct tide_yaml *yaml, const struct yaml
                                        void *out)
 {
     struct tide__target_groups *groups = out;
-    size_t count = 0;
-    enum tide_err err = tide_yaml_items(yaml, node, &count);
 
-    if (err != TIDE_OK)
-        return err;
-    groups->list = tide_arena_new_array(yaml->arena, count + 1, sizeof(*groups->list));
-    if (groups->list == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (; groups->count < count && err == TIDE_OK; groups->count++)
-        err = read_target_group(yaml, tide_yaml_item(yaml, node, groups->count),
-                                &groups->list[groups->count]);
-    return err;
+    return tide__yaml_array(yaml, node, read_target_group, sizeof(*groups->list),
+                            (void **)&groups->list, &groups->count);
 }
 
 /* ---- Lookups ---- */
@@ -232,30 +224,22 @@ static enum tide_err read_url(struct tide_yaml *yaml, const struct yaml_node_s *
 
 /* ---- All Alertmanagers ---- */
 
+static enum tide_err read_item(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
+{
+    *(struct tide__alertmanager_config *)out = (struct tide__alertmanager_config){
+        .scheme = TIDE_SLICE("http"),
+        .http = {.follow_redirects = true, .ignore_proxy_environment = true},
+        .timeout_ms = TIMEOUT_MS_DEFAULT};
+    return tide_yaml_scalar(node, NULL) ? read_url(yaml, node, out) : read_config(yaml, node, out);
+}
+
 enum tide_err tide__alertmanager_configs_read(struct tide_yaml *yaml,
                                               const struct yaml_node_s *node, void *out)
 {
     struct tide__alertmanager_configs *configs = out;
-    size_t count = 0;
-    enum tide_err err = tide_yaml_items(yaml, node, &count);
 
-    if (err != TIDE_OK)
-        return err;
-    configs->list = tide_arena_new_array(yaml->arena, count + 1, sizeof(*configs->list));
-    if (configs->list == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    while (configs->count < count && err == TIDE_OK) {
-        const struct yaml_node_s *item = tide_yaml_item(yaml, node, configs->count);
-        struct tide__alertmanager_config *config = &configs->list[configs->count++];
-
-        *config = (struct tide__alertmanager_config){
-            .scheme = TIDE_SLICE("http"),
-            .http = {.follow_redirects = true, .ignore_proxy_environment = true},
-            .timeout_ms = TIMEOUT_MS_DEFAULT};
-        err = tide_yaml_scalar(item, NULL) ? read_url(yaml, item, config)
-                                           : read_config(yaml, item, config);
-    }
-    return err;
+    return tide__yaml_array(yaml, node, read_item, sizeof(*configs->list), (void **)&configs->list,
+                            &configs->count);
 }
 
 void tide__alertmanager_configs_deinit(struct tide__alertmanager_configs *configs)

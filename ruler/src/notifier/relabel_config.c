@@ -13,7 +13,7 @@ static char *string_of(struct tide_yaml *yaml, struct tide_slice text)
 }
 
 static enum tide_err read_relabel_rule(struct tide_yaml *yaml, const struct yaml_node_s *node,
-                                       struct tide_relabel_rule *out)
+                                       void *rule)
 {
     static const struct tide_yaml_key keys[] = {
         {"source_labels", tide_yaml_list, offsetof(struct relabel_node, source_labels)},
@@ -24,6 +24,7 @@ static enum tide_err read_relabel_rule(struct tide_yaml *yaml, const struct yaml
         {"replacement", tide_yaml_string, offsetof(struct relabel_node, replacement)},
         {"action", tide_yaml_string, offsetof(struct relabel_node, action)},
     };
+    struct tide_relabel_rule *out = rule;
     struct relabel_node from = {.source_labels = {NULL, 0}};
     enum tide_err err = tide_yaml_keys(yaml, node, keys, sizeof(keys) / sizeof(keys[0]), &from);
 
@@ -47,19 +48,13 @@ static enum tide_err read_relabel_rule(struct tide_yaml *yaml, const struct yaml
 
 enum tide_err tide__yaml_relabel(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
-    struct tide_relabel_rule *rules;
+    void *rules = NULL;
     struct tide_diag why = {{0}};
     size_t count = 0;
-    enum tide_err err = tide_yaml_items(yaml, node, &count);
+    enum tide_err err = tide__yaml_array(yaml, node, read_relabel_rule,
+                                         sizeof(struct tide_relabel_rule), &rules, &count);
 
-    if (err != TIDE_OK || count == 0)
-        return err;
-    rules = tide_arena_new_array(yaml->arena, count, sizeof(*rules));
-    if (rules == NULL)
-        return TIDE_ERR_NO_MEMORY;
-    for (size_t i = 0; i < count && err == TIDE_OK; i++)
-        err = read_relabel_rule(yaml, tide_yaml_item(yaml, node, i), &rules[i]);
-    if (err == TIDE_OK)
+    if (err == TIDE_OK && count > 0)
         err = tide_relabel_new(rules, count, out, &why);
     if (err == TIDE_ERR_INVALID && why.text[0] != '\0')
         return tide_yaml_fail(yaml, node, "%s", why.text);

@@ -1,4 +1,5 @@
 /* Analyzes and rewrites the queries of service level indicators. */
+#include "labels_private.h"
 #include "slo_private.h"
 
 #include "tide/promql/parse.h"
@@ -108,16 +109,6 @@ static void add_rates(struct tide_slice text, const struct tide_promql *query, c
     tide_buf_str(out, is_selector ? ")" : "");
 }
 
-static enum tide_err to_arena(struct tide_buf *text, struct tide_arena *arena,
-                              struct tide_slice *out)
-{
-    const enum tide_err err = tide_buf_ok(text);
-
-    *out = tide_arena_copy(arena, tide_buf_view(text));
-    tide_buf_deinit(text);
-    return out->ptr == NULL ? TIDE_ERR_NO_MEMORY : err;
-}
-
 enum tide_err tide__sli_events(struct tide_slice text, const char *by, struct tide_arena *arena,
                                struct tide_slice *out, struct tide_diag *diag)
 {
@@ -142,7 +133,7 @@ enum tide_err tide__sli_events(struct tide_slice text, const char *by, struct ti
     }
     add_rates(text, &query, by, &made);
     tide_promql_release(&query);
-    err = to_arena(&made, arena, out);
+    err = tide__text_keep(&made, arena, out);
     if (err == TIDE_OK) /* A selector may have had an offset. */
         err = parse(*out, "5m", arena, &query, &windows, diag);
     tide_promql_release(&query);
@@ -166,7 +157,7 @@ enum tide_err tide__sli_good(struct tide_slice good, struct tide_arena *arena,
     tide_buf_printf(&errors, "(%.*s) - %s(%.*s)", TIDE_SLICE_ARGS(sli->total),
                     reads_buckets(query.root) ? "" : "fill_right(0) ", TIDE_SLICE_ARGS(events));
     tide_promql_release(&query);
-    return to_arena(&errors, arena, &sli->errors);
+    return tide__text_keep(&errors, arena, &sli->errors);
 }
 
 /* Returns the division that an expression is, or NULL. Sets *is_good if it is subtracted from 1. */

@@ -35,17 +35,6 @@ struct slo_reader {
 
 /* ---- Values ---- */
 
-static enum tide_err read_switch(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
-{
-    struct tide_slice text = {0};
-    enum tide_err err = tide_yaml_string(yaml, node, &text);
-
-    *(bool *)out = tide_slice_eq(text, TIDE_SLICE("true"));
-    if (err == TIDE_OK && !*(bool *)out && !tide_slice_eq(text, TIDE_SLICE("false")))
-        return tide_yaml_fail(yaml, node, "expected true or false");
-    return err;
-}
-
 static enum tide_err read_real(struct tide_yaml *yaml, const struct yaml_node_s *node, void *out)
 {
     struct tide_slice text = {0};
@@ -194,13 +183,6 @@ static enum tide_err finish(struct slo_reader *r, const struct yaml_node_s *node
     return check_rules(r, node, (struct tide_slice){r->out->ptr + start, r->out->len - start});
 }
 
-/* Turns an error in a query into one that has its place in the file. */
-static enum tide_err check_query(struct slo_reader *r, const struct yaml_node_s *node,
-                                 enum tide_err err, const struct tide_diag *why)
-{
-    return err == TIDE_ERR_INVALID ? tide_yaml_fail(&r->yaml, node, "%s", why->text) : err;
-}
-
 /* ---- The form of sloth, and ours, which is shorter ---- */
 
 struct service_node {
@@ -224,10 +206,7 @@ struct alerting_node {
 };
 
 struct slo_node {
-    struct tide_slice name, description;
-    double objective;
-    uint32_t days, events_min;
-    struct tide__named_texts labels;
+    struct tide__slo slo;
     const struct yaml_node_s *sli, *alerting;
     struct sli_node queries;
 };
@@ -236,7 +215,7 @@ static enum tide_err read_alert(struct tide_yaml *yaml, const struct yaml_node_s
                                 const struct tide__slo_alert *common, struct tide__slo_alert *out)
 {
     static const struct tide_yaml_key keys[] = {
-        KEY("disable", read_switch, tide__slo_alert, disabled),
+        KEY("disable", tide_yaml_bool, tide__slo_alert, disabled),
         KEY("labels", tide__yaml_named_texts, tide__slo_alert, labels),
         KEY("annotations", tide__yaml_named_texts, tide__slo_alert, annotations),
     };
@@ -334,19 +313,20 @@ static enum tide_err make_sli(struct slo_reader *r, const struct yaml_node_s *no
         err = tide__sli_good(good, arena, out, &why);
     if (err == TIDE_OK)
         err = tide__sli_analyze(out, arena, &why);
-    return check_query(r, node, err, &why);
+    /* An error in a query gets its place in the file. */
+    return err == TIDE_ERR_INVALID ? tide_yaml_fail(&r->yaml, node, "%s", why.text) : err;
 }
 
 static enum tide_err read_slo(struct slo_reader *r, const struct yaml_node_s *node,
                               const struct service_node *service)
 {
     static const struct tide_yaml_key keys[] = {
-        KEY("name", tide_yaml_string, slo_node, name),
-        KEY("description", tide_yaml_string, slo_node, description),
-        KEY("objective", read_real, slo_node, objective),
-        KEY("window", read_days, slo_node, days),
-        KEY("min_events", tide_yaml_number, slo_node, events_min),
-        KEY("labels", tide__yaml_named_texts, slo_node, labels),
+        KEY("name", tide_yaml_string, slo_node, slo.name),
+        KEY("description", tide_yaml_string, slo_node, slo.description),
+        KEY("objective", read_real, slo_node, slo.objective),
+        KEY("window", read_days, slo_node, slo.days),
+        KEY("min_events", tide_yaml_number, slo_node, slo.events_min),
+        KEY("labels", tide__yaml_named_texts, slo_node, slo.labels),
         KEY("sli", tide_yaml_node, slo_node, sli),
         KEY("alerting", tide_yaml_node, slo_node, alerting),
         KEY("errors", tide_yaml_string, slo_node, queries.errors),
@@ -356,8 +336,9 @@ static enum tide_err read_slo(struct slo_reader *r, const struct yaml_node_s *no
         KEY("below", read_seconds, slo_node, queries.below),
         KEY("by", read_grouping, slo_node, queries.by),
     };
-    struct slo_node from = {.days = service->days};
-    struct tide__slo slo = {.service = service->service, .spec = "prometheus/v1"};
+    struct slo_node from = {
+        .slo = {.service = service->service, .spec = "prometheus/v1", .days = service->days}};
+    struct tide__slo slo;
     enum tide_err err;
 
     (void)snprintf(r->yaml.where, sizeof(r->yaml.where), "objective %u: ", r->count + 1);
@@ -365,13 +346,9 @@ static enum tide_err read_slo(struct slo_reader *r, const struct yaml_node_s *no
     if (err != TIDE_OK)
         return err;
     (void)snprintf(r->yaml.where, sizeof(r->yaml.where),
-                   "objective \"%.*s\": ", TIDE_SLICE_ARGS(from.name));
-    slo.name = from.name;
-    slo.description = from.description;
-    slo.objective = from.objective / 100;
-    slo.days = from.days;
-    slo.events_min = from.events_min;
-    slo.labels = from.labels;
+                   "objective \"%.*s\": ", TIDE_SLICE_ARGS(from.slo.name));
+    slo = from.slo;
+    slo.objective /= 100;
     err = tide__named_texts_join(&r->yaml, &service->labels, &slo.labels);
     if (err == TIDE_OK)
         err = read_sli(&r->yaml, from.sli, &from.queries);
@@ -452,7 +429,7 @@ static enum tide_err read_ratio(struct slo_reader *r, const struct yaml_node_s *
                                 struct tide__sli *out)
 {
     static const struct tide_yaml_key keys[] = {
-        KEY("counter", read_switch, ratio_node, counter),
+        KEY("counter", tide_yaml_bool, ratio_node, counter),
         KEY("good", tide_yaml_node, ratio_node, good),
         KEY("bad", tide_yaml_node, ratio_node, bad),
         KEY("total", tide_yaml_node, ratio_node, total),
