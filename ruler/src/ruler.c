@@ -412,7 +412,8 @@ static bool waits_for_inputs(struct tide_ruler *ruler, struct tide__run *run, in
         state->outages[0].to_ms > state->loaded_ms ? state->outages[0].to_ms : state->loaded_ms;
 
     if (eval_time_ns / NS_MS >= back_ms + TIDE__STARTUP_DELAY_MS ||
-        now_ns - eval_time_ns < TIDE__LONG_NS || now_ns / NS_MS > back_ms + INPUT_WAIT_MS_MAX)
+        now_ns - eval_time_ns < TIDE__LONG_NS || now_ns / NS_MS < back_ms ||
+        now_ns / NS_MS > back_ms + INPUT_WAIT_MS_MAX)
         return false;
     if (run->inputs_ns < eval_time_ns || run->inputs_ns > now_ns)
         run->inputs_ns = tide__input_progress(ruler, state->group).next_ns;

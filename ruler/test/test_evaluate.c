@@ -348,7 +348,8 @@ static void test_outage__only_changes_that_missing_samples_explain_are_held(void
             send_samples(w, "r{service=\"b\"}", k, k, k < 30 ? 2 : 1);
         }
         (void)snprintf(text, sizeof(text),
-                       "groups: [{name: a, rules: [{alert: A, expr: '%s', labels: {team: t}}]},"
+                       "groups: [{name: a, rules: [{alert: A, expr: '%s', labels: {team: t, "
+                       "service: '{{ $labels.service }}'}}]},"
                        " {name: b, rules: [{record: r, expr: 'sum by (service) (m)'}]}]",
                        cases[i].expr);
         begin_outage(w, text);

@@ -9,6 +9,7 @@
 
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
+#include "tide/base/text.h"
 #include "tide/logengine/engine.h"
 
 /* Maximum number of rules whose input is looked at for one alerting rule. */
@@ -303,6 +304,20 @@ static enum tide_err check_logs(const struct scan *scan, struct tide_slice text)
 
 /* ---- Rules ---- */
 
+/* Returns whether a template only repeats the label of the result: `a: "{{ $labels.a }}"`. */
+static bool repeats_label(const struct tide__named_text *label)
+{
+    const struct tide_slice prefix = TIDE_SLICE("$labels.");
+    struct tide_slice text = label->text;
+
+    if (label->t == NULL || !tide_slice_starts(text, TIDE_SLICE("{{")) ||
+        !tide_slice_ends(text, TIDE_SLICE("}}")))
+        return false;
+    text = tide_slice_trim((struct tide_slice){text.ptr + 2, text.len - 4});
+    return tide_slice_starts(text, prefix) &&
+           tide_slice_eq(tide_slice_from(text, prefix.len), label->name);
+}
+
 /* Appends an input, with copies of the expression and of the labels that its rule sets. */
 static enum tide_err add_input(struct check *check, struct input input)
 {
@@ -313,6 +328,8 @@ static enum tide_err add_input(struct check *check, struct input input)
     enum tide_err err = text.ptr == NULL || names == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 
     for (size_t i = 0; i < rule->label_count && err == TIDE_OK; i++) {
+        if (repeats_label(&rule->labels[i]))
+            continue;
         names[i] = tide_arena_copy(check->arena, rule->labels[i].name);
         err = names[i].ptr == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
     }

@@ -1,6 +1,7 @@
 #include "influence_private.h"
 
 #include "tide/base/hash.h"
+#include "tide/base/text.h"
 
 #define PRESENCE (TIDE__APPEARS | TIDE__VANISHES)
 #define VALUE (TIDE__RISES | TIDE__FALLS)
@@ -201,14 +202,9 @@ struct tide__influence tide__influence_of_child(const struct tide__influence *pa
 static bool keeps(const struct tide__influence *node, const struct tide__influence *end,
                   struct tide_slice name)
 {
-    for (; node != end; node = node->parent) {
-        bool is_listed = false;
-
-        for (size_t i = 0; i < node->label_count && !is_listed; i++)
-            is_listed = tide_slice_eq(node->labels[i], name);
-        if (is_listed != node->on)
+    for (; node != end; node = node->parent)
+        if (tide_slices_contain(node->labels, node->label_count, name) != node->on)
             return false;
-    }
     return !tide_slice_starts(name, TIDE_SLICE("__")) &&
            !tide_slice_eq(name, TIDE_SLICE("alertname"));
 }
