@@ -79,6 +79,9 @@ void tide__ruler_assign_groups(struct tide_ruler *ruler)
             owned = weight(ruler->peers[m], ruler->set.groups[i]) < own;
         if (!owned && run->loaded && !run->busy)
             tide__run_disown(run);
+        /* An attempt from before another ruler had the group would look like an outage. */
+        if (!run->owned && !run->busy)
+            run->failures = 0;
         run->owned = owned;
         ruler->is_mixed = ruler->is_mixed || run->bucket != ruler->runs[0]->bucket;
     }

@@ -418,6 +418,23 @@ static void test_outage__a_handover_is_none_if_the_store_was_available(void **st
     }
 }
 
+/* The ruler lost the group in a conflict long ago. That attempt has not lasted until now. */
+static void test_outage__a_group_that_comes_back_has_not_stalled(void **state)
+{
+    struct world *w = *state;
+    struct tide__run *runs = &w->run;
+
+    begin_outage(w, "groups: [{name: g, rules: [{alert: A, expr: m}]}]");
+    w->ruler.runs = &runs;
+    w->ruler.options.evaluates = true;
+    for (uint64_t was_owned = 0; was_owned < 2; was_owned++) {
+        w->run.failures = 1;
+        tide__ruler_assign_groups(&w->ruler);
+        assert_int_equal(w->run.failures, was_owned);
+    }
+    w->ruler.runs = NULL;
+}
+
 /* Or after a while no rule could be evaluated any more. */
 static void test_evaluate__no_query_keeps_memory(void **state)
 {
@@ -497,6 +514,8 @@ int main(void)
                                         teardown),
         cmocka_unit_test_setup_teardown(test_outage__a_handover_is_none_if_the_store_was_available,
                                         setup, teardown),
+        cmocka_unit_test_setup_teardown(test_outage__a_group_that_comes_back_has_not_stalled, setup,
+                                        teardown),
         cmocka_unit_test_setup_teardown(test_evaluate__no_query_keeps_memory, setup, teardown),
         cmocka_unit_test_setup_teardown(test_evaluate__a_rule_waits_for_the_memory_of_others, setup,
                                         teardown),
