@@ -171,7 +171,7 @@ static void test_backfill__needs_less_memory_for_fewer_moments(void **state)
 
     w->env.budget = &w->budget;
     w->env.waits_for_memory = true;
-    w->env.memory_bytes_max = w->budget.memory_bytes_max = 100 << 20;
+    w->budget.memory_bytes_max = w->env.memory_bytes_max = 100 << 20;
     w->budget.memory_bytes = 50 << 20;
     w->bytes_per_ms = (60 << 20) / (STEPS * INTERVAL_MS);
     fill_all(w);

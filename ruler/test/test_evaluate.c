@@ -457,7 +457,7 @@ static void test_evaluate__a_rule_waits_for_the_memory_of_others(void **state)
     const struct tide__rule_state *rule = &w->run.state.rules[2];
 
     w->left_bytes = 60 << 20;
-    env->memory_bytes_max = w->budget.memory_bytes_max = 100 << 20;
+    w->budget.memory_bytes_max = env->memory_bytes_max = 100 << 20;
     w->budget.memory_bytes = 50 << 20;
     env->waits_for_memory = true;
     assert_int_equal(tide__rule_group_evaluate(&w->run.state, env, w->eval_time_ns, NULL),

@@ -17,7 +17,8 @@ static _Atomic int64_t allocated, peak;
 
 static void *counted(void *memory)
 {
-    const int64_t now = allocated += (int64_t)malloc_usable_size(memory);
+    const int64_t bytes = (int64_t)malloc_usable_size(memory);
+    const int64_t now = atomic_fetch_add(&allocated, bytes) + bytes;
 
     for (int64_t seen = peak; seen < now && !atomic_compare_exchange_weak(&peak, &seen, now);)
         ;
