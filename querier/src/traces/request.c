@@ -84,7 +84,7 @@ static enum tide_err admit(struct call *call, const struct traces_request *reque
         return TIDE_OK;
     if (request->kind != TIDE__TRACES_OPERATIONS) /* They come from indexes. */
         err = tide__range_check(call, (params->end_ns - params->start_ns) / TIDE_NS_PER_MS);
-    if (err == TIDE_OK && params->expr.len > 0)
+    if (err == TIDE_OK && params->expr.len > 0 && tide__blocks_some(call))
         err = tide__blocked_check(call, params->expr);
     return err == TIDE_OK ? tide__call_partial(call) : err;
 }
