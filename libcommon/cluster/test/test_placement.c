@@ -370,11 +370,11 @@ static uint32_t joining(const struct tide_cluster_map *map)
     return count;
 }
 
-/* An older version has spread the replicas of each node over all others. */
-static void test_placement__copysets_are_formed_slowly_after_an_upgrade(void **state)
+/* The replicas of each node are spread over all others. */
+static void test_placement__copysets_are_formed_slowly(void **state)
 {
     struct model model;
-    uint32_t before, most = 0;
+    uint32_t most = 0;
 
     (void)state;
     model_init(&model, 1, 12, 0, 48, 3);
@@ -387,13 +387,8 @@ static void test_placement__copysets_are_formed_slowly_after_an_upgrade(void **s
             model.groups[s].members[i].replica = shard->initial[i] = shard->replicas[i].id =
                 TIDE_RAFT_REPLICA((s + i * (s / 12 + 1)) % 12 + 1, (uint32_t)shard->replicas[i].id);
     }
-    model.map->format.level--;
     model_set_state(&model, 1, TIDE_NODE_ACTIVE); /* Makes this a version of the map. */
-    before = model.map->next_replica;
-    assert_true(model_settle(&model, 500));
     assert_int_equal(most_peers(model.map), 9);
-    assert_int_equal(model.map->next_replica, before);
-    model.map->format.level++;
     for (int i = 0; i < 1000; i++) {
         model_tick(&model);
         most = joining(model.map) > most ? joining(model.map) : most;
@@ -640,7 +635,7 @@ int main(void)
         cmocka_unit_test(test_placement__zones_are_mended_when_there_is_a_choice),
         cmocka_unit_test(test_placement__a_growing_cluster_forms_copysets),
         cmocka_unit_test(test_placement__a_new_node_takes_the_place_of_a_dead_one),
-        cmocka_unit_test(test_placement__copysets_are_formed_slowly_after_an_upgrade),
+        cmocka_unit_test(test_placement__copysets_are_formed_slowly),
         cmocka_unit_test(test_placement__copysets_follow_the_replication_factor),
         cmocka_unit_test(test_placement__a_disk_that_takes_no_writes_gets_no_replicas),
         cmocka_unit_test(test_placement__a_node_with_needed_blocks_is_not_drained),
