@@ -28,7 +28,6 @@ MORE = """ruler:
   alertmanagers: ["%s"]
   evaluation_interval: 1s
   resend_delay: 1s
-  max_ingestion_wait: 1s
 """
 
 

@@ -120,7 +120,7 @@ class SplitBlocks(unittest.TestCase):
             cluster.compare_digests()
 
             backups.run("backup", querier, place)
-            with Tidemark(config="shards: 3\n" + CONFIG % "0s") as alone:
+            with Tidemark(config="shards: 3\n" + ONLY_LOAD_OF_TEST + CONFIG % "0s") as alone:
                 backups.run("restore", alone, place)
                 self.check(alone, expected)
                 call(alone, "/api/v1/admin/compact", wait="true")

@@ -123,7 +123,7 @@ class SplitRequests(unittest.TestCase):
                     found[tenant, path, str(params)] = json.dumps(body)
             return found
 
-        self.start()
+        self.start("span_metrics: {interval: 0s}\n")  # They would add series between the answers.
         for first_s in begin, begin + 300:  # The first half is in blocks.
             for tenant in TENANTS:
                 self.fill(tenant, 200 if tenant == "large" else 10, first_s)
@@ -143,7 +143,7 @@ class SplitRequests(unittest.TestCase):
         with open(folder.name + "/rules.yml", "w") as f:
             f.write(RULES)
         self.start("otlp: {delta: cumulative}\nspan_metrics: {interval: 1s}\n"
-                   "ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s, max_ingestion_wait: 0s}\n" % folder.name)
+                   "ruler: {rule_files: ['%s/rules.yml'], evaluation_interval: 1s}\n" % folder.name)
         begin = int(time.time()) - 1800
 
         def write(name, ms):

@@ -151,7 +151,7 @@ test("the parts of a query are listed with what they took", async (t) => {
     const address = base + "/#query?g0.expr=sum(parts)+%2F+count(parts)&g0.tab=explain";
     if (page) await page.goto(address);
     else page = await open(t, address);
-    await page.getByText(/^The graph reads at most 4 samples \(64 B\) of 4 series, .* of memory\.$/).waitFor();
+    await page.getByText(/^The graph reads at most 4 samples \(64 B\) of 4 series, for [\d,]+ steps?\.$/).waitFor();
     await page.locator(".tree .cost").nth(4).waitFor();
     assert.deepEqual(await page.locator(".tree code").allInnerTexts(), ["… / …", "sum(…)", "parts", "count(…)", "parts"]);
     const costs = await page.locator(".tree .cost").allInnerTexts();
