@@ -138,8 +138,8 @@ TIDE_CHECK_RESULT enum tide_err tide__backfill_batch(struct tide__backfill *back
 /* ---- outage/held_alerts.c ---- */
 
 /* Sets is_held in the alerts of rule i, and in those that an evaluation has found, whose change
- * could be due to data that is missing after an outage. Errors: those of
- * tide__rule_error_is_transient(), and nothing is set. */
+ * could be due to data that is missing after an outage. Errors: TIDE_ERR_NO_MEMORY, and
+ * nothing is set. */
 TIDE_CHECK_RESULT enum tide_err tide__outage_hold_alerts(struct tide__group_state *state, size_t i,
                                                          const struct tide__eval_context *env,
                                                          int64_t eval_time_ns,

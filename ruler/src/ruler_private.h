@@ -92,12 +92,14 @@ struct tide__run {
     int64_t due_ns; /* Wall clock: when a thread should look at it next. */
     /* Wall clock: when it is evaluated next. Until then, it can only backfill. */
     int64_t next_ns;
-    size_t block;      /* Index of the first run in its block (scheduler.c). */
-    int64_t quiet_ns;  /* In the first run of a block: wall clock; none of them is due before. */
-    uint64_t failures; /* Consecutive ones. */
-    int64_t tried_ns;  /* Monotonic clock: the first attempt at the current evaluation time. */
-    uint64_t slow;     /* Consecutive evaluations that took longer than the interval. */
-    bool is_unsaved;   /* Its state is too large to be stored. */
+    size_t block;       /* Index of the first run in its block (scheduler.c). */
+    int64_t quiet_ns;   /* In the first run of a block: wall clock; none of them is due before. */
+    uint64_t failures;  /* Consecutive ones. */
+    int64_t tried_ns;   /* Monotonic clock: the first attempt at the current evaluation time. */
+    uint64_t slow;      /* Consecutive evaluations that took longer than the interval. */
+    uint64_t stalls;    /* Consecutive evaluation times after which it stood still, */
+    int64_t stalled_ns; /* and the last of them. */
+    bool is_unsaved;    /* Its state is too large to be stored. */
     _Atomic uint64_t stored_bytes; /* Size of its KV entry. Relaxed: it orders nothing. */
     bool hands_over;       /* It has another owner, but its alerts are still sent from here. */
     bool is_incomplete;    /* See struct tide__eval_context. */

@@ -38,7 +38,9 @@ struct world {
     struct tide_query_budget budget;
     int64_t left_bytes; /* Each selection charges them, and does not give them back. */
     bool fails;
-    bool is_away; /* Requests get no response. */
+    enum tide_err old_err; /* Of selections that reach back more than ten minutes, */
+    int old_selections;    /* and their number. */
+    bool is_away;          /* Requests get no response. */
 };
 
 static enum tide_err ask(void *context, const struct tide_source_request *source_request,
@@ -68,6 +70,10 @@ static enum tide_err select_series(void *context, const struct tide_select *sele
 
     if (err != TIDE_OK || w->fails)
         return err == TIDE_OK ? TIDE_ERR_EXECUTION : err;
+    if (w->old_err != TIDE_OK && select->maxt_ms - select->mint_ms > 600000) {
+        w->old_selections++;
+        return w->old_err;
+    }
     if (w->coming_ms != 0 && ++w->selections == 2)
         support_series_append(support_source_series(w->data, "m"), w->coming_ms, 1);
     return w->data->source.select(w->data->source.context, select, limits, out, diag);
@@ -315,6 +321,11 @@ static void test_outage__only_changes_that_missing_samples_explain_are_held(void
         {"absent(m > 5)", 0},
         {"abs(r) > 5", 1},
         {"avg(r{service=\"a\"}) > 5", 1},
+        {"max(abs(m)) > 5", 1},
+        {"max(m) > 10 * (1 - 0.5)", 1},
+        {"min(-m) < -5", 1},
+        {"sum(m > bool 5) > 0", 1},
+        {"sum(m * on (service) group_left group by (service) (m)) > 5", 1},
         /* The alert of pod 2 stays, beside that of pod 1. */
         {"m < 5", 2},
         {"label_replace(m, \"pod\", \"x$1\", \"pod\", \"(.*)\") < 5", 2},
@@ -328,6 +339,11 @@ static void test_outage__only_changes_that_missing_samples_explain_are_held(void
         {"m{pod=\"1\"} unless on (service) m{pod=\"2\"}", 0},
         {"3 - count(m) > 0", 0},
         {"(sum(m{pod=\"2\"}) or vector(0)) == 0", 0},
+        {"-count(m) > -3", 0},
+        {"count(m) * -1 > -3", 0},
+        {"(count(m) < bool 3) == 1", 0},
+        {"count(m) + count(m) < 6", 0},
+        {"count_over_time(m{pod=\"2\"}[1h:10s]) > 10", 0},
         /* Alerts that would end because of it. */
         {"count(m) > 2", 1},
         {"r == 2", 1},
@@ -397,6 +413,48 @@ static void test_outage__each_of_several_outages_has_its_series(void **state)
     for (size_t k = 0; k < 4; k++)
         assert_int_equal(w->run.state.rules[0].alerts.list[k].state,
                          k < 3 ? TIDE__ALERT_FIRING : TIDE__ALERT_INACTIVE);
+}
+
+/* The samples are two minutes late, so they stop long before the outage. */
+static void test_outage__alerts_wait_for_senders_within_the_query_offset(void **state)
+{
+    struct world *w = *state;
+
+    send_samples(w, "m", -30, -12, 1);
+    begin_outage(w, "groups: [{name: g, query_offset: 3m, rules: [{alert: A, expr: m}]}]");
+    assert_int_equal(evaluate_until(w, OUTAGE + GRACE - 1), TIDE__ALERT_FIRING);
+    assert_int_equal(evaluate_until(w, OUTAGE + GRACE), TIDE__ALERT_INACTIVE);
+}
+
+/* The query of a rule needs no old samples, so it works without the object store. */
+static void test_outage__all_series_may_lag_after_a_failed_read(void **state)
+{
+    struct world *w = *state;
+
+    send_samples(w, "m", 0, 0, 1);
+    send_samples(w, "m", 1, 1, 9);
+    begin_outage(w, "groups: [{name: g, rules: [{alert: A, expr: 'm + m + m < 5'},"
+                    " {alert: B, expr: 'm > 5'}]}]");
+    w->old_err = TIDE_ERR_UNAVAILABLE;
+    assert_int_equal(evaluate_until(w, 1), TIDE__ALERT_FIRING);
+    assert_int_equal(w->run.state.rules[1].alerts.count, 1);
+    assert_int_equal(w->old_selections, 1);
+}
+
+/* Each evaluation takes two intervals. */
+static void test_outage__a_group_that_is_always_slow_does_not_wait_for_ever(void **state)
+{
+    struct world *w = *state;
+
+    send_samples(w, "m", -5, OUTAGE + 1, 1);
+    begin_outage(w, "groups: [{name: g, rules: [{alert: A, expr: m}]}]");
+    w->run.state.owner = w->ruler.id;
+    for (int i = OUTAGE; i < OUTAGE + GRACE + 5; i++) {
+        (void)evaluate_until(w, i);
+        w->run.tried_ns = tide_clock_mono_ns() - 2 * INTERVAL_MS * 1000000;
+        tide__outage_detect(&w->ruler, &w->run, INTERVAL_MS * 1000000, time_of(w, i + 2) * 1000000);
+    }
+    assert_int_equal(evaluate_until(w, OUTAGE + GRACE + 5), TIDE__ALERT_INACTIVE);
 }
 
 /* Another ruler has evaluated the group a minute ago. */
@@ -512,6 +570,12 @@ int main(void)
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_outage__each_of_several_outages_has_its_series, setup,
                                         teardown),
+        cmocka_unit_test_setup_teardown(
+            test_outage__alerts_wait_for_senders_within_the_query_offset, setup, teardown),
+        cmocka_unit_test_setup_teardown(test_outage__all_series_may_lag_after_a_failed_read, setup,
+                                        teardown),
+        cmocka_unit_test_setup_teardown(
+            test_outage__a_group_that_is_always_slow_does_not_wait_for_ever, setup, teardown),
         cmocka_unit_test_setup_teardown(test_outage__a_handover_is_none_if_the_store_was_available,
                                         setup, teardown),
         cmocka_unit_test_setup_teardown(test_outage__a_group_that_comes_back_has_not_stalled, setup,

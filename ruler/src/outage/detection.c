@@ -6,6 +6,9 @@
 #define NS_MS INT64_C(1000000)
 /* If a group is evaluated later than this, the store may have been away. */
 #define OUTAGE_NS (5000 * NS_MS)
+/* A group that stalls after more evaluation times in a row is just slow, or its ruler is
+ * overloaded. Its outage would never end. */
+#define STALLS_MAX 3u
 /* The end of an outage of the distributors is known to about this time. */
 #define WRITE_OUTAGE_LAG_MS 2000
 
@@ -71,10 +74,15 @@ void tide__outage_detect(struct tide_ruler *ruler, struct tide__run *run, int64_
                          int64_t now_ns)
 {
     struct tide__group_state *state = &run->state;
+    const bool is_stalled = state->evaluated_ns != 0 && has_stalled(ruler, run, now_ns);
 
+    if (run->stalled_ns != state->eval_time_ns)
+        run->stalls = is_stalled ? run->stalls + 1 : 0;
+    if (is_stalled)
+        run->stalled_ns = state->eval_time_ns;
     if (state->owner != ruler->id && !is_handover(ruler, state, now_ns / NS_MS))
         tide__outage_note(state, INT64_MAX, state->loaded_ms);
-    if (state->evaluated_ns != 0 && late_ns > OUTAGE_NS && has_stalled(ruler, run, now_ns))
+    if (is_stalled && late_ns > OUTAGE_NS && run->stalls <= STALLS_MAX)
         tide__outage_note(state, INT64_MAX, now_ns / NS_MS);
     note_write_outage(ruler, run, now_ns / NS_MS);
 }

@@ -51,10 +51,24 @@ struct check {
     const struct tide__group_state *state;
     int64_t data_ms;
     struct tide_map changes;
+    unsigned doubts; /* Data explains none of them unless its `begins` has one of these bits. */
+    unsigned unread; /* The `begins` of all data from the first read on that failed. It may lag. */
     struct tide_arena *arena;
     struct input inputs[INPUTS_MAX];
     size_t input_count;
 };
+
+/* Returns the times whose samples an outage may have delayed. Senders may be as late as the offset
+ * of the group, but have only the grace period to deliver what is older than the outage. */
+static struct tide__time_range outage_at(const struct check *check, size_t i)
+{
+    const int64_t offset_ms = check->state->group->offset_ms;
+    struct tide__time_range outage = check->state->outages[i];
+
+    if (check->data_ms + offset_ms < outage.to_ms + check->env->ruler->settings->grace_ms)
+        outage.from_ms -= offset_ms;
+    return outage;
+}
 
 /* ---- Series ---- */
 
@@ -140,13 +154,14 @@ static enum tide_err see_series(void *context, struct tide_labels labels,
 
     /* Another group may have caught up on the outage before its samples arrived. */
     for (size_t i = 0; i < state->outage_count; i++)
-        raise_to(&since_ms, lags_since(s, state->outages[i], scan->time_ms, scan->delay_ms > 0));
+        raise_to(&since_ms,
+                 lags_since(s, outage_at(scan->check, i), scan->time_ms, scan->delay_ms > 0));
     if (since_ms != INT64_MIN)
         held_ms += scan->delay_ms;
     /* Its last result may be from before the sender was back. */
     for (size_t i = 0; i < state->outage_count && scan->delay_ms > 0; i++)
         raise_to(&since_ms,
-                 lags_since(s, state->outages[i], scan->time_ms - scan->delay_ms, false));
+                 lags_since(s, outage_at(scan->check, i), scan->time_ms - scan->delay_ms, false));
     if (since_ms == INT64_MIN || !tide__influence_selects(scan->influence, labels))
         return TIDE_OK;
     key = tide__influence_key(scan->influence, labels);
@@ -161,18 +176,19 @@ static enum tide_err see_series(void *context, struct tide_labels labels,
 }
 
 /* Returns whether a series that lags since a time could explain a change. An alert that was pending
- * by then may be kept so by the last value of the series. */
-static bool explains(const struct scan *scan, int64_t since_ms, const struct change *change)
+ * by then may be kept so by the last value of the series. `begins` is that of its influence. */
+static bool explains(const struct check *check, unsigned begins, int64_t since_ms,
+                     const struct change *change)
 {
-    return (scan->influence->begins & (change->ends ? TIDE__APPEARS : TIDE__VANISHES)) != 0 ||
-           change->pending_ms <= since_ms + scan->delay_ms + scan->check->state->group->interval_ms;
+    return (begins & (change->ends ? TIDE__APPEARS : TIDE__VANISHES)) != 0 ||
+           change->pending_ms <= since_ms + check->state->group->interval_ms;
 }
 
 static enum tide_err check_series(struct scan *scan, const struct tide_selector *selector)
 {
     const struct check *check = scan->check;
     const struct tide__group_state *state = check->state;
-    const int64_t start_ms = state->outages[state->outage_count - 1].from_ms;
+    const int64_t start_ms = outage_at(check, state->outage_count - 1).from_ms;
     const struct tide_select select = {
         .tenant = state->group->tenant,
         .matchers = selector->matchers,
@@ -183,7 +199,7 @@ static enum tide_err check_series(struct scan *scan, const struct tide_selector 
     struct tide_query_limits limits = {0};
     enum tide_err err;
 
-    if (scan->time_ms <= start_ms)
+    if (scan->time_ms <= start_ms || (scan->influence->begins & check->doubts) == 0)
         return TIDE_OK;
     err = tide__rule_query_begin(check->env, &limits, NULL);
     if (err == TIDE_OK)
@@ -193,16 +209,13 @@ static enum tide_err check_series(struct scan *scan, const struct tide_selector 
         const uint64_t key = tide__influence_key(scan->influence, change->alert->labels);
         const struct lag *lag = tide_map_get(&scan->lags, TIDE_MAP_KEY(key));
 
-        if (!tide__influence_reaches(scan->influence, selector, change->alert->labels))
-            continue;
-        if (lag != NULL && explains(scan, lag->since_ms, change))
+        if (lag != NULL &&
+            explains(check, scan->influence->begins, lag->since_ms + scan->delay_ms, change) &&
+            tide__influence_reaches(scan->influence, selector, change->alert->labels))
             raise_to(&change->held_ms, lag->held_ms);
-        /* If the series are too many to read, any of them may lag. */
-        if (err != TIDE_OK && explains(scan, start_ms, change))
-            raise_to(&change->held_ms, check->data_ms);
     }
     tide_map_clear(&scan->lags, tide_mem_free);
-    return tide__rule_error_is_transient(err) ? err : TIDE_OK;
+    return err;
 }
 
 /* ---- Logs ---- */
@@ -253,7 +266,7 @@ static enum tide_err check_range(const struct scan *scan, const struct tide_logq
 {
     const struct check *check = scan->check;
     const struct tide__group_state *state = check->state;
-    const int64_t start_ms = state->outages[state->outage_count - 1].from_ms;
+    const int64_t start_ms = outage_at(check, state->outage_count - 1).from_ms;
     const int64_t end_ms = state->outages[0].to_ms;
     const struct tide_logql_log streams = {.matchers = range->log.matchers,
                                            .matcher_count = range->log.matcher_count};
@@ -273,10 +286,10 @@ static enum tide_err check_range(const struct scan *scan, const struct tide_logq
                         start_ms - tide_engine_lookback_ms(check->env->engine), &lags);
     tide_buf_deinit(&selector);
     TIDE_MAP_EACH (struct change, change, &check->changes)
-        if ((lags || err != TIDE_OK) && change->ends == ends &&
+        if (lags && change->ends == ends &&
             may_come_from(&streams, scan->influence, change->alert->labels))
             raise_to(&change->held_ms, check->data_ms + scan->delay_ms);
-    return tide__rule_error_is_transient(err) ? err : TIDE_OK;
+    return err;
 }
 
 static enum tide_err check_ranges(const struct scan *scan, const struct tide_logql_expr *expr)
@@ -403,15 +416,20 @@ static enum tide_err check_expr(struct check *check, const struct input *input,
     struct tide_slice logql;
     enum tide_err err = TIDE_OK;
 
-    if (tide__is_logql_call(expr, &logql))
-        return check->env->logs == NULL ? TIDE_OK : check_logs(&scan, logql);
+    if (tide__is_logql_call(expr, &logql)) {
+        if (check->env->logs != NULL && (check->unread != 0 || check_logs(&scan, logql) != TIDE_OK))
+            check->unread |= TIDE__APPEARS | TIDE__VANISHES;
+        return TIDE_OK;
+    }
     if (expr->kind == TIDE_EXPR_SELECTOR) {
         int64_t behind_ms = 0;
 
         err = add_recorders(check, input, &expr->u.selector, influence, &behind_ms);
         raise_to(&behind_ms, expr->u.selector.shift.offset_ms);
         scan.time_ms = check->data_ms - behind_ms;
-        return err == TIDE_OK ? check_series(&scan, &expr->u.selector) : err;
+        if (check->unread != 0 || check_series(&scan, &expr->u.selector) != TIDE_OK)
+            check->unread |= influence->begins;
+        return err;
     }
     for (size_t i = 0; err == TIDE_OK && (child = tide_expr_child(expr, i)) != NULL; i++) {
         struct tide__influence *below = tide_arena_new_array(check->arena, 1, sizeof(*below));
@@ -455,6 +473,7 @@ static enum tide_err add_change(struct check *check, const struct tide__rule_sta
         return TIDE_ERR_NO_MEMORY;
     *change = (struct change){change->node, alert, ends, pending_ms,
                               last != NULL ? last->held_ms : INT64_MIN};
+    check->doubts |= pending_ms != INT64_MAX ? ~0u : ends ? TIDE__APPEARS : TIDE__VANISHES;
     return TIDE_OK;
 }
 
@@ -501,11 +520,14 @@ static enum tide_err hold(struct tide__group_state *state, size_t i,
                           const struct tide__eval_context *env, int64_t eval_time_ns,
                           struct tide__alerts *found)
 {
+    const int64_t start_ms = state->outages[state->outage_count - 1].from_ms;
+    struct tide__eval_context of_reads = *env;
     struct check check = {
-        .env = env, .state = state, .data_ms = tide__data_ms(state->group, eval_time_ns)};
+        .env = &of_reads, .state = state, .data_ms = tide__data_ms(state->group, eval_time_ns)};
     enum tide_err err = find_changes(&check, i, eval_time_ns, found);
     bool holds = false;
 
+    of_reads.deadline_mono_ms = tide__rule_deadline(env); /* For all of them together. */
     if (err == TIDE_OK && check.changes.count > 0)
         err = check_rule(&check, &state->group->rules[i]);
     tide_map_clear(err == TIDE_OK ? &state->rules[i].held : &check.changes, tide_mem_free);
@@ -513,7 +535,9 @@ static enum tide_err hold(struct tide__group_state *state, size_t i,
         return err;
     state->rules[i].held = check.changes;
     TIDE_MAP_EACH (const struct change, change, &check.changes) {
-        change->alert->is_held = check.data_ms <= change->held_ms;
+        change->alert->is_held =
+            check.data_ms <= change->held_ms ||
+            (check.unread != 0 && explains(&check, check.unread, start_ms, change));
         holds = holds || change->alert->is_held;
     }
     tide_metric_add(&held_evaluations, holds);

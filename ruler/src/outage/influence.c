@@ -39,6 +39,12 @@ static unsigned unordered(unsigned changes)
     return changes | when(changes, VALUE, ANY);
 }
 
+/* For operations that compute each value from one value. */
+static unsigned pointwise(unsigned changes)
+{
+    return changes | when(changes, VALUE, VALUE);
+}
+
 /* ---- Nodes ---- */
 
 static void match_by(struct tide__influence *child, bool on, const struct tide_slice *labels,
@@ -77,17 +83,25 @@ static unsigned through_call(const struct tide_call *call, unsigned changes,
     case TIDE_FN_SORT:
     case TIDE_FN_SORT_DESC:
     case TIDE_FN_ROUND:
+    case TIDE_FN_CEIL:
+    case TIDE_FN_FLOOR:
+    case TIDE_FN_CLAMP:
     case TIDE_FN_CLAMP_MIN:
     case TIDE_FN_CLAMP_MAX:
     case TIDE_FN_HISTOGRAM_COUNT:
         return changes;
+    case TIDE_FN_ABS:
+        return pointwise(changes);
     case TIDE_FN_RATE:
     case TIDE_FN_INCREASE:
     case TIDE_FN_CHANGES:
     case TIDE_FN_RESETS:
-        return growing(changes) | when(changes, VALUE, VALUE); /* A fall counts as a reset. */
+        return growing(changes) | pointwise(changes); /* A fall counts as a reset. */
     case TIDE_FN_SUM_OVER_TIME:
     case TIDE_FN_COUNT_OVER_TIME:
+        /* A subquery repeats the last value of a series that lags. */
+        return tide_expr_unparen(call->args[0])->kind == TIDE_EXPR_SUBQUERY ? unordered(changes)
+                                                                            : growing(changes);
     case TIDE_FN_MAX_OVER_TIME:
         return growing(changes);
     case TIDE_FN_MIN_OVER_TIME:
@@ -118,19 +132,30 @@ static unsigned through_aggregation(const struct tide_aggregation *aggregation, 
     }
 }
 
-/* Returns whether an operand has the same value at all times, and is not negative. */
-static bool is_constant(const struct tide_expr *expr)
+/* Returns whether an operand has the same value at all times. Sets *may_be_negative if it may be
+ * so. */
+static bool is_constant(const struct tide_expr *expr, bool *may_be_negative)
 {
     expr = tide_expr_unparen(expr);
-    if (expr->kind == TIDE_EXPR_BINARY && expr->u.binary.op != TIDE_OP_SUB)
-        return is_constant(expr->u.binary.lhs) && is_constant(expr->u.binary.rhs);
-    return expr->kind == TIDE_EXPR_NUMBER && expr->u.number >= 0;
+    if (expr->kind == TIDE_EXPR_BINARY) {
+        *may_be_negative |= expr->u.binary.op == TIDE_OP_SUB;
+        return is_constant(expr->u.binary.lhs, may_be_negative) &&
+               is_constant(expr->u.binary.rhs, may_be_negative);
+    }
+    *may_be_negative |= expr->kind == TIDE_EXPR_NUMBER && expr->u.number < 0;
+    return expr->kind == TIDE_EXPR_NUMBER;
 }
 
-static unsigned through_constant(enum tide_binary_op op, bool is_left, unsigned changes)
+static unsigned through_scalar(const struct tide_binary *binary, bool is_left, unsigned changes)
 {
+    const enum tide_binary_op op = binary->op;
     const bool is_above = (op == TIDE_OP_GT || op == TIDE_OP_GE) == is_left;
+    bool may_be_negative = false;
 
+    if (!is_constant(is_left ? binary->rhs : binary->lhs, &may_be_negative))
+        return ANY;
+    if (binary->return_bool || (may_be_negative && (op == TIDE_OP_MUL || op == TIDE_OP_DIV)))
+        return pointwise(changes);
     switch (op) {
     case TIDE_OP_GT:
     case TIDE_OP_GE:
@@ -155,15 +180,13 @@ static unsigned through_binary(const struct tide_binary *binary, bool is_left, u
     const struct tide_matching *matching = &binary->matching;
     /* This side of a set operator only passes its own series on. */
     const bool passes = tide_binary_op_is_set(binary->op) && is_left != (binary->op == TIDE_OP_OR);
+    const bool fills = matching->has_fill_left || matching->has_fill_right;
 
     if (passes)
         return changes;
     if (!binary->has_matching)
-        return is_constant(is_left ? binary->rhs : binary->lhs) && !binary->return_bool
-                   ? through_constant(binary->op, is_left, changes)
-                   : ANY;
-    if (matching->card == (is_left ? TIDE_CARD_MANY_TO_ONE : TIDE_CARD_ONE_TO_MANY) &&
-        !matching->has_fill_left && !matching->has_fill_right)
+        return through_scalar(binary, is_left, changes);
+    if (matching->card == (is_left ? TIDE_CARD_MANY_TO_ONE : TIDE_CARD_ONE_TO_MANY) && !fills)
         match_by(child, false, matching->include, matching->include_count);
     else
         match_by(child, matching->on, matching->labels, matching->label_count);
@@ -174,6 +197,9 @@ static unsigned through_binary(const struct tide_binary *binary, bool is_left, u
         return negated(changes);
     case TIDE_OP_OR: /* The right side takes the place of a series that vanishes. */
         return matching->on || matching->label_count > 0 ? ANY : unordered(changes);
+    case TIDE_OP_ADD:
+    case TIDE_OP_MUL: /* As with a sum, a side that lags can only explain a result that is low. */
+        return fills || (changes & TIDE__FALLS) != 0 ? ANY : changes;
     default: /* One side may stand still while the other one goes on. */
         return ANY;
     }
@@ -191,7 +217,7 @@ struct tide__influence tide__influence_of_child(const struct tide__influence *pa
     else if (expr->kind == TIDE_EXPR_BINARY)
         child.begins = through_binary(&expr->u.binary, i == 0, parent->begins, &child);
     else if (expr->kind == TIDE_EXPR_UNARY)
-        child.begins = unordered(parent->begins);
+        child.begins = pointwise(parent->begins);
     return child;
 }
 
