@@ -229,6 +229,7 @@ static void destroy(struct tide_ingester *ingester)
     tide_worker_free(ingester->background);
     if (ingester->node != NULL)
         tide_raft_node_close(ingester->node);
+    tide_worker_free(ingester->size_worker); /* Appliers wake it. */
     tide__throttle_free(ingester);
     tide__shards_free(ingester);
     tide__replicas_free(ingester);
@@ -309,6 +310,8 @@ static enum tide_err open_all(struct tide_ingester *ingester, struct tide_diag *
         err = tide__flusher_start(ingester, diag);
     if (err == TIDE_OK)
         err = tide__migration_start(ingester);
+    if (err == TIDE_OK)
+        err = tide__size_retention_start(ingester);
     return err == TIDE_OK ? tide__repair_start(ingester) : err;
 }
 
@@ -355,6 +358,7 @@ enum tide_err tide_ingester_open(const struct tide_ingester_options *options,
     if (err != TIDE_OK) {
         tide__throttle_stop(ingester);
         tide__quotas_stop(ingester);
+        tide_worker_stop(ingester->size_worker);
         tide__migration_stop(ingester);
         tide__repair_stop(ingester);
         tide__flusher_stop(ingester);
@@ -378,6 +382,7 @@ void tide_ingester_close(struct tide_ingester *ingester)
     tide__signals_stop(ingester);
     tide__throttle_stop(ingester);
     tide__quotas_stop(ingester);
+    tide_worker_stop(ingester->size_worker);
     tide__migration_stop(ingester);
     tide__repair_stop(ingester);
     tide__flusher_stop(ingester);

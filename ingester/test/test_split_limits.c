@@ -290,6 +290,58 @@ static void test_split_limits__a_rewritten_block_that_is_larger_gets_an_hour_too
     assert_int_equal(blocks_after(&child, 1), 3);
 }
 
+static void total_size_set(struct tide_shard *shard, uint64_t bytes, uint32_t size_factor)
+{
+    struct shard_settings settings = {.tenants_max = 10, .size_factor = size_factor};
+
+    settings.retention.of[TIDE_SIGNAL_METRICS].bytes_max = bytes;
+    assert_int_equal(tide__grace_settings_set(shard, &settings), TIDE_OK);
+}
+
+static void test_split_limits__one_half_may_use_the_total_size(void **unused)
+{
+    (void)unused;
+    total_size_set(&child, 150, 2);
+    cut(HALF);
+    blocks_add(&child, "t", 0);
+    split();
+    assert_int_equal(blocks_after(&child, 0), 3);
+    total_size_set(&child, 150, 0); /* From a leader with an old cluster map. */
+    assert_int_equal(blocks_after(&child, 120), 3);
+}
+
+static void test_split_limits__a_cut_needs_the_limit_in_force(void **unused)
+{
+    Store__Expire expire = STORE__EXPIRE__INIT;
+
+    (void)unused;
+    total_size_set(&child, 1000, 1);
+    blocks_add(&child, "t", 0);
+    blocks_add(&child, "u", 0);
+    total_size_set(&child, 500, 1);
+    expire.tenant = tide_proto_bytes(TIDE_SLICE("t"));
+    expire.bytes_max = 500;
+    expire.samples_ms = 3;
+    assert_int_equal(tide__apply_expire(&child, &expire), TIDE_OK);
+    assert_int_equal(blocks_after(&child, 60), 8);
+    assert_int_equal(tide__apply_expire(&child, &expire), TIDE_OK);
+    assert_int_equal(child.state->blocks.count, 5);
+}
+
+static void test_split_limits__shared_blocks_do_not_count_for_a_cut(void **unused)
+{
+    Store__Expire expire = STORE__EXPIRE__INIT;
+
+    (void)unused;
+    blocks_add(&parent, "t", 0);
+    blocks_add(&child, "t", TIDE_BLOCK_SHARE_WHOLE / 4 * 3);
+    expire.bytes_max = 250;
+    tide__catalog_find_cut(&parent.state->blocks, NOW_MS, &expire);
+    assert_int_equal(expire.samples_ms, 2);
+    tide__catalog_find_cut(&child.state->blocks, NOW_MS, &expire);
+    assert_int_equal(expire.samples_ms, INT64_MIN);
+}
+
 int main(void)
 {
 #define TEST(name) cmocka_unit_test_setup_teardown(test_split_limits__##name, setup, teardown)
@@ -300,6 +352,9 @@ int main(void)
         TEST(an_uneven_half_has_an_hour_before_blocks_are_deleted),
         TEST(another_tenant_keeps_its_whole_size_without_grace),
         TEST(a_rewritten_block_that_is_larger_gets_an_hour_too),
+        TEST(one_half_may_use_the_total_size),
+        TEST(a_cut_needs_the_limit_in_force),
+        TEST(shared_blocks_do_not_count_for_a_cut),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

@@ -1,6 +1,7 @@
 """Splits of shards change neither what the limits of a tenant allow, nor which blocks the object stores keep."""
 import glob
 import os
+import random
 import shutil
 import tempfile
 import time
@@ -89,6 +90,38 @@ class SeriesLimits(SplitTest):
         self.cluster.compare_digests()
 
 
+class SizeLimit(SplitTest):
+    def add_blocks(self, days_ago, series):
+        """Adds about 70 kB, and returns the number of samples."""
+        times = [NOW_MS - days_ago * 24 * HOUR_MS + n for n in range(10000 // series)]
+        body = b"".join(
+            v1_series({"__name__": "x", "s": str(s)}, [(at, random.random()) for at in times]) for s in range(series)
+        )
+        self.assertEqual(answered(lambda: self.node.write(body)).status, 204)
+        self.post("compact?wait=true")
+        return 10000
+
+    def test_it_holds_for_the_total_of_a_tenant(self):
+        self.start("retention_size: 190000\n")
+        self.written = self.add_blocks(90, series=1)
+        self.split(0)
+        self.written += self.add_blocks(70, series=1)
+        self.expect_all()  # One shard has more than half of the limit.
+        for days_ago in (50, 30, 10):
+            self.add_blocks(days_ago, series=50)
+
+        def fits():
+            # The leader that flushed first would look again in ten minutes. New settings make it look now.
+            self.cluster.cli("set", "limits.max_tenants=%d" % random.randrange(100, 1000))
+            return self.blocks()["bytes"] <= 190000
+
+        wait_until(fits)
+        # The last two writes fit. So may one shard's half of the write before them.
+        newest = self.node.query("sum(count_over_time(x[40d]))", NOW_MS / 1000)
+        self.assertEqual(newest[0]["value"][1], "20000")
+        self.cluster.compare_digests()
+
+
 class Positions(SplitTest):
     def test_one_split_halves_the_series_although_another_tenant_writes_more(self):
         self.start()
@@ -108,8 +141,8 @@ class Blocks(SplitTest):
     def copies(self):
         return sum(node.metrics()['tide_object_operations_total{operation="copy",outcome="ok"}'] for node in self.cluster.ingesters)
 
-    def test_a_node_that_missed_the_links_gets_the_blocks_and_a_size_limit_waits(self):
-        self.start("retention_size: 1GiB\n")
+    def test_a_node_that_missed_the_links_gets_the_blocks(self):
+        self.start()
         for days_ago in (60, 30):
             self.write(days_ago)
             self.post("compact?wait=true")
@@ -119,7 +152,6 @@ class Blocks(SplitTest):
             self.begin_split(0)
             wait_until(lambda: absent.metrics()["tide_ingester_blocks_under_replicated"] >= 2)
             self.expect_all()
-        self.assertGreater(absent.metrics()["tide_ingester_retention_grace_seconds"], 3000)
         self.cluster.wait_settled()
         self.post("compact?wait=true")
 

@@ -135,6 +135,16 @@ static uint32_t leader(void *context, uint32_t shard)
     return tide_cluster_view_leader(self->view, shard, NULL);
 }
 
+static enum tide_err list_blocks(void *context, uint32_t shard,
+                                 const struct tide_catalog_sink *sink, struct tide_diag *diag)
+{
+    const struct node *self = context;
+    struct tide_cluster_catalog from = {.view = self->view};
+    uint64_t index;
+
+    return tide_cluster_catalog(&from).list(&from, shard, sink, &index, diag);
+}
+
 static enum tide_err quotas(void *context, uint32_t node, bool more,
                             const struct tide_quotas *request, struct tide_arena *arena,
                             struct tide_quotas *answer, struct tide_diag *diag)
@@ -321,6 +331,7 @@ static enum tide_err open_shards(struct node *self, struct tide_diag *diag)
         .clock_of = clock_of,
         .store_mark = store_mark,
         .leader = leader,
+        .list_blocks = list_blocks,
         .quotas = quotas,
         .led = led,
         .answered = answered};

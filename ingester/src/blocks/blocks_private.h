@@ -135,6 +135,11 @@ TIDE_CHECK_RESULT enum tide_err tide__ownership_check(const struct tide_ingester
 TIDE_CHECK_RESULT enum tide_err tide__migration_start(struct tide_ingester *ingester);
 void tide__migration_stop(struct tide_ingester *ingester);
 
+/* ---- size_retention.c ---- */
+
+/* Starts ingester->size_worker. The shards must be open. Errors: TIDE_ERR_NO_MEMORY. */
+TIDE_CHECK_RESULT enum tide_err tide__size_retention_start(struct tide_ingester *ingester);
+
 /* ---- verify.c ---- */
 
 /* Reads the whole file of a block, and closes it. Errors with diag: TIDE_ERR_CORRUPT, it is

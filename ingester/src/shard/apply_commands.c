@@ -20,7 +20,8 @@ void tide__shard_settings_propose(struct tide_shard *shard)
     struct tide_buf item = {0};
 
     atomic_store_explicit(&shard->settings_failed, false, memory_order_relaxed);
-    tide_buf_byte(&item, TIDE__ITEM_SETTINGS);
+    tide_buf_byte(&item, tide_format() >= TIDE_FORMAT_TOTAL_SIZES ? TIDE__ITEM_SETTINGS_TOTAL
+                                                                  : TIDE__ITEM_SETTINGS);
     tide__desired_settings_write(shard->ingester, &item);
     if (tide_buf_ok(&item) == TIDE_OK)
         tide__shard_propose(shard, &item, settings_done, shard, NULL);
@@ -119,7 +120,10 @@ static enum tide_err apply_message(struct tide_shard *shard, uint64_t index, uin
                                    const void *message, enum tide_err *outcome)
 {
     switch (kind) {
+    case TIDE__ITEM_EXPIRE:
+        return tide__apply_expire(shard, message);
     case TIDE__ITEM_SETTINGS:
+    case TIDE__ITEM_SETTINGS_TOTAL:
         return apply_settings(shard, message);
     case TIDE__ITEM_QUOTAS:
         return tide__apply_quotas(shard, message);

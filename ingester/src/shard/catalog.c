@@ -147,6 +147,7 @@ enum tide_err tide__catalog_add(struct catalog *blocks, const struct tide_block_
         return TIDE_ERR_NO_MEMORY;
     text = (uint8_t *)(block + 1);
     block->entry = *entry;
+    block->expired = false;
     if (entry->tenant.len > 0)
         memcpy(text, entry->tenant.ptr, entry->tenant.len);
     memcpy(text + entry->tenant.len, entry->name.ptr, entry->name.len);
@@ -242,6 +243,7 @@ struct group {
     struct block *const *list;
     size_t count;
     enum tide_signal_id signal;
+    bool omits_shared;
 };
 
 /* Returns whether the i-th block is of the signal, and downsampled if and only if `rows` is set. */
@@ -249,7 +251,8 @@ static bool is_member(const struct group *group, size_t i, bool rows)
 {
     const struct tide_block_entry *entry = &group->list[i]->entry;
 
-    return entry->signal == group->signal && is_downsampled_block(entry) == rows;
+    return entry->signal == group->signal && is_downsampled_block(entry) == rows &&
+           !(group->omits_shared && entry->share > 0);
 }
 
 /* Returns the size of all blocks with a sample at since_ms or later: either the downsampled or the
@@ -334,6 +337,17 @@ static struct kept_since kept_in_size(const struct group *group, uint64_t bytes_
     return since;
 }
 
+void tide__catalog_find_cut(const struct catalog *blocks, int64_t newest_ms, Store__Expire *cut)
+{
+    const struct group group = {blocks->list, blocks->count, (enum tide_signal_id)cut->signal,
+                                true};
+    const struct kept_since all = {INT64_MIN, {INT64_MIN, INT64_MIN}};
+    const struct kept_since since = kept_in_size(&group, cut->bytes_max, newest_ms, all);
+
+    cut->samples_ms = since.samples_ms;
+    cut->rows_ms = since.rows_ms[0];
+}
+
 static bool is_kept(const struct tide_block_entry *entry, const struct kept_since *since)
 {
     int64_t since_ms = since->samples_ms;
@@ -374,12 +388,12 @@ static bool group_next(const struct catalog *blocks, struct group *group)
         next = blocks->list[end]->entry.signal < next ? blocks->list[end]->entry.signal : next;
     if (end == first)
         return false;
-    *group = (struct group){&blocks->list[first], end - first, next};
+    *group = (struct group){&blocks->list[first], end - first, next, false};
     return true;
 }
 
 static struct policy policy_of(const struct group *group, const struct shard_settings *settings,
-                               const struct expiry *expiry)
+                               uint32_t size_factor, const struct expiry *expiry)
 {
     const struct tide_slice tenant = group->list[0]->entry.tenant;
     const struct tide_signal_retention retention =
@@ -390,10 +404,17 @@ static struct policy policy_of(const struct group *group, const struct shard_set
         .in_time = kept_in_time(&retention, expiry->now_ms),
         .waits = tide__shard_settings_downsampling_wait(settings, group->signal, tenant) > 0};
 
-    if (expiry->range != NULL)
+    if (size_factor > 0)
+        bytes_max *= size_factor; /* One shard may have all data of the tenant. */
+    else if (expiry->range != NULL)
         bytes_max = tide_shard_range_part(expiry->range, tide_tenant_hash(tenant), bytes_max);
     p.since =
         bytes_max == 0 ? p.in_time : kept_in_size(group, bytes_max, expiry->newest_ms, p.in_time);
+    if (expiry->cut != NULL) {
+        p.since.samples_ms = tide_max_i64(p.since.samples_ms, expiry->cut->samples_ms);
+        for (size_t i = 0; i < TIDE_RESOLUTIONS; i++)
+            p.since.rows_ms[i] = tide_max_i64(p.since.rows_ms[i], expiry->cut->rows_ms);
+    }
     return p;
 }
 
@@ -487,10 +508,16 @@ void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *s
     size_t kept = 0;
 
     for (struct group group = {.list = NULL}; group_next(blocks, &group);) {
-        const struct policy p = policy_of(&group, settings, expiry);
-        const struct policy previous =
-            expiry->previous == NULL ? p : policy_of(&group, expiry->previous, expiry);
+        struct policy p, previous;
 
+        if (expiry->cut != NULL &&
+            (expiry->cut->signal != group.signal ||
+             !tide_slice_eq(tide_proto_slice(expiry->cut->tenant), group.list[0]->entry.tenant)))
+            continue;
+        p = policy_of(&group, settings, settings->size_factor, expiry);
+        previous = expiry->previous == NULL
+                       ? p
+                       : policy_of(&group, expiry->previous, settings->size_factor, expiry);
         mark_expired(&p, &previous, expiry);
     }
     for (size_t i = 0; i < blocks->count; i++) {
@@ -508,8 +535,14 @@ void tide__catalog_find_at_risk(const struct catalog *blocks, const struct shard
 {
     for (struct group group = {.list = NULL}; group_next(blocks, &group);) {
         const struct tide_slice tenant = group.list[0]->entry.tenant;
-        const struct policy p = policy_of(&group, settings, expiry),
-                            previous = policy_of(&group, expiry->previous, expiry);
+        /* What a lower size will delete depends on other shards. The part of this one estimates it.
+         */
+        const bool is_lower =
+            tide__shard_settings_keep_fewer_bytes(expiry->previous, settings, group.signal, tenant);
+        const struct policy p =
+            policy_of(&group, settings, is_lower ? 0 : settings->size_factor, expiry);
+        const struct policy previous =
+            policy_of(&group, expiry->previous, settings->size_factor, expiry);
         const int64_t selected_ms = tide__time_before(
             expiry->now_ms, tide__shard_settings_new_selector_time(expiry->previous, settings,
                                                                    group.signal, tenant));

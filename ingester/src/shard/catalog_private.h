@@ -80,8 +80,11 @@ struct expired_blocks {
 struct expiry {
     int64_t now_ms;    /* Ages are measured from this time. INT64_MIN: nothing is too old. */
     int64_t newest_ms; /* Samples after it are in the future, and make no other block an old one. */
-    const struct tide_shard_range
-        *range; /* Divides size limits. NULL: the shard was never split. */
+    /* Divides size limits that have no size_factor. NULL: the shard was never split. */
+    const struct tide_shard_range *range;
+    /* If set, only its tenant and signal are looked at, and what is before its times does not fit.
+     */
+    const Store__Expire *cut;
     /* During a grace period: the settings whose blocks stay, too, unless they are downsampled. */
     const struct shard_settings *previous;
     /* Called once for each tenant, signal and reason with the blocks that were removed. May be
@@ -97,6 +100,10 @@ struct expiry {
  * they are downsampled. */
 void tide__catalog_expire(struct catalog *blocks, const struct shard_settings *settings,
                           const struct expiry *expiry);
+/* Sets the times of a cut from its signal and limit. `blocks` are those of its tenant in all
+ * shards, and newest_ms is as in struct expiry. Shared blocks do not count: their parts are
+ * estimates, and another shard may have rewritten the same data already. Pure. */
+void tide__catalog_find_cut(const struct catalog *blocks, int64_t newest_ms, Store__Expire *cut);
 /* Removes nothing, but gives expiry->gone the blocks that stay only because of expiry->previous,
  * and those in which new selectors may erase samples. For the applier. */
 void tide__catalog_find_at_risk(const struct catalog *blocks, const struct shard_settings *settings,

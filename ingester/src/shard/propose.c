@@ -20,7 +20,10 @@ void tide__item_write(uint8_t kind, const void *message, struct tide_buf *out)
 const ProtobufCMessageDescriptor *tide__item_type(uint8_t kind)
 {
     switch (kind) {
+    case TIDE__ITEM_EXPIRE:
+        return &store__expire__descriptor;
     case TIDE__ITEM_SETTINGS:
+    case TIDE__ITEM_SETTINGS_TOTAL:
         return &store__settings__descriptor;
     case TIDE__ITEM_QUOTAS:
         return &store__quotas__descriptor;

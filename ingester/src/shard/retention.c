@@ -126,19 +126,49 @@ static void log_expired(void *context, struct tide_slice tenant, const struct ex
              tide_rfc3339_write(gone->newest_ms, 1000, 0, time), tide_signal_name(gone->signal));
 }
 
-void tide__retention_blocks(struct tide_shard *shard)
+static void expire_blocks(struct tide_shard *shard, const Store__Expire *cut)
 {
     struct shard_state *state = shard->state;
     const struct expiry expiry = {.now_ms = state->time.now_ms,
                                   .newest_ms = state->time.newest_ms,
                                   .range = &state->range,
                                   .previous = state->grace.active ? &state->grace.previous : NULL,
+                                  .cut = cut,
                                   .gone = log_expired,
                                   .context = shard};
 
     pthread_rwlock_wrlock(&state->lock);
     tide__catalog_expire(&state->blocks, &state->settings, &expiry);
     pthread_rwlock_unlock(&state->lock);
+}
+
+void tide__retention_blocks(struct tide_shard *shard)
+{
+    expire_blocks(shard, NULL);
+    if (tide__shard_proposes(shard))
+        tide_worker_wake(shard->ingester->size_worker);
+}
+
+uint64_t tide__retention_total_size(const struct shard_state *state, enum tide_signal_id signal,
+                                    struct tide_slice tenant)
+{
+    const struct shard_settings *settings = &state->settings;
+
+    if (state->grace.active &&
+        tide__shard_settings_keep_fewer_bytes(&state->grace.previous, settings, signal, tenant))
+        settings = &state->grace.previous;
+    return tide__shard_settings_retention(settings, signal, tenant).bytes_max *
+           state->settings.size_factor;
+}
+
+enum tide_err tide__apply_expire(struct tide_shard *shard, const Store__Expire *cut)
+{
+    if (cut->signal >= TIDE_SIGNALS || cut->bytes_max == 0)
+        return TIDE_ERR_CORRUPT;
+    if (cut->bytes_max == tide__retention_total_size(shard->state, (enum tide_signal_id)cut->signal,
+                                                     tide_proto_slice(cut->tenant)))
+        expire_blocks(shard, cut);
+    return TIDE_OK;
 }
 
 /* ---- Both ---- */

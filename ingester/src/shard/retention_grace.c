@@ -2,7 +2,7 @@
  * says how much, and what the previous settings keep stays for another hour. So a wrong setting can
  * be taken back. The hour is counted in the log (log_time_private.h), and the previous settings are
  * in checkpoints: all replicas decide alike, and neither a restart nor the wall clock shortens it.
- * A split divides size limits, and gets the same hour. */
+ * Without size_factor a split divides size limits, and gets the same hour. */
 #include "shard_private.h"
 
 #include "tide/base/assert.h"
@@ -199,6 +199,9 @@ enum tide_err tide__grace_settings_set(struct tide_shard *shard, struct shard_se
     const enum tide_err err =
         state->grace.active ? previous_extend(state, &state->settings) : TIDE_OK;
 
+    /* A leader that has not heard of the format level yet must not divide the sizes again. */
+    if (settings->size_factor == 0)
+        settings->size_factor = state->settings.size_factor;
     if (err == TIDE_OK)
         return settings_replace(shard, settings);
     tide__shard_settings_deinit(settings);
@@ -237,7 +240,7 @@ enum tide_err tide__grace_suspend_size_limits(struct shard_state *state, struct 
         has_limit = has_limit || own.of[signal].bytes_max > 0;
         own.of[signal].bytes_max = 0;
     }
-    if (!has_limit)
+    if (!has_limit || state->settings.size_factor > 0)
         return TIDE_OK;
     tenants = tide_mem_array(unlimited.tenant_count + 1, sizeof(*tenants));
     if (tenants == NULL)

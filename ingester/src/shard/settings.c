@@ -304,6 +304,7 @@ Store__Settings *tide__shard_settings_to_message(const struct shard_settings *se
     out->future_skew_ms_max = settings->future_skew_ms_max;
     out->n_tenants = count;
     out->tenants = list;
+    out->size_factor = settings->size_factor;
     out->downsamples = settings->downsamples;
     out->has_grace_for_parts = settings->has_grace_for_parts;
     return add_series(&settings->series, arena, out) &&
@@ -440,6 +441,7 @@ enum tide_err tide__shard_settings_from_message(const Store__Settings *message,
     struct shard_settings settings = {.tenants_max = message->tenants_max,
                                       .series_max = message->series_max,
                                       .future_skew_ms_max = message->future_skew_ms_max,
+                                      .size_factor = message->size_factor,
                                       .downsamples = message->downsamples,
                                       .has_grace_for_parts = message->has_grace_for_parts};
     enum tide_err err = retention_from_message(message->retention, &settings.retention);

@@ -294,6 +294,8 @@ struct tide_ingester {
     struct flusher *flusher;   /* NULL: everything stays in memory. */
     struct replaced *replaced; /* NULL without an object store. */
     struct readers readers;
+    struct tide_worker *_Atomic size_worker; /* See size_retention.c. NULL: not started. */
+    int64_t size_round_ms; /* For that worker: no round begins before this monotonic time. */
 
     struct throttle *throttle; /* Pushes of old samples that wait for queries. */
     /* When old samples were last applied, by tide_clock_mono_ms(); 0: never. Relaxed: a hint. */
@@ -575,8 +577,10 @@ TIDE_CHECK_RESULT enum tide_err tide__shard_propose_wait(struct tide_shard *shar
 #define TIDE__ITEM_SETTINGS 0x8eu           /* Settings */
 #define TIDE__ITEM_SPLIT 0x8fu              /* Split */
 #define TIDE__ITEM_PUBLISH_ACTIVE 0x90u     /* Publish, with active_since_ms */
+#define TIDE__ITEM_SETTINGS_TOTAL 0x91u     /* Settings, with size_factor */
+#define TIDE__ITEM_EXPIRE 0x92u             /* Expire */
 /* The last of those that this program knows: items of later kinds are of a newer one. */
-#define TIDE__ITEM_LAST TIDE__ITEM_PUBLISH_ACTIVE
+#define TIDE__ITEM_LAST TIDE__ITEM_EXPIRE
 /* In tests of format levels (tide/base/format.h) the next level writes Clock under this number,
  * which tests/cluster/test_rolling.py looks for. */
 #define TIDE__ITEM_NEXT (TIDE__ITEM_LAST + 1)
@@ -619,6 +623,13 @@ int64_t tide__retention_oldest(const struct shard_state *state, enum tide_signal
 TIDE_CHECK_RESULT enum tide_err tide__retention_apply(struct tide_shard *shard);
 /* Deletes blocks that retention no longer keeps. */
 void tide__retention_blocks(struct tide_shard *shard);
+/* Returns the size limit in force for all shards of a tenant together; 0: there is none. For the
+ * applier, or with the lock of the state. */
+uint64_t tide__retention_total_size(const struct shard_state *state, enum tide_signal_id signal,
+                                    struct tide_slice tenant);
+/* Errors: TIDE_ERR_CORRUPT. */
+TIDE_CHECK_RESULT enum tide_err tide__apply_expire(struct tide_shard *shard,
+                                                   const Store__Expire *cut);
 
 /* Samples are deleted in steps of this length. Between two steps retention costs nothing. */
 #define TIDE__RETENTION_STEP_MS 600000

@@ -93,6 +93,9 @@ struct tide_ingester_cluster {
                                 struct tide_diag *diag);
     /* Returns the node that leads a shard; 0: it is not known. Threads: any. */
     uint32_t (*leader)(void *context, uint32_t shard);
+    /* Lists the catalog of a shard at its leader. Blocks. */
+    enum tide_err (*list_blocks)(void *context, uint32_t shard,
+                                 const struct tide_catalog_sink *sink, struct tide_diag *diag);
     /* Calls tide_ingester_quotas_update() on a node, which may be this one, or if `more` is set
      * tide_ingester_quotas_demand(). Blocks. */
     enum tide_err (*quotas)(void *context, uint32_t node, bool more,

@@ -42,6 +42,11 @@ static inline int64_t tide_max_i64(int64_t a, int64_t b)
     return a > b ? a : b;
 }
 
+static inline int64_t tide_min_i64(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
 /* Returns the number of significant bits: 0 for 0. */
 static inline unsigned tide_bit_width(uint64_t v)
 {
