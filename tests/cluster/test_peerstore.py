@@ -9,6 +9,7 @@ import time
 import unittest
 
 from cluster import Cluster
+from moving import Refusing
 from tidemark import v1_series
 from waiting import TIMEOUT_S, answered, wait_until
 
@@ -161,6 +162,36 @@ class OwnDisks(unittest.TestCase):
         old.kill()
         self.assertEqual(self.listed() - self.blocks(new), set())
         self.expect_all()
+
+
+class Readiness(unittest.TestCase):
+    def test_an_ingester_waits_for_the_blocks_that_exist(self):
+        with Cluster(ingesters=0, all_roles=3, distributors=0, queriers=0, shards=1) as cluster:
+            first, second, node = cluster.ingesters
+
+            def blocks(of):
+                return sorted(glob.glob(of.data_dir + "/blocks/t?/*/*.block"))
+
+            def has_alarm():
+                return "incomplete_replicas" in [alarm["alarm"] for alarm in cluster.status()["alarms"]]
+
+            body = v1_series({"__name__": "x"}, [(int(time.time() * 1000) - 50 * HOUR_MS, 1.0)])
+            for tenant in ("t1", "t2"):
+                self.assertEqual(answered(lambda: first.write(body, tenant=tenant)).status, 204)
+            self.assertEqual(answered(lambda: first.request("POST", "/api/v1/admin/backup?flush=true")).status, 200)
+            wait_until(lambda: all(len(blocks(one)) >= 2 for one in cluster.ingesters))
+            node.stop()
+            shutil.rmtree(node.data_dir + "/blocks")
+            for other in (first, second):
+                shutil.rmtree(other.data_dir + "/blocks/t1")  # This one is lost everywhere.
+            with Refusing(node.data_dir + "/blocks"):
+                node.launch().wait_for("/-/healthy")
+                wait_until(lambda: node.metrics()["tide_ingester_blocks_under_replicated"] >= 2)
+                self.assertEqual(node.get("/-/ready").status, 503)
+                wait_until(has_alarm)
+            node.wait_for("/-/ready")
+            self.assertNotEqual(blocks(node), [])
+            wait_until(lambda: not has_alarm())
 
 
 if __name__ == "__main__":

@@ -382,7 +382,7 @@ enum tide_err member_ready(const struct member *member, struct tide_diag *diag)
 {
     const uint32_t needs_leaders =
         CONFIG_ROLE_DISTRIBUTOR | CONFIG_ROLE_QUERIER | CONFIG_ROLE_RULER;
-    const struct node *node = member->node;
+    struct node *node = member->node;
     enum tide_err err = node != NULL ? node_ready(node, diag) : TIDE_OK;
 
     if (err == TIDE_OK && (member->config->roles & needs_leaders) != 0)

@@ -38,6 +38,8 @@
 /* Time limit for the cluster to agree on a block store. */
 #define MARK_MS 5000
 #define MARK_POLL_MS 50
+/* A node that has joined hears of all leaders within this time. */
+#define LEADERS_MS 10000
 
 struct node {
     const struct config *config;
@@ -46,6 +48,7 @@ struct node {
     struct tide_cluster_view *view;
     struct tide_peerstore *blocks;
     struct tide_node_identity identity;
+    int64_t joined_ms; /* By tide_clock_mono_ms(). */
     struct tide_control *control;
     struct tide_rpc_server *server;
     struct tide_raft_rpc *peers;
@@ -61,6 +64,7 @@ struct node {
     struct tide_traces_source traces_source; /* Reads through the readiness check. */
     struct tide_traces_local traces;
     bool control_started;
+    _Atomic bool was_complete; /* It has had all its blocks since it started. */
     struct tide_alarms *alarms;
     struct tide_ingester *ingester;
     struct tide_compactor *compactor;
@@ -423,6 +427,7 @@ enum tide_err node_open(const struct config *config, struct cluster_settings *cl
         err = serve(self, diag);
     if (err == TIDE_OK)
         err = tide_control_join(self->control, stop, &self->identity, diag);
+    self->joined_ms = tide_clock_mono_ms();
     if (err == TIDE_OK)
         err = open_shards(self, diag);
     if (err == TIDE_OK)
@@ -501,7 +506,34 @@ void node_map_changed(struct node *self)
     tide_cluster_view_release(self->view, map);
 }
 
-enum tide_err node_ready(const struct node *self, struct tide_diag *diag)
+/* A node that starts is not ready until it has its blocks, so that nobody replaces the next one too
+ * early. Later gaps only raise an alarm: a repair gives replicas to many nodes at once, and a load
+ * balancer would be left with none. */
+static enum tide_err blocks_ready(struct node *self, const struct tide_cluster_map *map,
+                                  const Cluster__Report *here, struct tide_diag *diag)
+{
+    bool is_complete, all_placed = true;
+    enum tide_err err;
+
+    if (atomic_load(&self->was_complete))
+        return TIDE_OK;
+    for (uint32_t i = 0; self->identity.is_new && i < tide_cluster_map_settled_count(map); i++) {
+        if (!tide_shard_needs_node(map, i, self->identity.node))
+            continue;
+        if (tide_cluster_view_leader(self->view, i, NULL) != 0 ||
+            tide_clock_mono_ms() < self->joined_ms + LEADERS_MS)
+            return tide_diag_err(
+                diag, TIDE_ERR_UNAVAILABLE,
+                "is not ready: waiting for a replica of the under-replicated shard %u", i);
+        all_placed = false; /* A shard without a leader gets no replicas. */
+    }
+    err = tide_blocks_ready(map, self->identity.node, here, &is_complete, diag);
+    if (is_complete && all_placed)
+        atomic_store(&self->was_complete, true);
+    return err;
+}
+
+enum tide_err node_ready(struct node *self, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map;
     struct tide_arena *arena;
@@ -519,6 +551,8 @@ enum tide_err node_ready(const struct node *self, struct tide_diag *diag)
         err = tide_replicas_ready(map, self->identity.node, &here, diag);
     else
         tide_diag_set(diag, "is not ready: %s", tide_err_text(err));
+    if (err == TIDE_OK)
+        err = blocks_ready(self, map, &here, diag);
     tide_cluster_view_release(self->view, map);
     tide_arena_free(arena);
     return err;

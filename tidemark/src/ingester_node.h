@@ -36,6 +36,6 @@ const struct tide_node_identity *node_identity(const struct node *self);
 /* Applies the new map of the view. Threads: any. */
 void node_map_changed(struct node *self);
 /* Returns TIDE_OK if it takes writes and all its replicas follow a leader closely. */
-enum tide_err node_ready(const struct node *self, struct tide_diag *diag);
+enum tide_err node_ready(struct node *self, struct tide_diag *diag);
 
 #endif

@@ -8,6 +8,7 @@ metadata:
   labels: {{- include "tidemark.labels" $ | nindent 4 }}
     app.kubernetes.io/component: {{ $role }}
 spec:
+  # An ingester that has lost its disk counts as unavailable until it has copied its blocks.
   maxUnavailable: 1
   selector:
     matchLabels: {{- include "tidemark.release" $ | nindent 6 }}

@@ -52,14 +52,16 @@ static enum tide_err copy_from(struct repair *repair, uint32_t node, uint32_t sh
 }
 
 /* Tries the nodes one after another: first those with a replica of the shard, then all others,
- * which may have had one. Returns TIDE_ERR_NOT_FOUND if none has a good copy. */
+ * which may have had one. Returns TIDE_ERR_NOT_FOUND if none has a good copy. Updates `unreachable`
+ * of the task. */
 static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
-                                   const struct repair_task *repair_task, struct tide_diag *diag)
+                                   struct repair_task *repair_task, struct tide_diag *diag)
 {
     const struct tide_cluster_map *map = repair->map;
     const uint32_t count = map->node_count;
-    bool all_answered = true;
+    bool all_answered = true, replica_lacks = false, failed = false;
 
+    repair_task->unreachable = false;
     for (uint32_t i = 0; i < 2 * count; i++) {
         const uint32_t at = i < count ? i : i - count;
         const struct tide_cluster_node *node = &map->nodes[at];
@@ -83,10 +85,16 @@ static enum tide_err copy_from_any(struct repair *repair, uint32_t shard,
                      diag->text);
         if (err == TIDE_ERR_UNAVAILABLE)
             repair->silent_ms[at] = tide_clock_mono_ms() + SILENT_MS;
-        all_answered = all_answered && (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT);
+        if (err == TIDE_ERR_NOT_FOUND || err == TIDE_ERR_CORRUPT) {
+            replica_lacks = replica_lacks || i < count;
+        } else {
+            all_answered = false;
+            failed = failed || (err != TIDE_ERR_UNAVAILABLE && err != TIDE_ERR_TIMEOUT);
+        }
     }
     if (all_answered)
         return tide_diag_err(diag, TIDE_ERR_NOT_FOUND, "no node has an intact copy");
+    repair_task->unreachable = replica_lacks && !failed;
     return TIDE_ERR_UNAVAILABLE;
 }
 

@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/integer.h"
 #include "tide/base/log.h"
 #include "tide/base/mem.h"
 
@@ -14,6 +15,8 @@
 /* The folder is compared this long after a change of a shard's list. Until then the leader may
  * still be sending a new block. */
 #define SETTLE_MS 1000
+/* A flush waits only for a quorum. The other replicas have this long to copy the new block. */
+#define NEW_BLOCK_MS 60000
 /* Entries that a replica may lack and still know which blocks its shard has. */
 #define LAG_MAX 100u
 #define RATE_DEFAULT ((uint64_t)32 << 20)
@@ -113,7 +116,7 @@ bool tide__repair_has(struct tide_objects *folder, const char *name, uint64_t by
 /* Leaves only the blocks that the folder lacks or has corrupted. Takes over from before what is
  * known about them. Both lists are sorted by name. */
 static void repairs_reduce(struct repair *repair, struct repair_list *repairs,
-                           const struct repair_list *before)
+                           const struct repair_list *before, int64_t due_ms)
 {
     size_t kept = 0, old = 0;
 
@@ -129,7 +132,10 @@ static void repairs_reduce(struct repair *repair, struct repair_list *repairs,
             tide__repair_has(repair->folder, (const char *)repair_task->name.ptr,
                              repair_task->bytes))
             continue;
+        repair_task->due_ms = due_ms;
         if (same != NULL) {
+            repair_task->due_ms = tide_min_i64(due_ms, same->due_ms);
+            repair_task->unreachable = same->unreachable;
             repair_task->retry_ms = same->retry_ms;
             repair_task->failures = same->failures;
             repair_task->damaged = same->damaged;
@@ -140,22 +146,35 @@ static void repairs_reduce(struct repair *repair, struct repair_list *repairs,
     repairs->count = kept;
 }
 
+static bool is_checked(const struct tide_shard *shard)
+{
+    return atomic_load(&shard->copying_ms) != 0;
+}
+
 /* Publishes for the reports how much of the shard's blocks is missing on this node. */
-static void report_missing_blocks(struct repair *repair, uint32_t id)
+static void report_missing_blocks(struct repair *repair, uint32_t id, bool compared)
 {
     const struct repair_list *repairs = &repair->repairs[id];
     struct tide_shard *shard = tide__shard_use(repair->ingester, id);
     uint64_t bytes = 0, lost = 0, before;
+    int64_t copying_ms = INT64_MAX, unreachable_ms = INT64_MAX;
 
     if (shard == NULL)
         return;
     for (size_t i = 0; i < repairs->count; i++) {
+        int64_t *due_ms = repairs->list[i].unreachable ? &unreachable_ms : &copying_ms;
+
+        if (!repairs->list[i].lost)
+            *due_ms = tide_min_i64(*due_ms, repairs->list[i].due_ms);
         bytes += repairs->list[i].bytes;
         lost += repairs->list[i].lost;
     }
     atomic_store_explicit(&shard->missing_bytes, bytes, memory_order_relaxed);
     atomic_store_explicit(&shard->lost_blocks, lost, memory_order_relaxed);
     before = atomic_exchange_explicit(&shard->missing_blocks, repairs->count, memory_order_relaxed);
+    atomic_store(&shard->unreachable_ms, unreachable_ms);
+    if (compared || is_checked(shard))
+        atomic_store(&shard->copying_ms, copying_ms);
     tide__shard_changed(shard);
     tide__shard_release(shard);
     if ((before == 0) != (repairs->count == 0))
@@ -175,7 +194,7 @@ void tide__repair_copy_done(struct repair *repair, uint32_t shard, size_t at, bo
         memmove(&repairs->list[at], &repairs->list[at + 1],
                 (repairs->count - at) * sizeof(repairs->list[0]));
     }
-    report_missing_blocks(repair, shard);
+    report_missing_blocks(repair, shard, false);
 }
 
 void tide__repair_corrupted(struct repair *repair, uint32_t shard, const char *name)
@@ -196,7 +215,8 @@ void tide__repair_corrupted(struct repair *repair, uint32_t shard, const char *n
         if (list == NULL)
             return; /* The next check finds the corruption again. */
         memmove(&list[at + 1], &list[at], (repairs->count++ - at) * sizeof(*list));
-        list[at] = (struct repair_task){.name = tide_slice_str(name)};
+        list[at] =
+            (struct repair_task){.name = tide_slice_str(name), .due_ms = tide_clock_mono_ms()};
         repairs->list = list;
     }
     repairs->list[at].damaged = true;
@@ -214,8 +234,10 @@ bool tide__repair_is_current(struct tide_shard *shard)
 
     tide__state_unref(state);
     tide_raft_group_stats(shard->group, &stats);
-    return has_catalog && stats.leader != 0 && !stats.fetching && !stats.lost &&
-           stats.stopped_index == 0 && stats.applied_index + LAG_MAX >= stats.commit_index;
+    /* The commit index of a follower says nothing until it has caught up once. */
+    return has_catalog && (stats.leads || stats.complete_ms != 0) && stats.leader != 0 &&
+           !stats.fetching && !stats.lost && stats.stopped_index == 0 &&
+           stats.applied_index + LAG_MAX >= stats.commit_index;
 }
 
 /* Finds out which blocks of the shard the folder lacks. */
@@ -228,12 +250,13 @@ static enum tide_err compare(struct repair *repair, struct tide_shard *shard)
         tide__repair_list_clear(&now);
         return err;
     }
-    repairs_reduce(repair, &now, repairs);
+    repairs_reduce(repair, &now, repairs,
+                   tide_clock_mono_ms() + (is_checked(shard) ? NEW_BLOCK_MS : 0));
     tide__repair_list_clear(repairs);
     if (now.count == 0)
         tide__repair_list_clear(&now);
     *repairs = now;
-    report_missing_blocks(repair, shard->id);
+    report_missing_blocks(repair, shard->id, true);
     return TIDE_OK;
 }
 
@@ -256,6 +279,8 @@ void tide__repair_compare(struct repair *repair)
             if (atomic_exchange_explicit(&shard->blocks_changed, false, memory_order_relaxed) &&
                 repairs->compare_ms == 0)
                 repairs->compare_ms = now_ms + SETTLE_MS;
+            if (!is_checked(shard)) /* Readiness waits for the first comparison. */
+                repairs->compare_ms = now_ms;
             if (repairs->compare_ms != 0 && now_ms >= repairs->compare_ms &&
                 tide__repair_is_current(shard) && compare(repair, shard) != TIDE_OK)
                 repairs->compare_ms = now_ms + SETTLE_MS; /* There was no memory. */
@@ -293,7 +318,7 @@ void tide__repair_forget(struct repair *repair)
         if (repair->repairs[i].count == 0)
             continue;
         tide__repair_list_clear(&repair->repairs[i]);
-        report_missing_blocks(repair, i);
+        report_missing_blocks(repair, i, false);
     }
     repair->compare_all_ms = 0;
 }

@@ -126,11 +126,21 @@ static void remove_moved(struct repair *repair, uint32_t shard, const char *name
                  name, diag.text);
 }
 
+static uint32_t count_held(const struct repair *repair)
+{
+    uint32_t count = 0;
+
+    for (uint32_t shard = 0; shard < repair->map->shard_count; shard++)
+        count += tide__repair_holds(repair, shard);
+    return count;
+}
+
 bool tide__handoff(struct repair *repair, struct files *files)
 {
     struct verdict *v = NULL;
     uint64_t kept = 0, kept_bytes = 0;
-    bool holds_some = false;
+    /* This comes first: the blocks of a replica that closes meanwhile may not be looked at. */
+    const uint32_t held = count_held(repair);
 
     if (files->count > 1)
         qsort(files->list, files->count, sizeof(*files->list), by_shard);
@@ -159,10 +169,8 @@ bool tide__handoff(struct repair *repair, struct files *files)
         }
     }
     tide_mem_free(v);
-    for (uint32_t s = 0; s < repair->map->shard_count && !holds_some; s++)
-        holds_some = tide__repair_holds(repair, s);
     atomic_store_explicit(&repair->moved_count, kept, memory_order_relaxed);
     atomic_store_explicit(&repair->moved_bytes, kept_bytes, memory_order_relaxed);
-    atomic_store_explicit(&repair->needed, holds_some || kept > 0, memory_order_relaxed);
-    return kept > 0;
+    atomic_store_explicit(&repair->needed, held > 0 || kept > 0, memory_order_relaxed);
+    return kept > 0 || count_held(repair) != held;
 }

@@ -8,14 +8,18 @@
 
 #include "blocks/blocks_private.h"
 
+struct Cluster__ShardReport;
+
 /* A block that should be on this node, but is missing or corrupted. */
 struct repair_task {
     struct tide_slice name; /* Points into the names of its shard. NUL-terminated. */
     uint64_t bytes;
     int64_t newest_ms; /* Time of its newest sample. */
     int64_t retry_ms;  /* Not copied before this time, by tide_clock_mono_ms(). */
+    int64_t due_ms;    /* From this time on, the replica is incomplete without it. */
     uint32_t failures; /* Consecutive. */
     bool damaged;      /* The folder has it, and it is corrupted. */
+    bool unreachable;  /* The replicas that respond lack it, too, but some node is silent. */
     bool lost;         /* No node has a good copy. */
 };
 
@@ -55,9 +59,10 @@ struct repair {
     uint32_t suspect_count;
     bool clearing; /* The blocks of the cluster are elsewhere, so files here may be removed. */
 
-    _Atomic bool stop;            /* Relaxed, like the following. */
-    _Atomic bool here;            /* The object store is "cluster". */
-    _Atomic bool needed;          /* Other nodes may need blocks of this one. */
+    _Atomic bool stop;   /* Relaxed, like the following. */
+    _Atomic bool here;   /* The object store is "cluster". */
+    _Atomic bool paused; /* Nothing is compared: blocks are elsewhere, or being migrated. */
+    _Atomic bool needed; /* Other nodes may need blocks of this one. */
     _Atomic uint64_t moved_count; /* Blocks that are kept for other nodes. */
     _Atomic uint64_t moved_bytes;
 
@@ -83,6 +88,8 @@ TIDE_CHECK_RESULT enum tide_err tide__repair_start(struct tide_ingester *ingeste
 void tide__repair_stop(struct tide_ingester *ingester);
 /* Returns whether the blocks of this node's shards belong on its disk. */
 bool tide__repair_has_blocks(const struct tide_ingester *ingester);
+/* Adds to the report which blocks of a shard this node lacks. */
+void tide__repair_report_shard(const struct tide_shard *shard, struct Cluster__ShardReport *out);
 /* Adds what other nodes need of this one to the report. */
 void tide__repair_report(const struct tide_ingester *ingester, struct Cluster__Report *out);
 

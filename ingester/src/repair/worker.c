@@ -85,6 +85,19 @@ static bool repairs_grow(struct repair *repair, uint32_t shard_count)
     return true;
 }
 
+/* Makes the next report describe the shards, even if they are quiescent. */
+static void report_again(struct repair *repair)
+{
+    for (uint32_t i = 0; i < repair->map->shard_count; i++) {
+        struct tide_shard *shard = tide__shard_use(repair->ingester, i);
+
+        if (shard == NULL)
+            continue;
+        tide__shard_changed(shard);
+        tide__shard_release(shard);
+    }
+}
+
 /* Gets the newest map that this node follows. Returns false if there is none, or if all blocks are
  * in another store. While blocks are copied from one store to another, nothing is compared: the new
  * store lacks many of them. */
@@ -92,7 +105,7 @@ static bool follow_map(struct repair *repair)
 {
     struct tide_cluster_map *map = tide__map_newer(repair->ingester, repair->map);
     const int64_t soon_ms = tide_clock_mono_ms() + LOOK_SOON_MS;
-    bool now, before;
+    bool now, before, paused;
 
     if (map != NULL && !repairs_grow(repair, map->shard_count)) {
         tide_cluster_map_free(map); /* The next turn gets it again. */
@@ -113,7 +126,10 @@ static bool follow_map(struct repair *repair)
     pthread_mutex_lock(&repair->lock);
     repair->clearing = !now && !before;
     pthread_mutex_unlock(&repair->lock);
-    if (now && repair->map->previous_store_mark == 0)
+    paused = !now || repair->map->previous_store_mark != 0;
+    if (atomic_exchange_explicit(&repair->paused, paused, memory_order_relaxed) != paused)
+        report_again(repair);
+    if (!paused)
         return true;
     tide__repair_forget(repair);
     atomic_store_explicit(&repair->needed, now || before, memory_order_relaxed);
@@ -184,6 +200,25 @@ bool tide__repair_has_blocks(const struct tide_ingester *ingester)
 {
     return ingester->repair != NULL &&
            atomic_load_explicit(&ingester->repair->here, memory_order_relaxed);
+}
+
+void tide__repair_report_shard(const struct tide_shard *shard, Cluster__ShardReport *out)
+{
+    const struct repair *repair = shard->ingester->repair;
+    const int64_t now_ms = tide_clock_mono_ms(), copying_ms = atomic_load(&shard->copying_ms);
+
+    if (repair == NULL || atomic_load_explicit(&repair->paused, memory_order_relaxed))
+        return;
+    out->blocks_under_replicated =
+        atomic_load_explicit(&shard->missing_blocks, memory_order_relaxed);
+    out->blocks_under_replicated_bytes =
+        atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
+    if (copying_ms == 0)
+        out->blocks = CLUSTER__SHARD_REPORT__BLOCKS__UNCHECKED;
+    else if (now_ms >= copying_ms)
+        out->blocks = CLUSTER__SHARD_REPORT__BLOCKS__COPYING;
+    else if (now_ms >= atomic_load(&shard->unreachable_ms))
+        out->blocks = CLUSTER__SHARD_REPORT__BLOCKS__UNREACHABLE;
 }
 
 void tide__repair_report(const struct tide_ingester *ingester, Cluster__Report *out)

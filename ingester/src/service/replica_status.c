@@ -97,10 +97,7 @@ static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_
         report->bytes_left = atomic_load(&shard->migration.bytes_left);
         report->store_done = atomic_load(&shard->migration.done) == report->previous_store_mark;
     }
-    report->blocks_under_replicated =
-        atomic_load_explicit(&shard->missing_blocks, memory_order_relaxed);
-    report->blocks_under_replicated_bytes =
-        atomic_load_explicit(&shard->missing_bytes, memory_order_relaxed);
+    tide__repair_report_shard(shard, report);
     add_sizes(shard, report);
     return report;
 }

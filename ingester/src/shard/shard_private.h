@@ -183,6 +183,10 @@ struct tide_shard {
      * three, which say how much is missing on this node and how much of that no node has. */
     _Atomic bool blocks_changed;
     _Atomic uint64_t missing_blocks, missing_bytes, lost_blocks;
+    /* The monotonic times from which on missing blocks make the replica incomplete: those that can
+     * be copied, and those that are unreachable. INT64_MAX: there are none. copying_ms is 0 until
+     * the first comparison. */
+    _Atomic int64_t copying_ms, unreachable_ms;
     /* In a cluster: the time that the clocks of most replicas have reached, minus
      * tide_clock_mono_ms(). INT64_MIN: too few clocks are known. Relaxed. */
     _Atomic int64_t clock_offset_ms;

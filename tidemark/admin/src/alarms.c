@@ -41,6 +41,8 @@ static const struct {
                              "processes with rule groups while no ruler is running: start a ruler"},
     [TIDE_ALARM_SETTINGS_MISMATCH] =
         {"settings_mismatch", "processes whose configuration differs from the cluster settings"},
+    [TIDE_ALARM_INCOMPLETE_REPLICAS] =
+        {"incomplete_replicas", "replicas that lack blocks: do not replace another ingester yet"},
     [TIDE_ALARM_DELETED_SAMPLES] = {"deleted_samples",
                                     "samples deleted by retention since the ingesters started"},
 };
@@ -58,6 +60,7 @@ ALARM_GAUGE(disk_filling_up);
 ALARM_GAUGE(no_compactor);
 ALARM_GAUGE(no_ruler);
 ALARM_GAUGE(settings_mismatch);
+ALARM_GAUGE(incomplete_replicas);
 ALARM_GAUGE(deleted_samples);
 
 static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
@@ -70,6 +73,7 @@ static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
     [TIDE_ALARM_NO_COMPACTOR] = &no_compactor,
     [TIDE_ALARM_NO_RULER] = &no_ruler,
     [TIDE_ALARM_SETTINGS_MISMATCH] = &settings_mismatch,
+    [TIDE_ALARM_INCOMPLETE_REPLICAS] = &incomplete_replicas,
     [TIDE_ALARM_DELETED_SAMPLES] = &deleted_samples,
 };
 
@@ -155,6 +159,7 @@ void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts
 
         counts[TIDE_ALARM_LOST_QUORUM] += state.leader == 0;
         counts[TIDE_ALARM_UNDER_REPLICATED] += state.voters_live < status->map->replication;
+        counts[TIDE_ALARM_INCOMPLETE_REPLICAS] += state.incomplete;
     }
     count_nodes(status, counts);
     counts[TIDE_ALARM_NO_RULER] = count_without_ruler(status->known);

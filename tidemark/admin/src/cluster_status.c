@@ -78,6 +78,10 @@ struct tide_shard_state tide_shard_state(const struct tide_cluster_status *statu
             out.voters_live++;
         out.stopped += live && report->stopped;
         out.under_replicated += live && report->blocks_under_replicated > 0;
+        if (live && report->blocks == CLUSTER__SHARD_REPORT__BLOCKS__UNCHECKED)
+            out.unchecked += report->leader != 0;
+        else if (live && report->blocks != CLUSTER__SHARD_REPORT__BLOCKS__COMPLETE)
+            out.incomplete++;
     }
     out.late = late_members(status, out.leader, shard);
     return out;
@@ -97,7 +101,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
 {
     const struct tide_cluster_map *map = status->map;
     uint32_t leaderless = 0, few = 0, moving = 0, misled = 0, draining = 0, late = 0, stopped = 0;
-    uint32_t under_replicated = 0;
+    uint32_t under_replicated = 0, unchecked = 0;
     struct tide_diag problems = {{0}};
 
     for (uint32_t shard = 0; shard < tide_cluster_map_settled_count(map); shard++) {
@@ -111,6 +115,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
         stopped += state.stopped;
         late += state.late;
         under_replicated += state.under_replicated;
+        unchecked += state.unchecked;
     }
     for (uint32_t i = 0; i < map->node_count; i++)
         draining += map->nodes[i].state == TIDE_NODE_DRAINING;
@@ -119,6 +124,7 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
     problem_add(&problems, stopped, "replicas that need a newer version of Tidemark");
     problem_add(&problems, late, "lagging replicas");
     problem_add(&problems, under_replicated, "replicas with missing blocks");
+    problem_add(&problems, unchecked, "replicas that have not checked their blocks");
     problem_add(&problems, moving, "shards being moved");
     problem_add(&problems, map->is_splitting, "shards being split");
     problem_add(&problems, misled, "shards not led by their preferred leader");
@@ -155,6 +161,52 @@ enum tide_err tide_replicas_ready(const struct tide_cluster_map *map, uint32_t n
     return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
                          "is not ready: %u of %u local replicas have not caught up with a leader",
                          behind, wanted);
+}
+
+enum tide_err tide_blocks_ready(const struct tide_cluster_map *map, uint32_t node,
+                                const Cluster__Report *report, bool *is_complete,
+                                struct tide_diag *diag)
+{
+    uint32_t waiting = 0, unreachable = 0;
+    uint64_t bytes = 0;
+
+    for (uint32_t shard = 0; shard < tide_cluster_map_settled_count(map); shard++) {
+        const struct tide_cluster_replica *replica =
+            tide_cluster_shard_replica_on(&map->shards[shard], node);
+        const Cluster__ShardReport *r = tide_report_find_shard(report, shard);
+
+        if (replica == NULL || replica->state == TIDE_REPLICA_LEAVING)
+            continue;
+        if (r != NULL && r->blocks == CLUSTER__SHARD_REPORT__BLOCKS__UNREACHABLE)
+            unreachable++;
+        else if (r == NULL || r->blocks != CLUSTER__SHARD_REPORT__BLOCKS__COMPLETE)
+            waiting++;
+        bytes += r == NULL ? 0 : r->blocks_under_replicated_bytes;
+    }
+    *is_complete = waiting + unreachable == 0;
+    if (waiting == 0)
+        return TIDE_OK;
+    return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE,
+                         "is not ready: %u local replicas are checking or copying their blocks, "
+                         "%llu MiB are missing",
+                         waiting, (unsigned long long)bytes >> 20);
+}
+
+bool tide_shard_needs_node(const struct tide_cluster_map *map, uint32_t shard, uint32_t node)
+{
+    const struct tide_cluster_shard *in_map = &map->shards[shard];
+    const struct tide_cluster_node *self = tide_cluster_map_node(map, node);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < in_map->replica_count; i++) {
+        const struct tide_cluster_node *other =
+            tide_cluster_map_node(map, TIDE_RAFT_NODE_OF(in_map->replicas[i].id));
+
+        count += other != NULL && other->state != TIDE_NODE_REMOVED &&
+                 in_map->replicas[i].state != TIDE_REPLICA_LEAVING;
+    }
+    return count < map->replication && self != NULL && self->state == TIDE_NODE_ACTIVE &&
+           tide_cluster_shard_replica_on(in_map, node) == NULL;
 }
 
 struct tide__store_migration tide__store_migration(const struct tide_cluster_status *status)

@@ -241,6 +241,48 @@ static void test_cluster_status__a_node_is_ready_when_its_replicas_follow(void *
     assert_int_equal(tide_replicas_ready(&map, 2, &reports[1], NULL), TIDE_ERR_UNAVAILABLE);
 }
 
+static void test_cluster_status__a_replica_counts_with_its_blocks(void **state)
+{
+    static const struct {
+        Cluster__ShardReport__Blocks blocks;
+        uint64_t missing;
+        bool ready, complete, alarm;
+    } cases[] = {
+        {CLUSTER__SHARD_REPORT__BLOCKS__COMPLETE, 1, true, true, false}, /* New or lost. */
+        {CLUSTER__SHARD_REPORT__BLOCKS__UNCHECKED, 0, false, false, false},
+        {CLUSTER__SHARD_REPORT__BLOCKS__COPYING, 1, false, false, true},
+        {CLUSTER__SHARD_REPORT__BLOCKS__UNREACHABLE, 1, true, false, true},
+    };
+
+    (void)state;
+    shard_reports[1].leader = TIDE_RAFT_REPLICA(1, 1);
+    for (size_t i = 0; i < sizeof(cases) / sizeof(cases[0]); i++) {
+        bool complete;
+
+        shard_reports[1].blocks = cases[i].blocks;
+        shard_reports[1].blocks_under_replicated = cases[i].missing;
+        assert_int_equal(tide_blocks_ready(&map, 2, &reports[1], &complete, NULL) == TIDE_OK,
+                         cases[i].ready);
+        assert_int_equal(complete, cases[i].complete);
+        assert_int_equal(alarm_count(TIDE_ALARM_INCOMPLETE_REPLICAS), cases[i].alarm);
+        assert_false(tide_cluster_is_stable(&status, NULL));
+    }
+}
+
+static void test_cluster_status__a_new_node_expects_missing_replicas(void **state)
+{
+    (void)state;
+    shard.replica_count = 1;
+    assert_true(tide_shard_needs_node(&map, 0, 2));
+    assert_false(tide_shard_needs_node(&map, 0, 1));
+    map.replication = 1;
+    assert_false(tide_shard_needs_node(&map, 0, 2));
+    nodes[0].state = TIDE_NODE_REMOVED;
+    assert_true(tide_shard_needs_node(&map, 0, 2));
+    nodes[1].state = TIDE_NODE_DRAINING;
+    assert_false(tide_shard_needs_node(&map, 0, 2));
+}
+
 static void test_cluster_status__tells_how_many_blocks_the_new_store_lacks(void **state)
 {
     struct tide_buf json = {0};
@@ -277,6 +319,10 @@ static void test_cluster_status__json_names_nodes_shards_and_alarms(void **state
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test_setup_teardown(test_cluster_status__a_replica_counts_with_its_blocks,
+                                        start, stop),
+        cmocka_unit_test_setup_teardown(test_cluster_status__a_new_node_expects_missing_replicas,
+                                        start, stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__a_whole_cluster_is_settled, start,
                                         stop),
         cmocka_unit_test_setup_teardown(test_cluster_status__a_dead_follower_is_a_replica_too_few,

@@ -616,6 +616,7 @@ enum tide_err tide_control_join(struct tide_control *control, const _Atomic bool
     enum tide_err err = joiner_init(&joiner);
 
     pthread_mutex_lock(&control->lock);
+    out->is_new = control->state != CLUSTER__HELLO__STATE__MEMBER;
     control->joining = true;
     pthread_mutex_unlock(&control->lock);
     while (err == TIDE_OK && control->state != CLUSTER__HELLO__STATE__MEMBER) {

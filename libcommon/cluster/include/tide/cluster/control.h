@@ -89,6 +89,7 @@ struct tide_node_identity {
     uint8_t cluster_id[16];
     uint32_t node;
     uint64_t seed; /* Seeds the hash that identifies series. */
+    bool is_new;   /* The node had no identity when this process started. */
 };
 /* Blocks until this node has an identity and a map, or *stop is set (TIDE_ERR_CANCELED). Every few
  * seconds it logs what it waits for. Errors with diag: TIDE_ERR_INVALID: the directory belongs to

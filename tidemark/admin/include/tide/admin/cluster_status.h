@@ -18,6 +18,8 @@ struct tide_shard_state {
     uint32_t stopped;     /* Replicas that wait for a newer version of Tidemark. */
     uint32_t
         under_replicated; /* Live replicas whose node does not have all blocks of the shard yet. */
+    uint32_t incomplete;  /* Those of them that lack more than new or lost blocks. */
+    uint32_t unchecked;   /* Live voters that follow a leader, but have not checked their blocks. */
     bool moving;          /* A replica joins or leaves. */
 };
 struct tide_shard_state tide_shard_state(const struct tide_cluster_status *status, uint32_t shard);
@@ -30,6 +32,14 @@ bool tide_cluster_is_stable(const struct tide_cluster_status *status, struct tid
 TIDE_CHECK_RESULT enum tide_err tide_replicas_ready(const struct tide_cluster_map *map,
                                                     uint32_t node, const Cluster__Report *report,
                                                     struct tide_diag *diag);
+
+/* Returns TIDE_OK if a node has all blocks of its replicas that it can get now. *is_complete is set
+ * if it does not wait for unreachable ones either. Pure. Errors with diag: TIDE_ERR_UNAVAILABLE. */
+TIDE_CHECK_RESULT enum tide_err tide_blocks_ready(const struct tide_cluster_map *map, uint32_t node,
+                                                  const Cluster__Report *report, bool *is_complete,
+                                                  struct tide_diag *diag);
+/* Returns whether a shard has too few replicas in the map, and may get one on this node. Pure. */
+bool tide_shard_needs_node(const struct tide_cluster_map *map, uint32_t shard, uint32_t node);
 
 /* Appends the state as a JSON object: docs/api.md, "Cluster". */
 void tide_cluster_status_json(const struct tide_cluster_status *status, struct tide_buf *out);
@@ -55,6 +65,7 @@ enum tide_alarm {
     /* The alarms below are only for information, since they may be intended. */
     TIDE_ALARM_MEMORY_FILLING_UP,
     TIDE_ALARM_DISK_FILLING_UP,
+    TIDE_ALARM_INCOMPLETE_REPLICAS,
     TIDE_ALARM_DELETED_SAMPLES,
     TIDE_ALARM_COUNT
 };
