@@ -10,7 +10,7 @@ import unittest
 from cluster import Cluster
 from seed import SEED
 from tidemark import Tidemark
-from waiting import TIMEOUT_S
+from waiting import TIMEOUT_S, wait_until
 
 ROUNDS = int(os.environ.get("BEGIN_ROUNDS", "6"))
 
@@ -50,6 +50,27 @@ class Begin(unittest.TestCase):
                 ids.add(settled["clusterId"])
                 print("seed %d: killed %s" % (seed, " ".join(killed)), flush=True)
         self.assertEqual(len(ids), ROUNDS)
+
+
+class EmptySeed(unittest.TestCase):
+    def test_the_only_seed_joins_its_cluster_again(self):
+        with Cluster(ingesters=1, distributors=0, queriers=0, shards=1) as cluster:
+            (seed,) = cluster.ingesters
+            for name in ("i2", "i3"):
+                cluster.add(name, "ingester").launch()
+            before = cluster.wait_ready().wait_settled()["clusterId"]
+            seed.stop()
+            shutil.rmtree(seed.data_dir)
+            wait_until(lambda: cluster.cli("decommission", "1", "--force", check=False)[0] == 0)
+            seed.launch().wait_for("/-/ready")
+            self.assertEqual((identity(seed)["cluster"], identity(seed)["node"]), (before, "4"))
+
+    def test_it_waits_if_it_may_not_bootstrap(self):
+        cluster = Cluster(ingesters=1, distributors=0, queriers=0, replication=1, more="  bootstrap: false")
+        self.addCleanup(cluster.close)
+        seed = cluster.ingesters[0].launch()
+        wait_until(lambda: "cluster.bootstrap is false" in seed.log())
+        self.assertNotIn("cluster.identity", os.listdir(seed.data_dir))
 
 
 class UsedDirectory(unittest.TestCase):

@@ -123,6 +123,7 @@ struct config {
     uint32_t replication, tcp_port, moves_max, node_moves_max, split_series;
     bool join_token_optional;
     int64_t dead_after_ms;
+    bool bootstrap;
     struct config_tls tls;
 
     /* ---- Derived from the keys ---- */

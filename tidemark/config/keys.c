@@ -641,6 +641,8 @@ static const struct config_key keys[] = {
      CONFIG_CLUSTER_WIDE | CONFIG_MAP_FIELD | CONFIG_ZERO_IS_DEFAULT,
      .help = "The number of replicas of each shard: 1, 3 or 5.",
      .max = 5, .also_known_as = "replication"},
+    {"cluster.bootstrap", CONFIG_BOOL, AT(bootstrap), "true", 0,
+     .help = "Whether this ingester may create a new cluster if it is a seed. With `false` it only joins an existing one."},
     {"cluster.dead_node_timeout", CONFIG_DURATION, AT(dead_after_ms), "5m", 0,
      .help = "An ingester's replicas are replaced after it has been unreachable for this long. 0 "
              "means never.",

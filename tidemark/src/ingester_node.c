@@ -260,6 +260,7 @@ static enum tide_err make_control(struct node *self, struct tide_diag *diag)
                                                  .placement = {.moves_max = c->moves_max,
                                                                .node_moves_max = c->node_moves_max,
                                                                .split_series = c->split_series},
+                                                 .only_joins = !c->bootstrap,
                                                  .dead_after_ms = c->dead_after_ms,
                                                  .report = report,
                                                  .context = self};

@@ -109,7 +109,8 @@ enum tide_err standalone_convert(const struct config *config, struct tide_rpc_en
 
     if (err != TIDE_OK || dir.shard_count == 0)
         return err;
-    err = convert(config, &dir, env, stop, &cause);
+    err = config->bootstrap ? convert(config, &dir, env, stop, &cause)
+                            : tide_diag_err(&cause, TIDE_ERR_INVALID, "cluster.bootstrap is false");
     if (err == TIDE_OK)
         tide_log(TIDE_LOG_INFO, "tidemark",
                  "converted the directory of a standalone process; it is node 1 of a new cluster",

@@ -847,7 +847,25 @@ static void count_leaderless_locked(const struct tide_cluster_view *view)
     tide_metric_set(&leaderless, count);
 }
 
-/* Returns whether to contact the seeds: no node of the map has been connected for a while. */
+/* Returns whether the map has nodes at the addresses of seeds, and all are decommissioned. */
+static bool seeds_removed_locked(const struct tide_cluster_view *view)
+{
+    bool some = false;
+
+    for (uint32_t i = 0; i < view->map->node_count; i++) {
+        for (uint32_t k = 0; k < view->seed_count; k++) {
+            if (strcmp(view->map->nodes[i].address, view->seeds[k]) != 0)
+                continue;
+            if (view->map->nodes[i].state != TIDE_NODE_REMOVED)
+                return false;
+            some = true;
+        }
+    }
+    return some;
+}
+
+/* Returns whether to contact the seeds: no node of the map has been connected for a while, or empty
+ * successors of the seeds have to learn that the cluster exists (control/join.c). */
 static bool seeds_wanted_locked(struct tide_cluster_view *view, int64_t now_ms)
 {
     int64_t connected = 0;
@@ -857,7 +875,8 @@ static bool seeds_wanted_locked(struct tide_cluster_view *view, int64_t now_ms)
     tide_metric_set(&watched, connected);
     if (connected > 0)
         view->connected_ms = now_ms;
-    return view->map == NULL || now_ms - view->connected_ms > SILENCE_MS;
+    return view->map == NULL || now_ms - view->connected_ms > SILENCE_MS ||
+           (view->self != 0 && seeds_removed_locked(view));
 }
 
 static void set_wanted_locked(struct watch *watch, bool wanted, int64_t now_ms)

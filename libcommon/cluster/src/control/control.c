@@ -95,6 +95,7 @@ static enum tide_err init(struct tide_control *control, const struct tide_contro
     control->replication = options->replication;
     control->validate_settings = options->validate_settings;
     control->placement = options->placement;
+    control->only_joins = options->only_joins;
     control->dead_after_ms = options->dead_after_ms;
     control->report = options->report;
     control->context = options->context;

@@ -150,6 +150,7 @@ struct tide_control {
     struct tide_buf settings; /* Settings that a new cluster begins with. */
     tide__settings_validator validate_settings;
     struct tide_placement_options placement;
+    bool only_joins;
     int64_t dead_after_ms;
     enum tide_err (*report)(void *context, struct tide_arena *arena, Cluster__Report *out);
     void *context;
@@ -178,6 +179,9 @@ struct tide_control {
     struct tide_rpc_call *
         bootstrap_call; /* The first map that a seed has sent for this one to keep: proposed_map. */
     struct tide_cluster_map *proposed_map;
+    /* The last ingester of a cluster that has contacted this node before it had a map, and when. */
+    char caller[TIDE_CLUSTER_ADDRESS_BYTES];
+    int64_t called_ms;
     struct tide__job *first_job, *last_job;
     uint32_t job_count;
     struct tide__node_report reports[TIDE_CLUSTER_NODES_MAX];

@@ -14,6 +14,9 @@
  * later is a new node. Only the first seed decides, and by one file: one list of seeds makes one
  * cluster.
  *
+ * Empty seeds do not prove that there is no cluster: they may have lost their disks. The other
+ * ingesters keep contacting them, and a seed that hears of one joins through it.
+ *
  * If there is a cluster, the node draws a token, saves it, and requests to join. The cluster
  * returns the same id for the same token. */
 #include "control_private.h"
@@ -39,6 +42,10 @@
 /* For this long a node that has lost its map waits for another seed to send one. Then it fails, so
  * that the operator sees the reason. */
 #define LOST_MAP_MS 10000
+/* Ingesters that try to reach an address find a new process there within this time. */
+#define LISTEN_MS 5000
+/* They contact it again within this time, as long as it has no map. */
+#define CALLER_MS 30000
 
 struct joiner {
     struct tide_control *control;
@@ -47,6 +54,7 @@ struct joiner {
     const Cluster__Hello **hellos;      /* One for each seed. NULL: it has not responded. */
     struct tide_arena *arena;           /* Holds hellos. */
     uint32_t self; /* The index of this node among the seeds. UINT32_MAX: it is no seed. */
+    int64_t began_ms;
     int64_t log_at_ms;
     int64_t busy_since_ms; /* Since when another node has had this address. 0: none has. */
 };
@@ -208,7 +216,7 @@ static void handle_bootstrap(void *context, struct tide_rpc_call *call, struct t
                   : TIDE_ERR_EXISTS;
     } else if (!is_ours(control, map) || strcmp(control->seeds[0], control->advertise) == 0) {
         err = TIDE_ERR_INVALID;
-    } else if (!control->joining) {
+    } else if (!control->joining || control->only_joins) {
         err = TIDE_ERR_UNAVAILABLE;
     } else {
         older = control->bootstrap_call;
@@ -225,7 +233,7 @@ static void handle_bootstrap(void *context, struct tide_rpc_call *call, struct t
         tide_rpc_reply(call, err,
                        err == TIDE_ERR_EXISTS    ? "this node is in another cluster"
                        : err == TIDE_ERR_INVALID ? "the lists of seeds differ"
-                       : err != TIDE_OK          ? "this node is not joining"
+                       : err != TIDE_OK          ? "this node is not joining a new cluster"
                                                  : NULL,
                        NULL);
     tide_cluster_map_free(map);
@@ -421,7 +429,8 @@ static enum tide_err take_joined(struct tide_control *control, struct tide_slice
 }
 
 /* Sends a join request to a member. */
-static enum tide_err join_through(struct joiner *joiner, uint32_t i, struct tide_diag *diag)
+static enum tide_err join_through(struct joiner *joiner, struct tide_rpc_channel *channel,
+                                  struct tide_diag *diag)
 {
     struct tide_control *control = joiner->control;
     struct tide_buf request = {0}, response = {0};
@@ -434,8 +443,7 @@ static enum tide_err join_through(struct joiner *joiner, uint32_t i, struct tide
     if (err != TIDE_OK)
         return err;
     tide_proto_write(&join, &request);
-    err = tide_rpc_call_wait(joiner->channels[i], TIDE__CLUSTER_JOIN, &request, JOIN_MS, &response,
-                             &why);
+    err = tide_rpc_call_wait(channel, TIDE__CLUSTER_JOIN, &request, JOIN_MS, &response, &why);
     if (err == TIDE_OK)
         err = take_joined(control, tide_buf_view(&response), join.token, &why, diag);
     tide_buf_deinit(&request);
@@ -453,6 +461,53 @@ static enum tide_err join_through(struct joiner *joiner, uint32_t i, struct tide
         return tide_diag_err(diag, TIDE_ERR_INVALID, "the cluster refuses this node: %s", why.text);
     log_waiting(joiner, why.text[0] != 0 ? why.text : tide_err_text(err));
     return diag != NULL && diag->text[0] != 0 ? err : TIDE_ERR_UNAVAILABLE;
+}
+
+/* Enters the cluster of a member: as one of its first nodes, or as a new one. */
+static enum tide_err join_member(struct joiner *joiner, struct tide_rpc_channel *channel,
+                                 const Cluster__Hello *hello, struct tide_diag *diag)
+{
+    struct tide_control *control = joiner->control;
+    /* Only this thread changes the bootstrap map. */
+    const struct tide_cluster_map *map = control->bootstrap_map;
+
+    if (map != NULL &&
+        memcmp(map->cluster_id, hello->cluster_id.data, sizeof(map->cluster_id)) == 0)
+        return become(control, map, node_at(map, control->advertise)->id, 0, diag);
+    return join_through(joiner, channel, diag);
+}
+
+/* Joins through an ingester that has contacted this node. Returns TIDE_END if none has lately. */
+static enum tide_err join_caller(struct joiner *joiner, struct tide_diag *diag)
+{
+    struct tide_control *control = joiner->control;
+    char address[TIDE_CLUSTER_ADDRESS_BYTES] = "";
+    struct tide_rpc_channel *channel = NULL;
+    const Cluster__Hello *hello = NULL;
+    struct tide_diag why = {""};
+    enum tide_err err = TIDE_ERR_UNAVAILABLE;
+
+    pthread_mutex_lock(&control->lock);
+    if (tide_clock_mono_ms() < control->called_ms + CALLER_MS)
+        memcpy(address, control->caller, sizeof(address));
+    pthread_mutex_unlock(&control->lock);
+    if (address[0] == 0)
+        return TIDE_END;
+    if (tide_rpc_channel_new(control->env, address, &channel) == TIDE_OK)
+        hello = tide__ask_hello(channel, address, joiner->arena, NULL);
+    /* With other seeds it may be of a foreign cluster, which once had a node at this address. */
+    if (hello != NULL && hello->state == CLUSTER__HELLO__STATE__MEMBER &&
+        hello->seeds_hash == control->seeds_hash) {
+        err = join_member(joiner, channel, hello, diag);
+    } else {
+        tide_diag_set(&why,
+                      "the ingester %s expects a node of its cluster here: add it to the seeds to "
+                      "join, or stop it",
+                      address);
+        log_waiting(joiner, why.text);
+    }
+    tide_rpc_channel_free(channel);
+    return err;
 }
 
 /* Contacts all seeds once and acts on their responses. Returns TIDE_OK if this node now has an
@@ -484,15 +539,14 @@ static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
     accept_bootstrap(control);
     if (stopped(joiner)) /* Not all seeds were contacted. */
         return TIDE_ERR_UNAVAILABLE;
-    if (member != UINT32_MAX) {
-        /* Only this thread changes the bootstrap map. */
-        const struct tide_cluster_map *map = control->bootstrap_map;
-
-        if (map != NULL && memcmp(map->cluster_id, joiner->hellos[member]->cluster_id.data,
-                                  sizeof(map->cluster_id)) == 0)
-            return become(control, map, node_at(map, control->advertise)->id, 0, diag);
-        return join_through(joiner, member, diag);
-    }
+    if (member != UINT32_MAX)
+        return join_member(joiner, joiner->channels[member], joiner->hellos[member], diag);
+    err = join_caller(joiner, diag);
+    if (err != TIDE_END)
+        return err;
+    if (control->only_joins)
+        tide_diag_set(&missing,
+                      "no seed that responds belongs to a cluster, and cluster.bootstrap is false");
     if (joiner->self == UINT32_MAX) {
         log_waiting(joiner, missing.text[0] != 0
                                 ? missing.text
@@ -503,6 +557,12 @@ static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
         log_waiting(joiner, missing.text[0] != 0
                                 ? missing.text
                                 : "the first seed has not bootstrapped the cluster yet");
+        return TIDE_ERR_UNAVAILABLE;
+    }
+    /* With fewer seeds than replicas, the data of a cluster outlives all its seeds. */
+    if (control->seed_count < control->replication &&
+        tide_clock_mono_ms() < joiner->began_ms + LISTEN_MS) {
+        log_waiting(joiner, "listening for an existing cluster before creating a new one");
         return TIDE_ERR_UNAVAILABLE;
     }
     if (control->bootstrap_map == NULL) {
@@ -612,7 +672,7 @@ static enum tide_err find_map(struct joiner *joiner, struct tide_node_identity *
 enum tide_err tide_control_join(struct tide_control *control, const _Atomic bool *stop,
                                 struct tide_node_identity *out, struct tide_diag *diag)
 {
-    struct joiner joiner = {.control = control, .stop = stop};
+    struct joiner joiner = {.control = control, .stop = stop, .began_ms = tide_clock_mono_ms()};
     enum tide_err err = joiner_init(&joiner);
 
     pthread_mutex_lock(&control->lock);

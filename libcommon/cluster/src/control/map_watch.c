@@ -7,6 +7,8 @@
 #include "tide/base/mem.h"
 #include "tide/proto/proto.h"
 
+#include <stdio.h>
+
 #define QUEUE_BYTES_MAX ((size_t)8 << 20)
 #define WATCHERS_MAX 1024u
 
@@ -99,6 +101,19 @@ static void send_keepalive_locked(struct tide__watcher *watcher, bool has_distri
     tide_arena_free(arena);
 }
 
+/* Tells the joining thread that a cluster exists. Other roles prove nothing: they may have outlived
+ * all ingesters. */
+static void note_caller(struct tide_control *control, const Cluster__WatchRequest *request)
+{
+    if (request->cluster_id.len == 0 || request->process == NULL ||
+        !tide__has_role(request->process->roles, "ingester"))
+        return;
+    pthread_mutex_lock(&control->lock);
+    snprintf(control->caller, sizeof(control->caller), "%s", request->process->address);
+    control->called_ms = tide_clock_mono_ms();
+    pthread_mutex_unlock(&control->lock);
+}
+
 static void watcher_message(void *context, struct tide_rpc_stream *stream, struct tide_buf *message)
 {
     struct tide__watcher *watcher = context;
@@ -118,6 +133,8 @@ static void watcher_message(void *context, struct tide_rpc_stream *stream, struc
     } else {
         struct tide_buf update = {0};
 
+        if (map == NULL)
+            note_caller(control, request);
         map_update(map, &update);
         pthread_mutex_lock(&control->watch_lock);
         tide__process_register_locked(watcher, request->process);

@@ -70,6 +70,7 @@ struct tide_control_options {
                                        const struct tide_cluster_command *command,
                                        struct tide_cluster_map *next, struct tide_diag *diag);
     struct tide_placement_options placement;
+    bool only_joins;       /* It takes no part in creating a cluster. */
     int64_t dead_after_ms; /* Other nodes get the replicas of a node that has been unreachable for
                               this long; 0: never. */
     /* Fills the report of this node with memory of arena. Called twice a second on a thread of
