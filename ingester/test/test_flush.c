@@ -881,9 +881,25 @@ static void test_flush__long_deletions_wait_for_a_merge(void **state)
     tide_arena_free(arena);
 }
 
+static void test_flush__replaced_blocks_wait_for_the_queries_of_other_nodes(void **state)
+{
+    struct replaced_use use = {
+        .in_cluster = true, .in_peerstore = true, .query_timeout_ms = 600000};
+
+    (void)state;
+    assert_int_equal(tide__replaced_wait_ms(&use), 600000);
+    use.takes_much_space = true;
+    assert_int_equal(tide__replaced_wait_ms(&use), 10000);
+    use.in_peerstore = false;
+    assert_int_equal(tide__replaced_wait_ms(&use), 600000);
+    use.in_cluster = false;
+    assert_int_equal(tide__replaced_wait_ms(&use), 0);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
+        cmocka_unit_test(test_flush__replaced_blocks_wait_for_the_queries_of_other_nodes),
         cmocka_unit_test_setup_teardown(test_flush__moves_everything_into_blocks, flush_setup,
                                         flush_teardown),
         cmocka_unit_test_setup_teardown(test_flush__samples_far_apart_share_slices, flush_setup,

@@ -2,6 +2,7 @@
 import glob
 import os
 import random
+import shutil
 import subprocess
 import time
 import unittest
@@ -185,6 +186,16 @@ class Blocks(unittest.TestCase):
 
 
 class Retention(unittest.TestCase):
+    def test_deleted_blocks_are_closed_without_a_query(self):
+        now = int(time.time() * 1000)
+        with Tidemark() as tide:
+            self.assertEqual(tide.write(v1_series({"__name__": "c"}, [(now - 50 * HOUR, 1.0)])).status, 204)
+            self.assertEqual(tide.request("POST", "/api/v1/admin/compact?wait=true").status, 204)
+            self.assertEqual(len(tide.query("sum_over_time(c[3d])", now / 1000)), 1)
+            self.assertEqual(tide.metrics()["tide_blockstore_open_blocks"], 1)
+            shutil.rmtree(tide.data_dir + "/blocks/anonymous")
+            wait_until(lambda: tide.metrics()["tide_blockstore_open_blocks"] == 0)
+
     def test_each_tenant_keeps_what_it_may(self):
         """Tests the retention by age and by size. Deleted blocks are also removed from the store."""
         now = int(time.time() * 1000)

@@ -1,5 +1,6 @@
 """A cluster keeps its blocks on the disks of its ingesters, which is the default. Every acknowledged sample is in the answers, once,
 while ingesters fail."""
+import contextlib
 import filecmp
 import glob
 import os
@@ -91,7 +92,19 @@ class OwnDisks(unittest.TestCase):
         listed = self.listed()
         replaced = self.ever_listed - listed
         self.assertGreater(len(replaced), SHARDS)
-        wait_until(lambda: not any(self.blocks(node) & replaced for node in self.cluster.ingesters), "replaced blocks are removed")
+
+        def size(node, names):
+            total = 0
+            for name in names:
+                with contextlib.suppress(FileNotFoundError):
+                    total += os.path.getsize(os.path.join(node.data_dir, "blocks", name))
+            return total
+
+        # Up to 3 % stay for the query timeout.
+        bytes_max = self.querier.get("/api/v1/admin/blocks").json()["data"]["bytes"] / 32
+        self.assertLess(bytes_max, size(self.cluster.ingesters[0], listed))
+        for node in self.cluster.ingesters:
+            wait_until(lambda: size(node, replaced) <= bytes_max, "replaced blocks are removed")
         self.expect_all()
 
     def test_3_an_ingester_fails(self):

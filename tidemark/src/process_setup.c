@@ -47,6 +47,7 @@ struct tide_ingester_options process_ingester_options(const struct config *confi
         .exemplars_max = config->exemplars_per_tenant_max,
         .objects = objects,
         .flush_delay_ms = config->blocks_flush_delay_ms,
+        .query_timeout_ms = config->query_timeout_ms,
         .copy_bytes_per_s = config->copy_bytes_per_s,
         .memory_percent = memory_percent,
         .memory_room = memory_available};

@@ -118,6 +118,14 @@ void tide__replaced_find(struct tide_shard *shard, const Store__Replace *change,
                          struct candidates *out);
 /* Takes over these blocks after the change. */
 void tide__replaced_add(struct tide_ingester *ingester, struct candidates *found);
+struct replaced_use {
+    bool in_cluster, in_peerstore;
+    bool is_read_here;     /* A query on this node may read the block. */
+    bool takes_much_space; /* Together with the other replaced blocks. */
+    int64_t query_timeout_ms;
+};
+/* Returns how long a block stays after it was replaced. Pure. */
+int64_t tide__replaced_wait_ms(const struct replaced_use *use);
 /* Removes those that no query reads any more, or that have waited for long. */
 void tide__replaced_gc(struct tide_ingester *ingester);
 

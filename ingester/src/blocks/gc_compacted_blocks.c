@@ -1,6 +1,6 @@
 /* Deletes the blocks that compactions have replaced, as soon as no query reads them. A query reads
  * the blocks that were listed when it pinned its shards, and shard/block_reader_epochs.c knows when
- * it has ended. */
+ * it has ended. The queries of other nodes are not known, so a cluster waits for their timeout. */
 #include "blocks_private.h"
 
 #include "tide/base/assert.h"
@@ -9,9 +9,9 @@
 
 #include <stdio.h>
 
-/* A query that takes longer than this, or that selected its series at a previous leader, begins
- * again if a block that it reads is gone. If replaced blocks take more than one part in
- * REPLACED_PART of the space of all blocks, that time is shorter. */
+/* Blocks wait for queries this long, or for the query timeout if that is longer. If they take more
+ * than one part in REPLACED_PART of the space of all blocks on the ingesters' own disks, that time
+ * is shorter. A query begins again if a block that it reads is gone. */
 #define REPLACED_MS 150000
 #define REPLACED_MS_MIN 10000
 #define REPLACED_PART 32u
@@ -132,15 +132,26 @@ static uint64_t led_bytes(struct tide_ingester *ingester)
     return bytes;
 }
 
-static bool is_due(struct tide_ingester *ingester, const struct candidate *block, int64_t now_ms,
-                   uint64_t bytes_max)
+int64_t tide__replaced_wait_ms(const struct replaced_use *use)
 {
-    /* This node does not know the queries that other replicas serve. */
-    if (ingester->replicas != NULL && block->modified_ms >= now_ms - REPLACED_MS_MIN)
-        return false;
-    return tide__readers_gone(&ingester->readers, block->epoch) ||
-           block->modified_ms < now_ms - REPLACED_MS ||
-           (ingester->replaced->bytes > bytes_max && block->modified_ms < now_ms - REPLACED_MS_MIN);
+    if (!use->in_cluster && !use->is_read_here)
+        return 0;
+    if (use->takes_much_space && (!use->in_cluster || use->in_peerstore))
+        return REPLACED_MS_MIN;
+    return use->query_timeout_ms > REPLACED_MS ? use->query_timeout_ms : REPLACED_MS;
+}
+
+static bool is_due(struct tide_ingester *ingester, const struct candidate *block, int64_t now_ms,
+                   uint64_t bytes_max, bool in_peerstore)
+{
+    const struct replaced_use use = {.in_cluster = ingester->replicas != NULL,
+                                     .in_peerstore = in_peerstore,
+                                     .is_read_here =
+                                         !tide__readers_gone(&ingester->readers, block->epoch),
+                                     .takes_much_space = ingester->replaced->bytes > bytes_max,
+                                     .query_timeout_ms = ingester->options.query_timeout_ms};
+
+    return now_ms - block->modified_ms >= tide__replaced_wait_ms(&use);
 }
 
 /* Moves the first blocks of a list to another, which is empty. */
@@ -163,11 +174,12 @@ static void take_due(struct tide_ingester *ingester, uint64_t bytes_max, struct 
 {
     struct replaced *replaced = ingester->replaced;
     const int64_t now_ms = tide_clock_mono_ms();
+    const bool in_peerstore = tide_objects_is_peerstore(ingester->options.objects);
     size_t count = 0;
 
     pthread_mutex_lock(&replaced->lock);
     while (count < replaced->list.count &&
-           is_due(ingester, &replaced->list.list[count], now_ms, bytes_max))
+           is_due(ingester, &replaced->list.list[count], now_ms, bytes_max, in_peerstore))
         replaced->bytes -= replaced->list.list[count++].bytes;
     take(&replaced->list, count, due);
     for (count = 0; count < replaced->removed.count &&

@@ -8,6 +8,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 #include "tide/base/waiter.h"
+#include "tide/base/worker.h"
 #include "tide/object/migration.h"
 
 #include <pthread.h>
@@ -18,6 +19,8 @@
 #define CACHE_PART 4u
 /* Open blocks are checked for deleted files this often. */
 #define DELETED_MS 1000
+/* The same while there are no queries. */
+#define IDLE_MS 5000
 /* How long a query retries if blocks are missing from the object store. */
 #define MISSED_MS_MAX 2000
 
@@ -42,6 +45,7 @@ struct tide_open_blocks {
     struct tide_objects *objects;
     struct tide_block_cache *cache;
     uint64_t bytes_max;
+    struct tide_worker *trimmer;
 
     pthread_mutex_t lock;  /* A leaf: guards all below. */
     pthread_cond_t opened; /* Or failed. */
@@ -50,6 +54,12 @@ struct tide_open_blocks {
     struct item *stale;    /* Removed from items; the next trim frees them. */
     int64_t deleted_ms;    /* The next check for deleted files. */
 };
+
+static int64_t trim_turn(void *context)
+{
+    tide_open_blocks_trim(context);
+    return IDLE_MS;
+}
 
 enum tide_err tide_open_blocks_new(const struct tide_block_format *format,
                                    struct tide_objects *objects, uint64_t cache_bytes_max,
@@ -71,6 +81,11 @@ enum tide_err tide_open_blocks_new(const struct tide_block_format *format,
     pthread_mutex_init(&blocks->lock, NULL);
     tide_cond_init(&blocks->opened);
     tide_metrics_register("tide_blockstore_");
+    err = tide_worker_new(trim_turn, blocks, 1, &blocks->trimmer);
+    if (err != TIDE_OK) {
+        tide_open_blocks_free(blocks);
+        return err;
+    }
     *out = blocks;
     return TIDE_OK;
 }
@@ -119,6 +134,7 @@ void tide_open_blocks_free(struct tide_open_blocks *blocks)
 {
     if (blocks == NULL)
         return;
+    tide_worker_free(blocks->trimmer);
     TIDE_MAP_EACH (struct item, item, &blocks->items) {
         item_unlink_locked(blocks, item);
         item_free(item);

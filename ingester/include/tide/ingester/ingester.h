@@ -147,6 +147,7 @@ struct tide_ingester_options {
     struct tide_objects *objects; /* The object store, borrowed; the same for all nodes of a
                                      cluster. NULL: all samples stay in memory. */
     int64_t flush_delay_ms;       /* A partition of a signal is flushed this long after its end. */
+    int64_t query_timeout_ms;     /* How long queries may read blocks that were replaced. */
     uint64_t copy_bytes_per_s;    /* Rate limit for repair and scrubbing. 0: 32 MiB. */
     /* Returns how much of the memory is in use, in percent. From 75 on, samples of any age go into
      * blocks. NULL: memory has no limit. Threads: any. */

@@ -57,7 +57,5 @@ int64_t tide__indexer_turn(void *context)
     /* The index logs its failures. */
     for (uint32_t i = 0; err == TIDE_OK && i < count; i++)
         err = update_shard(traces, i);
-    if (traces->blocks != NULL)
-        tide_open_blocks_trim(traces->blocks);
     return tide_traces_index_maintain(traces->index, false) ? 0 : POLL_MS;
 }

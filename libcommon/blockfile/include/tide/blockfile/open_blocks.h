@@ -26,7 +26,8 @@ TIDE_CHECK_RESULT enum tide_err tide_open_blocks_get(struct tide_open_blocks *bl
                                                      struct tide_blockfile **out,
                                                      struct tide_diag *diag);
 /* Closes unused blocks if there are too many, or if their files were deleted, and those that a
- * lookup has found to be from before a change of the store. Threads: any. */
+ * lookup has found to be from before a change of the store. A timer does this, too. Threads: any.
+ */
 void tide_open_blocks_trim(struct tide_open_blocks *blocks);
 
 /* Returns the error of a query that failed to read a block with `err`, and names the block in diag.
