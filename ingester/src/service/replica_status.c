@@ -62,6 +62,19 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
         state->blocks.bytes > out->blocks_under_replicated_bytes)
         out->disk_bytes = state->blocks.bytes - out->blocks_under_replicated_bytes;
     pthread_rwlock_unlock(&state->lock);
+    tide__state_unref(state);
+    pthread_mutex_lock(&shard->files_lock);
+    file_bytes = out->log_bytes + shard->checkpoint_bytes;
+    pthread_mutex_unlock(&shard->files_lock);
+    out->disk_bytes += file_bytes;
+    out->too_large_to_split = !has_room_to_split(shard->ingester, memory_bytes, file_bytes);
+}
+
+/* Adds what decides about a split. Only for numbered reports, which are made one at a time. */
+static void add_load(struct tide_shard *shard, Cluster__ShardReport *out)
+{
+    struct shard_state *state = tide__shard_state(shard);
+
     /* A follower that catches up applies faster than clients write. */
     if (!out->leads || shard->write_rate.epoch != state->routing_epoch)
         shard->write_rate = (struct write_rate){.epoch = state->routing_epoch};
@@ -71,11 +84,6 @@ static void add_sizes(struct tide_shard *shard, Cluster__ShardReport *out)
         out->write_bytes_per_second = write_rate(shard);
     }
     tide__state_unref(state);
-    pthread_mutex_lock(&shard->files_lock);
-    file_bytes = out->log_bytes + shard->checkpoint_bytes;
-    pthread_mutex_unlock(&shard->files_lock);
-    out->disk_bytes += file_bytes;
-    out->too_large_to_split = !has_room_to_split(shard->ingester, memory_bytes, file_bytes);
 }
 
 static Cluster__ShardReport *report_shard(struct tide_shard *shard, struct tide_arena *arena)
@@ -182,6 +190,8 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
             err = report_lost(replicas, i, arena, &report);
         } else {
             report = report_shard(shard, arena);
+            if (report != NULL && out->number != 0)
+                add_load(shard, report);
             tide__shard_release(shard);
             err = report == NULL ? TIDE_ERR_NO_MEMORY : TIDE_OK;
         }

@@ -194,7 +194,7 @@ struct tide_shard {
     _Atomic uint64_t bulk_credits[TIDE_SIGNALS];
 
     _Atomic uint64_t written_bytes; /* Of the pushes applied in this process. Relaxed. */
-    struct write_rate write_rate;   /* For reports alone. */
+    struct write_rate write_rate;   /* For numbered reports alone. */
 
     /* While the object store is being changed, for reports. Marks are those of the previous store.
      */

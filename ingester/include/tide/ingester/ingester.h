@@ -225,6 +225,7 @@ void tide_ingester_transfer_leadership(struct tide_ingester *ingester, int64_t t
 /* Fills an initialised report (message Report of proto/cluster.proto) with memory of arena. If the
  * caller has set `number`, `shards_unchanged_since` may be the number of the last such report. It
  * stays if no shard has changed since then, and the shards are left out; otherwise it becomes 0.
+ * Only such a report has rates of writes and positions for splits.
  * Errors: TIDE_ERR_NO_MEMORY. Threads: any; one at a time if `number` is set. */
 TIDE_CHECK_RESULT enum tide_err tide_ingester_report(struct tide_ingester *ingester,
                                                      struct tide_arena *arena,
