@@ -13,7 +13,7 @@ import threading
 import time
 import unittest
 
-from tidemark import PROGRAM, Tidemark, v1_series
+from tidemark import PROGRAM, SANITIZED, Tidemark, v1_series
 from waiting import wait_until
 
 
@@ -187,6 +187,7 @@ class Life(unittest.TestCase):
             tide.wait_for("/-/healthy")
         self.fail("no start was seen to read a checkpoint")
 
+    @unittest.skipIf(SANITIZED, "a sanitizer ends the process if it gets no address space")
     def test_a_start_waits_for_memory(self):
         """The address space is limited from the time when a checkpoint is read, and the limit is removed later."""
         with Tidemark() as tide:
