@@ -52,8 +52,7 @@ static enum tide_err history_all(const struct tide__planner *planner,
         history[(*count)++] = planner->tombstones[i].history;
     for (size_t i = 0; i < planner->output_count; i++)
         history[(*count)++] = planner->outputs[i];
-    if (*count > 0)
-        qsort(history, *count, sizeof(*history), by_key);
+    tide_sort(history, *count, sizeof(*history), by_key);
     *out = history;
     return TIDE_OK;
 }
@@ -186,10 +185,8 @@ enum tide_err tide__planner_refresh(struct tide__planner *planner,
         tide__planner_deinit(&next);
         return err;
     }
-    if (next.block_count > 0)
-        qsort(next.blocks, next.block_count, sizeof(*next.blocks), by_tenant);
-    if (next.tombstone_count > 0)
-        qsort(next.tombstones, next.tombstone_count, sizeof(*next.tombstones),
+    tide_sort(next.blocks, next.block_count, sizeof(*next.blocks), by_tenant);
+    tide_sort(next.tombstones, next.tombstone_count, sizeof(*next.tombstones),
               tombstones_by_tenant);
     tide__planner_deinit(planner);
     *planner = next;

@@ -227,8 +227,7 @@ static void destroy(struct tide_ingester *ingester)
 {
     tide_metrics_collector_remove(collect, ingester);
     tide_worker_free(ingester->background);
-    if (ingester->node != NULL)
-        tide_raft_node_close(ingester->node);
+    tide_raft_node_close(ingester->node);
     tide_worker_free(ingester->size_worker); /* Appliers wake it. */
     tide__throttle_free(ingester);
     tide__shards_free(ingester);

@@ -6,7 +6,6 @@
 #include "tide/base/number.h"
 
 #include <inttypes.h>
-#include <stdio.h>
 
 /* ---- The bounds of a tenant ---- */
 

@@ -7,8 +7,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
-#include <stdlib.h>
-
 /* A shard has a new leader within seconds. The pause grows, so that many waiting queries do not
  * keep the other shards busy. */
 #define PAUSE_MS_MIN 10
@@ -129,8 +127,7 @@ void tide__missing_write(struct call *call, struct tide_json *json)
     if (!tide__missing_any(call))
         return;
     tide_metric_add(&partial, 1);
-    if (call->missing_count > 0)
-        qsort(call->missing, call->missing_count, sizeof(*call->missing), compare);
+    tide_sort(call->missing, call->missing_count, sizeof(*call->missing), compare);
     for (size_t i = 0; i < call->missing_count; i++) {
         const struct missing_shard *m = &call->missing[i];
 

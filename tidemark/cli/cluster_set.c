@@ -4,7 +4,6 @@
 #include "tide/base/number.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #define REPLICATION "cluster.replication_factor"
 
@@ -52,8 +51,7 @@ static enum tide_err take_arguments(char **args, int arg_count, struct tide_clus
             return err;
         count += lines[count].key.len > 0;
     }
-    if (count > 1)
-        qsort(lines, count, sizeof(*lines), by_text);
+    tide_sort(lines, count, sizeof(*lines), by_text);
     for (size_t i = 0; i < count; i++)
         tide_buf_printf(changes, "%.*s=%.*s\n", TIDE_SLICE_ARGS(lines[i].key),
                         TIDE_SLICE_ARGS(lines[i].value));

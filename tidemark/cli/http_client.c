@@ -140,8 +140,7 @@ static void describe(int status, struct tide_slice why, struct http_answer *out)
     const struct tide_slice text = tide_slice_cut_utf8(error != NULL ? tide_slice_str(error) : why,
                                                        sizeof(out->text) - 1 - (size_t)at);
 
-    if (text.len > 0)
-        memcpy(out->text + at, text.ptr, text.len);
+    tide_copy(out->text + at, text.ptr, text.len);
     out->text[(size_t)at + text.len] = '\0';
     clean(out->text);
     json_decref(root);

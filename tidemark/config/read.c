@@ -383,8 +383,7 @@ static struct config_values *append_tenant(struct tide_arena *arena, struct conf
 
         if (items == NULL)
             return NULL;
-        if (list->count > 0)
-            memcpy(items, list->items, list->count * sizeof(*items));
+        tide_copy(items, list->items, list->count * sizeof(*items));
         list->items = items;
         list->capacity = 2 * list->count + 1;
     }

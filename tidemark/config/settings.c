@@ -4,8 +4,6 @@
 #include "tide/base/mem.h"
 #include "tide/cluster/settings.h"
 
-#include <stdlib.h>
-
 #define STORE "blocks.store"
 
 /* ---- The block store ---- */
@@ -144,8 +142,7 @@ enum tide_err config_settings_write(const struct config_values *root, bool compl
     }
     if (err == TIDE_OK && rest.len > 0) /* Do not drop the lines behind a malformed one. */
         err = TIDE_ERR_INVALID;
-    if (count > 1)
-        qsort(list, count, sizeof(*list), by_key);
+    tide_sort(list, count, sizeof(*list), by_key);
     for (size_t i = 0; i < count; i++)
         tide_buf_printf(out, "%.*s=%.*s\n", TIDE_SLICE_ARGS(list[i].key),
                         TIDE_SLICE_ARGS(list[i].value));

@@ -7,7 +7,6 @@
 #include "tide/base/metrics.h"
 #include "tide/base/random.h"
 #include "tide/base/worker.h"
-#include "tide/ingester/quotas.h"
 #include "tide/proto/proto.h"
 #include "tide/shardrpc/client.h"
 
@@ -15,7 +14,6 @@
 
 #include <stddef.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 #define TELL_MS 1000
 #define ANSWER_MS 5000
@@ -91,8 +89,7 @@ static enum tide_err gather_all(const struct process *process, struct tide_slice
     if (out->list == NULL)
         return TIDE_ERR_NO_MEMORY;
     tide_usage_list(process->tenant_usage, tenant, out->now_ms, gather, out);
-    if (out->count > 1)
-        qsort(out->list, out->count, sizeof(Shard__Usage *), by_tenant);
+    tide_sort(out->list, out->count, sizeof(Shard__Usage *), by_tenant);
     return out->failed ? TIDE_ERR_NO_MEMORY : TIDE_OK;
 }
 

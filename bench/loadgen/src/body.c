@@ -12,8 +12,6 @@
 #include "tide/base/mem.h"
 #include "tide/formats/write_encode.h"
 
-#include <stdlib.h>
-
 /* A time is always written as 6 bytes, with a varint that is longer than necessary if it has to be.
  */
 #define TIME_BYTES 6
@@ -256,8 +254,7 @@ enum tide_err tide_body_end(struct tide_body_scratch *s, struct tide_body *out)
         }
     }
     if (err == TIDE_OK) {
-        if (c->time_count > 0)
-            qsort(body.times, c->time_count, sizeof(*body.times), time_order);
+        tide_sort(body.times, c->time_count, sizeof(*body.times), time_order);
         for (size_t i = 0; i < c->time_count; i++)
             body.first_time[body.times[i].clock + 1] = (uint32_t)i + 1;
         for (uint32_t clock = 0; clock < s->clock_count; clock++)

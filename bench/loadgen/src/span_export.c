@@ -5,7 +5,6 @@
 #include "tide/codec/protobuf_writer.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 /* The field with the attributes of each message. */
 enum { OF_RESOURCE = 1, OF_EVENT = 3, OF_SPAN = 9 };
@@ -199,8 +198,7 @@ static void export_by_service(const struct tide_service_graph *graph,
                                                   struct tide_buf *),
                               struct tide_buf *out)
 {
-    if (count > 1)
-        qsort(spans, count, sizeof(*spans), by_service);
+    tide_sort(spans, count, sizeof(*spans), by_service);
     for (size_t i = 0; i < count;) {
         const uint32_t service = spans[i].service;
         const size_t resource_spans = tide_protobuf_begin(out, 1);

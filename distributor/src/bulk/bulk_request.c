@@ -7,8 +7,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/units.h"
 
-#include <stdlib.h>
-
 /* Pauses while a shard has no room. */
 #define PAUSE_MS_MIN 20
 #define PAUSE_MS_MAX 1000
@@ -253,8 +251,7 @@ static int push_order(const void *a, const void *b)
 
 static void sort_pushes(struct bulk_request *request)
 {
-    if (request->push_count > 1)
-        qsort(request->pushes, request->push_count, sizeof(*request->pushes), push_order);
+    tide_sort(request->pushes, request->push_count, sizeof(*request->pushes), push_order);
 }
 
 static struct tide__bulk_rules rules_of(const struct bulk_request *request,

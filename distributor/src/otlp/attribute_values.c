@@ -6,7 +6,6 @@
 #include "tide/codec/json.h"
 
 #include <math.h>
-#include <stdlib.h>
 
 /* Maximum number of lists and maps within each other. */
 #define DEPTH_MAX 16u
@@ -156,17 +155,10 @@ static void write_list(struct writer *w, struct tide_slice list)
     struct tide_wire m = tide_wire_of(list);
 
     tide_json_array_begin(&w->json);
-    while (w->fault == NULL && m.at < m.end) {
-        struct tide_slice record;
-        uint32_t tag;
-
-        if (!tide_wire_tag(&m, &tag) ||
-            (tag == TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES) ? !tide_wire_bytes(&m, &record)
-                                                      : !tide_wire_skip(&m, tag)))
-            w->fault = m.why;
-        else if (tag == TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES))
-            write_value(w, record);
-    }
+    for (struct tide_slice record; w->fault == NULL && tide_wire_next(&m, 1, &record);)
+        write_value(w, record);
+    if (m.why != NULL)
+        w->fault = m.why;
     tide_json_array_end(&w->json);
 }
 
@@ -206,8 +198,7 @@ static void write_map(struct writer *w, struct tide_slice map)
     struct entry *entries = NULL;
     const size_t count = read_map(w, map, &entries);
 
-    if (count > 1)
-        qsort(entries, count, sizeof(*entries), by_key);
+    tide_sort(entries, count, sizeof(*entries), by_key);
     tide_json_object_begin(&w->json);
     for (size_t i = 0; i < count && w->fault == NULL; i++) {
         if (i + 1 < count && tide_slice_eq(entries[i].key, entries[i + 1].key))

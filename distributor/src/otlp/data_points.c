@@ -7,7 +7,6 @@
 
 #include <math.h>
 #include <stdio.h>
-#include <stdlib.h>
 
 /* Prometheus gives this zero threshold to every exponential histogram. */
 #define ZERO_THRESHOLD 1e-128
@@ -275,8 +274,7 @@ static enum tide_err emit_buckets(struct tide_otlp_reader *r, const struct point
     size_t at = 0;
     enum tide_err err = TIDE_OK;
 
-    if (exemplar_count > 1)
-        qsort(r->exemplars, exemplar_count, sizeof(*r->exemplars), by_value);
+    tide_sort(r->exemplars, exemplar_count, sizeof(*r->exemplars), by_value);
     for (size_t i = 0; i < r->bounds.bytes.len / 8 && i < counts && err == TIDE_OK; i++) {
         const double bound = tide_value(tide_load_le64(r->bounds.bytes.ptr + 8 * i));
 

@@ -494,8 +494,7 @@ static enum tide_err make_common(struct tide_otlp_reader *r, const struct tide_o
     if (err != TIDE_OK && err != TIDE_ERR_INVALID)
         return err;
     common->count = err == TIDE_OK ? r->pair_count : 0;
-    if (common->count > 0)
-        memcpy(common->labels, r->pairs, common->count * sizeof(*common->labels));
+    tide_copy(common->labels, r->pairs, common->count * sizeof(*common->labels));
     common->is_made = true;
     return TIDE_OK;
 }
@@ -513,8 +512,7 @@ static enum tide_err begin_series(struct tide_otlp_reader *r, const struct tide_
     if (err != TIDE_OK)
         return err;
     r->pair_count = common->count; /* r->pairs had room for them before. */
-    if (common->count > 0)
-        memcpy(r->pairs, common->labels, common->count * sizeof(*common->labels));
+    tide_copy(r->pairs, common->labels, common->count * sizeof(*common->labels));
     *why = common->fault;
     return *why == NULL ? TIDE_OK : TIDE_ERR_INVALID;
 }
@@ -687,23 +685,18 @@ enum tide_err tide__otlp_exemplars(struct tide_otlp_reader *r, struct tide_slice
 
     *count = 0;
     tide_arena_reset(r->exemplar_arena);
-    while (m.at < m.end && err == TIDE_OK) {
-        struct tide_slice record;
-        uint32_t tag;
-
-        if (!tide_wire_tag(&m, &tag) ||
-            (tag == TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES) ? !tide_wire_bytes(&m, &record)
-                                                          : !tide_wire_skip(&m, tag))) {
-            *why = m.why;
-            return TIDE_ERR_INVALID;
-        }
-        if (tag != TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES) || *count == EXEMPLARS_MAX)
+    for (struct tide_slice record; err == TIDE_OK && tide_wire_next(&m, field, &record);) {
+        if (*count == EXEMPLARS_MAX)
             continue;
         err = tide_mem_grow((void **)&r->exemplars, &r->exemplar_capacity, *count + 1,
                             sizeof(*r->exemplars));
         if (err == TIDE_OK)
             err = read_exemplar(r, record, &r->exemplars[*count], why);
         *count += err == TIDE_OK;
+    }
+    if (m.why != NULL) {
+        *why = m.why;
+        return TIDE_ERR_INVALID;
     }
     return err;
 }

@@ -4,8 +4,6 @@
 #include "tide/base/compare.h"
 #include "tide/base/mem.h"
 
-#include <stdlib.h>
-
 /* Maximum number of bytes of a metric's name that a message quotes. */
 #define QUOTE_BYTES_MAX 100
 /* No data point is further from the samples of target_info before and after it. Queries look back
@@ -172,24 +170,16 @@ static enum tide_err read_points(struct tide_otlp_reader *r, const struct metric
     struct tide_wire m = tide_wire_of(message);
     enum tide_err err = TIDE_OK;
 
-    while (m.at < m.end && err == TIDE_OK) {
-        struct tide_slice point;
+    for (struct tide_slice point; err == TIDE_OK && tide_wire_next(&m, 1, &point);) {
         const char *why = NULL;
-        uint32_t tag;
 
-        if (!tide_wire_tag(&m, &tag) ||
-            (tag == TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES) ? !tide_wire_bytes(&m, &point)
-                                                      : !tide_wire_skip(&m, tag)))
-            return malformed(m.why, diag);
-        if (tag != TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES))
-            continue;
         err = tide__otlp_point(r, data, point, &why);
         if (why != NULL)
             return tide_diag_err(
                 diag, TIDE_ERR_INVALID, "malformed body, in metric %.*s: %s",
                 TIDE_SLICE_ARGS(tide_slice_cut_utf8(data->metric.name, QUOTE_BYTES_MAX)), why);
     }
-    return err;
+    return m.why != NULL ? malformed(m.why, diag) : err;
 }
 
 static enum tide_err read_metric(struct tide_otlp_reader *r, struct tide_slice record,
@@ -229,19 +219,11 @@ static enum tide_err read_metric(struct tide_otlp_reader *r, struct tide_slice r
 /* Finds a field that may stand anywhere in a message. Returns false if the message is malformed. */
 static bool find_field(struct tide_wire m, uint32_t field, struct tide_slice *out, const char **why)
 {
-    while (m.at < m.end) {
-        uint32_t tag;
-        bool ok = tide_wire_tag(&m, &tag);
-
-        if (ok)
-            ok = tag == TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES) ? tide_wire_bytes(&m, out)
-                                                              : tide_wire_skip(&m, tag);
-        if (!ok) {
-            *why = m.why;
-            return false;
-        }
-    }
-    return true;
+    while (tide_wire_next(&m, field, out))
+        continue;
+    if (m.why != NULL)
+        *why = m.why;
+    return m.why == NULL;
 }
 
 static enum tide_err read_scope(struct tide_otlp_reader *r, struct tide_slice record,
@@ -258,18 +240,9 @@ static enum tide_err read_scope(struct tide_otlp_reader *r, struct tide_slice re
         scope.key = tide_hash128(scope.scope, tide_hash64(scope.schema_url, r->resource.key.lo));
         scope.key.hi ^= r->resource.key.hi;
     }
-    while (m.at < m.end && err == TIDE_OK) {
-        struct tide_slice metric;
-        uint32_t tag;
-
-        if (!tide_wire_tag(&m, &tag) ||
-            (tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES) ? !tide_wire_bytes(&m, &metric)
-                                                      : !tide_wire_skip(&m, tag)))
-            return malformed(m.why, diag);
-        if (tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES))
-            err = read_metric(r, metric, &scope, diag);
-    }
-    return err;
+    for (struct tide_slice metric; err == TIDE_OK && tide_wire_next(&m, 2, &metric);)
+        err = read_metric(r, metric, &scope, diag);
+    return m.why != NULL ? malformed(m.why, diag) : err;
 }
 
 /* Passes on the samples of target_info, which carries the attributes of the resource. Each data
@@ -286,8 +259,7 @@ static enum tide_err emit_target_info(struct tide_otlp_reader *r)
         .bits = tide_value_bits(1)};
     enum tide_err err = TIDE_OK;
 
-    if (count > 1)
-        qsort(times_ms, count, sizeof(*times_ms), tide_compare_i64);
+    tide_sort(times_ms, count, sizeof(*times_ms), tide_compare_i64);
     for (size_t i = 0; i < count && err == TIDE_OK; i++) {
         const bool is_covered =
             i > 0 && i + 1 < count && times_ms[i + 1] - sample.ts_ms <= INFO_INTERVAL_MS;
@@ -314,17 +286,10 @@ static enum tide_err read_resource_metrics(struct tide_otlp_reader *r, struct ti
     if (!find_field(m, 1, &resource->record, &why))
         return malformed(why, diag);
     resource->key = tide_hash128(resource->record, r->seed);
-    while (m.at < m.end && err == TIDE_OK) {
-        struct tide_slice scope;
-        uint32_t tag;
-
-        if (!tide_wire_tag(&m, &tag) ||
-            (tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES) ? !tide_wire_bytes(&m, &scope)
-                                                      : !tide_wire_skip(&m, tag)))
-            return malformed(m.why, diag);
-        if (tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES))
-            err = read_scope(r, scope, diag);
-    }
+    for (struct tide_slice scope; err == TIDE_OK && tide_wire_next(&m, 2, &scope);)
+        err = read_scope(r, scope, diag);
+    if (m.why != NULL)
+        return malformed(m.why, diag);
     if (err == TIDE_OK)
         err = emit_target_info(r);
     return err == TIDE_OK && r->sink->resource_end != NULL ? r->sink->resource_end(r->sink->context)

@@ -165,8 +165,7 @@ void tide__gc(struct tide_ingester *ingester, const _Atomic bool *stop)
         tide_log(TIDE_LOG_WARN, "ingester", "failed to list the object store", "error=%s",
                  diag.text);
     }
-    if (c.count > 1)
-        qsort(c.list, c.count, sizeof(*c.list), by_name);
+    tide_sort(c.list, c.count, sizeof(*c.list), by_name);
     for (uint32_t i = 0; i < ingester->shard_count; i++) {
         struct tide_shard *shard = tide__shard_use(ingester, i);
         const bool ours = shard != NULL && tide__shard_proposes(shard);

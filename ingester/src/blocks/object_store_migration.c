@@ -231,8 +231,7 @@ static enum tide_err count(struct migration *migration, struct pass *pass, struc
         err = tide_objects_list(migration->newest, "", see_listed, pass, diag);
     if (err == TIDE_OK)
         err = pass->err;
-    if (pass->listed_count > 1)
-        qsort(pass->listed, pass->listed_count, sizeof(*pass->listed), by_hash);
+    tide_sort(pass->listed, pass->listed_count, sizeof(*pass->listed), by_hash);
     for (uint32_t i = 0; i < atomic_load(&migration->ingester->shard_count) && err == TIDE_OK;
          i++) {
         struct tide_shard *shard = tide__shard_use(migration->ingester, i);
@@ -380,8 +379,7 @@ static enum tide_err copy_all(struct migration *migration, struct pass *pass)
 
     for (size_t i = 0; i < pass->pending_count; i++)
         bytes += pass->pending[i].bytes;
-    if (pass->pending_count > 1)
-        qsort(pass->pending, pass->pending_count, sizeof(*pass->pending), newest_first);
+    tide_sort(pass->pending, pass->pending_count, sizeof(*pass->pending), newest_first);
     if (pass->pending_count > 0)
         tide_log(TIDE_LOG_INFO, "ingester", "migrating blocks from the previous object store",
                  "blocks=%zu bytes=%llu", pass->pending_count, (unsigned long long)bytes);

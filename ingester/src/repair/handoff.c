@@ -7,8 +7,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
-#include <stdlib.h>
-
 TIDE_COUNTER(removed, "tide_ingester_handoff_deleted_blocks_total", "",
              "Blocks of moved shards deleted after all new replicas had copied them.");
 
@@ -142,8 +140,7 @@ bool tide__handoff(struct repair *repair, struct files *files)
     /* This comes first: the blocks of a replica that closes meanwhile may not be looked at. */
     const uint32_t held = count_held(repair);
 
-    if (files->count > 1)
-        qsort(files->list, files->count, sizeof(*files->list), by_shard);
+    tide_sort(files->list, files->count, sizeof(*files->list), by_shard);
     for (size_t i = 0, n; i < files->count; i += n) {
         const struct file *first = &files->list[i];
 

@@ -9,7 +9,6 @@
 #include "tide/base/file.h"
 #include "tide/base/log.h"
 
-#include <stdio.h>
 #include <unistd.h>
 
 /* A request for a shard that could not be used yet is looked for again after this time. */

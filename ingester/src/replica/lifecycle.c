@@ -13,8 +13,6 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
-#include <time.h>
 
 /* Pause after a failure. Each failure is logged. */
 #define RETRY_MS 2000

@@ -74,8 +74,7 @@ static enum tide_err copy_blocks(struct tide_shard *shard, struct shard_state *s
     if (splits->copied_for != split->shard)
         splits->copied_count = 0;
     splits->copied_for = split->shard;
-    if (splits->copied_count > 1)
-        qsort(splits->copied, splits->copied_count, sizeof(*splits->copied), tide_compare_u64);
+    tide_sort(splits->copied, splits->copied_count, sizeof(*splits->copied), tide_compare_u64);
     pthread_rwlock_rdlock(&state->lock);
     split->blocks_hash = tide__split_blocks(
         state, split->position, &(struct tide_catalog_sink){&names, note_uncopied, NULL});

@@ -8,8 +8,6 @@
 #include "tide/base/search.h"
 #include "tide/signal/block_name.h"
 
-#include <stdlib.h>
-
 /* Size of an encoded matcher without its texts. */
 #define MATCHER_BYTES 16u
 
@@ -148,8 +146,7 @@ enum tide_err tide__catalog_add(struct catalog *blocks, const struct tide_block_
     text = (uint8_t *)(block + 1);
     block->entry = *entry;
     block->expired = false;
-    if (entry->tenant.len > 0)
-        memcpy(text, entry->tenant.ptr, entry->tenant.len);
+    tide_copy(text, entry->tenant.ptr, entry->tenant.len);
     memcpy(text + entry->tenant.len, entry->name.ptr, entry->name.len);
     block->entry.tenant.ptr = text;
     block->entry.name.ptr = text + entry->tenant.len;
@@ -627,8 +624,7 @@ static struct run *runs_new(const struct catalog *blocks, size_t *count)
             end++;
         runs[(*count)++] = (struct run){tide_hash64(tenant, 0), first, end};
     }
-    if (*count > 1)
-        qsort(runs, *count, sizeof(*runs), by_tenant);
+    tide_sort(runs, *count, sizeof(*runs), by_tenant);
     return runs;
 }
 

@@ -9,7 +9,6 @@
 #include "tide/cluster/map.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 /* ---- One file ---- */

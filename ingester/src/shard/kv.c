@@ -40,10 +40,8 @@ static struct kv_entry *kv_entry_new(struct tide_slice key, struct tide_slice va
     if (kv_entry == NULL)
         return NULL;
     *kv_entry = (struct kv_entry){{bytes, key.len}, {bytes + key.len, value.len}, version};
-    if (key.len > 0)
-        memcpy(bytes, key.ptr, key.len);
-    if (value.len > 0)
-        memcpy(bytes + key.len, value.ptr, value.len);
+    tide_copy(bytes, key.ptr, key.len);
+    tide_copy(bytes + key.len, value.ptr, value.len);
     return kv_entry;
 }
 

@@ -18,7 +18,6 @@ struct quota_key {
     struct tide_slice tenant;
     struct tide_slice name, value; /* Empty: all series. */
 };
-int tide__quota_key_cmp(const struct quota_key *a, const struct quota_key *b);
 /* Identifies a key together with a number, for maps. Only valid within this process. */
 struct tide_hash128 tide__quota_key_id(const struct quota_key *key, uint32_t number);
 /* Returns the length of its texts, and a copy whose texts are in so many bytes. */

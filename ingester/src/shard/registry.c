@@ -4,8 +4,6 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-#include <stdio.h>
-
 /* ---- Use ---- */
 
 uint32_t tide_ingester_shard_count(const struct tide_ingester *ingester)

@@ -16,7 +16,7 @@ struct quota {
 
 /* ---- Keys ---- */
 
-int tide__quota_key_cmp(const struct quota_key *a, const struct quota_key *b)
+static int quota_key_cmp(const struct quota_key *a, const struct quota_key *b)
 {
     int order = tide_slice_cmp(a->tenant, b->tenant);
 
@@ -66,7 +66,7 @@ static size_t find(const struct quotas *quotas, const struct quota_key *key)
 {
     size_t low = 0, high = quotas->count;
 
-    TIDE_SEARCH(low, high, middle, tide__quota_key_cmp(&quotas->list[middle]->key, key) < 0);
+    TIDE_SEARCH(low, high, middle, quota_key_cmp(&quotas->list[middle]->key, key) < 0);
     return low;
 }
 
@@ -75,9 +75,8 @@ static struct quota *quota_of(const struct quotas *quotas, const struct quota_ke
 {
     const size_t at = find(quotas, key);
 
-    return at < quotas->count && tide__quota_key_cmp(&quotas->list[at]->key, key) == 0
-               ? quotas->list[at]
-               : NULL;
+    return at < quotas->count && quota_key_cmp(&quotas->list[at]->key, key) == 0 ? quotas->list[at]
+                                                                                 : NULL;
 }
 
 static enum tide_err insert(struct quotas *quotas, const struct quota_key *key, uint32_t series)
@@ -151,7 +150,7 @@ enum tide_err tide__quotas_restore(struct quotas *quotas, const Store__Quotas *m
     for (size_t i = 0; err == TIDE_OK && i < message->n_quotas; i++) {
         const struct quota_key key = tide__quota_key(message->quotas[i]);
 
-        if (i > 0 && tide__quota_key_cmp(&quotas->list[i - 1]->key, &key) >= 0)
+        if (i > 0 && quota_key_cmp(&quotas->list[i - 1]->key, &key) >= 0)
             return TIDE_ERR_CORRUPT;
         err = insert(quotas, &key, message->quotas[i]->series);
     }

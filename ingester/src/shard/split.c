@@ -59,8 +59,7 @@ static struct tenant_weight *weights_new(struct shard_state *state, enum split_m
             list[heads++] =
                 (struct tenant_weight){tide_tenant_hash(head->tenant), weight_of(head, measure)};
     pthread_rwlock_unlock(&state->lock);
-    if (heads > 1)
-        qsort(list, heads, sizeof(*list), by_hash);
+    tide_sort(list, heads, sizeof(*list), by_hash);
     *count = 0;
     *total = 0;
     for (size_t i = 0; i < heads; i++) {

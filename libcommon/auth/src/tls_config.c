@@ -233,8 +233,7 @@ static enum tide_err set_rules(SSL_CTX *ctx, bool verifies, const struct tide_ya
     rules->san_bytes = bytes;
     to = rules->sans;
     for (size_t i = 0; i < sans->count; i++) {
-        if (sans->list[i].len > 0)
-            memcpy(to, sans->list[i].ptr, sans->list[i].len);
+        tide_copy(to, sans->list[i].ptr, sans->list[i].len);
         to += sans->list[i].len + 1;
     }
     SSL_CTX_set_cert_verify_callback(ctx, check_client, rules);

@@ -10,7 +10,6 @@
 #include "backup.pb-c.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 #include <unistd.h>
 
 struct backup {
@@ -47,8 +46,7 @@ static void drop_downsampled(Backup__Backup *list)
     const Store__BlockEntry *raw = NULL;
     size_t kept = 0;
 
-    if (list->n_blocks > 0)
-        qsort(list->blocks, list->n_blocks, sizeof(Store__BlockEntry *), by_origin);
+    tide_sort(list->blocks, list->n_blocks, sizeof(Store__BlockEntry *), by_origin);
     for (size_t i = 0; i < list->n_blocks; i++) {
         Store__BlockEntry *block = list->blocks[i];
 

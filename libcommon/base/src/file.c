@@ -416,8 +416,7 @@ enum tide_err tide_file_writer_add(struct tide_file_writer *writer, struct tide_
         if (bytes.len >= WRITE_BYTES)
             return write_all(writer, bytes.ptr, bytes.len, diag);
     }
-    if (bytes.len > 0)
-        memcpy(writer->buffer + writer->used, bytes.ptr, bytes.len);
+    tide_copy(writer->buffer + writer->used, bytes.ptr, bytes.len);
     writer->used += bytes.len;
     return TIDE_OK;
 }

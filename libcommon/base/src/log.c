@@ -4,7 +4,6 @@
 #include "tide/base/rfc3339.h"
 #include "tide/base/slice.h"
 
-#include <inttypes.h>
 #include <math.h>
 #include <stdarg.h>
 #include <stdatomic.h>

@@ -72,8 +72,7 @@ void *tide_map_add(struct tide_map *map, struct tide_slice key, size_t entry_byt
     if (entry == NULL)
         return NULL;
     copy = (uint8_t *)entry + entry_bytes;
-    if (key.len > 0)
-        memcpy(copy, key.ptr, key.len);
+    tide_copy(copy, key.ptr, key.len);
     if (tide_map_insert(map, entry, (struct tide_slice){copy, key.len}) == TIDE_OK)
         return entry;
     tide_mem_free(entry);

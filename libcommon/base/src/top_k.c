@@ -90,10 +90,8 @@ static void *add_new(struct tide_top_k *top, struct tide_slice owner, struct tid
     entry.text = tide_mem_alloc(owner.len + key.len);
     if (entry.text == NULL)
         return NULL;
-    if (owner.len > 0)
-        memcpy(entry.text, owner.ptr, owner.len);
-    if (key.len > 0)
-        memcpy(entry.text + owner.len, key.ptr, key.len);
+    tide_copy(entry.text, owner.ptr, owner.len);
+    tide_copy(entry.text + owner.len, key.ptr, key.len);
     if (at < top->count) {
         /* The new key may have been replaced itself before, so it begins with the weight that this
          * one had. Otherwise many rare keys would keep a frequent one out for ever. */

@@ -101,10 +101,8 @@ enum tide_err tide__cluster_map_copy_room(const struct tide_cluster_map *map, ui
         tide_cluster_map_free(copy);
         return TIDE_ERR_NO_MEMORY;
     }
-    if (map->node_count > 0)
-        memcpy(copy->nodes, map->nodes, map->node_count * sizeof(*map->nodes));
-    if (map->shard_count > 0)
-        memcpy(copy->shards, map->shards, map->shard_count * sizeof(*map->shards));
+    tide_copy(copy->nodes, map->nodes, map->node_count * sizeof(*map->nodes));
+    tide_copy(copy->shards, map->shards, map->shard_count * sizeof(*map->shards));
     *out = copy;
     return TIDE_OK;
 }
@@ -461,8 +459,7 @@ static bool shard_read(const Cluster__Shard *from, struct tide_cluster_map *map,
             .replaced = from->replicas[i]->replaced,
             .unknown_fields = unknown_fields_of(&from->replicas[i]->base, map)};
     out->initial_count = (uint32_t)from->n_initial;
-    if (from->n_initial > 0)
-        memcpy(out->initial, from->initial, from->n_initial * sizeof(out->initial[0]));
+    tide_copy(out->initial, from->initial, from->n_initial * sizeof(out->initial[0]));
     out->unknown_fields = unknown_fields_of(&from->base, map);
     return true;
 }

@@ -158,8 +158,7 @@ static void put_plain(struct tide_buf *out, struct tide_slice text)
     if (to == NULL)
         return;
     to[0] = '"';
-    if (text.len > 0)
-        memcpy(to + 1, text.ptr, text.len);
+    tide_copy(to + 1, text.ptr, text.len);
     to[text.len + 1] = '"';
     out->len += text.len + 2;
 }

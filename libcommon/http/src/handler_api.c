@@ -26,8 +26,7 @@ struct tide_http_exchange *tide__http_exchange_new(struct tide__http_conn *conn,
     if (x == NULL)
         return NULL;
     memset(x, 0, sizeof(*x));
-    if (text.len > 0)
-        memcpy(x + 1, text.ptr, text.len);
+    tide_copy(x + 1, text.ptr, text.len);
     x->server = server;
     x->conn = conn;
     x->loop = conn->loop;

@@ -1,7 +1,6 @@
 /* TLS below the reads and writes of socket_io.c. */
 #include "event_loop_private.h"
 
-#include <errno.h>
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 #include <sys/socket.h>

@@ -5,7 +5,6 @@
 #include "index_private.h"
 
 #include <roaring/roaring.h>
-#include <stdlib.h>
 
 #include "tide/base/binary.h"
 

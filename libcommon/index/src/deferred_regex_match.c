@@ -1,7 +1,5 @@
 #include "deferred_regex_match_private.h"
 
-#include "series_ref_set_private.h"
-
 #include "tide/base/clock.h"
 
 /* How long regular expressions may work before the lock is released. */

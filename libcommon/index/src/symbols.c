@@ -89,8 +89,7 @@ static enum tide_err text_add(struct tide__symbols *symbols, struct tide_slice t
         return err;
     at = tide__vec_at(&symbols->text, *position, TIDE__TEXT_SHIFT, 1);
     at = tide_store_uvarint(at, (uint32_t)text.len);
-    if (text.len > 0)
-        memcpy(at, text.ptr, text.len);
+    tide_copy(at, text.ptr, text.len);
     return TIDE_OK;
 }
 

@@ -38,8 +38,7 @@ static bool literals_add(struct parser *p, struct literals *set, struct tide_sli
 
         if (items == NULL)
             return give_up(p, true);
-        if (set->count > 0)
-            memcpy(items, set->items, set->count * sizeof(*items));
+        tide_copy(items, set->items, set->count * sizeof(*items));
         set->items = items;
         set->capacity = capacity;
     }

@@ -208,8 +208,7 @@ bool tide_object_prefix_copy(struct tide_slice bytes, char out[TIDE_OBJECT_NAME_
 {
     if (bytes.len > TIDE_OBJECT_NAME_BYTES_MAX)
         return false;
-    if (bytes.len > 0)
-        memcpy(out, bytes.ptr, bytes.len);
+    tide_copy(out, bytes.ptr, bytes.len);
     out[bytes.len] = '\0';
     return strlen(out) == bytes.len;
 }

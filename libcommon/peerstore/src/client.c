@@ -12,8 +12,6 @@
 #include "tide/proto/proto.h"
 #include "tide/signal/block_name.h"
 
-#include <stdlib.h>
-
 /* A node that does not respond to a read in time is skipped. It gets another chance, with more
  * time, if no other node has the block. */
 #define READ_TIMEOUT_MS 2000
@@ -91,8 +89,7 @@ static enum tide_err nodes_find(struct tide_peerstore *blocks, const char *name,
         out->count++;
     }
     tide_cluster_view_release(blocks->view, map);
-    if (out->count > 1)
-        qsort(out->list, out->count, sizeof(out->list[0]), by_rank);
+    tide_sort(out->list, out->count, sizeof(out->list[0]), by_rank);
     return TIDE_OK;
 }
 
@@ -219,8 +216,7 @@ static enum tide_err read_anywhere(struct tide_peerstore *blocks, struct origin 
         if ((damaged & bit_of(nodes.list[i].id)) != 0)
             nodes.list[i].rank = UINT64_MAX;
     }
-    if (nodes.count > 1)
-        qsort(nodes.list, nodes.count, sizeof(nodes.list[0]), by_rank);
+    tide_sort(nodes.list, nodes.count, sizeof(nodes.list[0]), by_rank);
     for (int pass = 0; (pass < 2 || (busy && pass < BUSY_PASSES_MAX)) && nodes.count > 0; pass++) {
         const uint32_t count = nodes.count;
 
@@ -522,8 +518,7 @@ static int by_name(const void *a, const void *b)
 /* Lists each object once, with the time when a node stored it last. */
 static void emit_listing(struct listing *listing, tide_objects_sink sink, void *context)
 {
-    if (listing->count > 1)
-        qsort(listing->list, listing->count, sizeof(*listing->list), by_name);
+    tide_sort(listing->list, listing->count, sizeof(*listing->list), by_name);
     for (size_t i = 0; i < listing->count; i++) {
         const struct listed *object = &listing->list[i];
 

@@ -322,8 +322,7 @@ static int by_name(const void *a, const void *b)
 
 static void page_cut(struct page *page)
 {
-    if (page->count > 1)
-        qsort(page->list, page->count, sizeof(*page->list), by_name);
+    tide_sort(page->list, page->count, sizeof(*page->list), by_name);
     if (page->count > PAGE_BLOCKS) {
         page->count = PAGE_BLOCKS;
         page->more = true;

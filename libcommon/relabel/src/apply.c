@@ -254,8 +254,7 @@ enum tide_err tide_relabel_apply(const struct tide_relabel *relabel, struct tide
     w.pairs = tide_arena_new_array(arena, w.capacity, sizeof(*w.pairs));
     if (w.pairs == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (labels.count > 0)
-        memcpy(w.pairs, labels.pairs, labels.count * sizeof(*w.pairs));
+    tide_copy(w.pairs, labels.pairs, labels.count * sizeof(*w.pairs));
     for (size_t i = 0; err == TIDE_OK && i < relabel->count; i++)
         err = apply(&w, &relabel->rules[i]);
     if (err == TIDE_OK)

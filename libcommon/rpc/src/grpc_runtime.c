@@ -10,7 +10,6 @@
 #include <grpc/support/time.h>
 #include <limits.h>
 #include <signal.h>
-#include <stdio.h>
 
 #define MESSAGE_BYTES_DEFAULT (80 << 20)
 /* Size of an HTTP/2 frame. Larger frames need less CPU for large messages (a call with 128 KiB

@@ -5,8 +5,6 @@
 
 #include "shard.pb-c.h"
 
-#include <time.h>
-
 #define POLL_MS 20
 /* How long tide_shard_call() waits for a leader. */
 #define LEADER_MS 10000
@@ -41,7 +39,6 @@ enum tide_err tide_shard_call_leader(struct tide_cluster_view *view, const Shard
                                      struct tide_arena *arena, Shard__Response **out,
                                      struct tide_diag *diag)
 {
-    const struct timespec pause = {0, POLL_MS * 1000000L};
     int64_t waited_ms = 0; /* The time in which a leader works on the request does not count. */
     struct tide_diag cause;
     enum tide_err err;
@@ -57,7 +54,7 @@ enum tide_err tide_shard_call_leader(struct tide_cluster_view *view, const Shard
         if ((err != TIDE_ERR_NOT_LEADER && err != TIDE_ERR_UNAVAILABLE) ||
             waited_ms >= retry_for_ms || tide_clock_mono_ms() >= deadline_ms)
             break;
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(POLL_MS);
         waited_ms += POLL_MS;
     }
     if (err != TIDE_OK)

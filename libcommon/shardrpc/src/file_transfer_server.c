@@ -2,7 +2,6 @@
  * skips transfers whose stream has no room, and waits when it is ahead of the rate. */
 #include "tide/shardrpc/fetch.h"
 
-#include "fetch_private.h"
 #include "file_transfer_wire_private.h"
 
 #include "tide/base/clock.h"
@@ -14,9 +13,7 @@
 
 #include <errno.h>
 #include <pthread.h>
-#include <stdio.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #define METHOD "/tide.Files/Fetch"

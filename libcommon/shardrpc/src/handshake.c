@@ -5,8 +5,6 @@
 #include "tide/base/hex.h"
 #include "tide/proto/proto.h"
 
-#include <stdio.h>
-
 bool tide__hello_write(struct tide_cluster_view *view, uint32_t from, uint32_t to,
                        struct tide_buf *out)
 {

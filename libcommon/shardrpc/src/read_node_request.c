@@ -7,7 +7,6 @@
 #include "tide/base/mem.h"
 
 #include <stdio.h>
-#include <time.h>
 
 /* Most bytes of page requests that wait to be sent. */
 #define REQUESTS_BYTES_MAX ((size_t)1 << 20)

@@ -10,17 +10,10 @@ uint32_t tide__read_lane_of(struct tide_slice request)
 {
     struct tide_wire w = tide_wire_of(request);
     struct tide_slice tenant;
-    uint32_t tag;
 
-    while (w.at < w.end && tide_wire_tag(&w, &tag)) {
-        if (tag == TENANT_TAG)
-            return tide_wire_bytes(&w, &tenant)
-                       ? (uint32_t)(tide_hash64(tenant, 0) % TIDE__READ_LANES)
-                       : 0;
-        if (!tide_wire_skip(&w, tag))
-            break;
-    }
-    return 0;
+    if (!tide_wire_next(&w, TIDE_WIRE_FIELD(TENANT_TAG), &tenant))
+        return 0;
+    return (uint32_t)(tide_hash64(tenant, 0) % TIDE__READ_LANES);
 }
 
 bool tide__read_queue_add(struct tide__read_queue *queue, struct tide__read_task *task)

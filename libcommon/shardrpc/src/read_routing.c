@@ -7,8 +7,6 @@
 #include "tide/base/mem.h"
 #include "tide/tenant/tenant.h"
 
-#include <stdlib.h>
-
 struct list {
     struct tide__read_shard *items;
     size_t count, capacity;
@@ -78,8 +76,7 @@ static enum tide_err route(struct tide__read_round *round, struct tide_routing r
         tide_mem_free(list.items);
         return err;
     }
-    if (list.count > 1)
-        qsort(list.items, list.count, sizeof(*list.items), by_shard);
+    tide_sort(list.items, list.count, sizeof(*list.items), by_shard);
     tide_mem_free(round->wanted);
     tide_mem_free(round->shards);
     round->wanted = list.items;
@@ -155,6 +152,6 @@ enum tide_err tide__read_ranges_set(const struct tide__read_round *round)
     for (size_t i = 0; i < round->wanted_count; i++)
         fan->ranges[i] =
             tide_shard_range_keys(&round->wanted[i].range, tide_tenant_hash(fan->tenant));
-    qsort(fan->ranges, fan->range_count, sizeof(*fan->ranges), by_keys);
+    tide_sort(fan->ranges, fan->range_count, sizeof(*fan->ranges), by_keys);
     return TIDE_OK;
 }

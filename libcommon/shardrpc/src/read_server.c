@@ -14,7 +14,6 @@
 #include "tide/tracing/trace.h"
 
 #include <pthread.h>
-#include <stdio.h>
 #include <unistd.h>
 
 #define MEMORY_BYTES_MAX_DEFAULT ((uint64_t)1 << 30)

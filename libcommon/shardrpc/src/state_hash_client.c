@@ -5,8 +5,6 @@
 
 #include "shard.pb-c.h"
 
-#include <time.h>
-
 #define POLL_MS 20
 /* Shortest timeout for the response of a replica, even if another one has used up the time before.
  */
@@ -47,7 +45,6 @@ static enum tide_err ask(struct tide_cluster_view *view, Shard__Request__Method 
 static void read_digest(struct tide_cluster_view *view, uint32_t shard, uint64_t index,
                         int64_t deadline_ms, struct tide_replica_digest *out)
 {
-    const struct timespec pause = {0, POLL_MS * 1000000L};
 
     while (true) {
         out->err = ask(view, SHARD__REQUEST__METHOD__DIGEST, shard, deadline_ms, out, NULL);
@@ -58,7 +55,7 @@ static void read_digest(struct tide_cluster_view *view, uint32_t shard, uint64_t
                 out->err = TIDE_ERR_TIMEOUT;
             return;
         }
-        nanosleep(&pause, NULL);
+        tide_clock_sleep_ms(POLL_MS);
     }
 }
 

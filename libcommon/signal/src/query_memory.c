@@ -288,8 +288,7 @@ void *tide_query_memory_entry(struct tide_query_memory *memory, struct tide_map 
     entry = tide_query_memory_array(memory, 1, entry_bytes + key.len, err);
     if (entry == NULL)
         return NULL;
-    if (key.len > 0)
-        memcpy(entry + entry_bytes, key.ptr, key.len);
+    tide_copy(entry + entry_bytes, key.ptr, key.len);
     *err = tide_map_insert(map, (struct tide_map_node *)(void *)entry,
                            (struct tide_slice){entry + entry_bytes, key.len});
     return *err == TIDE_OK ? entry : NULL;

@@ -99,8 +99,7 @@ static void *append(struct parser *p, void **array, size_t *count, size_t bytes_
 
         if (larger == NULL)
             return NULL;
-        if (*count > 0)
-            memcpy(larger, *array, *count * bytes_each);
+        tide_copy(larger, *array, *count * bytes_each);
         *array = larger;
     }
     return (uint8_t *)*array + bytes_each * (*count)++;

@@ -1,8 +1,6 @@
 /* The calls for metadata, exemplars, and the canonical text of a query. */
 #include "querier_private.h"
 
-#include <stdlib.h>
-
 /* ---- metadata ---- */
 
 static bool take_metadata(void *context, const union tide_source_response *response)

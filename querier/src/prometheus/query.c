@@ -4,8 +4,6 @@
 #include "tide/base/clock.h"
 #include "tide/base/metrics.h"
 
-#include <stdio.h>
-
 TIDE_HISTOGRAM_SECONDS(instant_seconds, "tide_querier_query_duration_seconds", "kind=\"instant\"",
                        "Duration of query evaluation, excluding sending the response.");
 TIDE_HISTOGRAM_SECONDS(range_seconds, "tide_querier_query_duration_seconds", "kind=\"range\"",
@@ -128,8 +126,7 @@ static void write_result(struct call *call, const struct tide_engine_result *res
             tide_arena_new_array(call->memory.arena, warning_count + 1, sizeof(*more));
 
         if (more != NULL) {
-            if (warning_count > 0)
-                memcpy(more, warnings, warning_count * sizeof(*more));
+            tide_copy(more, warnings, warning_count * sizeof(*more));
             more[warning_count++] = truncated;
             warnings = more;
         }

@@ -3,9 +3,6 @@
 
 #include "tide/base/rfc3339.h"
 
-#include <stdio.h>
-#include <stdlib.h>
-
 /* ---- status/tsdb ---- */
 
 /* Series are counted for this long by default. With churn, counting all that ever existed would

@@ -8,8 +8,6 @@
 #include "tide/base/search.h"
 #include "tide/codec/json.h"
 
-#include <stdlib.h>
-
 /* Most tenants that are listed. They are the ones with the largest blocks. */
 #define TENANTS_MAX 100u
 /* After waiting this long for shards that do not respond, the others are skipped. */
@@ -172,8 +170,7 @@ static enum tide_err json_all(struct tide_json *json, struct totals *g,
     tide_json_field_u64(json, "unreachableShards", g->unreachable);
     tide_json_field_u64(json, "tenantCount", g->tenant_count);
     tide_json_field_array(json, "tenants");
-    if (g->tenant_count > 0)
-        qsort(g->tenants, g->tenant_count, sizeof(*g->tenants), by_bytes_descending);
+    tide_sort(g->tenants, g->tenant_count, sizeof(*g->tenants), by_bytes_descending);
     for (size_t i = 0; i < g->tenant_count && i < TENANTS_MAX; i++) {
         tide_json_object_begin(json);
         tide_json_field_string(json, "tenant", g->tenants[i].name);

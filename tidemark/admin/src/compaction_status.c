@@ -6,8 +6,6 @@
 #include "tide/base/mem.h"
 #include "tide/shardrpc/client.h"
 
-#include <stdlib.h>
-
 /* Time limit for one ingester, and for all that do not respond. */
 #define REQUEST_MS 1000
 #define UNREACHABLE_MS 2000
@@ -199,8 +197,7 @@ static enum tide_err json_failures(const struct tide__compactor_statuses *all,
     for (size_t i = 0; i < all->count; i++)
         for (size_t k = 0; k < all->list[i]->n_failures; k++)
             list[count++] = all->list[i]->failures[k];
-    if (count > 0)
-        qsort(list, count, sizeof(Shard__CompactionFailure *), by_time_descending);
+    tide_sort(list, count, sizeof(Shard__CompactionFailure *), by_time_descending);
     for (size_t i = 0; i < count && i < TIDE_COMPACTOR_FAILURES_KEPT; i++)
         json_failure(json, list[i]);
     tide_mem_free(list);

@@ -7,7 +7,6 @@
 #include "tide/base/rfc3339.h"
 
 #include <math.h>
-#include <stdlib.h>
 #include <time.h>
 #include <unistd.h>
 

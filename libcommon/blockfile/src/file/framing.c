@@ -67,8 +67,7 @@ enum tide_err tide__page_frame_write(struct tide_slice raw, void **high_state, s
     if (stored <= 0 || !saves_enough(raw.len, (size_t)stored, high_state != NULL)) {
         codec = RAW;
         stored = (int)raw.len;
-        if (raw.len > 0)
-            memcpy(room, raw.ptr, raw.len);
+        tide_copy(room, raw.ptr, raw.len);
     }
     frame_end(out, (size_t)stored, raw.len, codec);
     return TIDE_OK;
@@ -83,8 +82,7 @@ enum tide_err tide__page_frame_store(struct tide_slice raw, struct tide_buf *out
     room = tide_buf_reserve(out, TIDE_PAGE_FRAME_HEAD_BYTES + raw.len);
     if (room == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (raw.len > 0)
-        memcpy(room + TIDE_PAGE_FRAME_HEAD_BYTES, raw.ptr, raw.len);
+    tide_copy(room + TIDE_PAGE_FRAME_HEAD_BYTES, raw.ptr, raw.len);
     frame_end(out, raw.len, raw.len, RAW);
     return TIDE_OK;
 }

@@ -59,10 +59,8 @@ enum tide_err tide_dictionary_add(struct tide_dictionary *d, const struct tide_l
     text = tide_arena_alloc(d->texts, name_len + value_len + 1);
     if (text == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (name_len > 0)
-        memcpy(text, pair->name.ptr, name_len);
-    if (value_len > 0)
-        memcpy(text + name_len, pair->value.ptr, value_len);
+    tide_copy(text, pair->name.ptr, name_len);
+    tide_copy(text + name_len, pair->value.ptr, value_len);
     d->text_bytes += name_len + value_len;
     *id = (uint32_t)d->count++;
     d->entries[*id] =

@@ -42,7 +42,6 @@ struct tide__index_runs {
     struct tide_spill_stream rows;
 };
 
-void tide__time_range_put(const struct tide_block_time_range *times, struct tide_buf *out);
 struct tide_block_time_range tide__time_range_get(struct tide_reader *r);
 
 /* Implements tide_block_index_writer_finish(), once all streams are closed. */

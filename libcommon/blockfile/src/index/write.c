@@ -99,7 +99,7 @@ void tide__symbol_summary_join(struct tide__symbol_summary *summary,
     tide_block_time_range_join(&summary->times, &other->times);
 }
 
-void tide__time_range_put(const struct tide_block_time_range *times, struct tide_buf *out)
+static void time_range_put(const struct tide_block_time_range *times, struct tide_buf *out)
 {
     tide_buf_u64(out, (uint64_t)times->min_ms);
     tide_buf_uvarint(out, (uint64_t)times->max_ms - (uint64_t)times->min_ms);
@@ -129,7 +129,7 @@ static enum tide_err pair_spill(struct tide_block_index_writer *w, struct tide_s
     tide_buf_uvarint(out, summary->series);
     tide_buf_uvarint(out, summary->first);
     tide_buf_uvarint(out, summary->last - summary->first);
-    tide__time_range_put(&summary->times, out);
+    time_range_put(&summary->times, out);
     /* Consecutive series need no postings. */
     for (uint32_t i = 1;
          err == TIDE_OK && i < summary->series && summary->series <= summary->last - summary->first;
@@ -202,7 +202,7 @@ static enum tide_err series_end(struct tide_block_index_writer *w, struct tide_d
         w->runs.times = w->times;
     tide_block_time_range_join(&w->runs.times, &w->times);
     tide_buf_u32(out, w->key);
-    tide__time_range_put(&w->times, out);
+    time_range_put(&w->times, out);
     tide_buf_uvarint(out, w->pair_count);
     for (size_t i = 0; i < w->pair_count; i++) {
         const uint32_t before =

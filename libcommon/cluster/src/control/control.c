@@ -29,8 +29,7 @@ static enum tide_err seeds_copy(struct tide_control *control,
         if (control->seeds[i] == NULL)
             return TIDE_ERR_NO_MEMORY;
     }
-    if (control->seed_count > 0)
-        qsort(control->seeds, control->seed_count, sizeof(char *), compare_text);
+    tide_sort(control->seeds, control->seed_count, sizeof(char *), compare_text);
     for (uint32_t i = 0; i < control->seed_count; i++) {
         if (kept > 0 && strcmp(control->seeds[kept - 1], control->seeds[i]) == 0)
             tide_mem_free(control->seeds[i]);

@@ -264,7 +264,6 @@ void tide__join_submit(struct tide_control *control, struct tide_rpc_call *call,
  * them. */
 uint64_t tide__reports_store(struct tide_control *control, Cluster__Report *report,
                              struct tide_arena *arena);
-void tide__reports_unref_locked(struct tide__shared_report *kept);
 void tide__reports_drop_locked(struct tide_control *control);
 /* Fills out with what is known about each node of the map. kept holds the reports that out points
  * to, until tide__reports_release(). Returns false if this node is not the control leader, or has

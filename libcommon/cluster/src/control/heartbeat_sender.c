@@ -74,8 +74,7 @@ static enum tide_err add_group0(struct tide_arena *arena, Cluster__ShardReport *
     shards = tide_arena_new_array(arena, report->n_shards + 1, sizeof(Cluster__ShardReport *));
     if (shards == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (report->n_shards > 0)
-        memcpy(shards, report->shards, report->n_shards * sizeof(Cluster__ShardReport *));
+    tide_copy(shards, report->shards, report->n_shards * sizeof(Cluster__ShardReport *));
     shards[report->n_shards++] = group0;
     report->shards = shards;
     return TIDE_OK;

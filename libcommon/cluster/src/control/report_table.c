@@ -8,11 +8,11 @@
 /* Longer than an election takes. */
 #define LOST_MS 3000
 
-void tide__reports_unref_locked(struct tide__shared_report *kept)
+static void reports_unref_locked(struct tide__shared_report *kept)
 {
     if (kept == NULL || --kept->refs > 0)
         return;
-    tide__reports_unref_locked(kept->base);
+    reports_unref_locked(kept->base);
     tide_arena_free(kept->arena);
     tide_mem_free(kept);
 }
@@ -20,7 +20,7 @@ void tide__reports_unref_locked(struct tide__shared_report *kept)
 void tide__reports_drop_locked(struct tide_control *control)
 {
     for (uint32_t i = 0; i < TIDE_CLUSTER_NODES_MAX; i++) {
-        tide__reports_unref_locked(control->reports[i].kept);
+        reports_unref_locked(control->reports[i].kept);
         control->reports[i] = (struct tide__node_report){0};
     }
 }
@@ -70,10 +70,10 @@ uint64_t tide__reports_store(struct tide_control *control, Cluster__Report *repo
     }
     if (complete_locked(kept, report, slot->node == report->node ? slot->kept : NULL)) {
         number = report->number;
-        tide__reports_unref_locked(slot->kept);
+        reports_unref_locked(slot->kept);
         *slot = (struct tide__node_report){report->node, tide_clock_mono_ms(), kept};
     } else {
-        tide__reports_unref_locked(kept);
+        reports_unref_locked(kept);
     }
     pthread_mutex_unlock(&control->lock);
     return number;
@@ -174,6 +174,6 @@ void tide__reports_release(struct tide_control *control, struct tide__shared_rep
 {
     pthread_mutex_lock(&control->lock);
     for (uint32_t i = 0; i < count; i++)
-        tide__reports_unref_locked(kept[i]);
+        reports_unref_locked(kept[i]);
     pthread_mutex_unlock(&control->lock);
 }

@@ -48,7 +48,7 @@ enum tide_err tide__group_err(int raft_code)
     }
 }
 
-void tide__group_kill(struct tide__group *group, enum tide_err err, const char *reason)
+static void group_kill(struct tide__group *group, enum tide_err err, const char *reason)
 {
     if (group->dead)
         return;
@@ -299,7 +299,7 @@ static int step_once(struct tide__group *group, struct raft_event *event,
     code = tide__libraft_step(group, event, &update);
     if (code != 0) {
         if (event->type != RAFT_SUBMIT && event->type != RAFT_TRANSFER)
-            tide__group_kill(group, tide__group_err(code), raft_strerror(code));
+            group_kill(group, tide__group_err(code), raft_strerror(code));
         return code;
     }
     err = process_update(group, &update, input, last_before);
@@ -312,7 +312,7 @@ static int step_once(struct tide__group *group, struct raft_event *event,
             raft_free(update.entries.batch[0].buf.base);
     }
     if (err != TIDE_OK) {
-        tide__group_kill(group, err, "a Raft update could not be processed");
+        group_kill(group, err, "a Raft update could not be processed");
         return RAFT_NOMEM;
     }
     return 0;
@@ -394,7 +394,7 @@ static bool apply_some(struct tide__group *group)
            (index = next_to_apply(group, limit)) != 0)
         err = apply_one(group, index, &bytes);
     if (err != TIDE_OK)
-        tide__group_kill(group, err, "a committed entry cannot be read");
+        group_kill(group, err, "a committed entry cannot be read");
     if (group->applied == before)
         return false;
     tide__cache_evict(group);
@@ -410,7 +410,7 @@ static void notify_configuration(struct tide__group *group)
 
     event.configuration.index = next->index;
     if (code != 0)
-        tide__group_kill(group, tide__group_err(code), "a configuration cannot be decoded");
+        group_kill(group, tide__group_err(code), "a configuration cannot be decoded");
     else
         (void)step_once(group, &event, &input);
 }
@@ -431,7 +431,7 @@ static void append_barrier(struct tide__group *group)
     if (err != TIDE_OK)
         tide__payload_unref(empty);
     if (err == TIDE_ERR_NO_MEMORY)
-        tide__group_kill(group, err, "a leader's barrier cannot be appended");
+        group_kill(group, err, "a leader's barrier cannot be appended");
 }
 
 /* Carries out the consequences of a step. Applies at most about apply_bytes_max. */
@@ -656,8 +656,7 @@ static void receive_append(struct tide__group *group, const struct tide__message
     struct tide__message message = *received;
 
     if (!tide__patch_trim_append(group, &message)) {
-        tide__group_kill(group, TIDE_ERR_CORRUPT,
-                         "the leader's log conflicts with the local checkpoint");
+        group_kill(group, TIDE_ERR_CORRUPT, "the leader's log conflicts with the local checkpoint");
         return;
     }
     do {
@@ -690,8 +689,7 @@ static void receive_snapshot(struct tide__group *group, const struct tide__messa
     converted.install_snapshot.data.len = len;
     if (converted.install_snapshot.data.base == NULL)
         return;
-    if (len > 0)
-        memcpy(converted.install_snapshot.data.base, snapshot->manifest.ptr, len);
+    tide_copy(converted.install_snapshot.data.base, snapshot->manifest.ptr, len);
     if (tide__conf_to_raft(tide_buf_view(&snapshot->conf), &converted.install_snapshot.conf) != 0) {
         raft_free(converted.install_snapshot.data.base);
         return;
@@ -828,7 +826,7 @@ static void snapshot_persisted(struct tide__group *group, const struct tide__op 
     if (snapshot->index == group->raft.snapshot_index)
         return; /* Only the manifest is new. */
     if (tide__metadata_set(snapshot, &event.snapshot.metadata) != TIDE_OK) {
-        tide__group_kill(group, TIDE_ERR_NO_MEMORY, "a configuration cannot be decoded");
+        group_kill(group, TIDE_ERR_NO_MEMORY, "a configuration cannot be decoded");
         return;
     }
     event.snapshot.trailing = (unsigned)(snapshot->index - op->keep + 1);
@@ -848,13 +846,13 @@ static void install_persisted(struct tide__group *group, const struct tide__op *
     group->cut_count = 0;
     if (tide__confs_reset(group, snapshot) != TIDE_OK ||
         tide__metadata_set(snapshot, &event.persisted_snapshot.metadata) != TIDE_OK) {
-        tide__group_kill(group, TIDE_ERR_NO_MEMORY, "a configuration cannot be decoded");
+        group_kill(group, TIDE_ERR_NO_MEMORY, "a configuration cannot be decoded");
         return;
     }
     err = group->hooks.restore(group->hooks.context, snapshot);
     if (err != TIDE_OK) {
         raft_configuration_close(&event.persisted_snapshot.metadata.configuration);
-        tide__group_kill(group, err, "a fetched snapshot cannot be restored");
+        group_kill(group, err, "a fetched snapshot cannot be restored");
         return;
     }
     event.persisted_snapshot.last = true;
@@ -933,7 +931,7 @@ void tide__group_fetched(struct tide__group *group, struct tide__snapshot *snaps
 
     if (op == NULL) {
         tide__snapshot_unref(snapshot);
-        tide__group_kill(group, TIDE_ERR_NO_MEMORY, "a fetched snapshot cannot be stored");
+        group_kill(group, TIDE_ERR_NO_MEMORY, "a fetched snapshot cannot be stored");
         return;
     }
     op->snapshot = snapshot;

@@ -140,7 +140,6 @@ struct tide__group {
 
 /* Processes an event and all its consequences. Returns libraft's result. */
 int tide__group_step(struct tide__group *group, struct raft_event *event);
-void tide__group_kill(struct tide__group *group, enum tide_err err, const char *reason);
 /* Appends entries as leader. */
 TIDE_CHECK_RESULT enum tide_err tide__group_append(struct tide__group *group,
                                                    enum tide__entry_type type,

@@ -632,7 +632,6 @@ void tide__loop_stop(struct tide__loop *loop)
     if (loop->started)
         pthread_join(loop->thread, NULL);
     pthread_mutex_lock(&loop->lock);
-    loop->stopped = true;
     pthread_mutex_unlock(&loop->lock);
     /* Calls that arrived after the last turn. */
     turn_take(loop, 0, &rest);

@@ -197,7 +197,6 @@ struct tide__loop {
     bool broken;    /* The log's generation has ended. */
     bool recovered; /* The log has a new generation. */
     bool stopping;
-    bool stopped;
 
     struct tide_raft_group *groups;
     struct tide_raft_group *ticking;                /* Groups that need ticks, or have work. */

@@ -19,8 +19,7 @@ static size_t packed_bytes(struct tide_slice text)
 static uint8_t *pack_text(uint8_t *to, struct tide_slice text)
 {
     to = tide_store_uvarint(to, text.len);
-    if (text.len > 0)
-        memcpy(to, text.ptr, text.len);
+    tide_copy(to, text.ptr, text.len);
     return to + text.len;
 }
 
@@ -276,8 +275,7 @@ bool tide__logs_metadata_pack(struct tide__logs_input *input,
         }
         if (rest.failed)
             return tide_frame_expect(reader, false);
-        if (rest.rest.len > 0)
-            memcpy(to, rest.rest.ptr, rest.rest.len);
+        tide_copy(to, rest.rest.ptr, rest.rest.len);
         to += rest.rest.len;
         offsets[row + 1] = (uint32_t)(to - bytes);
     }

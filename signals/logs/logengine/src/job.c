@@ -5,7 +5,6 @@
 #include "tide/base/clock.h"
 #include "tide/logengine/read_ops.h"
 #include "tide/model/tenant_federation.h"
-#include "tide/promql/logs.h"
 
 enum tide_err tide__job_stream(const struct tide__job *job, struct tide_arena *scratch,
                                struct tide_labels *stream)

@@ -120,10 +120,9 @@ static enum tide_err run_decode(struct reading *r, const struct tide__run *run,
     if (err != TIDE_OK)
         return err;
     runs = tide_logs_decoder_runs(r->reader->decoder, &count);
-    if (run->index >= count || runs[run->index].count != run->count) {
-        tide_diag_set(&r->why, "a chunk does not match the list of its runs");
-        return TIDE_ERR_CORRUPT;
-    }
+    if (run->index >= count || runs[run->index].count != run->count)
+        return tide_diag_err(&r->why, TIDE_ERR_CORRUPT,
+                             "a chunk does not match the list of its runs");
     err = tide_logs_decoder_batch(r->reader->decoder, run->index, labels, run->span.min_ns,
                                   run->span.max_ns, out, &r->why);
     out->sequence = run->sequence;

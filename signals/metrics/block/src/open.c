@@ -39,8 +39,7 @@ static enum tide_err header_read(struct tide_slice in, struct tide_block_info *i
 
     if (tenant.len > TIDE_BLOCK_TENANT_BYTES_MAX)
         return TIDE_ERR_CORRUPT;
-    if (tenant.len > 0)
-        memcpy(info->tenant, tenant.ptr, tenant.len);
+    tide_copy(info->tenant, tenant.ptr, tenant.len);
     info->tenant[tenant.len] = '\0';
     info->shard = tide_get_u32(&r);
     info->level = tide_get_u32(&r);

@@ -156,8 +156,7 @@ static enum tide_err route_metadata(const struct tide_metadata_store *store,
     if (err == TIDE_OK)
         err = tide_buf_ok(&names.list);
     count = err == TIDE_OK ? names.list.len / sizeof(struct tide_slice) : 0;
-    if (count > 0)
-        qsort(names.list.ptr, count, sizeof(struct tide_slice), tide_compare_slices);
+    tide_sort(names.list.ptr, count, sizeof(struct tide_slice), tide_compare_slices);
     for (uint32_t i = 0; err == TIDE_OK && i < push->metadata_count; i++) {
         const struct tide_label name = {TIDE_SLICE(TIDE_LABEL_METRIC), push->metadata[i].metric};
         const struct tide_hash128 identity = tide_labels_identity(

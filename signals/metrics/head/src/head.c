@@ -234,7 +234,7 @@ enum tide_err tide__clock_take(struct tide_head *head, uint32_t *id)
     return tide_pages_add(&head->clocks, sizeof(struct tide__clock));
 }
 
-void tide__clock_give(struct tide_head *head, uint32_t id)
+static void clock_give(struct tide_head *head, uint32_t id)
 {
     *tide__clock(&head->clocks, id) = (struct tide__clock){.first = head->clock_free};
     head->clock_free = id + 1;
@@ -243,7 +243,7 @@ void tide__clock_give(struct tide_head *head, uint32_t id)
 void tide__open_drop(struct tide_head *head, struct tide__record *r)
 {
     if (r->open.owner & TIDE__TIMED)
-        tide__clock_give(head, r->column);
+        clock_give(head, r->column);
     r->open.owner &= (uint8_t)~TIDE__TIMED;
     tide_chunk_drop(&head->segments, &r->open);
     head->open_samples -= r->count;

@@ -215,7 +215,6 @@ TIDE_CHECK_RESULT enum tide_err tide__head_record_add(struct tide_head *head, ui
 void tide__head_record_remove(struct tide_head *head, uint32_t ref);
 /* Gets an uninitialised clock. Errors: TIDE_ERR_NO_MEMORY. */
 TIDE_CHECK_RESULT enum tide_err tide__clock_take(struct tide_head *head, uint32_t *id);
-void tide__clock_give(struct tide_head *head, uint32_t id);
 /* Drops the open chunk with its samples. */
 void tide__open_drop(struct tide_head *head, struct tide__record *r);
 /* Free memory that a frozen view may still read. If there is a view, tide__head_defer_free() keeps

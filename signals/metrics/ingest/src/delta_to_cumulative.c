@@ -10,8 +10,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
-#include <stdlib.h>
-
 TIDE_COUNTER(repeated_deltas, "tide_ingester_delta_points_deduplicated_total", "",
              "OTLP delta points dropped as duplicates.");
 
@@ -166,8 +164,7 @@ static enum tide_err save(struct deltas *deltas, int64_t ts_ms, int64_t start_ms
     saved->start_ms = start_ms;
     saved->bits = bits;
     saved->histogram_bytes = histogram.len;
-    if (histogram.len > 0)
-        memcpy(saved->histogram, histogram.ptr, histogram.len);
+    tide_copy(saved->histogram, histogram.ptr, histogram.len);
     tide_mem_free(deltas->saved);
     deltas->saved = saved;
     return TIDE_OK;
@@ -239,8 +236,7 @@ static enum tide_err remember(struct series_table *table, const struct delta *de
 
         if (added == NULL)
             return TIDE_ERR_NO_MEMORY;
-        if (deltas->count > 0)
-            memcpy(added, deltas->added, deltas->count * sizeof(*added));
+        tide_copy(added, deltas->added, deltas->count * sizeof(*added));
         tide_mem_free(deltas->added);
         deltas->added = added;
         deltas->count++;
@@ -295,7 +291,7 @@ static struct delta *sorted_deltas(const struct tide_push *push, const struct ti
             .ts_ms = push->histogram_times_ms[i],
             .start_ms = push->histogram_starts_ms == NULL ? 0 : push->histogram_starts_ms[i],
             .histogram = push->histograms[i]};
-    qsort(list, count, sizeof(*list), by_series_and_time);
+    tide_sort(list, count, sizeof(*list), by_series_and_time);
     return list;
 }
 
@@ -360,8 +356,7 @@ enum tide_err tide__deltas_append(struct applier *applier, struct tenant *tenant
         if (err == TIDE_OK)
             rejects.items[rejects.count++] = (struct tide_push_reject){list[i].index, why};
     }
-    if (rejects.count > 0)
-        qsort(rejects.items, rejects.count, sizeof(*rejects.items), by_index);
+    tide_sort(rejects.items, rejects.count, sizeof(*rejects.items), by_index);
     tide_mem_free(applier->rejects.items);
     applier->rejects = rejects;
     tide_buf_deinit(&a.sum.encoded);

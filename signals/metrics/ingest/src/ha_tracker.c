@@ -95,8 +95,7 @@ static struct tide__ha_series_range joined(struct tide__ha_series_range a,
 static void ranges_get(const struct tide__ha_series *m, struct ranges *out)
 {
     out->count = m->older_count;
-    if (out->count > 0)
-        memcpy(out->list, m->older, out->count * sizeof(*out->list));
+    tide_copy(out->list, m->older, out->count * sizeof(*out->list));
     if (m->newest.last != 0)
         out->list[out->count++] = m->newest;
 }
@@ -147,8 +146,7 @@ static enum tide_err ranges_set(struct tide__ha_series *m, struct ranges *r)
         m->older = older;
         m->older_count = (uint32_t)older_count;
     }
-    if (older_count > 0)
-        memcpy(m->older, r->list, older_count * sizeof(*m->older));
+    tide_copy(m->older, r->list, older_count * sizeof(*m->older));
     m->newest = r->list[older_count];
     return TIDE_OK;
 }

@@ -116,8 +116,7 @@ static enum tide_err keep_series(struct tenant *tenant)
             refs[count++] = tide_head_set_ref(set, i);
     set->ops->free(set);
     /* In the order of the index, which saves many cache misses. */
-    if (count > 1)
-        qsort(refs, count, sizeof(*refs), tide_compare_u32);
+    tide_sort(refs, count, sizeof(*refs), tide_compare_u32);
     err = refs == NULL ? TIDE_ERR_NO_MEMORY : tide__tenant_remove(tenant, refs, count);
     tide_mem_free(refs);
     return err == TIDE_OK ? tide_head_repack(tenant->head) : err;

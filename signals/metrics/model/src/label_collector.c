@@ -3,8 +3,6 @@
 #include "tide/base/compare.h"
 #include "tide/base/mem.h"
 
-#include <stdlib.h>
-
 enum state { NEW, NOTED, GIVEN };
 
 void tide_label_collector_deinit(struct tide_label_collector *collector)
@@ -58,7 +56,7 @@ static void bound_update(struct tide_label_collector *collector)
         return;
     for (size_t i = 0; i < count; i++)
         texts[i] = tide_symbols_text(&collector->seen, i);
-    qsort(texts, count, sizeof(*texts), tide_compare_slices);
+    tide_sort(texts, count, sizeof(*texts), tide_compare_slices);
     if (tide_symbols_find(&collector->seen, texts[collector->text_limit - 1], &number))
         collector->bound = (size_t)number + 1;
     collector->bound_texts = count;
@@ -123,10 +121,8 @@ enum tide_err tide_label_collector_narrow(const struct tide_label_collector *col
     for (size_t i = 0; i < collector->seen.count; i++)
         if (collector->states.ptr[i] == NOTED)
             values[count++] = tide_symbols_text(&collector->seen, i);
-    if (count > 0)
-        qsort(values, count, sizeof(*values), tide_compare_slices);
-    if (select->matcher_count > 0)
-        memcpy(matchers, select->matchers, select->matcher_count * sizeof(*matchers));
+    tide_sort(values, count, sizeof(*values), tide_compare_slices);
+    tide_copy(matchers, select->matchers, select->matcher_count * sizeof(*matchers));
     matchers[select->matcher_count++] = (struct tide_matcher){.op = TIDE_MATCH_RE,
                                                               .name = name,
                                                               .kind = TIDE_MATCH_LITERALS,

@@ -274,8 +274,7 @@ enum tide_err tide__push_raw_decode(struct tide_reader *r, void *out, size_t cou
 {
     const struct tide_slice column = tide_get_slice(r, (uint64_t)count * item_bytes);
 
-    if (column.len > 0)
-        memcpy(out, column.ptr, column.len);
+    tide_copy(out, column.ptr, column.len);
     return tide_get_ok(r);
 }
 

@@ -4,8 +4,6 @@
 
 #include "tide/base/mem.h"
 
-#include <stdlib.h>
-
 /* Which parts of a histogram the nodes above a selector use. */
 enum use {
     /* Only count and sum. */
@@ -254,8 +252,7 @@ static void mark_shared(const struct info_walk *w, struct counted *counted, uint
     for (uint32_t id = 0; id < eval->query.node_count; id++)
         if (w->nodes[id] != NULL && w->nodes[id]->kind != TIDE_EXPR_PAREN)
             counted[n++] = (struct counted){eval->hashes[id], id, 0};
-    if (n > 0)
-        qsort(counted, n, sizeof(*counted), counted_by_hash);
+    tide_sort(counted, n, sizeof(*counted), counted_by_hash);
     for (uint32_t from = 0; from < n;) {
         uint32_t to = from;
 

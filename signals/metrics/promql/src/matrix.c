@@ -337,8 +337,7 @@ enum tide_err tide__names_sorted(struct tide__eval *eval, const struct tide_slic
 
     if (sorted == NULL)
         return tide__eval_no_memory(eval);
-    if (count > 0)
-        memcpy(sorted, names, count * sizeof(*sorted));
+    tide_copy(sorted, names, count * sizeof(*sorted));
     qsort(sorted, count, sizeof(*sorted), tide_compare_slices);
     for (size_t i = 0; i < count; i++)
         if (kept == 0 || !tide_slice_eq(sorted[kept - 1], sorted[i]))

@@ -98,8 +98,7 @@ static enum tide_err move_row(struct tide__sparse *sparse, uint32_t i,
     block = tide_mem_alloc(block_bytes(layout));
     if (block == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (count > 0)
-        memcpy(block, row->values, count * sizeof(*block));
+    tide_copy(block, row->values, count * sizeof(*block));
     row->values = block;
     if (layout->has_gaps)
         row->times_ms = memcpy(block + layout->capacity, row->times_ms, count * sizeof(int64_t));

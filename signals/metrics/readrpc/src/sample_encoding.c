@@ -307,8 +307,7 @@ static enum tide_err values_decode(struct tide_slice bytes, uint8_t form, size_t
     if (values == NULL)
         return TIDE_ERR_NO_MEMORY;
     if (form == VALUES_RAW) {
-        if (raw > 0)
-            memcpy(values, bytes.ptr, raw);
+        tide_copy(values, bytes.ptr, raw);
     } else if (bytes.len > INT32_MAX || LZ4_decompress_safe((const char *)bytes.ptr, (char *)values,
                                                             (int)bytes.len, (int)raw) != (int)raw) {
         return TIDE_ERR_CORRUPT;

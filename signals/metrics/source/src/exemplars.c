@@ -1,7 +1,6 @@
 /* Lists exemplars: first those of the heads, then those of the blocks. One may be in both. */
 #include "storage_private.h"
 
-#include "tide/block/exemplars.h"
 #include "tide/source/block_merge.h"
 
 struct exemplars {

@@ -82,8 +82,7 @@ static enum tide_err names_emit(struct candidates *c, size_t i, struct tide_sele
 
     if (matchers == NULL)
         return TIDE_ERR_NO_MEMORY;
-    if (last > 0)
-        memcpy(matchers, select->matchers, last * sizeof(*matchers));
+    tide_copy(matchers, select->matchers, last * sizeof(*matchers));
     select->matchers = matchers;
     for (size_t k = 0; err == TIDE_OK && more && k < c->collector.seen.count; k++) {
         const struct tide_slice name = tide_symbols_text(&c->collector.seen, k);

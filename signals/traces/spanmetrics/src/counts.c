@@ -32,8 +32,7 @@ static size_t name_pack(struct tide_slice name, uint8_t *out)
         /* Of invalid UTF-8 nothing may be left, but an empty service would mean the overflow. */
         name.len = cut.len > 0 ? cut.len : TIDE__NAME_BYTES_MAX;
     }
-    if (name.len > 0)
-        memcpy(out, name.ptr, name.len);
+    tide_copy(out, name.ptr, name.len);
     if (!tide_slice_is_utf8(name))
         for (size_t i = 0; i < name.len; i++)
             out[i] = out[i] < 0x80 ? out[i] : (uint8_t)'?';

@@ -6,7 +6,22 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
+
+/* Like memcpy() and qsort(), but an empty array may be NULL, which C leaves undefined for those. */
+static inline void tide_copy(void *to, const void *from, size_t bytes)
+{
+    if (bytes > 0)
+        memcpy(to, from, bytes);
+}
+
+static inline void tide_sort(void *items, size_t count, size_t item_bytes,
+                             int (*compare)(const void *, const void *))
+{
+    if (count > 1)
+        qsort(items, count, item_bytes, compare);
+}
 
 /* Borrowed bytes, passed by value, not NUL-terminated. ptr may be NULL if len is 0. */
 struct tide_slice {

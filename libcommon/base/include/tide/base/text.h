@@ -26,8 +26,7 @@ static inline struct tide_slice tide_slice_copy_to(uint8_t **to, struct tide_sli
 {
     const struct tide_slice copy = {*to, s.len};
 
-    if (s.len > 0)
-        memcpy(*to, s.ptr, s.len);
+    tide_copy(*to, s.ptr, s.len);
     *to += s.len;
     return copy;
 }

@@ -149,6 +149,21 @@ static inline bool tide_wire_skip(struct tide_wire *w, uint32_t tag)
     return open_groups == 0;
 }
 
+/* Reads the next length-delimited value of a field, and skips all else. Returns false at the end of
+ * the message, or with `why` if the message is malformed. */
+static inline bool tide_wire_next(struct tide_wire *w, uint32_t field, struct tide_slice *out)
+{
+    uint32_t tag;
+
+    while (w->at < w->end && tide_wire_tag(w, &tag)) {
+        if (tag == TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES))
+            return tide_wire_bytes(w, out);
+        if (!tide_wire_skip(w, tag))
+            break;
+    }
+    return false;
+}
+
 /* Handles a tag that no other case accepted. A known field with the wrong wire type is an error;
  * unknown fields are skipped. */
 static inline bool tide_wire_other(struct tide_wire *w, uint32_t tag, uint32_t known_fields_max)

@@ -3,8 +3,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-#include <inttypes.h>
-
 /* A record ends with the first cell that makes it this long. */
 #define RECORD_BYTES ((size_t)128 << 10)
 /* The deadline is checked before this many cells are moved, which takes some microseconds. */

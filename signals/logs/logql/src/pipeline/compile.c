@@ -4,8 +4,6 @@
 #include "tide/base/compare.h"
 #include "tide/template/log_template.h"
 
-#include <stdlib.h>
-
 /* ---- Lists, which are collected in a buffer ---- */
 
 static void add_name(struct tide_buf *names, struct tide_slice name)
@@ -34,8 +32,7 @@ static struct tide_slice *finish_names(struct tide_buf *list, struct tide_arena 
     struct tide_slice *names = finish_list(list, sizeof(*names), arena, &all);
 
     *count = 0;
-    if (all > 0)
-        qsort(names, all, sizeof(*names), tide_compare_slices);
+    tide_sort(names, all, sizeof(*names), tide_compare_slices);
     for (size_t i = 0; i < all; i++)
         if (*count == 0 || !tide_slice_eq(names[*count - 1], names[i]))
             names[(*count)++] = names[i];

@@ -202,8 +202,7 @@ enum tide_err tide__page_convert(const struct tide__page *page, struct tide__pag
         memcpy(copy->first_chunks, page->first_chunks,
                ((size_t)page->series + 1) * sizeof(*page->first_chunks));
         memcpy(copy->columns, page->columns, page->column_count * sizeof(*page->columns));
-        if (content.len > 0)
-            memcpy(copy->content, content.ptr, content.len);
+        tide_copy(copy->content, content.ptr, content.len);
         for (size_t i = 0, at = 0; i < page->chunk_count; at += aligned(chunks[i++].bytes.len)) {
             copy->chunks[i] = chunks[i];
             copy->chunks[i].bytes.ptr = copy->content + at;

@@ -204,10 +204,9 @@ enum tide_err tide__pins_column(struct tide__pins *pins, const struct tide__colu
         if (err != TIDE_OK)
             return err;
     }
-    if (index >= slot->page->count || slot->page->columns[index].count != reference->count) {
-        tide_diag_set(diag, "block: a chunk refers to a missing timestamp column");
-        return TIDE_ERR_CORRUPT;
-    }
+    if (index >= slot->page->count || slot->page->columns[index].count != reference->count)
+        return tide_diag_err(diag, TIDE_ERR_CORRUPT,
+                             "block: a chunk refers to a missing timestamp column");
     *out = &slot->page->columns[index];
     return TIDE_OK;
 }

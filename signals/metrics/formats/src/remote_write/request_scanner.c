@@ -85,25 +85,13 @@ static enum tide_err read_symbols(struct tide_write_scanner *scanner, struct tid
 {
     struct tide_wire w = tide_wire_of(scanner->body);
 
-    while (w.at < w.end) {
-        struct tide_slice text;
-        uint32_t tag;
-        enum tide_err err;
+    for (struct tide_slice text; tide_wire_next(&w, V2_SYMBOLS, &text);) {
+        const enum tide_err err = add_symbol(scanner, text, diag);
 
-        if (!tide_wire_tag(&w, &tag))
-            return malformed(scanner, &w, diag);
-        if (tag != TIDE_WIRE_TAG(V2_SYMBOLS, TIDE_WIRE_BYTES)) {
-            if (!tide_wire_skip(&w, tag))
-                return malformed(scanner, &w, diag);
-            continue;
-        }
-        if (!tide_wire_bytes(&w, &text))
-            return malformed(scanner, &w, diag);
-        err = add_symbol(scanner, text, diag);
         if (err != TIDE_OK)
             return err;
     }
-    return TIDE_OK;
+    return w.why != NULL ? malformed(scanner, &w, diag) : TIDE_OK;
 }
 
 enum tide_err tide_write_scanner_start(struct tide_write_scanner *scanner,

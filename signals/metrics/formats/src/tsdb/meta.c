@@ -8,7 +8,6 @@
 #include <dirent.h>
 #include <errno.h>
 #include <jansson.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 
 /* The file lists all blocks that the block was merged from, so it can be long. */
@@ -236,8 +235,7 @@ enum tide_err tide_tsdb_find(const char *path, struct tide_tsdb_folders *out,
         tide_tsdb_folders_deinit(&folders);
         return err;
     }
-    if (folders.count > 1)
-        qsort(folders.items, folders.count, sizeof(*folders.items), compare);
+    tide_sort(folders.items, folders.count, sizeof(*folders.items), compare);
     *out = folders;
     return TIDE_OK;
 }

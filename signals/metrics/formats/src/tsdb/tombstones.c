@@ -4,8 +4,6 @@
 
 #include "tide/base/mem.h"
 
-#include <stdlib.h>
-
 static int compare(const void *a, const void *b)
 {
     const struct tsdb_tombstone *x = a, *y = b;
@@ -58,8 +56,7 @@ enum tide_err tide__tsdb_tombstones_read(struct tsdb_file file, struct tsdb_tomb
         tide_mem_free(stones.items);
         return err;
     }
-    if (stones.count > 0)
-        qsort(stones.items, stones.count, sizeof(*stones.items), compare);
+    tide_sort(stones.items, stones.count, sizeof(*stones.items), compare);
     *out = stones;
     return TIDE_OK;
 }

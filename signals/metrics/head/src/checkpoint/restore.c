@@ -322,8 +322,7 @@ static enum tide_err read_ooo_chunk(struct input *in, struct tide_reader *r, str
     chunk->last = last;
     chunk->count = count;
     chunk->bytes = (uint32_t)stream.len;
-    if (stream.len > 0)
-        memcpy(chunk->data, stream.ptr, stream.len);
+    tide_copy(chunk->data, stream.ptr, stream.len);
     err = tide__ooo_add_chunk(&in->head->ooo, ooo, chunk);
     if (err == TIDE_OK)
         tide__map_later(in->head, TIDE__KIND_OOO, ooo->ref, chunk, tide__ooo_chunk_bytes(chunk));

@@ -157,9 +157,8 @@ static enum tide_err copy_histograms(const struct tide__histogram_table *table,
         tide_buf_slice(&copy->open, tide_buf_view(&series->open.stream));
         if (copy->chunks == NULL || tide_buf_ok(&copy->open) != TIDE_OK)
             return TIDE_ERR_NO_MEMORY;
-        if (series->count > 0)
-            memcpy(copy->chunks, series->chunks,
-                   series->count * sizeof(struct tide__histogram_chunk *));
+        tide_copy(copy->chunks, series->chunks,
+                  series->count * sizeof(struct tide__histogram_chunk *));
         copy->count = series->count;
         copy->open_count = series->open.count;
     }

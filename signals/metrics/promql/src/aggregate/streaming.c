@@ -8,8 +8,6 @@
 
 #include "tide/base/mem.h"
 
-#include <stdlib.h>
-
 /* Each thread caches groups by the addresses of their label values. This works because a source
  * returns the same address for the same text. The cache grows if it misses often. */
 #define GROUP_CACHE_SLOTS_MIN 64u
@@ -659,8 +657,7 @@ enum tide_err tide__groups_finish(struct tide__eval *eval, const struct tide_exp
 
     if (err != TIDE_OK)
         return err;
-    if (count > 1)
-        qsort(groups, count, sizeof(struct tide__group *), compare_groups);
+    tide_sort(groups, count, sizeof(struct tide__group *), compare_groups);
     for (size_t i = 0; err == TIDE_OK && i < count; i++) {
         const struct tide__accumulator *accumulator = &groups[i]->accumulator;
         struct tide__row *row = &(*out)->rows[i];

@@ -400,8 +400,7 @@ static enum tide_err value_row_new(struct value_counts *c, uint32_t group, struc
     memcpy(value, text.ptr, text.len);
     memset(values, 0, steps * sizeof(*values));
     memset(present, 0, words * sizeof(*present));
-    if (from.count > 0)
-        memcpy(pairs, from.pairs, from.count * sizeof(*pairs));
+    tide_copy(pairs, from.pairs, from.count * sizeof(*pairs));
     if (!c->label_dropped)
         count = tide__labels_set(pairs, count, c->label, (struct tide_slice){value, text.len});
     c->rows[c->row_count++] =

@@ -5,7 +5,6 @@
 #include "eval_private.h"
 
 #include <float.h>
-#include <stdlib.h>
 
 #include "tide/base/search.h"
 #include "tide/base/text.h"
@@ -321,8 +320,7 @@ enum tide_err tide__histograms_group(const struct tide__call *call, size_t arg,
     tide__label_map_deinit(&map);
     if (err != TIDE_OK)
         return err;
-    if (bucket_count > 0)
-        qsort(h->rows, bucket_count, sizeof(*h->rows), compare_bounds);
+    tide_sort(h->rows, bucket_count, sizeof(*h->rows), compare_bounds);
     for (size_t i = bucket_count; i-- > 0;) {
         struct tide__histogram *histogram = &h->items[h->rows[i].histogram];
 

@@ -118,8 +118,7 @@ static enum tide_err pending_info(const struct tide__call *call, size_t arg, siz
             return tide__eval_no_memory(eval);
         *pending = (struct pending_info){
             .next = *bucket, .key = key, .call = call->expr, .arg = arg, .name_len = name.len};
-        if (name.len > 0)
-            memcpy(pending->name, name.ptr, name.len);
+        tide_copy(pending->name, name.ptr, name.len);
         *bucket = pending;
     }
     *out = &pending->info;

@@ -123,8 +123,7 @@ static enum tide_err new_row(struct info_join *j, const struct tide__row *base,
     j->rows = rows;
     row.labels.pairs = pairs;
     row.labels.count = base->labels.count;
-    if (base->labels.count > 0)
-        memcpy(pairs, base->labels.pairs, base->labels.count * sizeof(*pairs));
+    tide_copy(pairs, base->labels.pairs, base->labels.count * sizeof(*pairs));
     for (size_t i = 0; i < info_count; i++) {
         struct tide_labels from = j->info->rows[infos[i]].labels;
 

@@ -17,8 +17,7 @@ enum tide_err tide__labels_with(struct tide__eval *eval, struct tide_labels labe
 
     if (pairs == NULL)
         return tide__eval_no_memory(eval);
-    if (labels.count > 0)
-        memcpy(pairs, labels.pairs, labels.count * sizeof(*pairs));
+    tide_copy(pairs, labels.pairs, labels.count * sizeof(*pairs));
     *out = (struct tide_labels){pairs, tide__labels_set(pairs, labels.count, name, value)};
     return TIDE_OK;
 }

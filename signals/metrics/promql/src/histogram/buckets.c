@@ -4,8 +4,6 @@
 #include "tide/base/number.h"
 #include "tide/base/text.h"
 
-#include <math.h>
-
 /* ---- One side ---- */
 
 static void side_init(const struct tide_histogram *h, bool positive, struct tide__hist_side *side)
@@ -43,8 +41,8 @@ bool tide__hist_side_next(struct tide__hist_side *side)
     return true;
 }
 
-bool tide__hist_side_last(const struct tide_histogram *h, bool positive,
-                          struct tide__hist_side *side)
+static bool hist_side_last(const struct tide_histogram *h, bool positive,
+                           struct tide__hist_side *side)
 {
     side_init(h, positive, side);
     if (side->count == 0)
@@ -60,7 +58,7 @@ bool tide__hist_side_last(const struct tide_histogram *h, bool positive,
     return true;
 }
 
-bool tide__hist_side_previous(struct tide__hist_side *side)
+static bool hist_side_previous(struct tide__hist_side *side)
 {
     if (side->at == 0)
         return false;
@@ -107,9 +105,9 @@ static bool iter_side(struct tide__hist_iter *it)
     bool positive = begin == it->falling;
 
     if (it->started)
-        return begin ? tide__hist_side_previous(&it->side) : tide__hist_side_next(&it->side);
+        return begin ? hist_side_previous(&it->side) : tide__hist_side_next(&it->side);
     it->started = true;
-    return begin ? tide__hist_side_last(it->h, positive, &it->side)
+    return begin ? hist_side_last(it->h, positive, &it->side)
                  : tide__hist_side_first(it->h, positive, &it->side);
 }
 

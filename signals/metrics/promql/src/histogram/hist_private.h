@@ -39,10 +39,7 @@ struct tide__hist_side {
 /* Moves to the first, last, next or previous bucket. Returns false if there is none. */
 bool tide__hist_side_first(const struct tide_histogram *h, bool positive,
                            struct tide__hist_side *side);
-bool tide__hist_side_last(const struct tide_histogram *h, bool positive,
-                          struct tide__hist_side *side);
 bool tide__hist_side_next(struct tide__hist_side *side);
-bool tide__hist_side_previous(struct tide__hist_side *side);
 /* Returns the bounds of a bucket. They may overlap with the zero bucket. */
 struct tide__hist_bucket tide__hist_bucket_at(const struct tide_histogram *h, bool positive,
                                               int64_t index, double count);
@@ -129,7 +126,6 @@ bool tide__hist_sum_copy(struct tide__hist_sum *to, const struct tide__hist_sum 
 /* For sum.c and align.c. */
 bool tide__hist_list_make(struct tide__hist_list *list, struct tide_arena *arena, uint32_t room,
                           bool compensated);
-void tide__hist_list_add(struct tide__hist_list *list, uint32_t at, double v, double lost);
 /* Changes both to the finest schema, zero threshold and custom bounds that they can have in
  * common. */
 bool tide__hist_align(struct tide__hist_sum *a, struct tide__hist_sum *b, bool *reconciled);

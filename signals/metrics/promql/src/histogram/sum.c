@@ -33,7 +33,7 @@ static void add_to(double *sum, double *lost, double v)
     *lost = k.lost;
 }
 
-void tide__hist_list_add(struct tide__hist_list *list, uint32_t at, double v, double lost)
+static void hist_list_add(struct tide__hist_list *list, uint32_t at, double v, double lost)
 {
     if (list->lost == NULL) {
         list->count[at] += v + lost;
@@ -126,8 +126,8 @@ static bool hist_list_merge(struct tide__hist_list *list, struct tide_arena *are
     for (uint32_t j = 0; j < other->used; j++) {
         while (list->index[at] < other->index[j])
             at++;
-        tide__hist_list_add(list, at, sign * other->count[j],
-                            other->lost == NULL ? 0 : sign * other->lost[j]);
+        hist_list_add(list, at, sign * other->count[j],
+                      other->lost == NULL ? 0 : sign * other->lost[j]);
     }
     return true;
 }
@@ -281,7 +281,7 @@ static void add_side(struct tide__hist_list *list, const struct tide_histogram *
             continue;
         while (list->index[at] < side.index)
             at++;
-        tide__hist_list_add(list, at, sign * side.counts[side.at], 0);
+        hist_list_add(list, at, sign * side.counts[side.at], 0);
     }
 }
 

@@ -284,8 +284,7 @@ bool tide__parse_push(struct tide__parser *p, struct tide__array *array, const v
             tide__parse_no_memory(p);
             return false;
         }
-        if (array->count > 0)
-            memcpy(grown, array->items, array->count * item_bytes);
+        tide_copy(grown, array->items, array->count * item_bytes);
         array->items = grown;
         array->capacity = more;
     }

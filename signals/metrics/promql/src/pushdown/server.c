@@ -407,8 +407,7 @@ static enum tide_err serve_request(const struct tide_pushdown *pushdown,
         err = tide__pushdown_request_read(request->pushdown.encoded, arena, &a.pushdown_request);
     if (err == TIDE_OK) {
         a.pushdown_request.params.tenant = request->select.tenant;
-        if (count > 0)
-            memcpy(a.shards, request->select.shards, count * sizeof(*a.shards));
+        tide_copy(a.shards, request->select.shards, count * sizeof(*a.shards));
         a.shard_count = count;
         err = serve_all(&a, sink, diag);
     }

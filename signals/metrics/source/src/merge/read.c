@@ -8,8 +8,6 @@
 #include "tide/base/integer.h"
 #include "tide/base/mem.h"
 
-#include <stdlib.h>
-
 /* Bytes of merged timestamps that are kept from read to read; at most the query's memory limit
  * divided by this. */
 #define KEPT_TIMES_BYTES (32u << 20)

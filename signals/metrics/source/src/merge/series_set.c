@@ -399,8 +399,7 @@ enum tide_err tide_merge_sets(const struct tide_merge_options *options,
     merge->memory.limits = options->limits;
     merge->identity_seed = options->identity_seed;
     merge->tenant = (struct tide_slice){merge->tenant_bytes, options->tenant.len};
-    if (options->tenant.len > 0)
-        memcpy(merge->tenant_bytes, options->tenant.ptr, options->tenant.len);
+    tide_copy(merge->tenant_bytes, options->tenant.ptr, options->tenant.len);
     err = inputs_take(merge, inputs, count);
     if (err == TIDE_OK)
         err = tombstones_copy(merge, options);

@@ -5,8 +5,6 @@
 #include "tide/base/assert.h"
 #include "tide/base/mem.h"
 
-#include <stdlib.h>
-
 /* The newest part of a head is small, for searches that end early. Later ones grow, because a push
  * is decoded for each part that owns one of its traces. */
 #define FIRST_PART_SPANS 2048u
@@ -53,8 +51,7 @@ static int by_bound(const void *a, const void *b)
 
 static void parts_sort(struct parts *parts)
 {
-    if (parts->count > 1)
-        qsort(parts->list, parts->count, sizeof(*parts->list), by_bound);
+    tide_sort(parts->list, parts->count, sizeof(*parts->list), by_bound);
 }
 
 /* A trace begins no later than its fragment in the part that owns it, unless spans are hidden. */

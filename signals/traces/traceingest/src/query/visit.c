@@ -5,8 +5,6 @@
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
-#include <stdlib.h>
-
 static int by_place_and_id(const void *a, const void *b)
 {
     const struct reference *x = a, *y = b;
@@ -130,8 +128,7 @@ enum tide_err tide__reader_visit(struct reader *reader)
     struct reference *references = reader->references;
     enum tide_err err = TIDE_OK;
 
-    if (reader->reference_count > 1)
-        qsort(references, reader->reference_count, sizeof(*references), by_place_and_id);
+    tide_sort(references, reader->reference_count, sizeof(*references), by_place_and_id);
     for (size_t first = 0, end = 0; err == TIDE_OK && first < reader->reference_count;
          first = end) {
         const uint64_t order = tide__place_order(references[first].place);
