@@ -27,33 +27,6 @@ struct writer {
     const char *fault;
 };
 
-bool tide__otlp_key_value(struct tide_wire *w, struct tide_slice *key, struct tide_slice *value)
-{
-    struct tide_slice record;
-    struct tide_wire m;
-
-    *key = *value = (struct tide_slice){0};
-    if (!tide_wire_bytes(w, &record))
-        return false;
-    m = tide_wire_of(record);
-    while (m.at < m.end) {
-        uint32_t tag;
-        bool ok = tide_wire_tag(&m, &tag);
-
-        if (ok && tag == TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES))
-            ok = tide_wire_bytes(&m, key);
-        else if (ok && tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES))
-            ok = tide_wire_bytes(&m, value);
-        else if (ok)
-            ok = tide_wire_other(&m, tag, 2);
-        if (!ok) {
-            w->at = m.at;
-            return tide_wire_fail(w, m.why);
-        }
-    }
-    return true;
-}
-
 /* Reads an AnyValue. Returns NULL, or what is wrong with it. */
 static const char *read_any(struct tide_slice record, struct any *out)
 {
@@ -169,27 +142,22 @@ static size_t read_map(struct writer *w, struct tide_slice map, struct entry **e
     struct tide_wire m = tide_wire_of(map);
     size_t count = 0, capacity = 0;
 
-    while (w->fault == NULL && m.at < m.end) {
-        uint32_t tag;
-        bool ok = tide_wire_tag(&m, &tag);
-
-        if (ok && tag != TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES)) {
-            ok = tide_wire_skip(&m, tag);
-        } else if (ok && count >= w->bytes_max) {
+    while (w->fault == NULL && tide_wire_seek(&m, 1)) {
+        if (count >= w->bytes_max) {
             w->fault = TOO_LONG;
-        } else if (ok) {
-            if (tide_mem_grow((void **)entries, &capacity, count + 1, sizeof(**entries)) !=
-                TIDE_OK) {
-                w->json.out->failed = true;
-                break;
-            }
-            ok = tide__otlp_key_value(&m, &(*entries)[count].key, &(*entries)[count].value);
-            (*entries)[count].place = count;
-            count += ok;
+            break;
         }
-        if (!ok)
-            w->fault = m.why;
+        if (tide_mem_grow((void **)entries, &capacity, count + 1, sizeof(**entries)) != TIDE_OK) {
+            w->json.out->failed = true;
+            break;
+        }
+        if (!tide_wire_pair(&m, &(*entries)[count].key, &(*entries)[count].value))
+            break;
+        (*entries)[count].place = count;
+        count++;
     }
+    if (m.why != NULL)
+        w->fault = m.why;
     return count;
 }
 

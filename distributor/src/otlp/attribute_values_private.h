@@ -12,7 +12,4 @@ TIDE_CHECK_RESULT enum tide_err tide__otlp_value(struct tide_slice record, size_
                                                  struct tide_arena *arena, struct tide_slice *out,
                                                  const char **why);
 
-/* Reads a KeyValue record. Returns false if it is malformed, with the reason in w->why. */
-bool tide__otlp_key_value(struct tide_wire *w, struct tide_slice *key, struct tide_slice *value);
-
 #endif

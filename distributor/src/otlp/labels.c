@@ -60,18 +60,10 @@ static enum tide_err read_attributes(struct tide_slice message, uint32_t field, 
     size_t kept = 0;
 
     out->count = 0;
-    while (m.at < m.end) {
+    while (tide_wire_seek(&m, field)) {
         struct tide_slice value;
-        uint32_t tag;
         enum tide_err err;
 
-        if (!tide_wire_tag(&m, &tag))
-            goto malformed;
-        if (tag != TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES)) {
-            if (!tide_wire_skip(&m, tag))
-                goto malformed;
-            continue;
-        }
         if (out->count == ATTRIBUTES_MAX) {
             *why = "it has more than 1024 attributes";
             return TIDE_ERR_INVALID;
@@ -80,8 +72,8 @@ static enum tide_err read_attributes(struct tide_slice message, uint32_t field, 
                             sizeof(*out->items));
         if (err != TIDE_OK)
             return err;
-        if (!tide__otlp_key_value(&m, &out->items[out->count].name, &value))
-            goto malformed;
+        if (!tide_wire_pair(&m, &out->items[out->count].name, &value))
+            break;
         err = tide__otlp_value(value, bytes_max, arena, &out->items[out->count].value, why);
         if (err == TIDE_ERR_INVALID && of_resource != NULL &&
             !is_identifying(out->items[out->count].name) &&
@@ -93,16 +85,16 @@ static enum tide_err read_attributes(struct tide_slice message, uint32_t field, 
         }
         out->count++;
     }
+    if (m.why != NULL) {
+        *why = m.why;
+        return TIDE_ERR_INVALID;
+    }
     tide_labels_sort(out->items, out->count);
     for (size_t i = 0; i < out->count; i++)
         if (kept == 0 || !tide_slice_eq(out->items[kept - 1].name, out->items[i].name))
             out->items[kept++] = out->items[i];
     out->count = kept;
     return TIDE_OK;
-
-malformed:
-    *why = m.why;
-    return TIDE_ERR_INVALID;
 }
 
 static const struct tide_label *find_attribute(const struct resource *resource, const char *name)

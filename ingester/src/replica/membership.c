@@ -10,15 +10,6 @@
  * leadership. Catching up with so many takes some milliseconds, which delay the group's writes. */
 #define LAG_MAX 1024u
 
-static const struct tide_raft_member *member_find(const struct tide_raft_members *members,
-                                                  uint64_t replica)
-{
-    for (uint32_t i = 0; i < members->count; i++)
-        if (members->list[i].replica == replica)
-            return &members->list[i];
-    return NULL;
-}
-
 /* Returns whether the map has the replica and does not want it to leave. */
 static bool wanted(const struct tide_cluster_shard *shard, uint64_t replica)
 {
@@ -95,7 +86,7 @@ static struct membership_step step_in(const struct tide_cluster_shard *shard,
 
     for (uint32_t i = 0; i < shard->replica_count; i++) {
         const struct tide_cluster_replica *replica = &shard->replicas[i];
-        const struct tide_raft_member *member = member_find(members, replica->id);
+        const struct tide_raft_member *member = tide_raft_member_find(members, replica->id);
 
         if (replica->state >= TIDE_REPLICA_LEAVING) /* Or a newer program's state. */
             continue;

@@ -15,7 +15,7 @@ static void check_frames(struct tide_slice bytes)
     enum tide_err err;
 
     while ((err = tide__raft_wire_frame_next(&reader, &frame)) == TIDE_OK)
-        tide__raft_wire_frame_add(&again, frame);
+        tide_buf_bytes(&again, frame);
     TIDE_ASSERT(err == TIDE_END || err == TIDE_ERR_CORRUPT);
     reader = tide_reader(bytes);
     hedge = tide_reader(tide_buf_view(&again));

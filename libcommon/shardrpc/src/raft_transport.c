@@ -108,7 +108,7 @@ static bool gather_locked(struct peer *peer, struct tide_slice frame)
         peer->last = batch;
     }
     before = batch->bytes.len;
-    tide__raft_wire_frame_add(&batch->bytes, frame);
+    tide_buf_bytes(&batch->bytes, frame);
     batch->frames++;
     peer->queued += batch->bytes.len - before;
     return true;

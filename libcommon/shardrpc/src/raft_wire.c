@@ -7,11 +7,6 @@
 #define COMPRESSED 0
 #define CLOCK_MAGIC "TRC"
 
-void tide__raft_wire_frame_add(struct tide_buf *message, struct tide_slice frame)
-{
-    tide_buf_bytes(message, frame);
-}
-
 enum tide_err tide__raft_wire_frame_next(struct tide_reader *message, struct tide_slice *frame)
 {
     if (message->rest.len == 0)

@@ -4,10 +4,8 @@
 
 #include "tide/base/slice.h"
 
-/* Appends a frame to a message. */
-void tide__raft_wire_frame_add(struct tide_buf *message, struct tide_slice frame);
 /* Gets the next frame, which borrows from the message. Returns TIDE_END after the last one. Errors:
- * TIDE_ERR_CORRUPT. */
+ * TIDE_ERR_CORRUPT. Frames are appended with tide_buf_bytes(). */
 TIDE_CHECK_RESULT enum tide_err tide__raft_wire_frame_next(struct tide_reader *message,
                                                            struct tide_slice *frame);
 /* Appends the sender's wall clock as a frame that no Raft frame can look like. */

@@ -4,14 +4,14 @@
 #include "tide/codec/protobuf.h"
 
 /* The field `tenant` of read.Request. */
-#define TENANT_TAG TIDE_WIRE_TAG(3, TIDE_WIRE_BYTES)
+#define TENANT_FIELD 3
 
 uint32_t tide__read_lane_of(struct tide_slice request)
 {
     struct tide_wire w = tide_wire_of(request);
     struct tide_slice tenant;
 
-    if (!tide_wire_next(&w, TIDE_WIRE_FIELD(TENANT_TAG), &tenant))
+    if (!tide_wire_next(&w, TENANT_FIELD, &tenant))
         return 0;
     return (uint32_t)(tide_hash64(tenant, 0) % TIDE__READ_LANES);
 }

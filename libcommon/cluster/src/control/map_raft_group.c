@@ -322,15 +322,6 @@ static bool is_voter(const struct tide_cluster_replica *replica)
            (replica->state == TIDE_REPLICA_INITIAL || replica->state == TIDE_REPLICA_VOTER);
 }
 
-static const struct tide_raft_member *find_member(const struct tide_raft_members *members,
-                                                  uint64_t replica)
-{
-    for (uint32_t i = 0; i < members->count; i++)
-        if (members->list[i].replica == replica)
-            return &members->list[i];
-    return NULL;
-}
-
 static uint32_t voters_of(const struct tide_cluster_shard *shard)
 {
     uint32_t count = 0;
@@ -365,7 +356,7 @@ static void change_members(struct tide__group0 *group, const struct tide_cluster
 
     for (uint32_t i = 0; i < map->control.replica_count; i++) {
         const struct tide_cluster_replica *replica = &map->control.replicas[i];
-        const struct tide_raft_member *member = find_member(members, replica->id);
+        const struct tide_raft_member *member = tide_raft_member_find(members, replica->id);
 
         /* Higher numbers are states of newer versions. */
         if (replica->state >= TIDE_REPLICA_LEAVING)

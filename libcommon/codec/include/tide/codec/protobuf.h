@@ -149,19 +149,25 @@ static inline bool tide_wire_skip(struct tide_wire *w, uint32_t tag)
     return open_groups == 0;
 }
 
-/* Reads the next length-delimited value of a field, and skips all else. Returns false at the end of
- * the message, or with `why` if the message is malformed. */
-static inline bool tide_wire_next(struct tide_wire *w, uint32_t field, struct tide_slice *out)
+/* Skips to the next length-delimited value of a field. Returns false at the end of the message, or
+ * with `why` if the message is malformed. */
+static inline bool tide_wire_seek(struct tide_wire *w, uint32_t field)
 {
     uint32_t tag;
 
     while (w->at < w->end && tide_wire_tag(w, &tag)) {
         if (tag == TIDE_WIRE_TAG(field, TIDE_WIRE_BYTES))
-            return tide_wire_bytes(w, out);
+            return true;
         if (!tide_wire_skip(w, tag))
             break;
     }
     return false;
+}
+
+/* Like tide_wire_seek(), and reads the value. */
+static inline bool tide_wire_next(struct tide_wire *w, uint32_t field, struct tide_slice *out)
+{
+    return tide_wire_seek(w, field) && tide_wire_bytes(w, out);
 }
 
 /* Handles a tag that no other case accepted. A known field with the wrong wire type is an error;
@@ -171,6 +177,33 @@ static inline bool tide_wire_other(struct tide_wire *w, uint32_t tag, uint32_t k
     if (TIDE_WIRE_FIELD(tag) <= known_fields_max)
         return tide_wire_fail(w, "a field has the wrong wire type");
     return tide_wire_skip(w, tag);
+}
+
+/* Reads an embedded message of a key (field 1) and a value (field 2). Missing ones are empty. */
+static inline bool tide_wire_pair(struct tide_wire *w, struct tide_slice *key,
+                                  struct tide_slice *value)
+{
+    struct tide_slice record;
+    struct tide_wire m;
+
+    *key = *value = (struct tide_slice){0};
+    if (!tide_wire_bytes(w, &record))
+        return false;
+    m = tide_wire_of(record);
+    while (m.at < m.end) {
+        uint32_t tag;
+        bool ok = tide_wire_tag(&m, &tag);
+
+        if (ok && tag == TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES))
+            ok = tide_wire_bytes(&m, key);
+        else if (ok && tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES))
+            ok = tide_wire_bytes(&m, value);
+        else if (ok)
+            ok = tide_wire_other(&m, tag, 2);
+        if (!ok)
+            return tide_wire_fail(w, m.why);
+    }
+    return true;
 }
 
 #endif

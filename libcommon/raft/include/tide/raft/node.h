@@ -216,6 +216,16 @@ struct tide_raft_members {
 TIDE_CHECK_RESULT enum tide_err tide_raft_members(struct tide_raft_group *group,
                                                   struct tide_raft_members *out);
 
+/* Returns NULL if the replica is not a member. */
+static inline const struct tide_raft_member *
+tide_raft_member_find(const struct tide_raft_members *members, uint64_t replica)
+{
+    for (uint32_t i = 0; i < members->count; i++)
+        if (members->list[i].replica == replica)
+            return &members->list[i];
+    return NULL;
+}
+
 enum tide_raft_change {
     TIDE_RAFT_ADD,     /* Adds a replica as learner. */
     TIDE_RAFT_PROMOTE, /* Makes a learner a voter as soon as it is up to date, after the call

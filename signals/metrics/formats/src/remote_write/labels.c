@@ -11,32 +11,6 @@
 
 /* ---- Records ---- */
 
-/* Reads a Label: name = 1, value = 2. */
-static bool read_label(struct tide_wire *w, struct tide_label *out)
-{
-    struct tide_slice record;
-    struct tide_wire m;
-
-    if (!tide_wire_bytes(w, &record))
-        return false;
-    *out = (struct tide_label){0};
-    m = tide_wire_of(record);
-    while (m.at < m.end) {
-        uint32_t tag;
-        bool ok = tide_wire_tag(&m, &tag);
-
-        if (ok && tag == TIDE_WIRE_TAG(1, TIDE_WIRE_BYTES))
-            ok = tide_wire_bytes(&m, &out->name);
-        else if (ok && tag == TIDE_WIRE_TAG(2, TIDE_WIRE_BYTES))
-            ok = tide_wire_bytes(&m, &out->value);
-        else if (ok)
-            ok = tide_wire_other(&m, tag, 2);
-        if (!ok)
-            return tide_wire_fail(w, m.why);
-    }
-    return true;
-}
-
 static bool add_ref(struct write_refs *refs, uint64_t ref, size_t keep_max, enum tide_err *err)
 {
     refs->count++;
@@ -110,22 +84,15 @@ static enum tide_err next_record(struct label_source *source, struct tide_label 
 {
     struct tide_wire *w = &source->wire;
 
-    while (w->at < w->end) {
-        uint32_t tag;
-
-        if (!tide_wire_tag(w, &tag) ||
-            (tag == TIDE_WIRE_TAG(V1_SERIES_LABELS, TIDE_WIRE_BYTES) ? !read_label(w, out)
-                                                                     : !tide_wire_skip(w, tag))) {
-            *why = w->why;
-            return TIDE_ERR_INVALID;
-        }
-        if (tag == TIDE_WIRE_TAG(V1_SERIES_LABELS, TIDE_WIRE_BYTES)) {
-            source->name_is_utf8 = source->is_ascii || tide_slice_is_utf8(out->name);
-            source->value_is_utf8 = source->is_ascii || tide_slice_is_utf8(out->value);
-            return TIDE_OK;
-        }
+    if (tide_wire_seek(w, V1_SERIES_LABELS) && tide_wire_pair(w, &out->name, &out->value)) {
+        source->name_is_utf8 = source->is_ascii || tide_slice_is_utf8(out->name);
+        source->value_is_utf8 = source->is_ascii || tide_slice_is_utf8(out->value);
+        return TIDE_OK;
     }
-    return TIDE_END;
+    if (w->why == NULL)
+        return TIDE_END;
+    *why = w->why;
+    return TIDE_ERR_INVALID;
 }
 
 enum tide_err tide__next_label(struct label_source *source, struct tide_label *out,

@@ -163,7 +163,6 @@ static enum tide_err plan_chunk(struct tide__reader *rd, struct tide__read_plan 
     struct tide__chunk_slice piece = {
         .stream = stream.ptr, .bytes = (uint32_t)stream.len, .packed = chunk->packed};
     int64_t start_ms = tide__slab_pool_start(&head->slab_pool, id), first_ms, last_ms;
-    enum tide_err err;
 
     for (size_t at = 0; at < stream.len && at < 256; at += 64)
         __builtin_prefetch(stream.ptr + at);
@@ -183,8 +182,7 @@ static enum tide_err plan_chunk(struct tide__reader *rd, struct tide__read_plan 
         return plan_rows(rd, plan, head->columns.items[chunk->first], chunk->row, chunk->count,
                          &piece);
     piece.start_ms = start_ms;
-    err = plan_timed(rd, plan, first_ms, last_ms, chunk->count, &piece);
-    return err;
+    return plan_timed(rd, plan, first_ms, last_ms, chunk->count, &piece);
 }
 
 /* Plans the sealed chunks, newest first, up to the one that begins before the time range. */
