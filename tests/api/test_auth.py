@@ -321,6 +321,57 @@ class Https(Folder):
         wait_until(lambda: self.serial(tide) == 2002)
         self.assertEqual(self.serial(tide), 2002)
 
+    def handshake(self, tide, version=ssl.TLSVersion.TLSv1_2, ciphers="DEFAULT", curve=None):
+        """Returns the cipher suite of a connection with exactly this version, or None if the server refuses it."""
+        context = self.context()
+        context.minimum_version = context.maximum_version = version
+        context.set_ciphers(ciphers)
+        if curve:
+            context.set_ecdh_curve(curve)
+        with contextlib.suppress(ssl.SSLError, ConnectionResetError):
+            with context.wrap_socket(socket.create_connection(("127.0.0.1", tide.port), 20), server_hostname="localhost") as s:
+                return s.cipher()[0]
+        return None
+
+    def test_max_version_and_cipher_suites(self):
+        tide = self.launch("  max_version: TLS12\n"
+                           "  cipher_suites: [TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305]\n")
+        for suite in ("ECDHE-ECDSA-AES128-GCM-SHA256", "ECDHE-ECDSA-CHACHA20-POLY1305"):
+            self.assertEqual(self.handshake(tide, ciphers=suite), suite)
+        self.assertIsNone(self.handshake(tide, ciphers="ECDHE-ECDSA-AES256-GCM-SHA384"))
+        self.assertIsNone(self.handshake(tide, ssl.TLSVersion.TLSv1_3))
+
+    def test_suites_of_tls_13_alone_allow_no_older_suite(self):
+        tide = self.launch("  cipher_suites: [TLS_AES_128_GCM_SHA256]\n")
+        self.assertIsNotNone(self.handshake(tide, ssl.TLSVersion.TLSv1_3))
+        self.assertIsNone(self.handshake(tide))
+
+    def test_min_version_and_curves(self):
+        tide = self.launch("  min_version: TLS13\n  curve_preferences: [CurveP256, CurveP384]\n")
+        self.assertIsNotNone(self.handshake(tide, ssl.TLSVersion.TLSv1_3, curve="secp384r1"))
+        self.assertIsNone(self.handshake(tide, ssl.TLSVersion.TLSv1_3, curve="secp521r1"))
+        self.assertIsNone(self.handshake(tide))
+
+    def test_addresses_as_allowed_names(self):
+        tide = self.launch("  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n"
+                           "  client_allowed_sans: [192.0.2.1, '2001:db8::1']\n")
+        for client, address in (("four", "192.0.2.1"), ("six", "2001:db8:0:0:0:0:0:1"), ("longer", "192.0.2.10")):
+            certificate(self.path(client), self.path("ca"), 5, client, "IP:" + address)
+        self.assertEqual([self.ask(tide, client=client)[0] for client in ("four", "six")], [200, 200])
+        with self.assertRaises(OSError):
+            self.ask(tide, client="longer")
+
+    def test_invalid_settings_are_named(self):
+        config = self.path("t.yaml", "http: {web_config_file: %s}\n" % self.path("web.yaml"))
+        for key, value in (("key_file", "printer.key"), ("key_file", "server.pem"), ("client_auth_type", "Always"),
+                           ("client_auth_type", "RequireAndVerifyClientCert"), ("client_ca_file", "ca.pem"), ("client_allowed_sans", ["a"]),
+                           ("min_version", "SSL3"), ("max_version", "TLS11"), ("cipher_suites", ["ROT13"]), ("curve_preferences", ["P1"])):
+            with self.subTest(key=key, value=value):
+                self.path("web.yaml", json.dumps({"tls_server_config": {"cert_file": "server.pem", "key_file": "server.key", key: value}}))
+                checked = subprocess.run([PROGRAM, "check-config", config], capture_output=True, text=True, timeout=60)
+                self.assertEqual(checked.returncode, 1)
+                self.assertIn("tls_server_config: " + key.replace("_file", ""), checked.stderr)
+
     def test_client_certificates(self):
         tide = self.launch("  client_auth_type: RequireAndVerifyClientCert\n  client_ca_file: ca.pem\n  client_allowed_sans: [grafana]\n")
         self.assertEqual(self.ask(tide, client="grafana")[0], 200)

@@ -357,6 +357,9 @@ static enum tide_err set_ciphers(SSL_CTX *ctx, const struct tide_yaml_strings *n
     if (err == TIDE_OK && list.len > 1 && SSL_CTX_set_cipher_list(ctx, (char *)list.ptr) != 1)
         err = tide_diag_err(diag, TIDE_ERR_INVALID,
                             "tls_server_config: cipher_suites: none of them is supported");
+    /* If only suites of TLS 1.3 are listed, older versions must not fall back to the defaults. */
+    if (names->count > 0 && list.len == 1)
+        SSL_CTX_set_min_proto_version(ctx, TLS1_3_VERSION);
     tide_buf_deinit(&list);
     return err;
 }
