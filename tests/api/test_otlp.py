@@ -113,6 +113,55 @@ class Otlp(unittest.TestCase):
         self.assertEqual(reply.status, 200, reply)
         return reply.json().get("partialSuccess", {})
 
+    def test_attribute_values_of_all_types(self):
+        """Source: OpenTelemetry, "AnyValue representation for non-OTLP protocols". The Collector sorts the keys of a map."""
+        entries = [{"key": "z", "value": {"boolValue": False}}, {"key": "a", "value": {"arrayValue": {"values": [
+            {}, {"bytesValue": "AP8="}, {"stringValue": 'q"'}, {"kvlistValue": {}}]}}}]
+        cases = {"bool": ({"boolValue": True}, "true"), "int": ({"intValue": str(-2 ** 63)}, "-9223372036854775808"),
+                 "small": ({"doubleValue": 1e-7}, "1e-7"), "large": ({"doubleValue": 1e21}, "1e+21"),
+                 "whole": ({"doubleValue": 1e6}, "1000000"), "bytes": ({"bytesValue": "+/8="}, "+/8="),
+                 "map": ({"kvlistValue": {"values": entries}}, r'{"a":[null,"AP8=","q\"",{}],"z":false}')}
+        point = {"timeUnixNano": NOW * 10 ** 9, "asInt": 1, "attributes": [{"key": key, "value": case[0]} for key, case in cases.items()]}
+        self.assertEqual(self.send_json(json.dumps({"name": "typed", "gauge": {"dataPoints": [point]}})), {})
+        (series,) = self.tide.query("typed", NOW)
+        self.assertEqual(series["metric"], dict({key: case[1] for key, case in cases.items()}, __name__="typed"))
+
+    def test_labels_of_scope_and_resource(self):
+        """Source: OpenTelemetry, "Prometheus and OpenMetrics Compatibility"."""
+        scope = field_bytes(1, "library") + field_bytes(2, "1.2") + attributes(3, {"my.key": "v", "name": "dropped"})
+        point = number(1.0, labels={"a_b": "3", "a.b": "1", "a/b": "2", "zone": "of the point"})
+        resource = {"service.namespace": "eu", "service.name": "shop", "service.instance.id": "i1", "zone": "z", "pid": "7"}
+        metrics = field_bytes(1, scope) + field_bytes(2, metric("scoped", 5, [point])) + field_bytes(3, "https://schema.example/1")
+        body = field_bytes(1, field_bytes(1, attributes(1, resource)) + field_bytes(2, metrics))
+        common = {"job": "eu/shop", "instance": "i1", "service_namespace": "eu", "service_name": "shop", "service_instance_id": "i1"}
+        with Tidemark(config="otlp: {promote_scope_metadata: true, promote_all_resource_attributes: true, "
+                             "ignore_resource_attributes: [pid], keep_identifying_resource_attributes: true}\n") as tide:
+            reply = tide.request("POST", PATH, body, {"Content-Type": PROTOBUF})
+            self.assertEqual((reply.status, reply.body), (200, b""))
+            self.assertEqual([series["metric"] for series in tide.query("scoped", NOW)], [dict(
+                common, __name__="scoped", a_b="1;2;3", zone="of the point", otel_scope_name="library", otel_scope_version="1.2",
+                otel_scope_my_key="v", otel_scope_schema_url="https://schema.example/1")])
+            self.assertEqual([series["metric"] for series in tide.query("target_info", NOW)],
+                             [dict(common, __name__="target_info", zone="z", pid="7")])
+
+    def test_exemplars_go_to_the_bucket_of_their_value(self):
+        exemplars = b"".join(field_bytes(8, fixed(2, NOW * 10 ** 9) + field_double(3, value) + attributes(7, {"user": "u"}))
+                             for value in (50.0, 1.0, 1.5))
+        self.send(request(metric("sampled", 9, [histogram([1, 10], [1, 1, 1], 52.5) + exemplars], "", CUMULATIVE)))
+        found = self.tide.get("/api/v1/query_exemplars", query='{__name__=~"sampled.*"}', start=NOW - 1, end=NOW + 1).json()["data"]
+        self.assertEqual({series["seriesLabels"]["le"]: [(e["value"], e["labels"]["user"]) for e in series["exemplars"]] for series in found},
+                         {"1": [("1", "u")], "10": [("1.5", "u")], "+Inf": [("50", "u")]})
+
+    def test_a_truncated_field_is_noticed_at_every_depth(self):
+        for depth in range(6):
+            body = number(1.0)
+            for level, field in enumerate((1, 5, 2, 2, 1, None)):  # From the data point out to the request.
+                body += (field_bytes(1, "cut") if level == 2 else b"") + (field_bytes(99, "unknown")[:-1] if level == depth else b"")
+                body = field_bytes(field, body) if field else body
+            reply = self.send(body)
+            self.assertEqual(reply.status, 400, depth)
+            self.assertIn(b"a length exceeds", reply.body)
+
     def test_json_of_protobuf_printers(self):
         self.assertEqual(self.send_json('''{"name": "printed", "sum": {"aggregation_temporality": "AGGREGATION_TEMPORALITY_CUMULATIVE", "is_monotonic": true,
             "data_points": [{"time_unix_nano": NOW, "as_int": "7", "attributes": [{"key": "a", "value": {"string_value": "b"}}],

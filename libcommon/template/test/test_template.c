@@ -547,6 +547,58 @@ static void test_survives_each_failed_allocation(void **state)
     tide_test_mem_fail_nth(0);
 }
 
+/* Source: Go's packages time and text/template, and Prometheus' "Template reference". */
+static void test_rare_layouts_and_functions(void **state)
+{
+    static const struct example examples[] = {
+        {"{{ (toTime 1136214245).Format \"Monday January 2 002 06 1 3:4:5 PM\" }}", 0,
+         "Monday January 2 002 06 1 3:4:5 PM"},
+        {"{{ (toTime 1735603629).Format \"Monday January 2 002 06 1 3:4:5 PM\" }}", 0,
+         "Tuesday December 31 366 24 12 12:7:9 AM"},
+        {"{{ (toTime 0).Weekday }} {{ (toTime 0).Location }}", 0, "Thursday UTC"},
+        {"{{ toDuration -90 }} {{ toDuration 0.0000025 }} {{ toDuration 2e-9 }}", 0,
+         "-1m30s 2.5µs 2ns"},
+        {"{{ eq true true }} {{ ne true false }} {{ index \"abc\" 1 }}", 0, "true true 98"},
+        {"{{ html \"\\\"\\x00\" }} {{ js \"<=&>\" }}", 0,
+         "&#34;\xef\xbf\xbd \\u003C\\u003D\\u0026\\u003E"},
+        {"{{ urlQueryEscape \"a b&c/d~\" }}", 0, "a+b%26c%2Fd~"},
+        {"{{ query \"up\" | first | strvalue }}", 0, ""},
+        {"{{ humanizeDuration \"+Inf\" }} {{ humanizeTimestamp \"NaN\" }}", 0, "+Inf NaN"},
+    };
+
+    (void)state;
+    CHECK(examples);
+}
+
+static void test_wrong_arguments_fail_when_run(void **state)
+{
+    static const char *const calls[] = {"call 1",
+                                        "eq 1 \"1\"",
+                                        "lt true false",
+                                        "len 1",
+                                        "index 1 0",
+                                        "slice 1",
+                                        "slice \"abc\" 0 1 2",
+                                        "slice \"abc\" 4",
+                                        "toUpper 1",
+                                        "humanize true",
+                                        "first 1",
+                                        "value 1",
+                                        "sortByLabel \"a\" 1",
+                                        "parseDuration \"1x\"",
+                                        "urlQueryEscape 1"};
+
+    (void)state;
+    for (size_t i = 0; i < sizeof(calls) / sizeof(calls[0]); i++) {
+        char text[128];
+
+        (void)snprintf(text, sizeof(text), "{{ if $value }}{{ %s }}{{ end }}", calls[i]);
+        assert_string_equal(run(text, 0), "");
+        if (strncmp(run(text, 1), "error: ", 7) != 0)
+            fail_msg("%s does not fail", calls[i]);
+    }
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
@@ -556,6 +608,8 @@ int main(void)
         cmocka_unit_test(test_rare_syntax),
         cmocka_unit_test(test_rare_verbs),
         cmocka_unit_test(test_times),
+        cmocka_unit_test(test_rare_layouts_and_functions),
+        cmocka_unit_test(test_wrong_arguments_fail_when_run),
         cmocka_unit_test(test_errors),
         cmocka_unit_test(test_long_chains_need_no_stack),
         cmocka_unit_test(test_memory_follows_the_length_of_the_text),

@@ -301,6 +301,11 @@ static void test_templates__have_the_functions_of_loki(void **state)
          "1431848103"},
         {"{{toDateInZone \"2006-01-02T3:04:05PMZ07:00\" \"UTC\" \"2024-02-29T1:02:03.5PMZ\"}}",
          "2024-02-29 13:02:03.5 +0000 UTC"},
+        {"{{toDate \"Monday, January 2 06 15:4:5 MST\" \"Friday, January 2 70 00:1:2 UTC\" | "
+         "unixEpoch}}",
+         "86462"},
+        {"{{toDate \"2006 002\" \"1972 366\" | unixEpoch}}", "94608000"},
+        {"{{toDate \"1/2/06\" \"1/1/69\" | unixEpoch}}", "-31536000"},
         {"{{(toDate \"2006-01-02\" \"2023-02-29\").IsZero}} {{now.IsZero}}", "true false"},
         {"{{$j := fromJson \"{\\\"b\\\":[1,{\\\"c\\\":null}],\\\"a\\\":0,\\\"a\\\":true}\"}}{{$j}} "
          "{{index $j.b 0}}",
