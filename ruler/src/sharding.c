@@ -77,7 +77,7 @@ void tide__ruler_assign_groups(struct tide_ruler *ruler)
 
         for (size_t m = 0; m < ruler->peer_count && owned; m++)
             owned = weight(ruler->peers[m], ruler->set.groups[i]) < own;
-        if (!owned && run->loaded && !run->busy)
+        if (!owned && !run->busy && run->loaded)
             tide__run_disown(run);
         /* An attempt from before another ruler had the group would look like an outage. */
         if (!run->owned && !run->busy)
