@@ -201,7 +201,7 @@ static enum next next_of(struct tide_http_exchange *x)
 
 static struct tide_slice rest_of(const struct tide_buf *buf, size_t at)
 {
-    return (struct tide_slice){buf->ptr + at, buf->len - at};
+    return (struct tide_slice){at == 0 ? buf->ptr : buf->ptr + at, buf->len - at};
 }
 
 /* Updates the counts when the client has received bytes, and wakes a blocked writer. */
