@@ -1,22 +1,43 @@
 /* For LD_PRELOAD: a disk that takes its time to sync, and now and then a long time. Most of what a
- * program does while it waits for its disk never happens on the disks that tests run on. */
+ * program does while it waits for its disk never happens on the disks that tests run on.
+ *
+ * If $DISK_FAULT is set, the test controls the disk instead (gray_failures.py). It is the path of a
+ * symbolic link to "stalled", "failing", "stuck" or the milliseconds of a sync. */
 #include <dlfcn.h>
+#include <errno.h>
+#include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
-typedef int (*sync_function)(int fd);
+#define FAULT_BYTES 16
 
-/* The functions of the C library, which these replace. */
-static sync_function original(const char *name)
+/* Returns a function of the C library, which this file replaces. */
+static void *original(const char *name)
 {
     void *library = dlopen("libc.so.6", RTLD_LAZY);
-    sync_function function;
+    void *function = library == NULL ? NULL : dlsym(library, name);
 
-    *(void **)&function = library == NULL ? NULL : dlsym(library, name);
     if (function == NULL)
         abort();
     return function;
+}
+
+/* Waits while the fault is `blocking`, and gets the one after it. Returns false if the test does
+ * not control the disk. */
+static bool read_fault(const char *blocking, char out[FAULT_BYTES])
+{
+    const char *path = getenv("DISK_FAULT");
+
+    while (path != NULL) {
+        memset(out, 0, FAULT_BYTES);
+        if (readlink(path, out, FAULT_BYTES - 1) < 0 || strcmp(out, blocking) != 0)
+            return true;
+        nanosleep(&(struct timespec){.tv_nsec = 50000000}, NULL);
+    }
+    return false;
 }
 
 /* 5 ms each second time, 400 ms each twentieth. */
@@ -38,22 +59,43 @@ static void wait_for_the_disk(void)
     nanosleep(&time, NULL);
 }
 
+static int sync_slowly(const char *name, int fd)
+{
+    char fault[FAULT_BYTES];
+    int (*next)(int);
+
+    if (!read_fault("stalled", fault)) {
+        wait_for_the_disk();
+    } else if (strcmp(fault, "failing") == 0) {
+        errno = EIO;
+        return -1;
+    } else {
+        const long ms = strtol(fault, NULL, 10);
+
+        nanosleep(&(struct timespec){.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000}, NULL);
+    }
+    *(void **)&next = original(name);
+    return next(fd);
+}
+
 int fsync(int fd)
 {
-    static _Atomic(sync_function) next;
-
-    if (next == NULL)
-        next = original("fsync");
-    wait_for_the_disk();
-    return next(fd);
+    return sync_slowly("fsync", fd);
 }
 
 int fdatasync(int fd)
 {
-    static _Atomic(sync_function) next;
+    return sync_slowly("fdatasync", fd);
+}
 
-    if (next == NULL)
-        next = original("fdatasync");
-    wait_for_the_disk();
-    return next(fd);
+/* The first of the threads that apply entries also watches the free space, so it gets stuck here.
+ */
+int statvfs(const char *restrict path, struct statvfs *restrict out)
+{
+    int (*next)(const char *, struct statvfs *);
+    char fault[FAULT_BYTES];
+
+    (void)read_fault("stuck", fault);
+    *(void **)&next = original("statvfs");
+    return next(path, out);
 }

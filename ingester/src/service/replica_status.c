@@ -162,8 +162,13 @@ enum tide_err tide_ingester_report(struct tide_ingester *ingester, struct tide_a
                                    Cluster__Report *out)
 {
     struct replicas *replicas = ingester->replicas;
-    const uint32_t shard_count = atomic_load(&ingester->shard_count);
+    const enum tide_raft_fault fault = tide_raft_node_fault(ingester->node);
+    uint32_t shard_count = atomic_load(&ingester->shard_count);
 
+    out->fault = (char *)(uintptr_t)tide_raft_fault_name(fault);
+    /* A stuck thread may hold the lock of a shard, and its replicas do not know who leads. */
+    if (fault == TIDE_RAFT_FAULT_THREAD_STUCK)
+        out->number = out->shards_unchanged_since = shard_count = 0;
     if (out->number != 0 && any_changed(ingester))
         out->shards_unchanged_since = 0;
     if (out->shards_unchanged_since == 0)

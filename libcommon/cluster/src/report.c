@@ -72,6 +72,7 @@ enum tide_err tide__report_check(const Cluster__Report *report, struct tide_diag
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid report: %zu shards",
                              report->n_shards);
     if (!tide_slice_is_utf8(tide_slice_str(report->write_failure)) ||
+        !tide_slice_is_utf8(tide_slice_str(report->fault)) ||
         !tide_slice_is_utf8(tide_slice_str(report->store_failure)) ||
         !tide_slice_is_utf8(tide_slice_str(report->copy_failure)))
         return tide_diag_err(diag, TIDE_ERR_CORRUPT, "invalid report: a failure text is not UTF-8");

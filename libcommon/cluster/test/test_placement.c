@@ -442,18 +442,17 @@ static void all_led_by_first(const struct model *model, uint32_t count, struct t
     }
 }
 
-static void test_placement__a_disk_that_takes_no_writes_leads_nothing(void **state)
+static void first_node_leads_nothing(char *write_failure, char *fault)
 {
     struct tide_placement_node known[3] = {{0}};
     struct tide_arena *arena = tide_arena_new(0);
     Cluster__Report reports[3];
-    char failure[] = "the disk is full";
     struct model model;
 
-    (void)state;
     model_init(&model, 4, 3, 0, 8, 3);
     all_led_by_first(&model, 3, arena, reports, known);
-    reports[0].write_failure = failure;
+    reports[0].write_failure = write_failure;
+    reports[0].fault = fault;
     for (int turn = 0; turn < 20; turn++) {
         struct tide_cluster_map *next = NULL;
 
@@ -469,6 +468,13 @@ static void test_placement__a_disk_that_takes_no_writes_leads_nothing(void **sta
     }
     tide_arena_free(arena);
     model_deinit(&model);
+}
+
+static void test_placement__a_disk_that_takes_no_writes_leads_nothing(void **state)
+{
+    (void)state;
+    first_node_leads_nothing((char[]){"the disk is full"}, (char[]){""});
+    first_node_leads_nothing((char[]){""}, (char[]){"disk_stalled"});
 }
 
 static void test_placement__a_disk_that_takes_no_writes_gets_no_replicas(void **state)

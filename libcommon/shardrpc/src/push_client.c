@@ -58,12 +58,12 @@ struct push {
     uint64_t id;       /* SENT: number of this attempt. */
     uint32_t shard;
     enum tide_err why; /* Result of the last attempt. */
-    int64_t linked_ms; /* WAITING, SENT: when it came to the link. */
+    int64_t linked_ms; /* Unless PARKED: when it was routed. */
     int64_t deadline_ms;
     int64_t full_since_ms; /* Since when its leader's disk is full; 0: it is not. */
     int64_t rest_ms;       /* PARKED: it is not tried before this time. */
     struct tide_buf bytes;
-    tide_push_done done;
+    tide_push_done done; /* NULL: a copy has replaced this LOCAL push. */
     void *done_context;
 };
 
@@ -104,6 +104,7 @@ struct tide_push_client {
     uint32_t shard_count;       /* The shards of the routing when a push last needed more. */
     uint64_t bytes;
     uint64_t local_out;
+    int64_t local_looked_ms; /* When requeue_local() last ran. */
     struct tide__push_batch batch;
     struct push_list over; /* Pushes that failed; the timer calls their done(). */
     bool asleep;           /* The timer does nothing until it is woken. */
@@ -426,10 +427,11 @@ static void local_done(void *context, const struct tide_push_result *result)
     bool over;
 
     pthread_mutex_lock(&sink->lock);
-    over = answered(push, result->err, tide_clock_mono_ms());
+    over = push->done == NULL || answered(push, result->err, tide_clock_mono_ms());
     pthread_mutex_unlock(&sink->lock);
     if (over) {
-        push->done(push->done_context, result);
+        if (push->done != NULL)
+            push->done(push->done_context, result);
         push_free(push);
     }
     pthread_mutex_lock(&sink->lock);
@@ -446,6 +448,7 @@ static void route(struct push *push, int64_t now_ms, struct push_list *local)
     struct tide_push_client *sink = push->sink;
     const uint32_t node = tide_cluster_view_leader(sink->options.view, push->shard, NULL);
 
+    push->linked_ms = now_ms;
     if (node != 0 && node == sink->options.local_node && sink->options.local != NULL) {
         push->place = LOCAL;
         sink->local_out++;
@@ -458,7 +461,6 @@ static void route(struct push *push, int64_t now_ms, struct push_list *local)
         return;
     }
     push->place = WAITING;
-    push->linked_ms = now_ms;
     tide__push_batch_add(&sink->batch, push->bytes.len, push->link->waiting.first == NULL, now_ms);
     list_add(&push->link->waiting, push);
 }
@@ -580,6 +582,36 @@ static void requeue(struct link *link, const struct push_list *list, int64_t now
     }
 }
 
+/* Does the same for a push in the sink of this process. That sink still refers to the push, so a
+ * copy takes its place. */
+static void requeue_local(struct push *push, int64_t now_ms)
+{
+    struct tide_push_client *sink = push->sink;
+    const uint32_t leader = tide_cluster_view_leader(sink->options.view, push->shard, NULL);
+    struct push *copy =
+        leader == 0 || leader == sink->options.local_node ? NULL : tide_mem_new(sizeof(*copy));
+
+    if (copy == NULL)
+        return;
+    *copy = (struct push){.sink = sink,
+                          .all_before = push->all_before,
+                          .all_next = push->all_next,
+                          .shard = push->shard,
+                          .deadline_ms = push->deadline_ms,
+                          .done = push->done,
+                          .done_context = push->done_context};
+    tide_buf_slice(&copy->bytes, tide_buf_view(&push->bytes));
+    if (tide_buf_ok(&copy->bytes) != TIDE_OK) {
+        push_free(copy);
+        return;
+    }
+    *(push->all_before != NULL ? &push->all_before->all_next : &sink->all_first) = copy;
+    *(push->all_next != NULL ? &push->all_next->all_before : &sink->all_last) = copy;
+    push->done = NULL;
+    tide_metric_add(&retries, 1);
+    park(copy, TIDE_ERR_UNAVAILABLE, now_ms);
+}
+
 /* If a node hangs its streams stay open, but its shards get other leaders. Parks pushes that such a
  * node has had for a while, so that they go to the new leaders. */
 static void check_stalled_leaders(struct tide_push_client *sink, int64_t now_ms)
@@ -591,6 +623,12 @@ static void check_stalled_leaders(struct tide_push_client *sink, int64_t now_ms)
         requeue(link, &link->sent, now_ms);
         requeue(link, &link->waiting, now_ms);
     }
+    if (sink->local_out == 0 || now_ms - sink->local_looked_ms < SUSPECT_MS)
+        return;
+    sink->local_looked_ms = now_ms;
+    for (struct push *push = sink->all_first; push != NULL; push = push->all_next)
+        if (push->place == LOCAL && now_ms - push->linked_ms >= SUSPECT_MS)
+            requeue_local(push, now_ms);
 }
 
 static int64_t timer_turn(void *context)

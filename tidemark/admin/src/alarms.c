@@ -26,6 +26,7 @@ static const struct {
     [TIDE_ALARM_UNDER_REPLICATED] = {"under_replicated", "under-replicated shards"},
     [TIDE_ALARM_DISK_FULL] = {"disk_full",
                               "ingesters rejecting writes because their disk is full or failing"},
+    [TIDE_ALARM_UNHEALTHY_NODE] = {"unhealthy_node", "ingesters that avoid leadership"},
     [TIDE_ALARM_MISSING_BLOCKS] =
         {"missing_blocks",
          "blocks missing from the object store, or ingesters unable to access it"},
@@ -54,6 +55,7 @@ static const struct {
 ALARM_GAUGE(lost_quorum);
 ALARM_GAUGE(under_replicated);
 ALARM_GAUGE(disk_full);
+ALARM_GAUGE(unhealthy_node);
 ALARM_GAUGE(missing_blocks);
 ALARM_GAUGE(memory_filling_up);
 ALARM_GAUGE(disk_filling_up);
@@ -67,6 +69,7 @@ static struct tide_metric *const gauges[TIDE_ALARM_COUNT] = {
     [TIDE_ALARM_LOST_QUORUM] = &lost_quorum,
     [TIDE_ALARM_UNDER_REPLICATED] = &under_replicated,
     [TIDE_ALARM_DISK_FULL] = &disk_full,
+    [TIDE_ALARM_UNHEALTHY_NODE] = &unhealthy_node,
     [TIDE_ALARM_MISSING_BLOCKS] = &missing_blocks,
     [TIDE_ALARM_MEMORY_FILLING_UP] = &memory_filling_up,
     [TIDE_ALARM_DISK_FILLING_UP] = &disk_filling_up,
@@ -88,9 +91,20 @@ const char *tide_alarm_name(enum tide_alarm alarm)
     return about[alarm].name;
 }
 
-const char *tide_alarm_text(enum tide_alarm alarm)
+struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
+                                     enum tide_alarm alarm)
 {
-    return about[alarm].text;
+    struct tide_diag out;
+
+    tide_diag_set(&out, "%s", about[alarm].text);
+    for (size_t i = 0; alarm == TIDE_ALARM_UNHEALTHY_NODE && i < status->known->n_nodes; i++) {
+        const Cluster__NodeStatus *node = status->known->nodes[i];
+        const struct tide_diag before = out;
+
+        if (node->alive && node->report != NULL && node->report->fault[0] != 0)
+            tide_diag_set(&out, "%s; node %u: %s", before.text, node->id, node->report->fault);
+    }
+    return out;
 }
 
 /* Returns whether the settings of the cluster keep all samples in memory for ever. */
@@ -118,6 +132,7 @@ static void count_nodes(const struct tide_cluster_status *status, uint64_t count
             continue;
         alive++;
         counts[TIDE_ALARM_DISK_FULL] += report->write_failure[0] != 0;
+        counts[TIDE_ALARM_UNHEALTHY_NODE] += report->fault[0] != 0;
         counts[TIDE_ALARM_MISSING_BLOCKS] +=
             report->blocks_missing +
             (report->store_failure[0] != 0 || report->copy_failure[0] != 0);
@@ -179,7 +194,8 @@ bool tide_alarms_any(const struct tide_cluster_status *status)
 /* ---- The worker ---- */
 
 /* Returns whether there is no alarm. */
-static bool tell(struct tide_alarms *alarms, const uint64_t counts[TIDE_ALARM_COUNT])
+static bool tell(struct tide_alarms *alarms, const struct tide_cluster_status *status,
+                 const uint64_t counts[TIDE_ALARM_COUNT])
 {
     bool well = true;
 
@@ -192,7 +208,8 @@ static bool tell(struct tide_alarms *alarms, const uint64_t counts[TIDE_ALARM_CO
         if (before < CHECKS_PENDING && alarms->looks[i] == CHECKS_PENDING)
             tide_log(i < TIDE_ALARM_MEMORY_FILLING_UP ? TIDE_LOG_ERROR : TIDE_LOG_WARN, "cluster",
                      "cluster alarm raised", "alarm=%s count=%llu description=%s", about[i].name,
-                     (unsigned long long)counts[i], about[i].text);
+                     (unsigned long long)counts[i],
+                     tide_alarm_describe(status, (enum tide_alarm)i).text);
         else if (before == CHECKS_PENDING && counts[i] == 0)
             tide_log(TIDE_LOG_INFO, "cluster", "cluster alarm resolved", "alarm=%s", about[i].name);
     }
@@ -204,22 +221,22 @@ static int64_t look(void *context)
     struct tide_alarms *alarms = context;
     struct tide_cluster_status status;
     uint64_t counts[TIDE_ALARM_COUNT] = {0};
-    bool many = false;
+    bool is_large_and_well = false;
 
     const enum tide_err err = tide_control_status(alarms->control, &status, NULL);
 
     if (err == TIDE_OK) {
         tide_alarms_count(&status, counts);
-        many = status.map->shard_count > MANY;
+        is_large_and_well = tell(alarms, &status, counts) && status.map->shard_count > MANY;
         tide_cluster_status_deinit(&status);
     } else if (err == TIDE_ERR_NOT_LEADER) {
         memset(alarms->looks, 0,
                sizeof(alarms->looks)); /* Forget the alarms without logging their end, since another
                                           node reports them now. */
-    } else {
-        return CHECK_MS;
+        for (int i = 0; i < TIDE_ALARM_COUNT; i++)
+            tide_metric_set(gauges[i], 0);
     }
-    return tell(alarms, counts) && many ? CHECK_LARGE_MS : CHECK_MS;
+    return is_large_and_well ? CHECK_LARGE_MS : CHECK_MS;
 }
 
 enum tide_err tide_alarms_new(struct tide_control *control, struct tide_alarms **out)

@@ -29,6 +29,8 @@ static void json_node(const struct tide_cluster_status *status, const struct tid
         tide_json_field_u64(json, "handoffPendingBytes", known->report->blocks_moved_bytes);
         if (known->report->memory_full_ms > 0)
             tide_json_field_u64(json, "memoryFullAtMs", known->report->memory_full_ms);
+        if (known->report->fault[0] != 0)
+            tide_json_field_str(json, "fault", known->report->fault);
         tide_json_field_str(json, "writes",
                             known->report->write_failure[0] == 0 ? "accepted"
                                                                  : known->report->write_failure);
@@ -144,7 +146,8 @@ static void json_alarms(const struct tide_cluster_status *status, struct tide_js
         tide_json_object_begin(json);
         tide_json_field_str(json, "alarm", tide_alarm_name((enum tide_alarm)i));
         tide_json_field_u64(json, "count", counts[i]);
-        tide_json_field_str(json, "description", tide_alarm_text((enum tide_alarm)i));
+        tide_json_field_str(json, "description",
+                            tide_alarm_describe(status, (enum tide_alarm)i).text);
         tide_json_object_end(json);
     }
     tide_json_array_end(json);

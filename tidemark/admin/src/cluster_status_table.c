@@ -58,7 +58,8 @@ static void table_alarms(const struct tide_cluster_status *status, FILE *out)
     for (int i = 0; i < TIDE_ALARM_COUNT; i++)
         if (counts[i] > 0)
             fprintf(out, "%s: %llu %s\n", tide_alarm_name((enum tide_alarm)i),
-                    (unsigned long long)counts[i], tide_alarm_text((enum tide_alarm)i));
+                    (unsigned long long)counts[i],
+                    tide_alarm_describe(status, (enum tide_alarm)i).text);
 }
 
 /* Writes the day when a disk will be full, in UTC. */

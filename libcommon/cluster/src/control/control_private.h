@@ -11,6 +11,7 @@
 #include "tide/base/worker.h"
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #define TIDE__PATH_BYTES 4096
 /* A node that has been silent for longer counts as not alive. Reports come twice a second. */
@@ -199,11 +200,15 @@ struct tide_control {
     struct tide__relay *relays; /* Requests to other processes. */
     /* The shards that this node leads. Group 0 is the last. Term 0: it has never led the shard. */
     Cluster__Leadership leads[TIDE_SHARDS_MAX + 1];
+
+    /* Another node leads group 0, but the replica here may not know it, because a thread is stuck.
+     */
+    atomic_bool is_deposed;
 };
 
 static inline bool tide__control_leads_locked(const struct tide_control *control)
 {
-    return control->leading_since_ms != 0;
+    return control->leading_since_ms != 0 && !atomic_load(&control->is_deposed);
 }
 /* Returns whether group 0 has had no leader for a while, since most of its replicas are down or out
  * of reach. Nodes then keep the reports that still reach them, so that operators can see the state.

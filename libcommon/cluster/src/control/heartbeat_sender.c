@@ -140,6 +140,9 @@ static enum tide_err fill(struct tide__reporter *reporter, struct tide_arena *ar
     const uint64_t group0_state = state_of(group0);
     enum tide_err err;
 
+    atomic_store(&control->is_deposed,
+                 leader != control->identity.node &&
+                     tide_raft_node_fault(control->node) == TIDE_RAFT_FAULT_THREAD_STUCK);
     cluster__report__init(out);
     out->number = ++reporter->number;
     if (leader == reporter->known_to && group0_state == reporter->group0_state)

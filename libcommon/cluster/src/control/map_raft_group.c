@@ -476,7 +476,9 @@ struct tide_cluster_map *tide__group0_map(struct tide__group0 *group)
     const struct tide_cluster_map *map;
 
     pthread_mutex_lock(&group->lock);
-    map = group->term != 0 && group->map != NULL ? tide__cluster_map_ref(group->map) : NULL;
+    map = group->term != 0 && !atomic_load(&group->control->is_deposed) && group->map != NULL
+              ? tide__cluster_map_ref(group->map)
+              : NULL;
     pthread_mutex_unlock(&group->lock);
     return (struct tide_cluster_map *)(uintptr_t)map;
 }
@@ -488,7 +490,7 @@ uint64_t tide__group0_term(struct tide__group0 *group)
     pthread_mutex_lock(&group->lock);
     term = group->term;
     pthread_mutex_unlock(&group->lock);
-    return term;
+    return atomic_load(&group->control->is_deposed) ? 0 : term;
 }
 
 Cluster__ShardReport *tide__group0_report(struct tide__group0 *group, struct tide_arena *arena)

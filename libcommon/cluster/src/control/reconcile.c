@@ -210,7 +210,7 @@ static uint64_t hash_seen(const struct tide_cluster_map *map, uint64_t term,
 
     for (uint32_t i = 0; i < map->node_count; i++) {
         const Cluster__Report *report = known[i].report;
-        uint64_t of_node[7] = {known[i].id, known[i].alive, known[i].dead};
+        uint64_t of_node[8] = {known[i].id, known[i].alive, known[i].dead};
 
         if (report != NULL && report->number == 0)
             return 0;
@@ -219,6 +219,7 @@ static uint64_t hash_seen(const struct tide_cluster_map *map, uint64_t term,
             of_node[4] = report->map_version;
             of_node[5] = report->blocks_needed != 0;
             of_node[6] = report->write_failure[0] != 0;
+            of_node[7] = report->fault[0] != 0;
         }
         hash = tide_hash64((struct tide_slice){(const uint8_t *)of_node, sizeof(of_node)}, hash);
     }

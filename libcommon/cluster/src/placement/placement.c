@@ -361,7 +361,8 @@ static void nodes_init(struct tide__placement *p, const struct tide_placement_no
             out->alive = known[j].alive && !known[j].dead;
             out->full =
                 out->alive && known[j].report != NULL && known[j].report->write_failure[0] != 0;
-            out->target = out->alive && node->state == TIDE_NODE_ACTIVE && !out->full;
+            out->target = out->alive && node->state == TIDE_NODE_ACTIVE && !out->full &&
+                          (known[j].report == NULL || known[j].report->fault[0] == 0);
         }
         out->usable = !out->gone && node->state == TIDE_NODE_ACTIVE;
     }

@@ -72,6 +72,8 @@ static const char *obstacle(const struct reports *reports, uint32_t number)
             return "one of its replicas is unavailable";
         if (node->write_failure[0] != 0 || node->store_failure[0] != 0)
             return "one of its nodes cannot write";
+        if (node->fault[0] != 0)
+            return "one of its nodes is unhealthy";
         if (own->too_large_to_split)
             return "one of its nodes lacks the memory or disk space for two more copies of it";
         if (own->blocks_under_replicated > 0 || node->blocks_missing > 0)

@@ -8,6 +8,7 @@
 #include "tide/base/mem.h"
 #include "tide/base/metrics.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -49,6 +50,8 @@ struct tide__wal {
     uint32_t users;       /* Number of users of db, without the writer. */
     uint64_t generation;
     bool broken;
+    bool probe_wanted;
+    struct tide__wal_timing timing;
     bool stopping;
     struct tide__op *first;
     struct tide__op **last_next;
@@ -241,12 +244,47 @@ static enum tide_err clean(struct tide__wal *wal)
     return err;
 }
 
+static void timing_begin_locked(struct tide__wal *wal)
+{
+    wal->timing.start_ms = (uint64_t)tide_clock_mono_ms();
+    wal->timing.is_writing = true;
+    wal->probe_wanted = false;
+}
+
+static void timing_end_locked(struct tide__wal *wal, bool failed)
+{
+    wal->timing.last_ms = (uint64_t)tide_clock_mono_ms() - wal->timing.start_ms;
+    wal->timing.last_failed = failed;
+    wal->timing.is_writing = false;
+}
+
+/* Syncs a byte of the ballast, whose content does not matter. Releases the lock meanwhile. */
+static void probe_locked(struct tide__wal *wal)
+{
+    char path[PATH_BYTES + 16];
+    bool failed;
+    int fd;
+
+    timing_begin_locked(wal);
+    pthread_mutex_unlock(&wal->lock);
+    ballast_path(wal, path);
+    fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0640);
+    failed = (fd < 0 || write(fd, "", 1) < 0 || fdatasync(fd) != 0) && errno != ENOSPC &&
+             errno != EDQUOT;
+    if (fd >= 0)
+        (void)close(fd);
+    pthread_mutex_lock(&wal->lock);
+    timing_end_locked(wal, failed);
+}
+
 static void write_one_batch_locked(struct tide__wal *wal)
 {
     struct tide__op *batch = take_batch_locked(wal);
     bool live = !wal->broken && batch->epoch == wal->generation;
     enum tide_err err = TIDE_ERR_UNAVAILABLE;
 
+    if (live)
+        timing_begin_locked(wal);
     pthread_mutex_unlock(&wal->lock);
     if (live) {
         err = batch_write(wal, batch);
@@ -260,6 +298,8 @@ static void write_one_batch_locked(struct tide__wal *wal)
             fail(wal, err);
     }
     pthread_mutex_lock(&wal->lock);
+    if (live)
+        timing_end_locked(wal, err == TIDE_ERR_IO);
 }
 
 static void *writer_main(void *context)
@@ -275,6 +315,8 @@ static void *writer_main(void *context)
             tide_cond_wait_ms(&wal->work, &wal->lock, RETRY_MS);
             if (!wal->stopping && wal->first == NULL)
                 try_recover_locked(wal);
+        } else if (wal->probe_wanted) {
+            probe_locked(wal);
         } else {
             pthread_cond_wait(&wal->work, &wal->lock);
         }
@@ -395,6 +437,25 @@ void tide__wal_fail(struct tide__wal *wal, uint64_t generation)
     pthread_mutex_unlock(&wal->lock);
     if (fails)
         wal->hooks.broken(wal->hooks.context, TIDE_ERR_IO);
+}
+
+struct tide__wal_timing tide__wal_timing(struct tide__wal *wal)
+{
+    struct tide__wal_timing timing;
+
+    pthread_mutex_lock(&wal->lock);
+    timing = wal->timing;
+    pthread_mutex_unlock(&wal->lock);
+    return timing;
+}
+
+void tide__wal_probe(struct tide__wal *wal)
+{
+    pthread_mutex_lock(&wal->lock);
+    wal->probe_wanted = true;
+    if (!wal->broken) /* The signal would end the pause before the log is opened again. */
+        pthread_cond_signal(&wal->work);
+    pthread_mutex_unlock(&wal->lock);
 }
 
 enum tide_err tide__wal_free_bytes(const struct tide__wal *wal, uint64_t *out)

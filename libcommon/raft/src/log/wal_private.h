@@ -49,6 +49,17 @@ uint64_t tide__wal_generation(struct tide__wal *wal);
 /* Ends a generation, as after a failed write. */
 void tide__wal_fail(struct tide__wal *wal, uint64_t generation);
 
+/* The latest writes, each with its sync. */
+struct tide__wal_timing {
+    uint64_t start_ms; /* When the newest one began, by tide_clock_mono_ms(). */
+    bool is_writing;   /* It has not ended. */
+    uint64_t last_ms;  /* Duration of the last one that has ended. */
+    bool last_failed;  /* It had an I/O error. A full disk is none. */
+};
+struct tide__wal_timing tide__wal_timing(struct tide__wal *wal);
+/* Requests a small write that only updates the timing. Does not wait for it. */
+void tide__wal_probe(struct tide__wal *wal);
+
 /* Gets the free space on the log's disk. */
 TIDE_CHECK_RESULT enum tide_err tide__wal_free_bytes(const struct tide__wal *wal, uint64_t *out);
 

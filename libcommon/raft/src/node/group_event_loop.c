@@ -18,6 +18,8 @@
 /* A node whose disk gets full transfers leadership away at the next housekeeping, and tries again
  * after this many rounds. */
 #define TRANSFER_EVERY 5
+/* The same after a gray failure. It is more urgent, because writes wait instead of failing. */
+#define FAULT_TRANSFER_EVERY 2
 /* Limit for received messages that wait for a loop. Further ones are dropped; their senders repeat
  * them. */
 #define RECEIVED_BYTES_MAX ((size_t)64 << 20)
@@ -356,14 +358,19 @@ static struct tide_raft_group *group_of(struct tide__loop *loop,
     return group != NULL && group->replica == received->message.to ? group : NULL;
 }
 
-/* Returns whether the message is dropped. While this node's disk is full, it does not let others
- * make it a leader, since it would refuse all writes. It still leads if it is elected: reads need a
- * leader even when all disks are full. */
+/* Returns whether this node would refuse or delay all writes as a leader. */
+static bool is_unfit(const struct tide_raft_node *node)
+{
+    return atomic_load_explicit(&node->disk_full, memory_order_relaxed) ||
+           tide_raft_fault_is_active(tide_raft_node_fault(node));
+}
+
+/* Returns whether the message is dropped. An unfit node does not let others make it a leader. It
+ * still leads if it is elected: reads need a leader even when all disks are full. */
 static bool is_dropped(const struct tide__loop *loop, const struct tide__message *message)
 {
     return (message->entry_count > 0 && loop->unsynced_bytes > UNSYNCED_BYTES_MAX) ||
-           (message->type == TIDE__TIMEOUT_NOW &&
-            atomic_load_explicit(&loop->node->disk_full, memory_order_relaxed));
+           (message->type == TIDE__TIMEOUT_NOW && is_unfit(loop->node));
 }
 
 static void receive(struct tide__loop *loop, struct tide__received *received)
@@ -499,14 +506,17 @@ static void housekeeping(struct tide__loop *loop)
 {
     struct tide_raft_node *node = loop->node;
     const bool full = atomic_load_explicit(&node->disk_full, memory_order_relaxed);
-    const bool transfer_leadership = full && loop->full_rounds % TRANSFER_EVERY == 0;
+    const uint32_t every = full ? TRANSFER_EVERY : FAULT_TRANSFER_EVERY;
     uint64_t lag = 0;
 
-    loop->full_rounds = full ? loop->full_rounds + 1 : 0;
+    loop->unfit_rounds = is_unfit(node) ? loop->unfit_rounds + 1 : 0;
+    if (loop->unfit_rounds % every == 1)
+        for (struct tide_raft_group *group = loop->groups; group != NULL; group = group->next)
+            tide__replica_resign(group, loop->unfit_rounds / every);
     /* Members of a quiescent group lack nothing. */
-    for (struct tide_raft_group *group = transfer_leadership ? loop->groups : loop->ticking;
-         group != NULL; group = transfer_leadership ? group->next : group->next_ticking) {
-        uint64_t lacks = tide__replica_housekeeping(group, transfer_leadership);
+    for (struct tide_raft_group *group = loop->ticking; group != NULL;
+         group = group->next_ticking) {
+        uint64_t lacks = tide__replica_housekeeping(group);
 
         lag = lacks > lag ? lacks : lag;
     }
@@ -697,6 +707,22 @@ void tide__loop_wake(struct tide__loop *loop)
         pthread_cond_signal(&loop->wake);
 }
 
+/* Fails a call, unless the loop has taken it. */
+static void call_cancel_locked(struct tide__loop *loop, struct tide__call *call)
+{
+    struct tide__call **at = &loop->calls;
+
+    while (*at != NULL && *at != call)
+        at = &(*at)->next;
+    if (*at == NULL)
+        return;
+    *at = call->next;
+    if (*at == NULL)
+        loop->calls_next = at;
+    call->err = TIDE_ERR_UNAVAILABLE;
+    call->done = true;
+}
+
 enum tide_err tide__loop_call(struct tide__loop *loop, struct tide__call *call)
 {
     /* The thread would wait for itself. */
@@ -710,8 +736,13 @@ enum tide_err tide__loop_call(struct tide__loop *loop, struct tide__call *call)
     *loop->calls_next = call;
     loop->calls_next = &call->next;
     pthread_cond_signal(&loop->wake);
-    while (!call->done)
-        pthread_cond_wait(&loop->call_done, &loop->lock);
+    while (!call->done) {
+        (void)tide_cond_wait_ms(&loop->call_done, &loop->lock, TIDE__FAULT_CHECK_MS);
+        /* The thread that asks for the members must go on, because it also reports the fault. */
+        if (call->kind == TIDE__CALL_MEMBERS &&
+            tide_raft_node_fault(loop->node) == TIDE_RAFT_FAULT_THREAD_STUCK)
+            call_cancel_locked(loop, call);
+    }
     pthread_mutex_unlock(&loop->lock);
     return call->err;
 }

@@ -74,6 +74,8 @@ enum tide_err tide_raft_node_open(const struct tide_raft_options *options,
     node->heartbeats.replica_bits = 32;
     for (uint32_t i = 0; err == TIDE_OK && i < options->loop_threads; i++)
         err = tide__loop_start(node, i);
+    if (err == TIDE_OK && options->node != 0)
+        err = tide_worker_new(tide__watchdog_check, node, 1, &node->watchdog.worker);
     if (err != TIDE_OK) {
         tide_raft_node_close(node);
         return err;
@@ -87,6 +89,7 @@ void tide_raft_node_close(struct tide_raft_node *node)
     if (node == NULL)
         return;
     atomic_store_explicit(&node->closing, true, memory_order_relaxed);
+    tide_worker_free(node->watchdog.worker);
     /* Stops the log first. The loops can then still apply what it has written. */
     tide__wal_stop(node->wal);
     for (uint32_t i = 0; i < node->loop_count; i++)

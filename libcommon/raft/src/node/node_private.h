@@ -5,12 +5,14 @@
 #ifndef TIDE_RAFT_NODE_NODE_PRIVATE_H
 #define TIDE_RAFT_NODE_NODE_PRIVATE_H
 
+#include "fault_detector_private.h"
 #include "group/coalesced_heartbeat_private.h"
 #include "log/wal_private.h"
 #include "tide/raft/node.h"
 #include "wire_private.h"
 
 #include "tide/base/clock.h"
+#include "tide/base/worker.h"
 
 #include <pthread.h>
 
@@ -67,6 +69,14 @@ struct tide__reading {
     struct tide__read read;
     tide_raft_read_done done;
     void *context;
+};
+
+/* Times the commit of one entry of a group at a time. */
+struct tide__commit_timer {
+    uint64_t term, last_index; /* After the last step. */
+    uint64_t index, start_ms;  /* The entry that is timed; index 0: none. */
+    uint64_t committed_index;  /* The one before, */
+    bool overtaken;            /* which is not durable here yet. */
 };
 
 struct tide_raft_group {
@@ -134,6 +144,7 @@ struct tide_raft_group {
     uint64_t sizes_first;  /* Index of the entry at sizes_front. */
     uint64_t counted_from; /* Entries from this index on count towards log_bytes. */
     struct tide__call *checkpoint;
+    struct tide__commit_timer commit_timer;
 
     /* Guarded by the node's heartbeat_lock. Only this thread writes them. */
     struct tide__quiescence quiescence;
@@ -215,8 +226,20 @@ struct tide__loop {
     atomic_uint_fast64_t turn_ms; /* Time of the last turn. */
     /* Messages that were received before this time may be old. Stored before turn_ms. */
     atomic_uint_fast64_t fresh_ms;
-    uint32_t full_rounds;     /* Rounds of housekeeping since the disk has been full. */
+    uint32_t unfit_rounds;    /* Rounds of housekeeping since this node should not lead. */
     atomic_uint_fast64_t lag; /* Most entries that any member of a group led here is missing. */
+};
+
+struct tide__watchdog {
+    struct tide_worker
+        *worker; /* NULL in a single process. Owns the fields up to the blank line. */
+    struct tide__fault_detector detector;
+    uint64_t write_start_ms, turn_ms[TIDE__LOOPS_MAX]; /* At the last check. */
+
+    /* Relaxed, because they order nothing. */
+    atomic_uint_fast64_t commit_ms;
+    atomic_int overtaken_groups;
+    atomic_int fault;
 };
 
 struct tide_raft_node {
@@ -224,6 +247,7 @@ struct tide_raft_node {
     struct tide__wal *wal;
     struct tide__loop loops[TIDE__LOOPS_MAX];
     uint32_t loop_count;
+    struct tide__watchdog watchdog;
 
     pthread_mutex_t lock; /* Guards ids, the groups that are open. */
     struct tide__ids {
@@ -291,9 +315,10 @@ void tide__replica_note_leader_commit(struct tide_raft_group *group,
 void tide__replica_process_submitted(struct tide_raft_group *group);
 void tide__replica_op_ended(struct tide_raft_group *group, struct tide__op *op);
 void tide__replica_tick(struct tide_raft_group *group, bool beat);
-/* Called every second. Returns the most entries that a member is missing, if this replica leads.
- * transfer_leadership: transfers leadership to another replica if possible. */
-uint64_t tide__replica_housekeeping(struct tide_raft_group *group, bool transfer_leadership);
+/* Called every second. Returns the most entries that a member is missing, if this replica leads. */
+uint64_t tide__replica_housekeeping(struct tide_raft_group *group);
+/* Transfers leadership to another replica if possible. Each attempt tries the next one. */
+void tide__replica_resign(struct tide_raft_group *group, uint32_t attempt);
 TIDE_CHECK_RESULT enum tide_err tide__replica_checkpoint(struct tide_raft_group *group,
                                                          struct tide__call *call);
 void tide__replica_members(const struct tide_raft_group *group, struct tide_raft_members *out);
@@ -352,6 +377,12 @@ bool tide__quiesce_is_stable(struct tide_raft_node *node);
 void tide__quiesce_tick(struct tide__loop *loop, bool beat);
 /* Removes a group from the list of groups that tick. */
 void tide__quiesce_detach(struct tide__loop *loop, struct tide_raft_group *group);
+
+/* watchdog.c */
+/* Times commits. Must be called on the loop thread after each call to the core, and its end. */
+void tide__watchdog_observe(struct tide_raft_group *group, const struct tide__group_status *status);
+/* Implements tide_worker_fn. context is the node. */
+int64_t tide__watchdog_check(void *context);
 
 /* outbox.c; called on the loop thread */
 /* Sends a message once operation `after_seq` is durable. message is borrowed. */

@@ -334,6 +334,7 @@ void tide__replica_close(struct tide_raft_group *group, enum tide_err err)
     group->core = NULL;
     group->heard_ms = 0;
     tide__quiesce_update(group, &closed);
+    tide__watchdog_observe(group, &closed);
     group->has_work = false;
     group->ticket++; /* The result of a fetch in progress will be ignored. */
     tide__snapshot_unref(group->fetching_snapshot);
@@ -433,10 +434,14 @@ void tide__replica_after_step(struct tide_raft_group *group)
                       group->applied < status.stored_index && !status.installing && !group->dead &&
                       !stopped && !group->starved;
     /* Another leader decides about entries that are not committed yet. Nor do proposers wait for
-     * the end of a pause, which may never come. */
-    if (status.state != TIDE__LEADER)
-        tide__proposals_fail_after(group, group->starved ? group->applied : status.commit_index,
+     * the end of a pause or a fault, which may never come. */
+    if (status.state != TIDE__LEADER) {
+        const bool waits =
+            group->starved || tide_raft_fault_is_active(tide_raft_node_fault(group->node));
+
+        tide__proposals_fail_after(group, waits ? group->applied : status.commit_index,
                                    TIDE_ERR_UNAVAILABLE);
+    }
     if (group->applied_some) {
         group->applied_some = false;
         if (group->app.applied != NULL)
@@ -457,6 +462,7 @@ void tide__replica_after_step(struct tide_raft_group *group)
     notify_leadership(group, status.state == TIDE__LEADER && group->applied_term == status.term,
                       status.term, status.leader);
     tide__quiesce_update(group, &status);
+    tide__watchdog_observe(group, &status);
     if (group->heard_ms != 0 && group->applied >= group->heard_commit) {
         atomic_store_explicit(&group->complete_ms, group->heard_ms, memory_order_relaxed);
         group->heard_ms = 0;
@@ -690,13 +696,13 @@ void tide__replica_tick(struct tide_raft_group *group, bool beat)
     tide__replica_after_step(group);
 }
 
-uint64_t tide__replica_housekeeping(struct tide_raft_group *group, bool transfer_leadership)
+uint64_t tide__replica_housekeeping(struct tide_raft_group *group)
 {
     struct tide__group_status status;
     struct tide__members members;
     uint64_t lag = 0;
 
-    if (group->core == NULL || !group->announced.leads || (group->idles && !transfer_leadership))
+    if (group->core == NULL || !group->announced.leads || group->idles)
         return 0;
     tide__group_status(group->core, &status);
     tide__group_members(group->core, &members);
@@ -706,13 +712,40 @@ uint64_t tide__replica_housekeeping(struct tide_raft_group *group, bool transfer
         if (members.list[i].id != group->replica && status.last_index - match > lag)
             lag = status.last_index - match;
     }
-    /* Fails if no other replica can take over, or if another change is in progress. */
-    if (transfer_leadership && tide__members_voters(&members) > 1 &&
-        tide__group_transfer(group->core, 0, tide__now_ms()) == TIDE_OK)
-        tide_log(TIDE_LOG_INFO, "raft", "transferring leadership: this node has no disk space",
+    return lag;
+}
+
+void tide__replica_resign(struct tide_raft_group *group, uint32_t attempt)
+{
+    const bool full = atomic_load_explicit(&group->node->disk_full, memory_order_relaxed);
+    uint64_t successors[TIDE_RAFT_MEMBERS_MAX];
+    struct tide_raft_members members;
+    uint32_t voters = 0, count = 0;
+
+    /* Not announced.leads: the disk may have stalled before the first entry of the term. */
+    if (group->announced.leader != group->replica)
+        return;
+    tide__replica_members(group, &members);
+    for (uint32_t i = 0; i < members.count; i++) {
+        const struct tide_raft_member *member = &members.list[i];
+
+        if (member->role != TIDE_RAFT_VOTER)
+            continue;
+        voters++;
+        if (member->replica != group->replica && member->recent && !member->lagging)
+            successors[count++] = member->replica;
+    }
+    /* A successor needs a quorum of votes, and a faulty disk may never store this node's. */
+    if (count == 0 || count + full <= voters / 2)
+        return;
+    /* Fails if another transfer is in progress. */
+    if (tide__group_transfer(group->core, successors[(group->id + attempt) % count],
+                             tide__now_ms()) == TIDE_OK)
+        tide_log(TIDE_LOG_INFO, "raft",
+                 full ? "transferring leadership: this node has no disk space"
+                      : "transferring leadership: this node is unhealthy",
                  "group=%u", (unsigned)group->id);
     tide__replica_after_step(group);
-    return lag;
 }
 
 enum tide_err tide__replica_checkpoint(struct tide_raft_group *group, struct tide__call *call)

@@ -212,7 +212,8 @@ struct tide_raft_members {
     bool settled; /* No change is in progress. */
     struct tide_raft_member list[TIDE_RAFT_MEMBERS_MAX];
 };
-/* Gets the members that this replica knows. May wait for the loop thread. */
+/* Gets the members that this replica knows. May wait for the loop thread. Errors:
+ * TIDE_ERR_UNAVAILABLE, the group is closed or a loop thread is stuck. */
 TIDE_CHECK_RESULT enum tide_err tide_raft_members(struct tide_raft_group *group,
                                                   struct tide_raft_members *out);
 
@@ -294,5 +295,27 @@ void tide_raft_group_stats(const struct tide_raft_group *group, struct tide_raft
 /* Returns TIDE_OK, TIDE_ERR_DISK_FULL if free space is below the limit, or TIDE_ERR_IO if the log
  * cannot be written. */
 enum tide_err tide_raft_node_health(const struct tide_raft_node *node);
+
+/* ---- Gray failures ---- */
+
+/* Why a node that responds should not lead. */
+enum tide_raft_fault {
+    TIDE_RAFT_FAULT_NONE,
+    TIDE_RAFT_FAULT_RECOVERING, /* It works again, but has not done so for long. */
+    TIDE_RAFT_FAULT_DISK_SLOW,  /* Much slower than the disks of the other replicas. */
+    TIDE_RAFT_FAULT_DISK_STALLED,
+    TIDE_RAFT_FAULT_DISK_FAILING,
+    TIDE_RAFT_FAULT_THREAD_STUCK /* A loop thread. The statistics of its groups are out of date. */
+};
+/* Returns the fault of a node, without waiting. A single process never has one. Threads: any. */
+enum tide_raft_fault tide_raft_node_fault(const struct tide_raft_node *node);
+/* Returns a name such as "disk_slow", or "" for TIDE_RAFT_FAULT_NONE. */
+const char *tide_raft_fault_name(enum tide_raft_fault fault);
+/* Returns whether the fault lasts. The node then transfers the leadership of each group that has a
+ * quorum without it, and accepts no transfers. It still replicates, votes, and may be elected. */
+static inline bool tide_raft_fault_is_active(enum tide_raft_fault fault)
+{
+    return fault > TIDE_RAFT_FAULT_RECOVERING;
+}
 
 #endif

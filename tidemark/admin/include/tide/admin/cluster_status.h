@@ -58,6 +58,7 @@ enum tide_alarm {
     TIDE_ALARM_LOST_QUORUM,
     TIDE_ALARM_UNDER_REPLICATED,
     TIDE_ALARM_DISK_FULL,
+    TIDE_ALARM_UNHEALTHY_NODE,
     TIDE_ALARM_MISSING_BLOCKS,
     TIDE_ALARM_NO_COMPACTOR,
     TIDE_ALARM_NO_RULER,
@@ -72,8 +73,10 @@ enum tide_alarm {
 
 /* Returns the alarm's name in metrics and JSON, such as "lost_quorum". */
 const char *tide_alarm_name(enum tide_alarm alarm);
-/* Returns what an alarm counts, to be read after the number: "shards without a leader: …". */
-const char *tide_alarm_text(enum tide_alarm alarm);
+/* Returns what an alarm counts, to be read after the number: "shards without a leader: …". It names
+ * as many unhealthy nodes as fit, with the causes. */
+struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
+                                     enum tide_alarm alarm);
 /* Sets the count of each alarm, such as the number of shards without a leader. 0 means that all is
  * well. */
 void tide_alarms_count(const struct tide_cluster_status *status, uint64_t counts[TIDE_ALARM_COUNT]);

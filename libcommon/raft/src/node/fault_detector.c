@@ -1,0 +1,86 @@
+#include "fault_detector_private.h"
+
+#define CHECKS(seconds) ((seconds)*1000u / TIDE__FAULT_CHECK_MS)
+
+/* A write is slow if it takes longer than this, and so many times as long as a commit. */
+#define SLOW_MS 300
+#define SLOW_FACTOR 4
+/* Leaves time for two transfers of leadership within the ten seconds for which a push is retried.
+ */
+#define SLOW_CHECKS CHECKS(3)
+/* A write of this age has stalled, whatever the other nodes do. CockroachDB has the same limit. */
+#define STALLED_CHECKS CHECKS(20)
+/* There is no hurry, because the groups of a stuck thread elect other leaders by themselves. */
+#define STUCK_CHECKS CHECKS(5)
+#define RECOVERING_CHECKS CHECKS(2)
+/* Time until a node may lead again. It doubles if the fault returns before it is forgotten. */
+#define HOLD_CHECKS_MIN CHECKS(5)
+#define HOLD_CHECKS_MAX CHECKS(160)
+#define FORGET_CHECKS CHECKS(300)
+
+static bool is_slow(const struct tide__fault_detector *detector,
+                    const struct tide__fault_check *check)
+{
+    /* The limits for the way back are lower. They also allow for the longer commit_ms of a
+     * follower, which may hear of a commit only with the next heartbeat. */
+    if (detector->fault != TIDE_RAFT_FAULT_NONE)
+        return check->write_ms > SLOW_MS / 2 && check->write_ms > check->commit_ms * 3 / 2;
+    /* If all disks stall at once, commit_ms is out of date. But then no node is overtaken. */
+    return (check->overtaken || detector->score > 0) && check->write_ms > SLOW_MS &&
+           check->write_ms > check->commit_ms * SLOW_FACTOR;
+}
+
+static enum tide_raft_fault symptom_of(const struct tide__fault_detector *detector,
+                                       const struct tide__fault_check *check)
+{
+    if (detector->loop_waits >= STUCK_CHECKS)
+        return TIDE_RAFT_FAULT_THREAD_STUCK;
+    if (check->write_failed)
+        return TIDE_RAFT_FAULT_DISK_FAILING;
+    if (detector->write_waits < STALLED_CHECKS && !is_slow(detector, check))
+        return TIDE_RAFT_FAULT_NONE;
+    return detector->write_waits + 1 >= SLOW_CHECKS ? TIDE_RAFT_FAULT_DISK_STALLED
+                                                    : TIDE_RAFT_FAULT_DISK_SLOW;
+}
+
+static void take_good(struct tide__fault_detector *detector)
+{
+    detector->good++;
+    detector->score -= detector->score > 0;
+    if (detector->score == 0)
+        detector->fault = TIDE_RAFT_FAULT_NONE;
+    else if (detector->fault != TIDE_RAFT_FAULT_NONE && detector->good >= RECOVERING_CHECKS)
+        detector->fault = TIDE_RAFT_FAULT_RECOVERING;
+    if (detector->good >= FORGET_CHECKS)
+        detector->hold = 0;
+}
+
+static void take_bad(struct tide__fault_detector *detector, enum tide_raft_fault symptom)
+{
+    detector->good = 0;
+    if (detector->fault != TIDE_RAFT_FAULT_NONE) {
+        detector->score += detector->score < detector->hold;
+    } else if (++detector->score >= SLOW_CHECKS || detector->loop_waits >= STUCK_CHECKS ||
+               detector->write_waits >= STALLED_CHECKS) {
+        if (detector->hold < HOLD_CHECKS_MAX)
+            detector->hold = detector->hold == 0 ? HOLD_CHECKS_MIN : 2 * detector->hold;
+        detector->score = detector->hold;
+    } else {
+        return;
+    }
+    detector->fault = symptom;
+}
+
+void tide__fault_detector_step(struct tide__fault_detector *detector,
+                               const struct tide__fault_check *check)
+{
+    enum tide_raft_fault symptom;
+
+    detector->write_waits = check->write_waits ? detector->write_waits + 1 : 0;
+    detector->loop_waits = check->loop_waits ? detector->loop_waits + 1 : 0;
+    symptom = symptom_of(detector, check);
+    if (symptom == TIDE_RAFT_FAULT_NONE)
+        take_good(detector);
+    else
+        take_bad(detector, symptom);
+}
