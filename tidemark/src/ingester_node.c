@@ -429,8 +429,10 @@ enum tide_err node_open(const struct config *config, struct cluster_settings *cl
     if (err == TIDE_OK)
         err = tide_control_join(self->control, stop, &self->identity, diag);
     self->joined_ms = tide_clock_mono_ms();
-    if (err == TIDE_OK)
+    if (err == TIDE_OK) {
+        tide_rpc_server_set_node(self->server, self->identity.node);
         err = open_shards(self, diag);
+    }
     if (err == TIDE_OK)
         err = start_compactor(self, diag);
     if (err != TIDE_OK) {

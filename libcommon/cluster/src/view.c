@@ -552,7 +552,7 @@ static struct tide_rpc_channel *channel_locked(struct tide_cluster_view *view, u
     const struct tide_cluster_node *in_map =
         view->map == NULL ? NULL : tide_cluster_map_node(view->map, node);
 
-    return in_map == NULL ? NULL : tide_rpc_channels_get(view->channels, in_map->address);
+    return in_map == NULL ? NULL : tide_rpc_channels_get(view->channels, in_map->address, node);
 }
 
 struct tide_rpc_channel *tide_cluster_view_channel(struct tide_cluster_view *view, uint32_t node)
@@ -626,6 +626,10 @@ static enum tide_err apply_update(const struct watch *watch, struct tide_slice b
     if (update != NULL && update->map.len == 0 && update->node == 0 && update->question == NULL)
         /* It is a keepalive. */
         tide__cluster_view_distributor(view, watch->node, !update->no_distributor);
+    /* Nodes of 0.1.0, and those that have not joined yet, accept calls that are meant for others.
+     */
+    if (update != NULL && update->node != 0 && watch->node != 0 && update->node != watch->node)
+        tide_rpc_channel_reset(watch->channel);
     tide_arena_free(arena);
     return err;
 }
@@ -783,7 +787,7 @@ static struct watch *watch_new_locked(struct tide_cluster_view *view, uint32_t n
     watch->address = address;
     watch->relayed_ms = tide_clock_mono_ms();
     watch->channel = address == NULL ? channel_locked(view, node)
-                                     : tide_rpc_channels_get(view->channels, address);
+                                     : tide_rpc_channels_get(view->channels, address, 0);
     if (watch->channel == NULL) {
         tide_mem_free(watch);
         return NULL;

@@ -25,12 +25,15 @@ struct tide_rpc_channel {
     struct tide_rpc_env *env;
     char *target;
     struct tide__tcp_route route;
+    grpc_metadata metadata[2]; /* Of each call: the token and the node. */
+    size_t metadata_count;
 
     pthread_mutex_t lock; /* Guards the fields below. */
     pthread_cond_t idle;  /* Signalled when outgoing becomes empty. */
     struct tide__rpc_connection *connection;
     int64_t connection_made_ms; /* By tide_clock_mono_ms(). */
     int64_t used_ms;            /* When the last call ended, by the same clock. */
+    bool is_suspect;            /* The connection may lead to the wrong peer. */
     struct tide__rpc_outgoing *outgoing;
 };
 
@@ -91,6 +94,11 @@ static void connection_unref(struct tide__rpc_connection *connection)
     }
 }
 
+static bool has_name(const struct tide_rpc_channel *channel)
+{
+    return strncmp(channel->target, DNS_SCHEME, strlen(DNS_SCHEME)) == 0;
+}
+
 static bool needs_new_connection_locked(const struct tide_rpc_channel *channel)
 {
     struct tide__rpc_tls *tls = tls_of(channel);
@@ -99,8 +107,12 @@ static bool needs_new_connection_locked(const struct tide_rpc_channel *channel)
     if (connection == NULL ||
         (tls != NULL && connection->generation != tide__rpc_tls_generation(tls)))
         return true;
-    return strncmp(channel->target, DNS_SCHEME, strlen(DNS_SCHEME)) == 0 &&
-           grpc_channel_check_connectivity_state(connection->channel, 0) ==
+    if (!has_name(channel))
+        return false;
+    /* gRPC never resolves a name again while its connection works. */
+    if (channel->is_suspect)
+        return tide_clock_mono_ms() - channel->connection_made_ms >= RESOLVE_INTERVAL_MS;
+    return grpc_channel_check_connectivity_state(connection->channel, 0) ==
                GRPC_CHANNEL_TRANSIENT_FAILURE &&
            tide_clock_mono_ms() - channel->connection_made_ms >= FAILING_AGE_MAX_MS;
 }
@@ -118,6 +130,7 @@ static struct tide__rpc_connection *connection_locked(struct tide_rpc_channel *c
             return NULL;
         *stale = channel->connection;
         channel->connection = connection;
+        channel->is_suspect = false;
         channel->connection_made_ms = tide_clock_mono_ms();
     }
     atomic_fetch_add_explicit(&connection->refs, 1, memory_order_relaxed);
@@ -177,12 +190,48 @@ enum tide_err tide_rpc_channel_new(struct tide_rpc_env *env, const char *address
     }
     pthread_mutex_init(&channel->lock, NULL);
     pthread_cond_init(&channel->idle, NULL);
+    if (env->has_token)
+        channel->metadata[channel->metadata_count++] = env->token;
     channel->route.env = env;
     host_of(address, channel->route.host);
     tide__tcp_streams_init(&channel->route.streams);
     atomic_fetch_add_explicit(&env->in_use, 1, memory_order_relaxed);
     *out = channel;
     return TIDE_OK;
+}
+
+void tide__rpc_channel_set_node(struct tide_rpc_channel *channel, uint32_t node)
+{
+    char text[TIDE__RPC_NODE_BYTES];
+
+    _Static_assert(sizeof(text) <= GRPC_SLICE_INLINED_SIZE, "the slice is never released");
+    snprintf(text, sizeof(text), "%u", node);
+    channel->metadata[channel->metadata_count++] =
+        (grpc_metadata){.key = grpc_slice_from_static_string(TIDE__RPC_NODE_KEY),
+                        .value = grpc_slice_from_copied_string(text)};
+}
+
+void tide__rpc_channel_suspect(struct tide_rpc_channel *channel)
+{
+    pthread_mutex_lock(&channel->lock);
+    channel->is_suspect = true;
+    pthread_mutex_unlock(&channel->lock);
+}
+
+void tide_rpc_channel_reset(struct tide_rpc_channel *channel)
+{
+    struct tide__rpc_connection *connection;
+
+    if (!has_name(channel))
+        return;
+    pthread_mutex_lock(&channel->lock);
+    connection = channel->connection;
+    channel->connection = NULL;
+    for (struct tide__rpc_outgoing *o = channel->outgoing; o != NULL; o = o->next)
+        grpc_call_cancel(o->call, NULL);
+    pthread_mutex_unlock(&channel->lock);
+    tide__tcp_streams_cancel(&channel->route.streams);
+    connection_unref(connection);
 }
 
 void tide_rpc_channel_free(struct tide_rpc_channel *channel)
@@ -264,11 +313,11 @@ enum tide_err tide__rpc_outgoing_begin(struct tide_rpc_channel *channel, const c
 
 grpc_op tide__rpc_first_op(const struct tide__rpc_outgoing *outgoing)
 {
-    struct tide_rpc_env *env = outgoing->channel->env;
+    struct tide_rpc_channel *channel = outgoing->channel;
 
-    return (grpc_op){
-        .op = GRPC_OP_SEND_INITIAL_METADATA,
-        .data.send_initial_metadata = {.count = env->has_token, .metadata = &env->token}};
+    return (grpc_op){.op = GRPC_OP_SEND_INITIAL_METADATA,
+                     .data.send_initial_metadata = {.count = channel->metadata_count,
+                                                    .metadata = channel->metadata}};
 }
 
 void tide__rpc_outgoing_end(struct tide__rpc_outgoing *outgoing)
@@ -316,6 +365,8 @@ static void unary_done(void *owner, bool ok)
     enum tide_err err = tide__rpc_status_read(call->code, &call->trailing, call->message, &detail);
 
     (void)ok; /* Receiving the status always succeeds. */
+    if (strcmp(detail.text, TIDE__RPC_WRONG_NODE) == 0)
+        tide__rpc_channel_suspect(call->outgoing.channel);
     if (err == TIDE_OK && call->response == NULL)
         err = tide_diag_err(&detail, TIDE_ERR_UNAVAILABLE, "the response has no message");
     if (call->response != NULL) {

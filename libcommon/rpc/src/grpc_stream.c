@@ -185,6 +185,8 @@ static void close_stream(struct call_stream *stream)
         err = tide_diag_err(&detail, stream->err, "%s", stream->detail);
     else
         err = tide__rpc_status_read(stream->code, &stream->trailing, stream->message, &detail);
+    if (stream->is_client && strcmp(detail.text, TIDE__RPC_WRONG_NODE) == 0)
+        tide__rpc_channel_suspect(stream->outgoing.channel);
     tide__rpc_count_stream(stream->is_client ? TIDE__RPC_CLIENT : TIDE__RPC_SERVER, -1);
     if (stream->handler != NULL)
         stream->handler->closed(stream->context, err, detail.text);

@@ -39,6 +39,9 @@ static void on_drained(void *context, struct tide_rpc_stream *stream)
 static void log_closed(struct tide_rpc_link *link, enum tide_err err, const char *detail,
                        int64_t now_ms)
 {
+    /* It must not count as a repetition of the broken connection before it. */
+    if (strcmp(detail, TIDE__RPC_WRONG_NODE) == 0)
+        err = TIDE_ERR_INVALID;
     if (link->node == 0 || err == TIDE_OK || err == TIDE_ERR_CANCELED ||
         (err == link->logged_err && now_ms - link->logged_ms < LOG_INTERVAL_MS))
         return;
@@ -64,6 +67,8 @@ static void on_closed(void *context, enum tide_err err, const char *detail)
     } else {
         link->retry_ms = now_ms + (refused ? PAUSE_REFUSED_MS : PAUSE_MS);
         log_closed(link, err, detail, now_ms);
+        if (refused) /* Perhaps by another cluster or program that has got the address. */
+            tide__rpc_channel_suspect(link->channel);
     }
     if (link->owner->closed != NULL)
         link->owner->closed(link->context, err, detail);
@@ -201,6 +206,7 @@ void tide_rpc_link_wake(struct tide_rpc_link *link)
 struct known {
     struct known *next;
     struct tide_rpc_channel *channel;
+    uint32_t node;
     char address[];
 };
 
@@ -222,7 +228,8 @@ enum tide_err tide_rpc_channels_new(struct tide_rpc_env *env, struct tide_rpc_ch
     return TIDE_OK;
 }
 
-static struct known *known_new(struct tide_rpc_channels *channels, const char *address)
+static struct known *known_new(struct tide_rpc_channels *channels, const char *address,
+                               uint32_t node)
 {
     const size_t bytes = strlen(address) + 1;
     struct known *known = tide_mem_new(sizeof(*known) + bytes);
@@ -233,6 +240,9 @@ static struct known *known_new(struct tide_rpc_channels *channels, const char *a
         tide_mem_free(known);
         return NULL;
     }
+    if (node != 0)
+        tide__rpc_channel_set_node(known->channel, node);
+    known->node = node;
     memcpy(known->address, address, bytes);
     known->next = channels->first;
     channels->first = known;
@@ -240,16 +250,16 @@ static struct known *known_new(struct tide_rpc_channels *channels, const char *a
 }
 
 struct tide_rpc_channel *tide_rpc_channels_get(struct tide_rpc_channels *channels,
-                                               const char *address)
+                                               const char *address, uint32_t node)
 {
     struct known *known;
 
     pthread_mutex_lock(&channels->lock);
     known = channels->first;
-    while (known != NULL && strcmp(known->address, address) != 0)
+    while (known != NULL && (known->node != node || strcmp(known->address, address) != 0))
         known = known->next;
     if (known == NULL)
-        known = known_new(channels, address);
+        known = known_new(channels, address, node);
     pthread_mutex_unlock(&channels->lock);
     return known == NULL ? NULL : known->channel;
 }

@@ -285,10 +285,19 @@ struct tide__rpc_outgoing {
 TIDE_CHECK_RESULT enum tide_err tide__rpc_outgoing_begin(struct tide_rpc_channel *channel,
                                                          const char *method, gpr_timespec deadline,
                                                          struct tide__rpc_outgoing *out);
-/* Returns the first operation of a call. It sends the token, if there is one. */
+/* Returns the first operation of a call. It sends the token and the node, if there are any. */
 grpc_op tide__rpc_first_op(const struct tide__rpc_outgoing *outgoing);
 /* Releases the call. After the last call of a channel, the channel may be freed at any time. */
 void tide__rpc_outgoing_end(struct tide__rpc_outgoing *outgoing);
+
+/* The metadata with the node that a call is meant for, and the text with which others refuse it. */
+#define TIDE__RPC_NODE_KEY "tide-node"
+#define TIDE__RPC_WRONG_NODE "the address belongs to another node"
+#define TIDE__RPC_NODE_BYTES sizeof("4294967295")
+/* Names the node in all calls of a new channel. */
+void tide__rpc_channel_set_node(struct tide_rpc_channel *channel, uint32_t node);
+/* Makes later calls resolve the name again, because the peer may be the wrong one. */
+void tide__rpc_channel_suspect(struct tide_rpc_channel *channel);
 
 /* ---- Streams: stream_api.c ---- */
 

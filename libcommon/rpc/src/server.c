@@ -51,6 +51,7 @@ struct tide_rpc_server {
     uint64_t tls_generation;                 /* Guarded by gRPC's credentials. */
     struct tide__tcp_listener *tcp_listener; /* NULL: all streams are calls. */
     struct tide__rpc_tag stopped_tag;
+    atomic_uint node; /* 0: not known. Relaxed: it orders nothing. */
 
     pthread_mutex_t lock; /* Guards the fields below. */
     pthread_cond_t changed;
@@ -308,6 +309,25 @@ static void handle_stream(struct tide_rpc_call *call)
     call_free(call);
 }
 
+void tide_rpc_server_set_node(struct tide_rpc_server *server, uint32_t node)
+{
+    atomic_store_explicit(&server->node, node, memory_order_relaxed);
+}
+
+static bool is_for_another_node(const struct tide_rpc_call *call)
+{
+    const unsigned node = atomic_load_explicit(&call->method->server->node, memory_order_relaxed);
+    char text[TIDE__RPC_NODE_BYTES];
+
+    for (size_t i = 0; node != 0 && i < call->metadata.count; i++) {
+        if (grpc_slice_str_cmp(call->metadata.metadata[i].key, TIDE__RPC_NODE_KEY) != 0)
+            continue;
+        snprintf(text, sizeof(text), "%u", node);
+        return grpc_slice_str_cmp(call->metadata.metadata[i].value, text) != 0;
+    }
+    return false;
+}
+
 static void arrived(void *owner, bool ok)
 {
     struct tide_rpc_call *call = owner;
@@ -335,7 +355,9 @@ static void arrived(void *owner, bool ok)
         return;
     }
     tide__rpc_listener_trust(method->server->listener, call->call);
-    if (!method->is_stream)
+    if (is_for_another_node(call))
+        tide_rpc_reply(call, TIDE_ERR_UNAVAILABLE, TIDE__RPC_WRONG_NODE, NULL);
+    else if (!method->is_stream)
         receive_request(call);
     else if (enter(call))
         handle_stream(call);

@@ -30,7 +30,7 @@ static struct tide_rpc_channel *open_one(void *context, struct tide_buf *hello)
 
     s->opened++;
     tide_buf_str(hello, "hello ");
-    return tide_rpc_channels_get(s->channels, s->address);
+    return tide_rpc_channels_get(s->channels, s->address, 0);
 }
 
 static void next(void *context, struct tide_buf *out)
@@ -83,8 +83,8 @@ static void test_link__sends_in_order_and_opens_anew(void **state)
     rig_gate_init(&s.gate);
     snprintf(s.address, sizeof(s.address), "127.0.0.1:%u", rig.port);
     assert_int_equal(tide_rpc_channels_new(rig.env, &s.channels), TIDE_OK);
-    assert_ptr_equal(tide_rpc_channels_get(s.channels, s.address),
-                     tide_rpc_channels_get(s.channels, s.address));
+    assert_ptr_equal(tide_rpc_channels_get(s.channels, s.address, 0),
+                     tide_rpc_channels_get(s.channels, s.address, 0));
     pthread_mutex_lock(&s.gate.lock);
     tide_rpc_link_init(&s.link, &owner, &s, &s.gate.lock, 7);
     tide_rpc_link_flush(&s.link); /* There is no stream yet. */
@@ -127,10 +127,34 @@ static void test_link__sends_in_order_and_opens_anew(void **state)
     assert_int_equal(tide_test_mem_live(), 0);
 }
 
+static void test_link__only_the_wanted_node_responds(void **state)
+{
+    struct tide_rpc_channels *channels;
+    char address[32];
+    struct rig rig;
+
+    (void)state;
+    rig_start(&rig, &(struct tide_rpc_options){.pollers = 1});
+    snprintf(address, sizeof(address), "127.0.0.1:%u", rig.port);
+    assert_int_equal(tide_rpc_channels_new(rig.env, &channels), TIDE_OK);
+    tide_rpc_server_set_node(rig.server, 2);
+    for (uint32_t node = 0; node <= 2; node++) {
+        struct tide_buf request = {0}, response = {0};
+
+        assert_int_equal(tide_rpc_call_wait(tide_rpc_channels_get(channels, address, node),
+                                            "/test.Rig/Echo", &request, 60000, &response, NULL),
+                         node == 1 ? TIDE_ERR_UNAVAILABLE : TIDE_OK);
+        tide_buf_deinit(&response);
+    }
+    tide_rpc_channels_free(channels);
+    rig_stop(&rig);
+}
+
 int main(void)
 {
     const struct CMUnitTest tests[] = {
         cmocka_unit_test(test_link__sends_in_order_and_opens_anew),
+        cmocka_unit_test(test_link__only_the_wanted_node_responds),
     };
 
     return cmocka_run_group_tests(tests, NULL, NULL);

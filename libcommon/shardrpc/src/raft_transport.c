@@ -170,7 +170,7 @@ static struct tide_rpc_channel *send_hello(void *context, struct tide_buf *hello
     if (!tide_cluster_view_address(peers->view, peer->node, address) ||
         !tide__hello_write(peers->view, from, peer->node, hello))
         return NULL;
-    return tide_rpc_channels_get(peers->channels, address);
+    return tide_rpc_channels_get(peers->channels, address, peer->node);
 }
 
 static const struct tide_rpc_link_owner link_owner = {.method = METHOD,

@@ -36,7 +36,7 @@ static enum tide_err poll_seeds(const struct tide_cluster_conversion *conversion
 
         if (strcmp(seed, conversion->advertise) == 0)
             continue;
-        channel = tide_rpc_channels_get(channels, seed);
+        channel = tide_rpc_channels_get(channels, seed, 0);
         if (channel == NULL)
             return TIDE_ERR_NO_MEMORY;
         hello = tide__ask_hello(channel, seed, arena, diag);

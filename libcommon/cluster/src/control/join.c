@@ -35,6 +35,8 @@
 #define BOOTSTRAP_TIMEOUT_MS 4000
 #define JOIN_MS 4000
 #define RETRY_MS 300
+/* A seed has no id that would show a wrong peer, so its name is resolved again at this interval. */
+#define RESOLVE_MS 5000
 #define LOG_INTERVAL_MS 5000
 /* For this long a node with the same address may still count as alive, since it may just have been
  * stopped. */
@@ -55,6 +57,7 @@ struct joiner {
     struct tide_arena *arena;           /* Holds hellos. */
     uint32_t self; /* The index of this node among the seeds. UINT32_MAX: it is no seed. */
     int64_t began_ms;
+    int64_t resolve_at_ms;
     int64_t log_at_ms;
     int64_t busy_since_ms; /* Since when another node has had this address. 0: none has. */
 };
@@ -516,6 +519,7 @@ static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
 {
     struct tide_control *control = joiner->control;
     const bool founder = joiner->self == 0;
+    const bool resolves = tide_clock_mono_ms() >= joiner->resolve_at_ms;
     struct tide_diag missing = {""};
     uint32_t member = UINT32_MAX;
     enum tide_err err;
@@ -525,6 +529,8 @@ static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
     for (uint32_t i = 0; i < control->seed_count && !stopped(joiner); i++) {
         if (joiner->channels[i] == NULL)
             continue;
+        if (resolves)
+            tide_rpc_channel_reset(joiner->channels[i]);
         joiner->hellos[i] =
             tide__ask_hello(joiner->channels[i], control->seeds[i], joiner->arena, &missing);
         if (joiner->hellos[i] == NULL)
@@ -536,6 +542,8 @@ static enum tide_err poll_seeds(struct joiner *joiner, struct tide_diag *diag)
         if (joiner->hellos[i]->seeds_hash != control->seeds_hash)
             tide_diag_set(&missing, "seed %s has a different list of seeds", control->seeds[i]);
     }
+    if (resolves)
+        joiner->resolve_at_ms = tide_clock_mono_ms() + RESOLVE_MS;
     accept_bootstrap(control);
     if (stopped(joiner)) /* Not all seeds were contacted. */
         return TIDE_ERR_UNAVAILABLE;

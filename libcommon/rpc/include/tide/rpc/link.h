@@ -69,9 +69,10 @@ struct tide_rpc_channels;
 
 TIDE_CHECK_RESULT enum tide_err tide_rpc_channels_new(struct tide_rpc_env *env,
                                                       struct tide_rpc_channels **out);
-/* Returns the connection to address, or NULL if there is no memory for it. */
+/* Returns the connection to address, or NULL if there is no memory for it. Unless node is 0,
+ * the servers of other nodes refuse its calls, and it then resolves the address again. */
 struct tide_rpc_channel *tide_rpc_channels_get(struct tide_rpc_channels *channels,
-                                               const char *address);
+                                               const char *address, uint32_t node);
 /* Cancels all calls and streams of the connections, and frees them. channels may be NULL. Must not
  * be called from a callback. */
 void tide_rpc_channels_free(struct tide_rpc_channels *channels);

@@ -158,6 +158,9 @@ tide_rpc_server_streaming(struct tide_rpc_server *server,
 TIDE_CHECK_RESULT enum tide_err tide_rpc_server_start(struct tide_rpc_server *server,
                                                       const char *address, struct tide_diag *diag);
 uint16_t tide_rpc_server_port(const struct tide_rpc_server *server);
+/* From now on, calls that are meant for another node (tide_rpc_channels_get()) are refused with
+ * TIDE_ERR_UNAVAILABLE. Threads: any. */
+void tide_rpc_server_set_node(struct tide_rpc_server *server, uint32_t node);
 /* Stops and frees a server. It takes no more calls, waits up to grace_ms for those under way, then
  * cancels them. Calls whose handler has not replied yet must still be replied to; this waits for
  * that. server may be NULL. Must not be called from a callback. */
@@ -179,6 +182,9 @@ void tide_rpc_channel_free(struct tide_rpc_channel *channel);
 /* Connects at once instead of waiting for the next attempt. Useful when the other side is known to
  * be there. */
 void tide_rpc_channel_wake(struct tide_rpc_channel *channel);
+/* Call this if the wrong peer has responded. If the address is a name, it cancels all calls and
+ * streams, and the next one resolves the name again. */
+void tide_rpc_channel_reset(struct tide_rpc_channel *channel);
 /* Closes the gRPC connection if it has had no call for idle_ms, because even then it costs pings.
  * The next call opens a new one. */
 void tide_rpc_channel_close_idle(struct tide_rpc_channel *channel, int64_t idle_ms);
