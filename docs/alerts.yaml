@@ -85,6 +85,11 @@ groups:
         for: 1m
         labels: {severity: critical}
         annotations: {summary: "Shards without a leader are unavailable for writes and queries", runbook: "docs/alerts.md#tidemarknoleader"}
+      - alert: TidemarkNodeUnhealthy
+        expr: tide_raft_node_fault{cause!="recovering"} > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations: {summary: "The ingester {{ $labels.instance }} avoids leadership: {{ $labels.cause }}", runbook: "docs/alerts.md#tidemarknodeunhealthy"}
       - alert: TidemarkClusterAlarm
         expr: max by (alarm) (tide_cluster_alarm{alarm!="deleted_samples"}) > 0
         for: 1m

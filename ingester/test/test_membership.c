@@ -181,6 +181,9 @@ static void test_membership__leadership_goes_to_the_preferred_node_when_it_can(v
     s.shard.preferred = 3;
     expect(&s, TIDE_RAFT_TRANSFER, R(3, 3), 1);
     assert_true(step(&s).by_preference);
+    s.members.list[2].lagging = true;
+    expect_none(&s, true);
+    s.members.list[2].lagging = false;
     s.members.list[2].recent = false;
     expect_none(&s, true);
     s.members.list[2].recent = true;

@@ -18,6 +18,7 @@ ARGUMENTS = {
     "cluster_overhead": f"--store tidemark,{CLUSTER}",
     "cluster_scaling": "--store cluster",
     "compaction": "--loads tenants daily-dense churn",
+    "gray_failure": f"--store {CLUSTER}:nodes=3",
     "idle": f"--store {CLUSTER}",
     "ingester_replacement": f"--store {CLUSTER}",
     "ingester_restart": f"--store {CLUSTER}",

@@ -544,12 +544,12 @@ enum tide_err node_ready(struct node *self, struct tide_diag *diag)
     const enum tide_raft_fault fault = tide_raft_node_fault(tide_ingester_raft(self->ingester));
     enum tide_err err = tide_ingester_health(self->ingester);
 
-    if (err != TIDE_OK)
-        return tide_diag_err(diag, err, "answers queries but refuses writes: %s",
-                             tide_err_text(err));
     if (tide_raft_fault_is_active(fault))
         return tide_diag_err(diag, TIDE_ERR_UNAVAILABLE, "is not ready: node %u is unhealthy: %s",
                              self->identity.node, tide_raft_fault_name(fault));
+    if (err != TIDE_OK)
+        return tide_diag_err(diag, err, "answers queries but refuses writes: %s",
+                             tide_err_text(err));
     cluster__report__init(&here);
     arena = tide_arena_new(0);
     err = arena == NULL ? TIDE_ERR_NO_MEMORY : tide_ingester_report(self->ingester, arena, &here);

@@ -414,6 +414,13 @@ static int64_t open_or_destroy(void *context)
 
 /* ---- Life ---- */
 
+static bool is_known_leader(const struct tide_shard *shard)
+{
+    const struct tide_ingester_cluster *cluster = &shard->ingester->replicas->cluster;
+
+    return cluster->leader(cluster->context, shard->id) == cluster->node;
+}
+
 enum tide_err tide__replicas_new(struct tide_ingester *ingester,
                                  const struct tide_ingester_cluster *cluster,
                                  struct tide_diag *diag)
@@ -423,6 +430,7 @@ enum tide_err tide__replicas_new(struct tide_ingester *ingester,
     if (replicas == NULL)
         return TIDE_ERR_NO_MEMORY;
     replicas->cluster = *cluster;
+    ingester->is_known_leader = is_known_leader;
     pthread_mutex_init(&replicas->lock, NULL);
     pthread_mutex_init(&replicas->fetch_lock, NULL);
     ingester->replicas = replicas;

@@ -163,7 +163,8 @@ struct membership_step tide__membership_step(const struct tide_cluster_map *map,
         const struct tide_raft_member *next =
             successor(shard, members, own, shard->preferred, last_index);
 
-        if (next == NULL)
+        /* Writes would wait until the transfer to a stalled disk has failed. */
+        if (next == NULL || next->lagging)
             return (struct membership_step){.wait = true};
         step = step_of(TIDE_RAFT_TRANSFER, next->replica, 1);
         step.by_preference = true;

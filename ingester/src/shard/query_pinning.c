@@ -4,6 +4,7 @@
 
 #include "tide/base/assert.h"
 #include "tide/base/clock.h"
+#include "tide/base/cond.h"
 #include "tide/base/mem.h"
 #include "tide/base/search.h"
 
@@ -17,6 +18,8 @@
 /* How long a query waits here for the writes of its token, in all shards together. After that the
  * query tries another replica. */
 #define TOKEN_WAIT_MS 200
+/* How often a query that waits for proofs checks whether their thread is stuck. */
+#define STUCK_POLL_MS 250
 
 void tide_pinned_release(struct tide_pinned *pinned)
 {
@@ -47,13 +50,31 @@ struct confirmation {
 
 /* The proofs of a query. All are started before the first is waited for. */
 struct confirmations {
-    struct confirmation *list;
     size_t count;
 
-    pthread_mutex_t lock; /* Last level: no other lock is taken under it. Guards waiting. */
+    pthread_mutex_t lock; /* Last level: no other lock is taken under it. Guards what follows. */
     pthread_cond_t all;
-    size_t waiting;
+    size_t refs;    /* The query, and each pending proof. */
+    bool is_closed; /* The query waits no longer, and may have released the shards. */
+    struct confirmation list[];
 };
+
+/* Drops a reference, and releases the lock. */
+static void confirmations_unref_locked(struct confirmations *confirmations)
+{
+    size_t refs;
+
+    TIDE_ASSERT(confirmations->refs > 0); /* Each shard responds once. */
+    refs = --confirmations->refs;
+    if (refs == 1)
+        pthread_cond_signal(&confirmations->all);
+    pthread_mutex_unlock(&confirmations->lock);
+    if (refs > 0)
+        return;
+    pthread_cond_destroy(&confirmations->all);
+    pthread_mutex_destroy(&confirmations->lock);
+    tide_mem_free(confirmations);
+}
 
 static void proven(void *context, enum tide_err err, uint64_t applied)
 {
@@ -61,15 +82,13 @@ static void proven(void *context, enum tide_err err, uint64_t applied)
     struct confirmations *confirmations = confirmation->confirmations;
 
     (void)applied;
-    if (err == TIDE_OK && confirmation->begun_ns != 0)
-        atomic_store(&confirmation->shard->confirmed_ns, confirmation->begun_ns);
     pthread_mutex_lock(&confirmations->lock);
-    confirmation->err = err;
-    TIDE_ASSERT(confirmations->waiting > 0); /* Each shard responds once. */
-    confirmations->waiting--;
-    if (confirmations->waiting == 0)
-        pthread_cond_signal(&confirmations->all);
-    pthread_mutex_unlock(&confirmations->lock);
+    if (!confirmations->is_closed) {
+        if (err == TIDE_OK && confirmation->begun_ns != 0)
+            atomic_store(&confirmation->shard->confirmed_ns, confirmation->begun_ns);
+        confirmation->err = err;
+    }
+    confirmations_unref_locked(confirmations);
 }
 
 /* Returns whether the replica has been confirmed since the read arrived, for it or for another. */
@@ -79,15 +98,28 @@ static bool is_confirmed(const struct tide_shard *shard, const struct tide_query
            atomic_load(&shard->confirmed_ns) > limits->received_mono_ns;
 }
 
+/* Returns whether a proof may never end, and another replica should serve the read. While no other
+ * one has taken over the leadership, waiting is the best chance. */
+static bool shard_is_stuck(const struct tide_shard *shard)
+{
+    return tide_raft_node_fault(shard->ingester->node) == TIDE_RAFT_FAULT_THREAD_STUCK &&
+           !shard->ingester->is_known_leader(shard);
+}
+
 static void start_proof(struct confirmation *confirmation, const struct tide_query_limits *limits,
                         int64_t timeout_ms)
 {
     struct tide_shard *shard = confirmation->shard;
 
     if (shard == NULL || is_confirmed(shard, limits)) {
-        proven(confirmation, shard == NULL ? TIDE_ERR_NOT_LEADER : TIDE_OK, 0);
+        confirmation->err = shard == NULL ? TIDE_ERR_NOT_LEADER : TIDE_OK;
         return;
     }
+    if (shard_is_stuck(shard))
+        return;
+    pthread_mutex_lock(&confirmation->confirmations->lock);
+    confirmation->confirmations->refs++;
+    pthread_mutex_unlock(&confirmation->confirmations->lock);
     if (limits != NULL && limits->anywhere && timeout_ms > FOLLOWER_TIMEOUT_MS &&
         !atomic_load_explicit(&shard->leads, memory_order_relaxed))
         timeout_ms = FOLLOWER_TIMEOUT_MS;
@@ -96,13 +128,21 @@ static void start_proof(struct confirmation *confirmation, const struct tide_que
                    confirmation);
 }
 
-/* Starts all proofs and waits for them, for timeout_ms at most. */
+static bool any_is_stuck(const struct confirmations *confirmations)
+{
+    for (size_t i = 0; i < confirmations->count; i++)
+        if (confirmations->list[i].shard != NULL && shard_is_stuck(confirmations->list[i].shard))
+            return true;
+    return false;
+}
+
+/* Starts all proofs and waits for them. Their loop threads end them after timeout_ms at most,
+ * unless they are stuck. */
 static void ask(struct tide_ingester *ingester, struct confirmations *confirmations,
                 const struct tide_query_limits *limits, int64_t timeout_ms)
 {
-    pthread_mutex_init(&confirmations->lock, NULL);
-    pthread_cond_init(&confirmations->all, NULL);
-    confirmations->waiting = confirmations->count;
+    bool is_stuck = false;
+
     for (size_t i = 0; i < confirmations->count; i++) {
         struct confirmation *confirmation = &confirmations->list[i];
 
@@ -110,11 +150,15 @@ static void ask(struct tide_ingester *ingester, struct confirmations *confirmati
         start_proof(confirmation, limits, timeout_ms);
     }
     pthread_mutex_lock(&confirmations->lock);
-    while (confirmations->waiting > 0)
-        pthread_cond_wait(&confirmations->all, &confirmations->lock);
+    while (confirmations->refs > 1 && !is_stuck) {
+        if (tide_cond_wait_ms(&confirmations->all, &confirmations->lock, STUCK_POLL_MS))
+            continue;
+        pthread_mutex_unlock(&confirmations->lock);
+        is_stuck = any_is_stuck(confirmations);
+        pthread_mutex_lock(&confirmations->lock);
+    }
+    confirmations->is_closed = true;
     pthread_mutex_unlock(&confirmations->lock);
-    pthread_cond_destroy(&confirmations->all);
-    pthread_mutex_destroy(&confirmations->lock);
 }
 
 /* A shard that cannot be read fails the query, unless it allows partial results. */
@@ -178,21 +222,26 @@ static enum tide_err pin_confirmed(struct tide_ingester *ingester,
                                    const struct tide_query_limits *limits, struct tide_pinned *out,
                                    struct tide_diag *diag)
 {
-    struct confirmations confirmations = {
-        .list = tide_mem_array(count, sizeof(*confirmations.list)), .count = count};
+    struct confirmations *confirmations;
     int64_t timeout_ms;
     enum tide_err err = time_left(limits, &timeout_ms);
 
-    if (confirmations.list == NULL)
-        err = TIDE_ERR_NO_MEMORY;
-    if (err == TIDE_OK) {
-        for (size_t i = 0; i < count; i++)
-            confirmations.list[i] =
-                (struct confirmation){.confirmations = &confirmations, .id = shard_of(select, i)};
-        ask(ingester, &confirmations, limits, timeout_ms);
-        err = take(&confirmations, limits, out, diag);
-    }
-    tide_mem_free(confirmations.list);
+    if (err != TIDE_OK)
+        return err;
+    confirmations = tide_mem_new(sizeof(*confirmations) + count * sizeof(confirmations->list[0]));
+    if (confirmations == NULL)
+        return TIDE_ERR_NO_MEMORY;
+    pthread_mutex_init(&confirmations->lock, NULL);
+    tide_cond_init(&confirmations->all);
+    confirmations->refs = 1;
+    confirmations->count = count;
+    for (size_t i = 0; i < count; i++)
+        confirmations->list[i] = (struct confirmation){
+            .confirmations = confirmations, .id = shard_of(select, i), .err = TIDE_ERR_UNAVAILABLE};
+    ask(ingester, confirmations, limits, timeout_ms);
+    err = take(confirmations, limits, out, diag);
+    pthread_mutex_lock(&confirmations->lock);
+    confirmations_unref_locked(confirmations);
     return err;
 }
 

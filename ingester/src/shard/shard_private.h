@@ -291,6 +291,9 @@ struct tide_ingester {
     char *data_dir;
     uint64_t identity_seed;
     struct tide_raft_node *node;
+    /* Only in a cluster: returns whether other nodes take this one for the leader of a shard. That
+     * is up to date even if a loop thread is stuck. Takes the lock of the cluster view. */
+    bool (*is_known_leader)(const struct tide_shard *shard);
     struct tide_push_sink sink;
     void *contexts[TIDE_SIGNALS];         /* From tide_signal.open. */
     struct signal_worker *signal_workers; /* A list. */

@@ -94,15 +94,16 @@ const char *tide_alarm_name(enum tide_alarm alarm)
 struct tide_diag tide_alarm_describe(const struct tide_cluster_status *status,
                                      enum tide_alarm alarm)
 {
-    struct tide_diag out;
+    struct tide_diag out = {""};
 
     tide_diag_set(&out, "%s", about[alarm].text);
     for (size_t i = 0; alarm == TIDE_ALARM_UNHEALTHY_NODE && i < status->known->n_nodes; i++) {
         const Cluster__NodeStatus *node = status->known->nodes[i];
-        const struct tide_diag before = out;
+        const size_t len = strlen(out.text);
 
         if (node->alive && node->report != NULL && node->report->fault[0] != 0)
-            tide_diag_set(&out, "%s; node %u: %s", before.text, node->id, node->report->fault);
+            snprintf(out.text + len, sizeof(out.text) - len, "; node %u: %s", node->id,
+                     node->report->fault);
     }
     return out;
 }

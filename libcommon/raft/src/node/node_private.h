@@ -238,6 +238,7 @@ struct tide__watchdog {
 
     /* Relaxed, because they order nothing. */
     atomic_uint_fast64_t commit_ms;
+    atomic_uint_fast64_t leader_timed_ms; /* When a leader has last set commit_ms. */
     atomic_int overtaken_groups;
     atomic_int fault;
 };

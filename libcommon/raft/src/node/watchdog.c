@@ -5,6 +5,10 @@
 #include "tide/base/log.h"
 #include "tide/base/metrics.h"
 
+/* A follower may hear of a commit only with the next heartbeat. So its times are ignored for this
+ * long after a leader on this node has measured one. */
+#define LEADER_TIMING_MS 2000
+
 #define FAULT_HELP "1 while this node avoids leadership because of a gray failure, by cause."
 #define FAULT_GAUGE(name)                                                                          \
     TIDE_GAUGE(name, "tide_raft_node_fault", "cause=\"" #name "\"", FAULT_HELP)
@@ -36,6 +40,18 @@ enum tide_raft_fault tide_raft_node_fault(const struct tide_raft_node *node)
     return (enum tide_raft_fault)atomic_load_explicit(&node->watchdog.fault, memory_order_relaxed);
 }
 
+static void note_commit(struct tide__watchdog *watchdog, uint64_t start_ms, bool leads)
+{
+    const uint64_t now_ms = tide__now_ms();
+
+    if (leads)
+        atomic_store_explicit(&watchdog->leader_timed_ms, now_ms, memory_order_relaxed);
+    else if (now_ms < atomic_load_explicit(&watchdog->leader_timed_ms, memory_order_relaxed) +
+                          LEADER_TIMING_MS)
+        return;
+    atomic_store_explicit(&watchdog->commit_ms, now_ms - start_ms, memory_order_relaxed);
+}
+
 /* Only entries that arrive before their commit are timed. Those with which a replica catches up say
  * nothing about the other disks. */
 void tide__watchdog_observe(struct tide_raft_group *group, const struct tide__group_status *status)
@@ -50,8 +66,7 @@ void tide__watchdog_observe(struct tide_raft_group *group, const struct tide__gr
         timer->index = 0;
     timer->term = status->term;
     if (timer->index != 0 && timer->index <= status->commit_index) {
-        atomic_store_explicit(&watchdog->commit_ms, tide__now_ms() - timer->start_ms,
-                              memory_order_relaxed);
+        note_commit(watchdog, timer->start_ms, status->state == TIDE__LEADER);
         timer->committed_index = timer->index;
         timer->index = 0;
     }
