@@ -60,8 +60,14 @@ start prometheus prometheus --config.file="$dir/prometheus.yml" --storage.tsdb.p
     --web.listen-address="$prom" --storage.remote.flush-deadline=1s
 logs="ingester-1 ingester-2 ingester-3 distributor-1 distributor-2 querier-1 querier-2 prometheus"
 
+fail() {
+    # shellcheck disable=SC2086 # A list of words.
+    show_logs $logs
+    exit 1
+}
+
 check() { # check SCRIPT ARGUMENTS...
-    python3 "$@" || { show_logs $logs; exit 1; }
+    python3 "$@" || fail
 }
 check scripts/compare_answers.py --tidemark "http://$q1" --prometheus "http://$prom"
 from=$(date +%s)
@@ -80,7 +86,7 @@ tidemark cluster status --address "$seeds" | sed -n 1,6p || true
 
 echo "== Starting the ingester again"
 ingester 2
-tidemark cluster status --address "$seeds" --wait --timeout 180s >"$dir/status" || { show_logs $logs; exit 1; }
+tidemark cluster status --address "$seeds" --wait --timeout 180s >"$dir/status" || fail
 sed -n 1,6p "$dir/status"
 check scripts/check_samples.py --prometheus "http://$prom" --from "$from" --seconds 5 "http://$q1" "http://$q2"
 echo "== All replicas of each shard are equal, bit for bit"

@@ -6,7 +6,7 @@
 #
 #   quickstart   Prometheus, its node exporter and Alertmanager
 #   package      what scripts/package.sh needs
-#   format       clang-format
+#   format       formatters and linters
 #   unit         what unit tests need
 #   system       what system tests need, such as a browser and an S3 server
 #   bootstrap    what makes and boots a bare Debian
@@ -31,7 +31,7 @@ for group in "$@"; do
     case $group in
     quickstart) more="prometheus prometheus-alertmanager prometheus-node-exporter" ;;
     package) more="dpkg-dev" ;;
-    format) more="clang-format" ;;
+    format) more="black clang-format pyflakes3 shellcheck shfmt" ;;
     unit) more="libcmocka-dev lld openssl" ;;
     system) more="curl iproute2 openssl python3-swift mmdebstrap systemd chromium rsyslog rsyslog-elasticsearch valgrind" ;;
     bootstrap) more="iproute2 mmdebstrap" ;;

@@ -35,4 +35,4 @@ cpack --config "$build/CPackConfig.cmake" -B "$out" >"$out/cpack.log" 2>&1 || { 
 rm -rf "$out/_CPack_Packages" "$out/cpack.log"
 python3 packaging/bundle.py "$out"/tidemark_*.deb "$build/bin/launcher" "$out" "$sysroot"
 (cd "$out" && sha256sum tidemark[-_]* >SHA256SUMS)
-ls -lh "$out" | awk '/tidemark/ { print "package: " $9 ", " $5 }'
+(cd "$out" && du -h --apparent-size tidemark[-_]*) | awk '{ print "package: " $2 ", " $1 }'

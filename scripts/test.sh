@@ -4,7 +4,7 @@
 #   scripts/test.sh [--changed[=COMMIT]] [STEP...]
 #
 # The steps that run by default:
-#   format   clang-format on all sources, and the line length of documents
+#   format   formatters and linters for C, Python, shell, TypeScript and documents
 #   unit     the release build: unit tests, model tests, fuzz corpora and the simulator
 #   system   the release build: API, real Prometheus, crashes, full disk, PromQL conformance, clusters with faults, scripts/*.sh --once
 # The steps that CI adds:
@@ -93,10 +93,8 @@ step_install() {
 }
 
 step_format() {
-    say "Format: clang-format on every source file, and the line length of documents"
-    sources | xargs clang-format --dry-run -Werror
-    scripts/wrap_markdown.py --check
-    echo "All $(sources | wc -l) files are formatted"
+    say "Formatters and linters"
+    scripts/format.sh --check
 }
 
 step_unit() {

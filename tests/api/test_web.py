@@ -1,4 +1,4 @@
-"""The web application: its types, its functions, and its pages in a real browser."""
+"""The web application: its functions, and its pages in a real browser."""
 import tempfile
 import unittest
 
@@ -16,9 +16,6 @@ RULES = """groups:
 
 
 class Pages(unittest.TestCase):
-    def test_types(self):
-        run_node("node_modules/typescript/bin/tsc", "-p", ".")
-
     def test_functions(self):
         with tempfile.TemporaryDirectory() as folder:
             run_node("node_modules/esbuild/bin/esbuild", *WEB.glob("test/*.test.ts"), "--bundle", "--platform=node", "--outdir=" + folder)
